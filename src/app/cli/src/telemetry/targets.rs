@@ -1,7 +1,7 @@
 //! Log targets are module paths. A filter that names the path of an earlier release selects the module in its present place.
 
-/// Former paths, and their successors.
-const MOVED: [(&str, &str); 16] = [
+/// Former paths, and their successors. The entries apply in order, so one can rename a module inside an earlier entry's successor.
+const MOVED: &[(&str, &str)] = &[
     ("quorate::cli", "quorate_cli"),
     ("quorate::lab", "quorate_lab"),
     ("quorate_agent::adopt", "quorate_agent::mariadb::adopt"),
@@ -15,14 +15,47 @@ const MOVED: [(&str, &str); 16] = [
     ("quorate_router::redis", "quorate_router_redis"),
     ("quorate_router::s3", "quorate_router_s3"),
     ("quorate_supervisor::core", "quorate_supervisor::mariadb::core"),
-    ("quorate_supervisor::lanes", "quorate_supervisor::mariadb::lanes"),
+    ("quorate_supervisor::lanes", "quorate_supervisor::mariadb::controllers"),
     ("quorate_supervisor::machine", "quorate_supervisor::mariadb::machine"),
     ("quorate_supervisor::pods", "quorate_supervisor::kubernetes"),
+    ("quorate_agent::host::memory", "quorate_agent::host::durable_store"),
+    ("quorate_agent::mariadb::door", "quorate_agent::mariadb::proxy"),
+    (
+        "quorate_agent::mariadb::server::behind",
+        "quorate_agent::mariadb::server::applier_lag",
+    ),
+    (
+        "quorate_agent::mariadb::server::crowd",
+        "quorate_agent::mariadb::server::connection_exhaustion",
+    ),
+    (
+        "quorate_agent::mariadb::server::life",
+        "quorate_agent::mariadb::server::lifecycle",
+    ),
+    (
+        "quorate_agent::mariadb::server::room",
+        "quorate_agent::mariadb::server::disk_wait",
+    ),
+    ("quorate_raft::understood", "quorate_raft::compatibility"),
+    ("quorate_router_redis::line", "quorate_router_redis::backend_connection"),
+    (
+        "quorate_supervisor::mariadb::lanes",
+        "quorate_supervisor::mariadb::controllers",
+    ),
 ];
 
 pub(super) fn with_current_paths(filter: &str) -> String {
-    MOVED.iter().fold(filter.to_owned(), |filter, (former, current)| {
-        filter.replace(former, current)
+    Vec::from_iter(filter.split(',').map(translate)).join(",")
+}
+
+/// Translates the target at the start of one directive.
+fn translate(directive: &str) -> String {
+    MOVED.iter().fold(directive.to_owned(), |directive, (former, current)| {
+        let rest = directive.strip_prefix(former);
+        match rest.filter(|rest| !rest.starts_with(|it: char| it.is_alphanumeric() || it == '_')) {
+            Some(rest) => format!("{current}{rest}"),
+            None => directive,
+        }
     })
 }
 
@@ -36,5 +69,37 @@ mod tests {
         let former = "info,quorate_router::s3::race=debug,quorate_agent::shell=off,quorate_router=warn";
         assert_eq!(with_current_paths(former), current);
         assert_eq!(with_current_paths(current), current);
+    }
+
+    #[test]
+    fn a_module_that_moved_twice_is_found() {
+        for (former, current) in [
+            ("quorate_supervisor::lanes", "quorate_supervisor::mariadb::controllers"),
+            (
+                "quorate_router::redis::line::task=debug",
+                "quorate_router_redis::backend_connection::task=debug",
+            ),
+            (
+                "quorate_agent::mariadb::door[span]=off",
+                "quorate_agent::mariadb::proxy[span]=off",
+            ),
+        ] {
+            assert_eq!(with_current_paths(former), current);
+        }
+    }
+
+    #[test]
+    fn only_whole_segments_of_a_target_match() {
+        for filter in [
+            "quorate::client=debug",
+            "quorate_agent::run_more",
+            "other_quorate::cli",
+            "[span{a=quorate::cli}]",
+        ] {
+            assert_eq!(with_current_paths(filter), filter);
+        }
+        for (_, current) in MOVED {
+            assert_eq!(with_current_paths(current), *current);
+        }
     }
 }
