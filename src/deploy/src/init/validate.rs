@@ -69,7 +69,7 @@ pub(super) fn validate(settings: &Settings) -> Result<(), Problem> {
 fn engines(settings: &Settings) -> Result<(), Problem> {
     if let Some(mariadb) = &settings.mariadb {
         host_list(settings, "mariadb.hosts", &mariadb.hosts, 1..=9)?;
-        size("mariadb.buffer_pool_mib", mariadb.buffer_pool_mib, 32..=16 << 20)?;
+        size("mariadb.buffer_pool_mib", mariadb.buffer_pool_mib, 32..=16 << 20, "MiB")?;
         let mut ids = BTreeMap::new();
         for host in &mariadb.hosts {
             if let Some(other) = ids.insert(server_id(host), host) {
@@ -98,7 +98,7 @@ fn engines(settings: &Settings) -> Result<(), Problem> {
     }
     if let Some(redis) = &settings.redis {
         host_list(settings, "redis.hosts", &redis.hosts, 3..=45)?;
-        size("redis.maxmemory_mib", redis.maxmemory_mib, 16..=16 << 20)?;
+        size("redis.maxmemory_mib", redis.maxmemory_mib, 16..=16 << 20, "MiB")?;
         if !(1..=2).contains(&redis.replicas) {
             return Err(Problem::usage(
                 format!("{FILE}: redis.replicas is {}", redis.replicas),
@@ -110,11 +110,12 @@ fn engines(settings: &Settings) -> Result<(), Problem> {
     }
     if let Some(store) = &settings.seaweedfs {
         host_list(settings, "seaweedfs.hosts", &store.hosts, 3..=100)?;
-        size("seaweedfs.volume_mib", store.volume_mib, 16..=30_000)?;
+        size("seaweedfs.volume_mib", store.volume_mib, 16..=30_000, "MiB")?;
         size(
             "seaweedfs.min_free_percent",
             store.min_free_percent.unwrap_or(1).into(),
             1..=90,
+            "percent",
         )?;
     }
     Ok(())
@@ -161,14 +162,14 @@ fn host_list(settings: &Settings, field: &str, hosts: &[String], count: RangeInc
     Err(invalid(format!("{field} has {} hosts", hosts.len()), &remedy))
 }
 
-fn size(field: &str, mib: u32, range: RangeInclusive<u32>) -> Result<(), Problem> {
-    if range.contains(&mib) {
+fn size(field: &str, value: u32, range: RangeInclusive<u32>, unit: &str) -> Result<(), Problem> {
+    if range.contains(&value) {
         return Ok(());
     }
     let (min, max) = range.into_inner();
     Err(invalid(
-        format!("{field} is {mib}"),
-        &format!("use {min} to {max}; the unit is MiB"),
+        format!("{field} is {value}"),
+        &format!("use {min} to {max}; the unit is {unit}"),
     ))
 }
 
@@ -196,4 +197,24 @@ fn is_address(text: &str) -> bool {
             .is_ok_and(|ip| !ip.is_unspecified() && !ip.is_loopback());
     }
     text.len() <= 253 && text != "localhost" && text.split('.').all(is_label)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_out_of_range_is_reported_with_its_own_unit() {
+        for (setting, remedy) in [
+            ("min_free_percent: 95", "use 1 to 90; the unit is percent"),
+            ("volume_mib: 1", "use 16 to 30000; the unit is MiB"),
+        ] {
+            let text = format!(
+                "hosts: {{a: a.test, b: b.test, c: c.test}}\nsupervisors: [a, b, c]\nrouters: [a]\nmariadb: {{hosts: [a]}}\n\
+                 seaweedfs: {{hosts: [a, b, c], {setting}}}"
+            );
+            let settings = serde_saphyr::from_str(&text).unwrap();
+            assert_eq!(validate(&settings).unwrap_err().remedy, remedy);
+        }
+    }
 }
