@@ -128,9 +128,23 @@ pub fn replace_private(path: &Path, content: &[u8]) -> anyhow::Result<()> {
     quorate_fs::replace(path, content, quorate_fs::Options::PRIVATE.unsynced()).map_err(|error| {
         Problem::new(
             format!("cannot write `{}`", path.display()),
-            "check the free space and the permissions of the lab's folder",
+            "check the free space and the permissions of its folder",
         )
         .because(error)
         .into()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_write_blames_the_files_folder() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("file"), "").unwrap();
+        let error = replace_private(&dir.path().join("file/below"), b"").unwrap_err();
+        let remedy = &error.downcast_ref::<Problem>().unwrap().remedy;
+        assert_eq!(remedy, "check the free space and the permissions of its folder");
+    }
 }
