@@ -10,6 +10,7 @@ pub(crate) mod placement;
 pub(crate) mod preflight;
 pub(crate) mod quantity;
 pub(crate) mod settings;
+mod validation;
 pub(crate) mod workloads;
 
 pub(crate) use invalid::Invalid;

@@ -11,10 +11,7 @@ use quorate_supervisor::config::{RaftProfile, RedisPolicy};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::engines::{EngineOptions, RedisCluster};
-use self::layout::Layout;
-pub(crate) use super::addresses::{
-    LabCluster, ListenerKind, NodePorts, RedisPorts, RouterPorts, SupervisorPorts, TritonPorts, WeedPorts, WeedRole,
-};
+pub(crate) use super::addresses::{LabCluster, ListenerKind, RedisPorts, RouterPorts, WeedPorts, WeedRole};
 use super::dir::LabDir;
 use super::ports;
 use quorate_output::Problem;
@@ -136,11 +133,6 @@ pub(crate) enum Kind {
 }
 
 impl LabSpec {
-    /// How many ports it takes.
-    pub(crate) fn port_count(&self) -> u16 {
-        Layout::of(self).port_count
-    }
-
     /// The MariaDB clusters. A lab without MariaDB has one without nodes, whose id is the supervisors' `tier`.
     pub(crate) fn clusters(&self) -> Vec<LabCluster> {
         if self.clusters.is_empty() {
@@ -178,46 +170,6 @@ impl LabSpec {
     /// Checks that all its ports are free.
     pub(crate) fn check_ports(&self) -> Result<(), Problem> {
         ports::check_block(self.base_port, self.port_count())
-    }
-
-    /// The address of the backup worker's metrics.
-    pub(crate) fn worker_metrics(&self) -> Option<String> {
-        Layout::of(self).worker_metrics
-    }
-
-    /// `host:port` of the model registry.
-    pub(crate) fn registry_address(&self) -> Option<String> {
-        Layout::of(self).registry
-    }
-
-    /// The Triton servers and their syncers.
-    pub(crate) fn triton_ports(&self) -> Vec<TritonPorts> {
-        Layout::of(self).tritons
-    }
-
-    /// The routers.
-    pub(crate) fn router_ports(&self) -> Vec<RouterPorts> {
-        Layout::of(self).routers
-    }
-
-    /// The supervisors.
-    pub(crate) fn supervisor_ports(&self) -> Vec<SupervisorPorts> {
-        Layout::of(self).supervisors
-    }
-
-    /// The MariaDB nodes.
-    pub(crate) fn node_ports(&self) -> Vec<NodePorts> {
-        Layout::of(self).nodes
-    }
-
-    /// The servers of all Redis Clusters.
-    pub(crate) fn redis_ports(&self) -> Vec<RedisPorts> {
-        Layout::of(self).redis
-    }
-
-    /// The processes of all SeaweedFS clusters, in the order in which they are started.
-    pub(crate) fn weed_ports(&self) -> Vec<WeedPorts> {
-        Layout::of(self).weed
     }
 
     /// `host:port` of the servers of one Redis Cluster.

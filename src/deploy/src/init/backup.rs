@@ -8,10 +8,10 @@ use quorate_backup::repository::RepositoryConfig;
 use serde_json::json;
 
 use super::component::{Component, state_dir};
-use super::roles::{Host, LINK, client_tls};
+use super::host::{Host, LINK, client_tls};
 use super::secrets::{BACKUP_CA, BACKUP_CREDENTIALS, BACKUP_KEY, REDIS, S3};
 use super::settings::{Backup, FILE};
-use super::{redis, router, seaweedfs};
+use super::{listeners, redis, seaweedfs};
 use crate::credentials::s3_credentials;
 
 fn secret(name: &str) -> String {
@@ -52,7 +52,7 @@ pub(super) fn worker(host: &Host<'_>, backup: &Backup, source: &[u8]) -> anyhow:
     if settings.mariadb.is_some() {
         own.programs.extend(["mariadbd", "mariadb-backup"]);
         config["mariadb"][&settings.name] =
-            json!({"router": router::tunnel(settings), "user": "admin", "password_file": secret("mariadb/admin")});
+            json!({"router": listeners::tunnel(settings), "user": "admin", "password_file": secret("mariadb/admin")});
     }
     if let Some(include) = settings.mariadb.as_ref().and_then(|it| it.include.as_ref()) {
         config["mariadb_include"] = json!(include);
@@ -60,12 +60,12 @@ pub(super) fn worker(host: &Host<'_>, backup: &Backup, source: &[u8]) -> anyhow:
     }
     if settings.redis.is_some() {
         own.programs.push("redis-server");
-        config["redis"][redis::CLUSTER] = json!({"router": router::redis_listener(settings), "password_file": secret(REDIS), "tls": client_tls(&own, Role::Redis)});
+        config["redis"][redis::CLUSTER] = json!({"router": listeners::redis_listener(settings), "password_file": secret(REDIS), "tls": client_tls(&own, Role::Redis)});
     }
     if settings.seaweedfs.is_some() {
         let login = own.file("s3.env", s3_credentials(host.secrets.read(S3)?.trim()));
         config["seaweedfs"][seaweedfs::CLUSTER] =
-            json!({"endpoint": format!("http://{}", router::s3_listener(settings)), "credentials_file": login});
+            json!({"endpoint": format!("http://{}", listeners::s3_listener(settings)), "credentials_file": login});
     }
     own.role::<quorate_backup::Config>(
         &config,

@@ -11,7 +11,7 @@ use quorate_api::pki::CA_CERT;
 use quorate_api::tls::TlsFiles;
 use serde_json::Value;
 
-use super::validate::invalid;
+use super::settings::invalid;
 use crate::config::RoleConfig;
 
 pub(super) const NOTE: &str =

@@ -11,10 +11,11 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
 use super::component::{Component, create_private_dir};
-use super::roles::{self, API, Host};
+use super::host::Host;
+use super::roles::{self, API};
 use super::secrets::{BACKUP_KEY, Secrets, TOKEN};
-use super::settings::{FILE, Settings};
-use super::validate::{invalid, validate};
+use super::settings::{FILE, Settings, invalid};
+use super::validate::validate;
 use super::{backup, redis, router, seaweedfs};
 use crate::config::read_values;
 use crate::credentials::replace_private;

@@ -8,6 +8,8 @@
 mod backup;
 mod component;
 mod folder;
+mod host;
+mod listeners;
 mod redis;
 mod roles;
 mod router;

@@ -6,7 +6,7 @@ use quorate_api::tls::Role;
 use quorate_supervisor::config::RedisPolicy;
 
 use super::component::{Component, NOTE, state_dir};
-use super::roles::{Host, SECOND_PORT, tls_flags};
+use super::host::{Host, SECOND_PORT, tls_flags};
 use super::secrets::REDIS;
 use super::settings::{Redis, Settings};
 use crate::credentials::redis_login;

@@ -1,16 +1,14 @@
 //! The router of a host: generated settings, and those under `router` in `hosts.yaml`.
 
-use std::net::{Ipv4Addr, SocketAddr};
-
 use quorate_api::tls::Role;
 use quorate_output::Problem;
 use serde_json::{Map, Value, json};
 
 use super::component::{Component, state_dir};
-use super::roles::{Host, LINK, client_tls, id};
+use super::host::{Host, LINK, client_tls, id};
+use super::listeners::{address, redis_listener, s3_listener, tunnel};
 use super::secrets::REDIS;
-use super::settings::Settings;
-use super::validate::invalid;
+use super::settings::invalid;
 use super::{redis, seaweedfs};
 
 /// The sections of a router's configuration that `hosts.yaml` may set.
@@ -37,31 +35,6 @@ const LISTENERS: [&str; 9] = [
     "/inference/http",
     "/inference/grpc",
 ];
-
-pub(super) fn tunnel(settings: &Settings) -> SocketAddr {
-    local_listener(settings, "listen", "tunnel", 3308)
-}
-
-pub(super) fn redis_listener(settings: &Settings) -> SocketAddr {
-    local_listener(settings, "redis", "listen", 6379)
-}
-
-pub(super) fn s3_listener(settings: &Settings) -> SocketAddr {
-    local_listener(settings, "s3", "listen", 8333)
-}
-
-/// Where other components of the host reach a listener.
-fn local_listener(settings: &Settings, section: &str, key: &str, standard: u16) -> SocketAddr {
-    match settings.router.get(section).and_then(|section| address(&section[key])) {
-        Some(any) if any.ip().is_unspecified() => (Ipv4Addr::LOCALHOST, any.port()).into(),
-        Some(address) => address,
-        None => settings.loopback(standard),
-    }
-}
-
-fn address(value: &Value) -> Option<SocketAddr> {
-    value.as_str()?.parse().ok()
-}
 
 pub(super) fn router(host: &Host<'_>) -> anyhow::Result<Component> {
     let (settings, mut own) = (host.settings, Component::new("router", "quorate", &[]));

@@ -4,8 +4,8 @@ use quorate_api::tls::Role;
 use quorate_seaweedfs::{Tls, security, store};
 
 use super::component::{Component, NOTE, state_dir};
-use super::roles::{Host, SECOND_PORT, id};
-use super::router;
+use super::host::{Host, SECOND_PORT, id};
+use super::listeners;
 use super::secrets::{FILER, S3};
 use super::settings::Seaweedfs;
 use crate::credentials::s3_identities;
@@ -103,7 +103,7 @@ fn flags(host: &Host<'_>, cluster: &Seaweedfs) -> [String; 3] {
 
 fn add_filer_files(host: &Host<'_>, own: &mut Component) -> anyhow::Result<()> {
     let (password, key) = (host.secrets.read(FILER)?, host.secrets.read(S3)?);
-    let tunnel = router::tunnel(host.settings);
+    let tunnel = listeners::tunnel(host.settings);
     own.file(
         "filer.toml",
         store::settings(store::SCHEMA, &tunnel.ip().to_string(), tunnel.port(), password.trim()),
@@ -156,7 +156,7 @@ pub(super) fn database(host: &Host<'_>) -> anyhow::Result<Component> {
         "database.sql",
         store::database(store::SCHEMA, host.secrets.read(FILER)?.trim()),
     );
-    let tunnel = router::tunnel(host.settings);
+    let tunnel = listeners::tunnel(host.settings);
     let (ip, port) = (tunnel.ip(), tunnel.port());
     let script = format!("{NOTE}MYSQL_PWD=$(cat {admin}) mariadb --no-defaults -h {ip} -P {port} -u admin <{sql}\n");
     let script = own.file("create.sh", script);

@@ -1,8 +1,10 @@
 //! The contents of `hosts.yaml`.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::net::{Ipv4Addr, SocketAddr};
 
+use quorate_output::Problem;
 use quorate_supervisor::config::{BackupConfig, RaftProfile, RedisPolicy};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -170,4 +172,9 @@ impl Backup {
 pub(super) fn server_id(host: &str) -> u32 {
     let digest = Sha256::digest(host);
     100_000 + u32::from_be_bytes([0, digest[0], digest[1], digest[2]]) % 900_000
+}
+
+/// A usage error about the settings file.
+pub(super) fn invalid(what: impl Display, remedy: &str) -> Problem {
+    Problem::usage(format!("{FILE}: {what}"), remedy)
 }

@@ -1,14 +1,13 @@
 //! Rejects settings that parse but cannot work. Names and addresses end up in paths, units and scripts.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
 use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
 use quorate_output::Problem;
 
-use super::settings::{Backup, FILE, Settings, server_id};
+use super::settings::{Backup, FILE, Settings, invalid, server_id};
 use super::{backup, redis, seaweedfs};
 use crate::server_settings::{check_appendfsync, check_settings, refuse_redis};
 
@@ -18,10 +17,6 @@ const NAME_MAX: usize = 32;
 const PORT_OFFSET_MAX: u16 = 9999;
 /// Paths that the worker's unit hides or makes read-only, or that a reboot empties.
 const UNUSABLE_PATHS: [&str; 8] = ["/boot", "/etc", "/home", "/root", "/run", "/tmp", "/usr", "/var/tmp"];
-
-pub(super) fn invalid(what: impl Display, remedy: &str) -> Problem {
-    Problem::usage(format!("{FILE}: {what}"), remedy)
-}
 
 pub(super) fn validate(settings: &Settings) -> Result<(), Problem> {
     name("name", &settings.name)?;

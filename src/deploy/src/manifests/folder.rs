@@ -11,10 +11,11 @@ use serde_json::{Value, json};
 
 use super::chart::Generated;
 use super::files::ROUTER;
+use super::load::values;
 use super::objects::{PART_OF, annotate_settings_digest, digest, labels, yaml};
 use super::previous::Previous;
 use super::secrets::Secrets;
-use super::values::{Backup, Database, FILE, SecretStorage, Values, values};
+use super::values::{Backup, Database, FILE, SecretStorage, Values};
 use super::{
     backup, certificates, chart, configs, contents, databases, platform, redis, routers, seaweedfs, secrets_job,
     sidecar, supervisors,

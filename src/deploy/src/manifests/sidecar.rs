@@ -12,9 +12,10 @@ use serde_json::{Value, json};
 
 use super::chart::entry;
 use super::files::{CA, ROUTER};
+use super::load::read_existing;
 use super::objects::yaml;
 use super::routers::{container, secret, volumes};
-use super::values::{SecretStorage, Sidecar, Values, read_existing};
+use super::values::{SecretStorage, Sidecar, Values};
 use super::{databases, kubectl_yaml, redis, seaweedfs, supervisors};
 
 /// Label by which the component finds the workloads that get a router; its value is the cluster.

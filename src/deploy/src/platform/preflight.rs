@@ -7,6 +7,7 @@ mod dependencies;
 mod dns;
 mod gpu;
 mod images;
+mod site;
 mod storage;
 #[cfg(test)]
 mod tests;
@@ -15,27 +16,13 @@ mod workload;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
+pub(crate) use self::site::Site;
 use self::workload::Workload;
 use crate::platform::inspect::{is_workload, items, kind, name, namespace, reference};
 
 /// The resources that [`Site::present`] must list, in all namespaces.
 pub(crate) const RESOURCES: &str = "namespaces,nodes,pods,daemonsets,storageclasses,persistentvolumes,persistentvolumeclaims,runtimeclasses,ingressclasses,apiservices";
 const OLDEST_VERSION: (u32, u32) = (1, 28);
-
-/// A cluster, and what is to be installed in it.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Site<'a> {
-    /// The API server's `gitVersion`.
-    pub version: &'a str,
-    /// The DNS domain that the manifests assume.
-    pub cluster_domain: &'a str,
-    /// The cluster's [`RESOURCES`], and CoreDNS's ConfigMap if there is one.
-    pub present: &'a [Value],
-    /// The objects to install.
-    pub wanted: &'a [Value],
-    /// Whether only a NetworkPolicy protects some SeaweedFS cluster's volume servers.
-    pub has_open_volume_servers: bool,
-}
 
 /// The subject of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,6 +1,6 @@
 //! The `platform` section of `quorate.yaml`.
 
-pub(crate) mod check;
+mod check;
 mod pool;
 
 use std::collections::BTreeMap;

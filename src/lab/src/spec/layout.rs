@@ -16,16 +16,63 @@ const WEED_GATEWAYS: u16 = 2;
 
 /// The addresses of every process.
 #[derive(Debug)]
-pub(super) struct Layout {
-    pub(super) routers: Vec<RouterPorts>,
-    pub(super) supervisors: Vec<SupervisorPorts>,
-    pub(super) nodes: Vec<NodePorts>,
-    pub(super) redis: Vec<RedisPorts>,
-    pub(super) weed: Vec<WeedPorts>,
-    pub(super) worker_metrics: Option<String>,
-    pub(super) registry: Option<String>,
-    pub(super) tritons: Vec<TritonPorts>,
-    pub(super) port_count: u16,
+struct Layout {
+    routers: Vec<RouterPorts>,
+    supervisors: Vec<SupervisorPorts>,
+    nodes: Vec<NodePorts>,
+    redis: Vec<RedisPorts>,
+    weed: Vec<WeedPorts>,
+    worker_metrics: Option<String>,
+    registry: Option<String>,
+    tritons: Vec<TritonPorts>,
+    port_count: u16,
+}
+
+impl LabSpec {
+    /// How many ports it takes.
+    pub(crate) fn port_count(&self) -> u16 {
+        Layout::of(self).port_count
+    }
+
+    /// The address of the backup worker's metrics.
+    pub(crate) fn worker_metrics(&self) -> Option<String> {
+        Layout::of(self).worker_metrics
+    }
+
+    /// `host:port` of the model registry.
+    pub(crate) fn registry_address(&self) -> Option<String> {
+        Layout::of(self).registry
+    }
+
+    /// The Triton servers and their syncers.
+    pub(crate) fn triton_ports(&self) -> Vec<TritonPorts> {
+        Layout::of(self).tritons
+    }
+
+    /// The routers.
+    pub(crate) fn router_ports(&self) -> Vec<RouterPorts> {
+        Layout::of(self).routers
+    }
+
+    /// The supervisors.
+    pub(crate) fn supervisor_ports(&self) -> Vec<SupervisorPorts> {
+        Layout::of(self).supervisors
+    }
+
+    /// The MariaDB nodes.
+    pub(crate) fn node_ports(&self) -> Vec<NodePorts> {
+        Layout::of(self).nodes
+    }
+
+    /// The servers of all Redis Clusters.
+    pub(crate) fn redis_ports(&self) -> Vec<RedisPorts> {
+        Layout::of(self).redis
+    }
+
+    /// The processes of all SeaweedFS clusters, in the order in which they are started.
+    pub(crate) fn weed_ports(&self) -> Vec<WeedPorts> {
+        Layout::of(self).weed
+    }
 }
 
 /// The next free port. It wraps, so that a block past the last port can be counted and then refused.
@@ -56,7 +103,7 @@ impl Allocator {
 }
 
 impl Layout {
-    pub(super) fn of(spec: &LabSpec) -> Self {
+    fn of(spec: &LabSpec) -> Self {
         let mut next = Allocator(spec.base_port);
         let (clusters, stores) = (spec.clusters(), spec.seaweedfs_clusters());
         let redis_names = Vec::from_iter(spec.redis_clusters().into_iter().map(|it| it.name));

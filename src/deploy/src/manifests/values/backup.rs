@@ -173,7 +173,7 @@ impl Backup {
         Ok(())
     }
 
-    pub(super) fn warnings(&self, values: &Values) -> Vec<String> {
+    pub(in crate::manifests) fn warnings(&self, values: &Values) -> Vec<String> {
         let mut warnings = Vec::new();
         if self.key_secret.is_none() {
             warnings.push(format!(

@@ -30,7 +30,7 @@ impl Disk {
 impl Values {
     /// Fills in the sizes that are not set. Kubernetes cannot change a claim template, so a Redis cluster that the
     /// folder already has keeps its size.
-    pub(super) fn derive_sizes(&mut self, dir: &Path) {
+    pub(in crate::manifests) fn derive_sizes(&mut self, dir: &Path) {
         let previous = Previous::read(dir);
         let databases = self.clusters.values_mut().map(|it| &mut it.disk);
         for disk in databases
@@ -66,7 +66,7 @@ impl Values {
         }
     }
 
-    pub(super) fn size_warnings(&self) -> impl Iterator<Item = String> {
+    pub(in crate::manifests) fn size_warnings(&self) -> impl Iterator<Item = String> {
         let small = self
             .redis
             .with_paths("redis")
@@ -103,7 +103,7 @@ mod tests {
 
     use super::*;
     use crate::manifests::folder::write;
-    use crate::manifests::values::warnings;
+    use crate::manifests::warnings;
 
     const LARGE: &str = "clusters: {main: {disk: {size: 1500Gi}}}\nredis: {memory_mib: 13654, disk: {storage_class: local}}\n\
         seaweedfs: {}\nbackup: {claim: nfs}\nplatform: {pools: {default: {models_gib: 15}}}\n";

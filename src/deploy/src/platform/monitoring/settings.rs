@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{JAEGER, OTLP_PORT};
 use crate::platform::Invalid;
 use crate::platform::placement::Placement;
-use crate::platform::settings::check::{check_name, check_pod, is_domain, is_label, require};
+use crate::platform::validation::{check_name, check_pod, is_domain, is_label, require};
 
 /// Prometheus, Alertmanager and Grafana.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

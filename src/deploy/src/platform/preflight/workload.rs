@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde_json::Value;
 
-use super::Site;
+use super::site::Site;
 use crate::platform::inspect::{has_condition, has_labels, items, kind, name, reference, text};
 use crate::platform::placement::Toleration;
 use crate::platform::quantity::Quantity;

@@ -2,12 +2,10 @@
 
 use super::{IngressSettings, Platform, ResponseCache, TritonPool};
 use crate::platform::Invalid;
-use crate::platform::placement::Placement;
+use crate::platform::validation::{MAX_LABEL, check_name, check_pod, is_domain, is_label, require};
 
 /// Leaves room for the prefix and suffixes of a pod's name.
 const MAX_POOL_NAME: usize = 24;
-const MAX_LABEL: usize = 63;
-const MAX_DOMAIN: usize = 253;
 /// The syncer's limit: one day.
 const MAX_SECONDS: u32 = 86_400;
 /// Options that the probes, the Services and the syncer depend on.
@@ -240,37 +238,6 @@ impl IngressSettings {
         }
         Ok(())
     }
-}
-
-pub(crate) fn require(holds: bool, problem: &str, remedy: &str) -> Result<(), Invalid> {
-    holds
-        .then_some(())
-        .ok_or_else(|| Invalid::new(format!("platform.{problem}"), remedy))
-}
-
-pub(crate) fn check_pod(path: &str, pod: &Placement) -> Result<(), Invalid> {
-    pod.check()
-        .map_err(|error| Invalid::new(format!("platform.{path}.pod.{} is invalid", error.key), error.problem))
-}
-
-pub(crate) fn check_name(path: &str, name: Option<&str>) -> Result<(), Invalid> {
-    name.map_or(Ok(()), |name| {
-        require(
-            is_domain(name),
-            &format!("{path} is {name:?}"),
-            "use a-z, 0-9, inner dots and hyphens",
-        )
-    })
-}
-
-pub(crate) fn is_label(text: &str) -> bool {
-    (1..=MAX_LABEL).contains(&text.len())
-        && text.trim_matches('-') == text
-        && text.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'))
-}
-
-pub(crate) fn is_domain(text: &str) -> bool {
-    text.len() <= MAX_DOMAIN && text.split('.').all(is_label)
 }
 
 fn is_bucket(text: &str) -> bool {
