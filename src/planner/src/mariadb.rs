@@ -12,6 +12,8 @@
 //!
 //! Each module has one concern, reads a `View` and writes to a `Draft`. `readiness` estimates how soon a candidate could
 //! open, and `versions` has the rules for rolling upgrades. The invariants I1 to I20 are in docs/protocol.md.
+//!
+//! Decisions contain no sentences. They return the types in `explain`, which `text` renders for operators and the log.
 
 mod accepted_loss;
 mod ackset;
@@ -21,6 +23,7 @@ mod candidate;
 mod diverged;
 mod draft;
 mod elect;
+mod explain;
 mod forecast;
 mod forming;
 mod handover;
@@ -30,6 +33,8 @@ mod needs;
 mod open;
 mod plan;
 mod proof;
+mod proof_kind;
+mod rank;
 mod reachability;
 mod readiness;
 mod rebuild;
@@ -50,6 +55,7 @@ mod stream;
 mod suspect;
 mod switchover;
 mod tail;
+mod text;
 mod verdict;
 mod versions;
 mod view;

@@ -7,13 +7,15 @@
 use quorate_model::NodeId;
 use quorate_model::mariadb::{Evidence, GtidSet, Rebuild};
 
-use super::proof::{ProofKind, SafetyProof, SafetyProofs, member_position};
-use super::remediation::{accept_loss_advice, loss_consent};
-use super::view::{View, facts, ms, revoked};
+use super::explain::{EpochFact, MissingProof, UnknownPosition};
+use super::proof::{SafetyProof, SafetyProofs, member_position};
+use super::proof_kind::ProofKind;
+use super::remediation::loss_consent;
+use super::view::{View, facts, revoked};
 
 /// Adds the proof if an operator accepted data loss and all nodes are accounted for; otherwise records the nodes still
 /// missing.
-pub(crate) fn prove_with_accepted_loss(view: &View<'_>, proofs: &mut SafetyProofs) {
+pub(crate) fn prove_with_accepted_loss<'a>(view: &View<'a>, proofs: &mut SafetyProofs<'a>) {
     if !view.state.accepts_loss() {
         return;
     }
@@ -27,12 +29,12 @@ pub(crate) fn prove_with_accepted_loss(view: &View<'_>, proofs: &mut SafetyProof
             }
             Ok(received) if !view.state.timeline.errant(received).is_empty() => {}
             Ok(received) => {
-                evidence.push(Evidence::new(node, format!("has received {received}")));
+                evidence.push(Evidence::new(node, EpochFact::Received(received)));
                 floors.push((node.clone(), received.clone()));
             }
             Err(why) => match consent {
                 Some(consent) => evidence.push(consent_evidence(node, consent)),
-                None => missing.push(format!("{why}. {}", accept_loss_advice(&[node]))),
+                None => missing.push(MissingProof::PositionOrConsent(node, why)),
             },
         }
     }
@@ -48,30 +50,23 @@ pub(crate) fn prove_with_accepted_loss(view: &View<'_>, proofs: &mut SafetyProof
 }
 
 fn consent_evidence(node: &NodeId, consent: &Rebuild) -> Evidence {
-    let fact = format!(
-        "declared lost by {}, with the writes that only it had: {}",
-        consent.by, consent.why
-    );
+    let fact = EpochFact::DeclaredLost {
+        by: &consent.by,
+        why: &consent.why,
+    };
     Evidence::new(node, fact)
 }
 
 /// The final position of a node in the present epoch, or why it is not known.
-fn position<'a>(view: &View<'a>, node: &NodeId) -> Result<&'a GtidSet, String> {
+fn position<'a>(view: &View<'a>, node: &'a NodeId) -> Result<&'a GtidSet, UnknownPosition<'a>> {
     if view.state.ack_set.contains_key(node) {
         return member_position(view, node);
     }
-    let report = view
-        .report(node)
-        .ok_or_else(|| format!("{node}, which has not reported yet"))?;
+    let report = view.report(node).ok_or(UnknownPosition::NeverReported(node))?;
     if !view.known_directory(report) {
-        return Err(format!("{node}, which has lost its data directory"));
+        return Err(UnknownPosition::DirectoryLost(node));
     }
     let settled = facts(report).filter(|_| revoked(report, view.epoch()));
     let settled = settled.map(|facts| &facts.received);
-    settled.ok_or_else(|| {
-        format!(
-            "{node} to report its position (last report {} ago)",
-            ms(view.silence(node))
-        )
-    })
+    settled.ok_or_else(|| UnknownPosition::NotFinal(node, view.silence(node)))
 }

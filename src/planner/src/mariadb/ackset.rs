@@ -18,22 +18,20 @@ use quorate_model::{Incarnation, NodeId};
 use join::{check_join, propose};
 
 use super::draft::Draft;
+use super::explain::{AckSetChange, Action, RemovalCause, Wait};
 use super::stream::{is_only_acknowledger, receives, streams};
 use super::versions::outdated;
-use super::view::{View, facts, ms};
-
-/// The removal reason for a member that is to be rebuilt.
-const TO_REBUILD: &str = "it is to be rebuilt";
+use super::view::{View, facts};
 
 /// A member to remove, with the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Removal {
-    pub(crate) node: NodeId,
-    why: String,
+pub(crate) struct Removal<'a> {
+    pub(crate) node: &'a NodeId,
+    why: RemovalCause<'a>,
 }
 
 /// The next member to remove, if any. Except for `all_members_lost` and `all_replaced`, a healthy member must remain.
-pub(crate) fn next_removal(view: &View<'_>) -> Option<Removal> {
+pub(crate) fn next_removal<'a>(view: &View<'a>) -> Option<Removal<'a>> {
     if view.state.phase != Phase::Open || view.state.paused.is_some() {
         return None;
     }
@@ -52,43 +50,35 @@ pub(crate) fn next_removal(view: &View<'_>) -> Option<Removal> {
             let to_rebuild = |node: &NodeId| view.state.rebuilds.contains_key(node);
             let node = members().find(|node| to_rebuild(node))?;
             let remains = members().any(|other| other != node && is_healthy(other) && !to_rebuild(other));
-            (node, TO_REBUILD.to_owned(), remains)
+            (node, RemovalCause::ToBeRebuilt, remains)
         }
     };
-    remains.then(|| Removal {
-        node: node.clone(),
-        why,
-    })
+    remains.then_some(Removal { node, why })
 }
 
 /// Returns one member and its fault if all members are lost and unprotected commits are allowed. All then leave at
 /// once: a single remaining member would be accepted as proof of writes that only another one acknowledged.
-fn all_members_lost(view: &View<'_>) -> Option<(NodeId, String)> {
+fn all_members_lost<'a>(view: &View<'a>) -> Option<(&'a NodeId, RemovalCause<'a>)> {
     if !view.allows_unprotected() {
         return None;
     }
     let consented = |node: &NodeId| view.state.rebuilds.get(node).is_some_and(|rebuild| rebuild.unprotected);
-    let lost = |node: &NodeId| fault(view, node).or_else(|| consented(node).then(|| TO_REBUILD.to_owned()));
+    let lost = |node: &'a NodeId| fault(view, node).or_else(|| consented(node).then_some(RemovalCause::ToBeRebuilt));
     let members = view.state.ack_set.keys();
-    let lost: Option<Vec<(NodeId, String)>> = members.map(|node| Some((node.clone(), lost(node)?))).collect();
+    let lost: Option<Vec<_>> = members.map(|node| Some((node, lost(node)?))).collect();
     lost?.into_iter().next()
 }
 
 /// Returns one member if every member's directory was replaced, so that none can ever vouch again. The primary has the
 /// writes that they acknowledged, and replicates them to the new directories.
-fn all_replaced(view: &View<'_>) -> Option<(NodeId, String)> {
+fn all_replaced<'a>(view: &View<'a>) -> Option<(&'a NodeId, RemovalCause<'a>)> {
     let replaced = |(node, incarnation): (&NodeId, &Incarnation)| {
         view.report(node)
             .is_some_and(|report| report.incarnation != *incarnation)
     };
     let (node, _) = view.state.ack_set.first_key_value()?;
     let all = view.state.ack_set.iter().all(replaced);
-    all.then(|| {
-        (
-            node.clone(),
-            "its data directory was replaced, and so was every other member's".to_owned(),
-        )
-    })
+    all.then_some((node, RemovalCause::AllDirectoriesReplaced))
 }
 
 /// The replicas whose acknowledgements the primary should accept: the committed set without the member being removed.
@@ -100,7 +90,7 @@ pub(crate) fn wanted(view: &View<'_>) -> BTreeSet<NodeId> {
     view.state
         .ack_set
         .keys()
-        .filter(|node| failing.as_ref().is_none_or(|failing| failing.node != **node))
+        .filter(|node| failing.as_ref().is_none_or(|failing| failing.node != *node))
         .cloned()
         .collect()
 }
@@ -121,7 +111,7 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
     if view.state.paused.is_some() {
         let is_member = |node| view.state.ack_set.contains_key(node) && removal_reason(view, node).is_none();
         if !view.others().all(is_member) {
-            draft.hold("changes of the ack set", "resume: the cluster is paused", None);
+            draft.hold(Action::AckSetChanges, Wait::Resume, None);
         }
         return;
     }
@@ -143,11 +133,7 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
         None => {
             for node in view.state.ack_set.keys() {
                 if let Some(why) = removal_reason(view, node) {
-                    draft.hold(
-                        format!("removal of {node} from the ack set ({why})"),
-                        "another healthy member: the last one may hold the only copy",
-                        None,
-                    );
+                    draft.hold(Action::Removal(node, why), Wait::AnotherHealthyMember, None);
                 }
             }
         }
@@ -158,8 +144,8 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
 /// written in this epoch yet, so no proof depends on the members that leave.
 fn open_unprotected(view: &View<'_>, draft: &mut Draft) {
     if let Some((node, why)) = all_members_lost(view) {
-        let why = format!("{why}: no replica can acknowledge the epoch row, and commits continue without protection");
-        propose(view, BTreeMap::new(), &node, why, draft);
+        let why = AckSetChange::OpensUnprotected(why);
+        propose(view, BTreeMap::new(), node, why, draft);
     }
 }
 
@@ -172,10 +158,10 @@ fn add(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> bool {
             Ok(why) => {
                 let mut ack_set = view.state.ack_set.clone();
                 ack_set.insert(node.clone(), report.incarnation.clone());
-                propose(view, ack_set, node, format!("joins the ack set: {why}"), draft);
+                propose(view, ack_set, node, AckSetChange::Joins(why), draft);
                 return true;
             }
-            Err(waiting) => draft.hold(format!("{node} in the ack set"), waiting, None),
+            Err(waiting) => draft.hold(Action::Join(node), Wait::Join(waiting), None),
         }
     }
     false
@@ -183,50 +169,38 @@ fn add(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> bool {
 
 /// Proposes the removal once the primary has disconnected the member and, normally, another member has the primary's
 /// whole binlog.
-fn remove(view: &View<'_>, primary: &NodeId, next_removal: &Removal, draft: &mut Draft) {
-    let node = &next_removal.node;
-    let what = format!("removal of {node} from the ack set ({})", next_removal.why);
+fn remove(view: &View<'_>, primary: &NodeId, next_removal: &Removal<'_>, draft: &mut Draft) {
+    let node = next_removal.node;
+    let what = Action::Removal(node, next_removal.why);
     let Some(report) = view.fresh(primary) else {
-        draft.hold(what, format!("a report from {primary}"), None);
+        draft.hold(what, Wait::PrimaryReport(primary), None);
         return;
     };
     let serving = matches!(report.progress, Progress::Serving { epoch } if epoch == view.epoch());
     let Some(end) = facts(report).filter(|_| serving).map(|facts| &facts.binlog_pos) else {
-        draft.hold(what, format!("{primary} to serve"), None);
+        draft.hold(what, Wait::PrimaryToServe(primary), None);
         return;
     };
     let all = all_members_lost(view).is_some();
     if report.ackable.contains(node) || (all && !report.ackable.is_empty()) {
-        draft.hold(
-            what,
-            format!("{primary} to stop accepting acknowledgements from {node}"),
-            None,
-        );
+        draft.hold(what, Wait::MemberDisconnected { primary, node }, None);
         return;
     }
     if all {
-        let why = format!(
-            "{}: no replica can acknowledge, and commits continue without protection",
-            next_removal.why
-        );
+        let why = AckSetChange::ContinuesUnprotected(next_removal.why);
         propose(view, BTreeMap::new(), node, why, draft);
         return;
     }
     if all_replaced(view).is_some() {
         let mut rest = view.state.ack_set.clone();
         rest.remove(node);
-        propose(
-            view,
-            rest,
-            node,
-            format!("leaves the ack set: {}", next_removal.why),
-            draft,
-        );
+        propose(view, rest, node, AckSetChange::LeavesReplaced(next_removal.why), draft);
         return;
     }
     let mut ack_set = view.state.ack_set.clone();
     ack_set.remove(node);
-    let holder = ack_set.keys().find(|member| {
+    let mut remaining = view.state.ack_set.keys().filter(|member| *member != node);
+    let holder = remaining.find(|member| {
         receives(view, member)
             && view
                 .report(member)
@@ -235,59 +209,56 @@ fn remove(view: &View<'_>, primary: &NodeId, next_removal: &Removal, draft: &mut
     });
     match holder {
         Some(holder) => {
-            let why = format!(
-                "leaves the ack set ({}): it can no longer acknowledge, and {holder} has received everything up to {end}",
-                next_removal.why
-            );
+            let why = AckSetChange::Leaves {
+                cause: next_removal.why,
+                holder,
+                end,
+            };
             propose(view, ack_set, node, why, draft);
         }
-        None => draft.hold(
-            what,
-            format!("a remaining member to receive everything up to {end}: {node} may hold the only copy"),
-            None,
-        ),
+        None => draft.hold(what, Wait::RemainingMemberCatchUp(end, node), None),
     }
 }
 
 /// Why a member should leave.
-fn removal_reason(view: &View<'_>, node: &NodeId) -> Option<String> {
+fn removal_reason<'a>(view: &View<'a>, node: &'a NodeId) -> Option<RemovalCause<'a>> {
     let to_rebuild = view.state.rebuilds.contains_key(node);
-    fault(view, node).or_else(|| to_rebuild.then(|| TO_REBUILD.to_owned()))
+    fault(view, node).or_else(|| to_rebuild.then_some(RemovalCause::ToBeRebuilt))
 }
 
 /// The member's fault, if any. Faults that may be transient count only after `replica_patience`.
-fn fault(view: &View<'_>, node: &NodeId) -> Option<String> {
+fn fault<'a>(view: &View<'a>, node: &'a NodeId) -> Option<RemovalCause<'a>> {
     let timeout = view.policy().replica_patience;
     let exceeds_timeout = |since: Duration| since > timeout && view.time_in_phase() > timeout;
     let silence = view.silence(node);
     let Some(report) = view.report(node) else {
-        return exceeds_timeout(silence).then(|| format!("no report for {}", ms(silence)));
+        return exceeds_timeout(silence).then_some(RemovalCause::NeverReported(silence));
     };
     if exceeds_timeout(silence) {
-        return Some(format!("silent for {}", ms(silence)));
+        return Some(RemovalCause::Silent(silence));
     }
     if view.state.ack_set.get(node) != Some(&report.incarnation) {
-        return Some("its data directory was replaced".to_owned());
+        return Some(RemovalCause::DirectoryReplaced);
     }
     if !view.spec.nodes.contains_key(node) {
-        return Some("it is no longer declared".to_owned());
+        return Some(RemovalCause::Undeclared);
     }
     let local_change = facts(report).and_then(|facts| facts.local_change.as_ref());
     if let Some(local_change) = local_change.filter(|_| !is_only_acknowledger(view, node)) {
-        return Some(format!("only this node {local_change}"));
+        return Some(RemovalCause::LocalChange(local_change));
     }
     if let Some(why) = outdated(view, node) {
-        return Some(why);
+        return Some(RemovalCause::Outdated(why));
     }
     if !report.vouch && view.time_in_phase() > timeout {
         // There is no reason to wait longer: its received transactions are unavailable until they are salvaged.
         return Some(match &report.server {
-            ServerState::Running { .. } => "its received position is not reliable".to_owned(),
-            ServerState::Down { .. } | ServerState::Starting => "its server is down".to_owned(),
+            ServerState::Running { .. } => RemovalCause::CannotVouch,
+            ServerState::Down { .. } | ServerState::Starting => RemovalCause::ServerDown,
         });
     }
     if let Some(why) = view.stuck(node) {
-        return Some(why);
+        return Some(RemovalCause::Stuck(why));
     }
     let no_stream_since = view
         .seen
@@ -302,8 +273,8 @@ fn fault(view: &View<'_>, node: &NodeId) -> Option<String> {
     };
     if exceeds_timeout(idle_for) {
         return Some(match &report.server {
-            ServerState::Down { .. } | ServerState::Starting => format!("server down for {}", ms(idle_for)),
-            ServerState::Running { .. } => format!("nothing received for {}", ms(idle_for)),
+            ServerState::Down { .. } | ServerState::Starting => RemovalCause::ServerDownFor(idle_for),
+            ServerState::Running { .. } => RemovalCause::NothingReceived(idle_for),
         });
     }
     None

@@ -9,6 +9,7 @@ use std::time::Duration;
 use quorate_model::{Change, Moment};
 
 use super::draft::Draft;
+use super::explain::{Action, Reason, Wait};
 use super::forecast;
 use super::recovered::check_recovered;
 use super::suspect::Suspicion;
@@ -22,29 +23,24 @@ const FLAPPING_MARGIN: Duration = Duration::from_secs(1);
 
 /// Begins the next epoch, or records why it is deferred.
 pub(crate) fn begin(view: &View<'_>, suspicion: Suspicion, draft: &mut Draft) {
-    let seen: Vec<String> = suspicion
-        .evidence
-        .iter()
-        .map(|evidence| format!("{}: {}", evidence.source, evidence.fact))
-        .collect();
-    let what = format!(
-        "epoch {} ({}; {})",
-        view.epoch().next(),
-        suspicion.cause,
-        seen.join("; ")
-    );
+    let (cause, observed) = (&suspicion.cause, suspicion.evidence.as_slice());
+    let what = Action::NextEpoch {
+        epoch: view.epoch().next(),
+        cause,
+        evidence: observed,
+    };
     if view.state.paused.is_some() {
         match check_recovered(view) {
             Ok(evidence) if suspicion.proven => {
-                draft.because("cluster", "paused, but the primary has recovered: it reopens");
+                draft.because("cluster", Reason::RecoveredInPause);
                 draft.change(Change::Begin {
                     epoch: view.epoch().next(),
                     cause: suspicion.cause,
                     evidence: suspicion.evidence.into_iter().chain(evidence).collect(),
                 });
             }
-            Ok(_) => draft.hold(what, "resume: the cluster is paused", None),
-            Err(why) => draft.hold(what, format!("resume: the cluster is paused; {why}"), None),
+            Ok(_) => draft.hold(what, Wait::Resume, None),
+            Err(why) => draft.hold(what, Wait::ResumeOrRecovery(why), None),
         }
         return;
     }
@@ -54,7 +50,7 @@ pub(crate) fn begin(view: &View<'_>, suspicion: Suspicion, draft: &mut Draft) {
             return;
         }
         if let Some(why) = forecast::no_successor_reason(view).filter(|_| !view.state.accepts_loss()) {
-            draft.hold(what, format!("a successor: {why}"), None);
+            draft.hold(what, Wait::Successor(why), None);
             return;
         }
     }
@@ -63,7 +59,7 @@ pub(crate) fn begin(view: &View<'_>, suspicion: Suspicion, draft: &mut Draft) {
         .primary
         .as_ref()
         .map_or("cluster", |primary| primary.as_str());
-    draft.because(about, format!("{}: {}", suspicion.cause, seen.join("; ")));
+    draft.because(about, Reason::Suspected(cause, observed));
     draft.change(Change::Begin {
         epoch: view.epoch().next(),
         cause: suspicion.cause,
@@ -73,18 +69,12 @@ pub(crate) fn begin(view: &View<'_>, suspicion: Suspicion, draft: &mut Draft) {
 
 /// The reason and deadline for deferring a failover beyond the flap budget. Each plan evaluates the suspicion again, so
 /// a fault that clears earlier causes no failover.
-fn flap_delay(view: &View<'_>, suspicion: &Suspicion) -> Option<(String, Moment)> {
+fn flap_delay(view: &View<'_>, suspicion: &Suspicion) -> Option<(Wait<'static>, Moment)> {
     let (recent, budget) = (view.seen.recent_suspicions, view.policy().flap_budget);
     if recent < budget {
         return None;
     }
     let wait = FLAPPING_WAIT.max(view.policy().silence_cap.saturating_add(FLAPPING_MARGIN));
     let until = suspicion.since.after(wait);
-    (view.now < until).then(|| {
-        let why = format!(
-            "the fault to persist (flap budget: {recent} failovers without a confirmed crash in ten minutes, limit \
-             {budget})"
-        );
-        (why, until)
-    })
+    (view.now < until).then_some((Wait::FlapBudget { recent, budget }, until))
 }

@@ -10,11 +10,12 @@ use quorate_model::mariadb::{AgentReport, Evidence, EvidenceCode, Progress, Serv
 use quorate_model::{Cause, NodeId};
 
 use super::draft::Draft;
+use super::explain::{Action, Fact, Wait};
 use super::forecast::alternatives;
 use super::reachability::failed_elections;
 use super::readiness::{Readiness, missing_privilege, obstacle, readiness};
-use super::suspect::{Suspicion, describe_exit, link_reset_evidence, local_silence_evidence, peer_silence_evidence};
-use super::view::{View, facts, ms};
+use super::suspect::{Suspicion, exit_fact, link_reset_evidence, local_silence_evidence, peer_silence_evidence};
+use super::view::{View, facts};
 
 /// A candidate whose promotion fails for this long is abandoned if there is an alternative.
 const STUCK_MAX: Duration = Duration::from_secs(5);
@@ -44,11 +45,9 @@ pub(crate) fn candidate(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion>
         ));
     };
     let gone = match &report.server {
-        ServerState::Down { exit } => Some(describe_exit(exit.as_deref())),
-        ServerState::Starting => Some("its server was restarted".to_owned()),
-        ServerState::Running { .. } if !view.known_directory(report) => {
-            Some("its data directory was replaced".to_owned())
-        }
+        ServerState::Down { exit } => Some(exit_fact(exit.as_deref())),
+        ServerState::Starting => Some(Fact::ServerRestarted),
+        ServerState::Running { .. } if !view.known_directory(report) => Some(Fact::DirectoryReplaced),
         ServerState::Running { .. } => None,
     };
     if let Some(fact) = gone {
@@ -78,10 +77,11 @@ fn unreachable_by_replicas(
     let lacks_stream = |member: &NodeId| {
         let without = view.now.since(*view.seen.reconnecting_since.get(member)?);
         (without >= NO_STREAM_MAX).then(|| {
-            let fact = format!(
-                "no stream from the candidate {candidate} at {address} for {}",
-                ms(without)
-            );
+            let fact = Fact::NoStreamFromCandidate {
+                candidate,
+                address,
+                duration: without,
+            };
             Evidence::new(member, fact).with_code(EvidenceCode::CandidateUnreachable, view.state)
         })
     };
@@ -99,8 +99,8 @@ fn unreachable_by_replicas(
         return Some(Suspicion::new(Cause::CandidateLost, evidence, view.seen.phase_since));
     }
     draft.hold(
-        format!("opening of epoch {} on {candidate}", view.epoch()),
-        format!("a replica to connect to {address}: check that address and the firewalls"),
+        Action::Opening(view.epoch(), candidate),
+        Wait::ReplicaConnection(address),
         None,
     );
     None
@@ -109,22 +109,18 @@ fn unreachable_by_replicas(
 /// The candidate's disk accepts no writes, or its server hangs. Its agent reports no error, because it is waiting for
 /// the epoch row.
 fn stalled(view: &View<'_>, candidate: &NodeId, draft: &mut Draft) -> Option<Suspicion> {
-    let (why, wanted) = if let Some(why) = view.bad_disk(candidate) {
-        (view.time_in_phase() >= APPLYING_MAX).then_some((why, "free space on its disk"))?
+    let (stall, waiting) = if let Some(stall) = view.bad_disk(candidate) {
+        (view.time_in_phase() >= APPLYING_MAX).then_some((stall, Wait::CandidateDisk(stall)))?
     } else {
-        let why = view.hangs(candidate)?;
-        (view.answer_age(candidate)? > STUCK_MAX).then_some((why, "its server"))?
+        let stall = view.hangs(candidate)?;
+        (view.answer_age(candidate)? > STUCK_MAX).then_some((stall, Wait::CandidateServer(stall)))?
     };
     let is_ready = |(node, facts): &(&NodeId, &ServerFacts)| readiness(view, node, facts) == Readiness::Soon;
     if alternatives(view).iter().any(is_ready) {
-        let evidence = vec![Evidence::new(candidate, why)];
+        let evidence = vec![Evidence::new(candidate, stall)];
         return Some(Suspicion::new(Cause::CandidateLost, evidence, view.seen.phase_since));
     }
-    draft.hold(
-        format!("opening of epoch {} on {candidate}", view.epoch()),
-        format!("{wanted} ({why}), or another node that can take over"),
-        None,
-    );
+    draft.hold(Action::Opening(view.epoch(), candidate), waiting, None);
     None
 }
 
@@ -138,24 +134,21 @@ fn slow_to_apply(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draf
     if !slow || view.time_in_phase() < APPLYING_MAX {
         return None;
     }
-    let waits = obstacle(view, candidate, held).unwrap_or_default();
+    let waits = obstacle(view, candidate, held)?;
     let ready = alternatives(view)
         .into_iter()
         .find(|(node, facts)| readiness(view, node, facts) == Readiness::Soon);
     let Some((other, theirs)) = ready else {
         draft.hold(
-            format!("opening of epoch {} on another node than {candidate}", view.epoch()),
-            format!("a node that is ready and equally up to date; or for {waits}"),
+            Action::OpeningElsewhere(view.epoch(), candidate),
+            Wait::ReadyAlternative(waits),
             None,
         );
         return None;
     };
     let evidence = vec![
-        Evidence::new(
-            candidate,
-            format!("not ready after {}: waits for {waits}", ms(view.time_in_phase())),
-        ),
-        Evidence::new(other, format!("holds {} and is ready", theirs.received)),
+        Evidence::new(candidate, Fact::SlowToApply(view.time_in_phase(), waits)),
+        Evidence::new(other, Fact::ReadyAlternative(&theirs.received)),
     ];
     Some(Suspicion::new(Cause::CandidateLost, evidence, view.seen.phase_since))
 }
@@ -184,18 +177,16 @@ fn promotion_failing(
     let another = others.iter().any(|(node, facts)| soon(node, facts) && !failed(node));
     let should_retry = others.is_empty() && !failed(candidate) && missing_privilege(report).is_none();
     if another || should_retry {
-        let fact = format!("not ready after {}: {why}", ms(view.time_in_phase()));
+        let fact = Fact::PromotionFailing(view.time_in_phase(), why);
         let evidence = vec![Evidence::new(candidate, fact)];
         return Some(Suspicion::new(Cause::CandidateLost, evidence, view.seen.phase_since));
     }
     draft.hold(
-        format!("opening of epoch {} on {candidate}", view.epoch()),
-        format!(
-            "this error to clear: {why}; there is no better candidate, so it keeps retrying{}",
-            missing_privilege(report)
-                .map(|remedy| format!(" ({remedy})"))
-                .unwrap_or_default()
-        ),
+        Action::Opening(view.epoch(), candidate),
+        match missing_privilege(report) {
+            Some(finding) => Wait::PromotionPrivilege(why, finding),
+            None => Wait::PromotionError(why),
+        },
         None,
     );
     None

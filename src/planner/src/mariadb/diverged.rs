@@ -6,39 +6,37 @@
 use quorate_model::NodeId;
 use quorate_model::mariadb::{AgentReport, Progress, ServerFacts, ServerState};
 
+use super::explain::{Divergence, Reason, VersionConflict};
 use super::stream::is_only_acknowledger;
 use super::versions::outdated;
 use super::view::{View, facts};
 
 /// The next step for a node that should become a replica.
-pub(crate) enum RejoinStep {
+pub(crate) enum RejoinStep<'a> {
     /// It must first restart behind the boot gate.
-    Gate(String),
+    Gate(Reason<'a>),
     Follow,
     /// It stays behind the boot gate until its major version matches the primary's.
-    Outdated(String),
+    Outdated(VersionConflict<'a>),
     /// It stays behind the boot gate until it is rebuilt.
-    Diverged(String),
+    Diverged(Divergence<'a>),
 }
 
-pub(crate) fn rejoin_step(view: &View<'_>, node: &NodeId, report: &AgentReport) -> RejoinStep {
+pub(crate) fn rejoin_step<'a>(view: &View<'a>, node: &'a NodeId, report: &'a AgentReport) -> RejoinStep<'a> {
     let Some(facts) = facts(report) else {
         return RejoinStep::Gate(match &report.server {
-            ServerState::Down { exit: Some(exit) } => format!("its server exited ({exit}): restarts read-only"),
-            _ => "starts read-only".to_owned(),
+            ServerState::Down { exit: Some(exit) } => Reason::RestartsAfterExit(exit),
+            _ => Reason::StartsReadOnly,
         });
     };
     let replicates = matches!(report.progress, Progress::Following { .. });
     // Until it is fenced, a former primary may have a tail that is truncated at restart, so its errant GTIDs are not
     // final.
     if report.fenced < view.epoch() && !replicates {
-        return RejoinStep::Gate(format!(
-            "not known to be fenced for epoch {}: restarts read-only first",
-            view.epoch()
-        ));
+        return RejoinStep::Gate(Reason::NotFenced(view.epoch()));
     }
     if let Some(gtid) = view.errant(facts).first() {
-        return RejoinStep::Diverged(format!("{node} holds {gtid}, an errant transaction"));
+        return RejoinStep::Diverged(Divergence::Errant(node, *gtid));
     }
     if let Some(why) = outdated(view, node) {
         return RejoinStep::Outdated(why);
@@ -49,29 +47,25 @@ pub(crate) fn rejoin_step(view: &View<'_>, node: &NodeId, report: &AgentReport) 
     }
 }
 
-/// Describes a change that makes the node's data differ although its positions match.
-pub(crate) fn local_change(node: &NodeId, facts: &ServerFacts) -> Option<String> {
+/// A change that makes the node's data differ although its positions match.
+pub(crate) fn local_change<'a>(node: &'a NodeId, facts: &'a ServerFacts) -> Option<Divergence<'a>> {
     let local_change = facts.local_change.as_ref()?;
-    Some(format!("{node} alone {local_change}"))
+    Some(Divergence::LocalChange(node, local_change))
 }
 
 /// Why the node needs a rebuild, if it is known to have diverged.
-pub(crate) fn diverged(view: &View<'_>, node: &NodeId) -> Option<String> {
+pub(crate) fn diverged<'a>(view: &View<'a>, node: &'a NodeId) -> Option<Divergence<'a>> {
     let report = view.report(node)?;
     let facts = facts(report);
     match rejoin_step(view, node, report) {
         RejoinStep::Diverged(why) => Some(why),
         RejoinStep::Gate(_) | RejoinStep::Outdated(_) => None,
-        RejoinStep::Follow => {
-            facts.and_then(|facts| local_change(node, facts).or_else(|| describe_apply_failure(node, facts)))
-        }
+        RejoinStep::Follow => facts.and_then(|facts| local_change(node, facts).or_else(|| apply_failure(node, facts))),
     }
 }
 
-/// Describes a permanent applier failure.
-pub(crate) fn describe_apply_failure(node: &NodeId, facts: &ServerFacts) -> Option<String> {
+/// A permanent applier failure.
+pub(crate) fn apply_failure<'a>(node: &'a NodeId, facts: &'a ServerFacts) -> Option<Divergence<'a>> {
     let error = facts.apply_failure.as_ref()?;
-    Some(format!(
-        "{node} is permanently stuck and needs a rebuild: it cannot apply the primary's changes: {error}"
-    ))
+    Some(Divergence::ApplierFailed(node, error))
 }

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use quorate_model::mariadb::{GtidSet, HeldBack, Order, Reason, State, Task};
+use quorate_model::mariadb::{self as model, GtidSet, HeldBack, Order, State, Task};
 use quorate_model::{Change, Epoch, Moment, NodeId};
+
+use super::explain::{Action, Reason, Wait};
 
 /// A plan under construction.
 #[derive(Debug)]
@@ -14,7 +16,7 @@ pub(crate) struct Draft {
     unprotected: bool,
     pub(crate) changes: Vec<Change>,
     pub(crate) orders: BTreeMap<NodeId, Order>,
-    pub(crate) reasons: Vec<Reason>,
+    pub(crate) reasons: Vec<model::Reason>,
     pub(crate) held_back: Vec<HeldBack>,
 }
 
@@ -32,15 +34,15 @@ impl Draft {
     }
 
     /// Records the reason for an action.
-    pub(crate) fn because(&mut self, about: impl Display, because: impl Into<String>) {
-        self.reasons.push(Reason {
+    pub(crate) fn because(&mut self, about: impl Display, because: Reason<'_>) {
+        self.reasons.push(model::Reason {
             about: about.to_string(),
             because: because.into(),
         });
     }
 
     /// Records a deferred action with its condition and deadline.
-    pub(crate) fn hold(&mut self, what: impl Into<String>, waiting_for: impl Into<String>, until: Option<Moment>) {
+    pub(crate) fn hold(&mut self, what: Action<'_>, waiting_for: Wait<'_>, until: Option<Moment>) {
         self.held_back.push(HeldBack {
             what: what.into(),
             waiting_for: waiting_for.into(),
@@ -49,7 +51,7 @@ impl Draft {
     }
 
     /// Sets a node's order and records the reason.
-    pub(crate) fn order(&mut self, node: &NodeId, task: Task, because: impl Into<String>) {
+    pub(crate) fn order(&mut self, node: &NodeId, task: Task, because: Reason<'_>) {
         self.because(node, because);
         let order = Order {
             epoch: self.epoch,
@@ -63,10 +65,7 @@ impl Draft {
 
     /// Adds the binlog position that a crashed server keeps to the order that restarts it.
     pub(crate) fn keep_binlog(&mut self, node: &NodeId, end: GtidSet) {
-        self.because(
-            node,
-            format!("restarts with its binlog up to {end}, which is replicated"),
-        );
+        self.because(node, Reason::KeepsBinlog(&end));
         if let Some(order) = self.orders.get_mut(node) {
             order.keep_binlog_until = Some(end);
         }

@@ -1,11 +1,10 @@
 //! Chooses the node to promote, and its ack set.
 //!
-//! Inputs: the safety proofs from [`super::check_safe`] and the reports of the nodes. Rule: among the nodes that satisfy a
+//! Inputs: the safety proofs from [`super::safe`] and the reports of the nodes. Rule: among the nodes that satisfy a
 //! proof, the best by `rank` is elected, once it can open soon and another node can acknowledge its writes (unless
 //! unprotected commits are allowed). Invariant: ranking only orders candidates that are already safe (I4 in
 //! docs/protocol.md).
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -13,14 +12,16 @@ use quorate_model::mariadb::{AgentReport, Evidence, GtidSet, Progress, ServerFac
 use quorate_model::{Cause, Change, Incarnation, NodeId};
 
 use super::draft::Draft;
+use super::explain::{Action, Election, Reason, Unelectable, Wait};
 use super::maintenance::delays_election;
-use super::proof::{ProofKind, SafetyProof};
-use super::reachability::{failed_elections, failing_router_count, unreachable};
+use super::proof::SafetyProof;
+use super::proof_kind::ProofKind;
+use super::rank::rank;
 use super::readiness::{is_delayed, is_sound, obstacle, readiness};
 use super::recovered::sole_candidate_in_pause;
 use super::safe::{check_safe, safety_proofs};
-use super::versions::{older, series};
-use super::view::{View, facts, max_seq, revoked};
+use super::versions::older;
+use super::view::{View, facts, revoked};
 
 /// A node with a local change is elected only as a last resort, after waiting this long for nodes that have not
 /// reported.
@@ -65,14 +66,14 @@ pub(crate) fn elect(view: &View<'_>, draft: &mut Draft) {
     }
     let Some(best) = candidates.first() else {
         let mut waiting = if proofs.holding.is_empty() {
-            proofs.missing
+            Wait::SafetyProof(proofs.missing)
         } else {
-            vec![format!("an eligible candidate: {}", unfit.join("; "))]
+            Wait::EligibleCandidate(unfit)
         };
         if sole_candidate_in_pause(view).is_some() {
-            waiting.push("or resume: no other node is promoted during a pause".to_owned());
+            waiting = Wait::OrResume(Box::new(waiting));
         }
-        draft.hold(format!("election in epoch {}", view.epoch()), waiting.join("; "), None);
+        draft.hold(Action::Election(view.epoch()), waiting, None);
         return;
     };
     if waits_for_all_nodes(view, best, &candidates, draft) || delays_election(view, best.node, draft) {
@@ -80,11 +81,7 @@ pub(crate) fn elect(view: &View<'_>, draft: &mut Draft) {
     }
     let ack_set = next_ack_set(view, best);
     if ack_set.is_empty() && !view.allows_unprotected() {
-        draft.hold(
-            format!("election of {} in epoch {}", best.node, view.epoch()),
-            "another node on the same history, revoked, that can acknowledge its writes",
-            None,
-        );
+        draft.hold(Action::ElectionOf(best.node, view.epoch()), Wait::Acknowledger, None);
         return;
     }
     propose(view, best, ack_set, draft);
@@ -92,7 +89,7 @@ pub(crate) fn elect(view: &View<'_>, draft: &mut Draft) {
 
 /// Removes candidates with a local change, unless no other is left. In that case the other nodes are rebuilt from the
 /// winner ([`super::open`]).
-fn exclude_locally_changed(view: &View<'_>, candidates: &mut Vec<Candidate<'_>>, unfit: &mut Vec<String>) {
+fn exclude_locally_changed<'a>(view: &View<'_>, candidates: &mut Vec<Candidate<'a>>, unfit: &mut Vec<Unelectable<'a>>) {
     let sound = candidates.iter().any(|candidate| is_sound(candidate.facts));
     let settled = view.spec.nodes.keys().all(|node| {
         view.fresh(node)
@@ -103,7 +100,7 @@ fn exclude_locally_changed(view: &View<'_>, candidates: &mut Vec<Candidate<'_>>,
     }
     candidates.retain(|candidate| match &candidate.facts.local_change {
         Some(local_change) => {
-            unfit.push(format!("{} alone {local_change}", candidate.node));
+            unfit.push(Unelectable::LocalChange(candidate.node, local_change));
             false
         }
         None => true,
@@ -143,38 +140,13 @@ fn waits_for_ready_candidate(view: &View<'_>, candidates: &[Candidate<'_>], draf
     let waiting = candidates
         .iter()
         .filter_map(|candidate| obstacle(view, candidate.node, candidate.facts));
-    let waiting: Vec<String> = waiting.collect();
+
     draft.hold(
-        format!(
-            "election in epoch {}: the first ready candidate is promoted",
-            view.epoch()
-        ),
-        waiting.join("; or "),
+        Action::ElectionOfFirstReady(view.epoch()),
+        Wait::ReadyCandidate(waiting.collect()),
         None,
     );
     true
-}
-
-/// The sort key of a candidate; lower is better. In order: writable disk, ready soonest, reachable by most routers,
-/// fewest failed elections, not in maintenance, older major version, unreachable for the fewest routers, most received,
-/// least to apply, not the deposed primary, not shutting down, priority, name.
-pub(crate) fn rank<'a>(view: &View<'_>, node: &'a NodeId, facts: &ServerFacts) -> impl Ord + use<'a> {
-    let leaving = view.report(node).is_some_and(|report| report.wants_handover);
-    let priority = view.spec.nodes.get(node).map(|spec| spec.priority).unwrap_or_default();
-    (
-        view.bad_disk(node).is_some(),
-        readiness(view, node, facts),
-        unreachable(view, node).is_some(),
-        (failed_elections(view, node), view.in_maintenance(node)),
-        series(view, node),
-        failing_router_count(view, node),
-        Reverse(max_seq(&facts.received)),
-        facts.applied.missing(&facts.received),
-        Some(node) == view.state.deposed.as_ref(),
-        leaving,
-        Reverse(priority),
-        node,
-    )
 }
 
 /// Whether the first election still waits for a declared node.
@@ -184,8 +156,8 @@ fn waits_for_all_nodes(view: &View<'_>, best: &Candidate<'_>, candidates: &[Cand
         && view.time_in_phase() < FIRST_WAIT;
     if waits {
         draft.hold(
-            format!("first election: {} could become primary", best.node),
-            "every declared node, so that the preferred one becomes primary",
+            Action::FirstElection(best.node),
+            Wait::AllDeclaredNodes,
             Some(view.seen.phase_since.after(FIRST_WAIT)),
         );
     }
@@ -245,17 +217,17 @@ fn next_ack_set(view: &View<'_>, best: &Candidate<'_>) -> BTreeMap<NodeId, Incar
 fn propose(view: &View<'_>, best: &Candidate<'_>, ack_set: BTreeMap<NodeId, Incarnation>, draft: &mut Draft) {
     let required = best.facts.received.clone();
     let backlog = best.facts.applied.missing(&required);
-    let names: Vec<&str> = ack_set.keys().map(NodeId::as_str).collect();
-    let chosen = format!(
-        "holds {required}, {backlog} transactions to apply; safe because {}; ack set {{{}}}",
-        describe_proof(best.proof),
-        names.join(", ")
-    );
+    let election = Election {
+        required: &required,
+        backlog,
+        proof: best.proof.kind,
+        ack_set: ack_set.keys().collect(),
+    };
     let mut evidence = best.proof.evidence.clone();
-    evidence.push(Evidence::new(best.node, chosen.clone()));
+    evidence.push(Evidence::new(best.node, election.clone()));
     let mut positions: BTreeMap<NodeId, GtidSet> = best.proof.floors.iter().cloned().collect();
     positions.insert(best.node.clone(), required.clone());
-    draft.because(best.node, format!("elected: {chosen}"));
+    draft.because(best.node, Reason::Elected(election));
     draft.change(Change::Elect {
         epoch: view.epoch(),
         candidate: best.node.clone(),
@@ -264,17 +236,4 @@ fn propose(view: &View<'_>, best: &Candidate<'_>, ack_set: BTreeMap<NodeId, Inca
         positions,
         evidence,
     });
-}
-
-const fn describe_proof(proof: &SafetyProof) -> &'static str {
-    match proof.kind {
-        ProofKind::Revoked => {
-            "every member of the ack set is revoked and has confirmed its position, and none has received more"
-        }
-        ProofKind::Dead => "the old primary is down and its whole binlog was received",
-        ProofKind::Frozen => "the old primary is frozen, and this node has received all of its writes",
-        ProofKind::LossAccepted => "an operator declared the missing nodes lost, and no other node has received more",
-        ProofKind::Seeded => "it holds the adopted data, and nothing has been written since",
-        ProofKind::Pristine => "nothing has been written yet",
-    }
 }

@@ -6,43 +6,44 @@
 
 use std::time::Duration;
 
-use quorate_model::mariadb::{Forecast, IoThread, Phase, Progress, ReplicationError, ServerFacts};
+use quorate_model::mariadb::{IoThread, Phase, Progress, ReplicationError, ServerFacts};
 use quorate_model::{FindingCode, NodeId};
 
-use super::elect::rank;
+use super::explain::{Caveat, Forecast, ForecastNote, Isolation, NoSuccessor};
 use super::proof::SafetyProof;
+use super::rank::rank;
 use super::reachability::{partition_between, unreachable};
 use super::readiness::{Readiness, apply_time, is_sound, obstacle, readiness};
 use super::safe::safety_proofs;
 use super::stream::cannot_attach;
-use super::view::{View, facts, ms};
+use super::view::{View, facts};
 
 /// How long a silent primary or hung server gets to recover, before a node with a local change may replace it or a
 /// failover restarts it.
 const RECOVERY_WAIT: Duration = Duration::from_secs(10);
 
 /// The expected successor, or why there is none. There is none during a pause.
-pub(crate) fn forecast(view: &View<'_>) -> Forecast {
+pub(crate) fn forecast<'a>(view: &View<'a>) -> Forecast<'a> {
     let able = account_for_failures(view, account_for_partitions(view, base_forecast(view)));
     let Some(pause) = &view.state.paused else {
         return able;
     };
-    let end = if pause.until.is_some() {
-        "it ends"
-    } else {
-        "`quorate resume`"
+    let (by, then) = (pause.by.as_str(), Box::new(able.note));
+    let note = match pause.until {
+        Some(_) => ForecastNote::PausedUntilDeadline(by, then),
+        None => ForecastNote::PausedUntilResume(by, then),
     };
     Forecast {
         successor: None,
-        note: format!("paused by {}: no failover until {end}; then: {}", pause.by, able.note),
+        note,
         ..able
     }
 }
 
 /// Removes the successor from the forecast if it could not open.
-fn account_for_failures(view: &View<'_>, base_forecast: Forecast) -> Forecast {
+fn account_for_failures<'a>(view: &View<'a>, base_forecast: Forecast<'a>) -> Forecast<'a> {
     let failure = |node| cannot_apply(view, node).or_else(|| failed_with_same_error(view, node));
-    match base_forecast.successor.as_ref().and_then(failure) {
+    match base_forecast.successor.and_then(failure) {
         Some(note) => Forecast {
             note,
             successor: None,
@@ -52,14 +53,14 @@ fn account_for_failures(view: &View<'_>, base_forecast: Forecast) -> Forecast {
     }
 }
 
-fn cannot_apply(view: &View<'_>, node: &NodeId) -> Option<String> {
+fn cannot_apply<'a>(view: &View<'a>, node: &'a NodeId) -> Option<ForecastNote<'a>> {
     let facts =
         available_facts(view, node).filter(|facts| matches!(readiness(view, node, facts), Readiness::ApplierFailed))?;
-    Some(format!("the best node is {}", obstacle(view, node, facts)?))
+    Some(ForecastNote::BestCannotApply(obstacle(view, node, facts)?))
 }
 
 /// While the elected node is stuck, a node that recently failed with the same error would not open either.
-fn failed_with_same_error(view: &View<'_>, node: &NodeId) -> Option<String> {
+fn failed_with_same_error<'a>(view: &View<'a>, node: &'a NodeId) -> Option<ForecastNote<'a>> {
     let elected = view
         .state
         .primary
@@ -67,37 +68,37 @@ fn failed_with_same_error(view: &View<'_>, node: &NodeId) -> Option<String> {
         .filter(|_| view.state.phase == Phase::Elected)?;
     let failure = view.seen.failures.get(node)?;
     matches!(&view.fresh(elected)?.progress, Progress::Stuck { why, .. } if failure.has_same_cause(why))
-        .then(|| format!("{node} has failed to open for the same reason: {}", failure.why))
+        .then_some(ForecastNote::FailedWithSameError(node, &failure.why))
 }
 
 /// Accounts for a successor from which no other node can replicate. It would be elected, then abandoned for lack of an
 /// acknowledgement.
-fn account_for_partitions(view: &View<'_>, base_forecast: Forecast) -> Forecast {
-    let isolation = |node: &NodeId| {
+fn account_for_partitions<'a>(view: &View<'a>, base_forecast: Forecast<'a>) -> Forecast<'a> {
+    let isolation = |node: &'a NodeId| {
         let witnesses = view.others().filter(|other| {
             *other != node && (available_facts(view, other).is_some() || is_back_after_restart(view, other))
         });
-        let blocker = |witness: &NodeId| match partition_between(view, witness, node) {
-            Some(why) => Some(format!("{why}; check the firewalls between them")),
+        let blocker = |witness: &'a NodeId| match partition_between(view, witness, node) {
+            Some(why) => Some(Isolation::Partitioned(why)),
             // Its orders fail only because it hangs, and the failover restarts it.
             None if is_back_after_restart(view, witness) => None,
-            None => cannot_attach(view, witness).map(|why| format!("{witness} is stuck: {why}")),
+            None => cannot_attach(view, witness).map(|why| Isolation::CannotAttach(witness, why)),
         };
-        let cuts: Option<Vec<String>> = witnesses.map(blocker).collect();
+        let cuts: Option<Vec<Isolation<'a>>> = witnesses.map(blocker).collect();
         cuts?.pop().filter(|_| !view.allows_unprotected())
     };
-    let Some(why) = base_forecast.successor.as_ref().and_then(isolation) else {
+    let Some(why) = base_forecast.successor.and_then(isolation) else {
         return base_forecast;
     };
     let next = alternatives(view)
         .into_iter()
         .find(|(node, _)| isolation(node).is_none() && cannot_attach(view, node).is_none());
     let note = match next {
-        Some((node, _)) => format!("{node} would take over after a few seconds: {why}"),
-        None => format!("no replica could acknowledge the next primary's writes: {why}"),
+        Some((node, _)) => ForecastNote::TakesOverAfterRetry(node, why),
+        None => ForecastNote::SuccessorIsolated(why),
     };
     Forecast {
-        successor: next.map(|(node, _)| node.clone()),
+        successor: next.map(|(node, _)| node),
         backlog: next.map_or(0, |(_, facts)| facts.applied.missing(&facts.received)),
         applying: next.map_or(Duration::ZERO, |(node, facts)| apply_time(view, node, facts)),
         note,
@@ -106,7 +107,7 @@ fn account_for_partitions(view: &View<'_>, base_forecast: Forecast) -> Forecast 
 }
 
 /// The forecast without regard to pauses, network partitions and failed promotions.
-pub(crate) fn base_forecast(view: &View<'_>) -> Forecast {
+pub(crate) fn base_forecast<'a>(view: &View<'a>) -> Forecast<'a> {
     let silence_threshold = view.state.primary.as_ref().map(|primary| view.threshold(primary));
     let restarted = view.others().find(|node| is_back_after_restart(view, node));
     let found = match (successor(view, false), restarted) {
@@ -114,52 +115,40 @@ pub(crate) fn base_forecast(view: &View<'_>) -> Forecast {
         (found, _) => found.map(|best| (best, None)),
     };
     match found {
-        Ok(((node, facts), hung)) => {
-            let mut note = format!("{node} holds {} and would take over", facts.received);
-            if let Some(hung) = hung {
-                note.push_str(&format!(
-                    ", after a few seconds: the server of {hung} hangs, and must be restarted to acknowledge"
-                ));
-            }
-            if let Some(obstacle) = obstacle(view, node, facts) {
-                note.push_str(&format!(", but not at once: that waits for {obstacle}"));
-            }
-            if let Some((witness, error)) = stopped_witness(view, node) {
-                note.push_str(&format!(
-                    ", but may not open until the old primary is back: only {witness} could acknowledge, and it has stopped receiving ({error})"
-                ));
-            }
-            let reports = view.state.primary.iter().filter_map(|primary| view.report(primary));
-            if let Some(found) = reports
-                .flat_map(|it| &it.findings)
-                .find(|it| it.code == FindingCode::TableOwnAltered)
-            {
-                note.push_str(&format!(", but {}", found.problem));
-            }
-            if let Some(why) = unreachable(view, node) {
-                note.push_str(&format!(", but most routers cannot connect to it at {why}"));
-            }
-            if let Some(local_change) = &facts.local_change {
-                note.push_str(&format!(
-                    ", as the last resort after half a minute: only this node {local_change}"
-                ));
-            }
-            Forecast {
-                note,
-                successor: Some(node.clone()),
-                backlog: facts.applied.missing(&facts.received),
-                applying: apply_time(view, node, facts),
-                silence_threshold,
-            }
-        }
-        Err(note) => Forecast {
+        Ok(((node, facts), hung)) => Forecast {
+            successor: Some(node),
+            backlog: facts.applied.missing(&facts.received),
+            applying: apply_time(view, node, facts),
+            note: ForecastNote::TakesOver {
+                node,
+                received: &facts.received,
+                caveats: caveats(view, node, facts, hung),
+            },
+            silence_threshold,
+        },
+        Err(why) => Forecast {
             successor: None,
             backlog: 0,
             applying: Duration::ZERO,
-            note,
+            note: ForecastNote::NoSuccessor(why),
             silence_threshold,
         },
     }
+}
+
+/// What would delay or endanger the promotion of `node`. `hung` is a server that must be restarted to acknowledge.
+fn caveats<'a>(view: &View<'a>, node: &'a NodeId, facts: &'a ServerFacts, hung: Option<&'a NodeId>) -> Vec<Caveat<'a>> {
+    let primary = view.state.primary.as_ref().and_then(|primary| view.report(primary));
+    let altered = primary.and_then(|report| report.finding(FindingCode::TableOwnAltered));
+    let caveats = [
+        hung.map(Caveat::AcknowledgerHangs),
+        obstacle(view, node, facts).map(Caveat::NotReady),
+        stopped_witness(view, node).map(|(witness, error)| Caveat::AcknowledgerStopped(witness, error)),
+        altered.map(Caveat::OwnTableAltered),
+        unreachable(view, node).map(Caveat::UnreachableForRouters),
+        facts.local_change.as_deref().map(Caveat::LocalChange),
+    ];
+    caveats.into_iter().flatten().collect()
 }
 
 /// A replica and its error, if every replica that could acknowledge for `successor` has stopped receiving. The
@@ -179,7 +168,7 @@ fn stopped_witness<'a>(view: &View<'a>, successor: &NodeId) -> Option<(&'a NodeI
 
 /// Why a new epoch could not get a primary, if so. A candidate that never opened counts as a possible primary or
 /// replica.
-pub(crate) fn no_successor_reason(view: &View<'_>) -> Option<String> {
+pub(crate) fn no_successor_reason<'a>(view: &View<'a>) -> Option<NoSuccessor<'a>> {
     let elected = view.state.phase == Phase::Elected;
     let found = if returns_as_replica(view) {
         best(view, elected)
@@ -188,15 +177,15 @@ pub(crate) fn no_successor_reason(view: &View<'_>) -> Option<String> {
     };
     match found {
         Err(why) => Some(why),
-        Ok((node, facts)) if !elected && facts.local_change.is_some() && !is_away(view) => Some(format!(
-            "only {node} is left, whose data differ: the primary has some seconds to recover"
-        )),
+        Ok((node, facts)) if !elected && facts.local_change.is_some() && !is_away(view) => {
+            Some(NoSuccessor::OnlyLocallyChanged(node))
+        }
         // Even the best candidate could not finish its promotion, and the primary may still be alive.
         Ok((node, facts)) if !elected => matches!(
             readiness(view, node, facts),
             Readiness::MissingPrivilege | Readiness::ApplierFailed
         )
-        .then(|| obstacle(view, node, facts))
+        .then(|| obstacle(view, node, facts).map(NoSuccessor::CannotOpen))
         .flatten(),
         Ok(_) => None,
     }
@@ -241,32 +230,36 @@ fn participants<'a>(view: &View<'a>, include_primary: bool) -> impl Iterator<Ite
 }
 
 /// The best candidate for the next epoch, whether or not a replica could acknowledge its writes.
-fn best<'a>(view: &View<'a>, include_primary: bool) -> Result<(&'a NodeId, &'a ServerFacts), String> {
-    let full = |node: &NodeId| Some(format!("{node}: {}", view.bad_disk(node)?));
+fn best<'a>(view: &View<'a>, include_primary: bool) -> Result<(&'a NodeId, &'a ServerFacts), NoSuccessor<'a>> {
+    let full = |node| Some(NoSuccessor::NoWritableCandidate(node, view.bad_disk(node)?));
     let first = successors(view, include_primary)?.first().copied();
-    first.ok_or_else(|| no_candidate_message(participants(view, include_primary).find_map(full)))
+    first.ok_or_else(|| {
+        participants(view, include_primary)
+            .find_map(full)
+            .unwrap_or(NoSuccessor::NoCandidate)
+    })
 }
 
-fn successor<'a>(view: &View<'a>, include_primary: bool) -> Result<(&'a NodeId, &'a ServerFacts), String> {
+fn successor<'a>(view: &View<'a>, include_primary: bool) -> Result<(&'a NodeId, &'a ServerFacts), NoSuccessor<'a>> {
     let best = best(view, include_primary)?;
     let witness =
         participants(view, include_primary).any(|node| node != best.0 && available_facts(view, node).is_some());
     if !witness && !view.allows_unprotected() {
-        return Err(format!(
-            "{} could become primary, but no replica could acknowledge its writes until another node is back, the old primary or a replica",
-            best.0
-        ));
+        return Err(NoSuccessor::NoAcknowledger(best.0));
     }
     Ok(best)
 }
 
 /// All candidates for the next epoch, best first, or why the ack set could not prove any of them safe.
-fn successors<'a>(view: &View<'a>, include_primary: bool) -> Result<Vec<(&'a NodeId, &'a ServerFacts)>, String> {
+fn successors<'a>(
+    view: &View<'a>,
+    include_primary: bool,
+) -> Result<Vec<(&'a NodeId, &'a ServerFacts)>, NoSuccessor<'a>> {
     if !matches!(view.state.phase, Phase::Elected | Phase::Open) {
-        return Err(format!("there is no primary in epoch {}", view.epoch()));
+        return Err(NoSuccessor::NoPrimary(view.epoch()));
     }
     if view.state.ack_set.is_empty() {
-        return Err("the ack set is empty: only the primary holds what it acknowledges".to_owned());
+        return Err(NoSuccessor::AckSetEmpty);
     }
     let mut floors = Vec::new();
     for member in view.state.ack_set.keys() {
@@ -286,11 +279,6 @@ fn successors<'a>(view: &View<'a>, include_primary: bool) -> Result<Vec<(&'a Nod
     Ok(fit)
 }
 
-fn no_candidate_message(bad_disk: Option<String>) -> String {
-    let why = "no eligible node holds everything that may have been acknowledged";
-    bad_disk.map_or_else(|| why.to_owned(), |disk| format!("{why} and can take writes ({disk})"))
-}
-
 /// The facts of a node that could be promoted or acknowledge now. That excludes a failed disk and a hung server.
 pub(crate) fn available_facts<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
     consistent_facts(view, node).filter(|_| view.stuck(node).is_none())
@@ -303,31 +291,25 @@ fn consistent_facts<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ServerFact
 }
 
 /// A member of the ack set that could be revoked and vouch now.
-fn vouching_member<'a>(view: &View<'a>, member: &NodeId) -> Result<&'a ServerFacts, String> {
-    let report = view.fresh(member).ok_or_else(|| {
-        format!(
-            "{member} may hold acknowledged writes and is silent for {}",
-            ms(view.silence(member))
-        )
-    })?;
+fn vouching_member<'a>(view: &View<'a>, member: &'a NodeId) -> Result<&'a ServerFacts, NoSuccessor<'a>> {
+    let report = view
+        .fresh(member)
+        .ok_or_else(|| NoSuccessor::MemberSilent(member, view.silence(member)))?;
     if view.state.ack_set.get(member) != Some(&report.incarnation) {
-        return Err(format!(
-            "{member} may have held acknowledged writes, but its data directory was replaced"
-        ));
+        return Err(NoSuccessor::MemberDirectoryReplaced(member));
     }
-    let facts =
-        facts(report).ok_or_else(|| format!("{member} may hold acknowledged writes and its server does not run"))?;
+    let facts = facts(report).ok_or(NoSuccessor::MemberDown(member))?;
     if let Some(why) = view.hangs(member) {
-        return Err(format!("{member} may hold acknowledged writes, and {why}"));
+        return Err(NoSuccessor::MemberHangs(member, why));
     }
     if !report.vouch {
-        return Err(format!("{member} cannot confirm its received position"));
+        return Err(NoSuccessor::MemberCannotVouch(member));
     }
     Ok(facts)
 }
 
 /// The node that could become primary without a replica to acknowledge, when there is no working primary.
-pub(crate) fn standalone_candidate<'a>(view: &View<'a>) -> Result<&'a NodeId, String> {
+pub(crate) fn standalone_candidate<'a>(view: &View<'a>) -> Result<&'a NodeId, NoSuccessor<'a>> {
     let applies = |facts: &ServerFacts| facts.apply_failure.is_none() || facts.applied.covers(&facts.received);
     let holds = |node: &&NodeId| {
         let facts = view.fresh(node).and_then(facts);
@@ -340,11 +322,7 @@ pub(crate) fn standalone_candidate<'a>(view: &View<'a>) -> Result<&'a NodeId, St
         Phase::Revoking => {
             let grounds = safety_proofs(view);
             if grounds.holding.is_empty() {
-                return Err(format!(
-                    "acknowledged writes could be lost: epoch {} waits for {}",
-                    view.epoch(),
-                    grounds.missing.join("; ")
-                ));
+                return Err(NoSuccessor::NoSafetyProof(view.epoch(), grounds.missing));
             }
             // A crashed primary may have had more transactions than it has after its restart.
             let reaches = |node: &&NodeId, proof: &SafetyProof| {
@@ -356,10 +334,7 @@ pub(crate) fn standalone_candidate<'a>(view: &View<'a>) -> Result<&'a NodeId, St
         }
         Phase::Elected => match &view.state.primary {
             Some(elected) if view.fresh(elected).is_none() => {
-                return Err(format!(
-                    "{elected} is elected for epoch {} but does not report",
-                    view.epoch()
-                ));
+                return Err(NoSuccessor::ElectedSilent(elected, view.epoch()));
             }
             elected => elected.as_ref(),
         },
@@ -370,5 +345,5 @@ pub(crate) fn standalone_candidate<'a>(view: &View<'a>) -> Result<&'a NodeId, St
             .find(|(_, facts)| applies(facts))
             .map(|(node, _)| *node),
     };
-    found.ok_or_else(|| "no reachable node has and can apply all writes that may have been acknowledged".to_owned())
+    found.ok_or(NoSuccessor::NoneCanApply)
 }

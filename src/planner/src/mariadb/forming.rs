@@ -7,8 +7,9 @@ use quorate_model::mariadb::{Evidence, Task};
 use quorate_model::{Cause, Change, Epoch, NodeId};
 
 use super::draft::Draft;
+use super::explain::{Action, EpochFact, FormingWait, Reason, Wait};
 use super::seed;
-use super::view::{View, facts, ms};
+use super::view::{View, facts};
 
 /// Starts all nodes behind the boot gate, and begins the first epoch once each is empty or holds the seed.
 pub(crate) fn form(view: &View<'_>, draft: &mut Draft) {
@@ -18,13 +19,13 @@ pub(crate) fn form(view: &View<'_>, draft: &mut Draft) {
     match &found {
         Ok(Some((seed, _))) => seed::distribute(view, *seed, draft),
         Ok(None) => {}
-        Err(why) => missing.push(why.clone()),
+        Err(why) => missing.push(FormingWait::Seed(*why)),
     }
     let is_seeded = found != Ok(None);
     for node in view.spec.nodes.keys() {
         // Any other order would cancel a copy, for example while a new leader has no report from its source yet.
         if view.report(node).is_some() && view.copying(node).is_none() && !draft.orders.contains_key(node) {
-            draft.order(node, Task::Revoke, "no primary yet: starts read-only and waits");
+            draft.order(node, Task::Revoke, Reason::AwaitsFirstPrimary);
         }
         match check_initial_state(view, node, is_seeded) {
             Ok(seen) => evidence.push(seen),
@@ -33,20 +34,21 @@ pub(crate) fn form(view: &View<'_>, draft: &mut Draft) {
     }
     let has_eligible_node = view.spec.nodes.values().any(|spec| spec.priority > 0);
     if !has_eligible_node {
-        missing.push("every declared node has priority 0: none can become primary".to_owned());
+        missing.push(FormingWait::AllPriorityZero);
     }
     if view.spec.nodes.len() < 2 && !view.allows_unprotected() {
-        missing.push("only one node is declared: no replica could acknowledge its writes".to_owned());
+        missing.push(FormingWait::SingleNode);
     }
     if !missing.is_empty() {
-        draft.hold("first primary", missing.join("; "), None);
+        draft.hold(Action::FirstPrimary, Wait::Forming(missing), None);
         return;
     }
-    let content = if is_seeded { "has the adopted data" } else { "empty" };
-    draft.because(
-        "cluster",
-        format!("every declared node is up and {content}: the first epoch begins"),
-    );
+    let reason = if is_seeded {
+        Reason::AllNodesSeeded
+    } else {
+        Reason::AllNodesEmpty
+    };
+    draft.because("cluster", reason);
     draft.change(Change::Begin {
         epoch: Epoch::ZERO.next(),
         cause: Cause::Bootstrap,
@@ -54,35 +56,31 @@ pub(crate) fn form(view: &View<'_>, draft: &mut Draft) {
     });
 }
 
-fn check_initial_state(view: &View<'_>, node: &NodeId, is_seeded: bool) -> Result<Evidence, String> {
+fn check_initial_state<'a>(view: &View<'a>, node: &'a NodeId, is_seeded: bool) -> Result<Evidence, FormingWait<'a>> {
     let Some(report) = view.fresh(node) else {
         return Err(if view.report(node).is_some() {
-            format!("{node}, silent for {}", ms(view.silence(node)))
+            FormingWait::Silent(node, view.silence(node))
         } else {
-            format!("{node}, which has not reported yet")
+            FormingWait::NeverReported(node)
         });
     };
     if is_seeded && (report.pristine || view.state.rebuilds.contains_key(node)) {
-        return Err(format!("{node} to receive the adopted data"));
+        return Err(FormingWait::SeedCopy(node));
     }
     let Some(facts) = facts(report) else {
-        return Err(format!("the server of {node} to start read-only"));
+        return Err(FormingWait::ServerStart(node));
     };
     let is_empty = report.pristine && facts.binlog_state.is_empty() && facts.applied.is_empty();
     if !is_empty && seed::held_by(view, node).is_none() {
-        return Err(format!(
-            "an operator: supervisors with empty logs found data on {node} ({}); restore their Raft logs, or empty all nodes \
-             and start from the newest data directory with `quorate adopt --datadir`",
-            facts.applied
-        ));
+        return Err(FormingWait::UnexpectedData(node, &facts.applied));
     }
     if !view.known_directory(report) {
-        return Err(format!("the data directory of {node} to be registered"));
+        return Err(FormingWait::Registration(node));
     }
-    let content = if is_empty {
-        "never written to"
+    let fact = if is_empty {
+        EpochFact::StartedEmpty
     } else {
-        "holds the adopted data"
+        EpochFact::StartedWithSeed
     };
-    Ok(Evidence::new(node, format!("running read-only, {content}")))
+    Ok(Evidence::new(node, fact))
 }

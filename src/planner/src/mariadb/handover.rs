@@ -10,10 +10,11 @@ use quorate_model::mariadb::{Evidence, EvidenceCode};
 use quorate_model::{Cause, Change, NodeId, legacy};
 
 use super::draft::Draft;
+use super::explain::{Action, EpochFact, Reason, SwitchoverCause, Wait};
 use super::reachability::{UNREACHABLE_GRACE, is_reachable_alternative, silent_router, unreachable, unreachable_since};
 use super::switchover::precheck;
 use super::versions::{older, outdated};
-use super::view::{View, ms};
+use super::view::View;
 
 /// The longer wait if the new primary is unreachable too. The routers are then the likely cause, and repeated
 /// switchovers would not help.
@@ -27,29 +28,29 @@ pub(crate) fn on_planned_stop(view: &View<'_>, draft: &mut Draft) {
     if !view.fresh(primary).is_some_and(|report| report.wants_handover) {
         return;
     }
-    let what = format!("handover of {primary}, which is shutting down");
+    let what = Action::HandoverOnStop(primary);
     if view.state.paused.is_some() {
-        draft.hold(what, "resume: the cluster is paused", None);
+        draft.hold(what, Wait::Resume, None);
         return;
     }
     match precheck(view, None) {
         // A target that is also stopping would need another switchover at once.
         Ok(target) if view.report(target).is_some_and(|report| report.wants_handover) => {
-            draft.hold(what, "a successor that is not shutting down itself", None);
+            draft.hold(what, Wait::SuccessorThatStays, None);
         }
         Ok(target) => {
-            let why = format!("{primary} is shutting down; {target} is caught up");
-            draft.because(primary, why.clone());
+            let why = EpochFact::PrimaryStopping { primary, target };
+            draft.because(primary, Reason::Observed(why));
             draft.change(Change::Begin {
                 epoch: view.epoch().next(),
                 cause: Cause::Switchover {
                     target: None,
-                    why: format!("planned stop of {primary}"),
+                    why: SwitchoverCause::PlannedStop(primary).into(),
                 },
                 evidence: vec![Evidence::new(primary, why)],
             });
         }
-        Err(refused) => draft.hold(what, format!("this to be fixed: {}", refused.why), None),
+        Err(refused) => draft.hold(what, Wait::SwitchoverPrecheck(refused), None),
     }
 }
 
@@ -75,15 +76,13 @@ pub(crate) fn to_older_version(view: &View<'_>, draft: &mut Draft) {
     if leaving || is_cut_off || precheck(view, Some(target)).is_err() {
         return;
     }
-    let why = format!(
-        "{target} has caught up, and its server is older than that of {primary}: it is the primary until it is upgraded"
-    );
-    draft.because(target, why.clone());
+    let why = EpochFact::OlderReplicaCaughtUp { target, primary };
+    draft.because(target, Reason::Observed(why));
     draft.change(Change::Begin {
         epoch: view.epoch().next(),
         cause: Cause::Switchover {
             target: Some(target.clone()),
-            why: format!("the server of {target} is older"),
+            why: SwitchoverCause::OlderVersion(target).into(),
         },
         evidence: vec![Evidence::new(target, why)],
     });
@@ -103,16 +102,14 @@ pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
     }
     let Some(since) = unreachable_since(view, primary) else {
         if let Some(router) = silent_router(view, primary) {
-            let what = format!("handover, since no reporting router can connect to {primary}");
-            let grace_period = ms(view.policy().router_patience);
-            let waiting = format!(
-                "router {router}, which may still write there and is forgotten after {grace_period} of silence; or `quorate switchover`"
-            );
+            let what = Action::HandoverDespiteSilentRouter(primary);
+            let grace_period = view.policy().router_patience;
+            let waiting = Wait::SilentRouter(router, grace_period);
             draft.hold(what, waiting, None);
         }
         return;
     };
-    let why = format!("no router can connect to {primary}");
+    let why = SwitchoverCause::Unreachable(primary);
     let code = EvidenceCode::PrimaryUnreachable;
     let again = view.state.history.back().is_some_and(|epoch| {
         matches!(epoch.cause, Cause::Switchover { .. }) && epoch.evidence.iter().any(|it| it.code() == Some(code))
@@ -123,7 +120,7 @@ pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
         UNREACHABLE_GRACE
     };
     let due = since.after(grace_period);
-    let what = format!("handover, since {why}");
+    let what = Action::HandoverToReachable(primary);
     let target = precheck(view, None).map(|best| {
         let eligible = view.others().filter(|node| precheck(view, Some(node)).is_ok());
         once(best)
@@ -131,18 +128,18 @@ pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
             .find(|node| is_reachable_alternative(view, node))
     });
     match target {
-        _ if view.state.paused.is_some() => draft.hold(what, "resume: the cluster is paused", None),
-        Err(refused) => draft.hold(what, format!("this to be fixed: {}", refused.why), None),
-        Ok(None) => draft.hold(what, "a replica that the routers reach", None),
-        Ok(_) if view.now < due => draft.hold(what, "the grace period for transient faults", Some(due)),
+        _ if view.state.paused.is_some() => draft.hold(what, Wait::Resume, None),
+        Err(refused) => draft.hold(what, Wait::SwitchoverPrecheck(refused), None),
+        Ok(None) => draft.hold(what, Wait::ReachableReplica, None),
+        Ok(_) if view.now < due => draft.hold(what, Wait::TransientFaultGrace, Some(due)),
         Ok(Some(target)) => {
-            let fact = format!("{why} ({})", unreachable(view, primary).unwrap_or_default());
-            draft.because(primary, format!("{fact}: {target} takes over"));
+            let fact = EpochFact::PrimaryUnreachable(primary, unreachable(view, primary).unwrap_or_default());
+            draft.because(primary, Reason::HandsOver(fact, target));
             draft.change(Change::Begin {
                 epoch: view.epoch().next(),
                 cause: Cause::Switchover {
                     target: Some(target.clone()),
-                    why: legacy::evidence_text(code, why),
+                    why: legacy::evidence_text(code, why.into()),
                 },
                 evidence: vec![Evidence::new(primary, fact).with_code(code, view.state)],
             });

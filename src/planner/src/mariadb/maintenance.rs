@@ -9,6 +9,7 @@ use quorate_model::mariadb::{EmptyAckSet, Evidence, Observations, Phase, State};
 use quorate_model::{Cause, Change, Moment, NodeId};
 
 use super::draft::Draft;
+use super::explain::{Action, EpochFact, MaintenanceEffect, Reason, Refusal, SwitchoverCause, Wait};
 use super::refused::Refused;
 use super::stream::receives;
 use super::switchover::precheck;
@@ -32,65 +33,52 @@ pub fn maintenance_precheck(
     on: bool,
 ) -> Result<Vec<String>, Refused> {
     let Some(view) = View::new(state, seen, now).filter(|view| view.spec.nodes.contains_key(node)) else {
-        return Err(Refused::new(
-            format!("node `{node}` is not declared"),
-            "name a node that `quorate status` lists",
-        ));
+        return Err(Refusal::NodeNotDeclared(node).into());
     };
     if !state.supports_maintenance() {
-        return Err(Refused::new(
-            format!(
-                "maintenance mode needs log format 3, and format {} is in use",
-                state.format
-            ),
-            "upgrade all supervisors and wait for the rollback window to end",
-        ));
+        return Err(Refusal::LogFormatTooOld(state.format).into());
     }
     if view.in_maintenance(node) == on {
-        let condition = if on { "already" } else { "not" };
-        return Err(Refused::new(
-            format!("{node} is {condition} in maintenance"),
-            "`quorate status` shows the nodes in maintenance",
-        ));
+        let refusal = if on {
+            Refusal::AlreadyInMaintenance(node)
+        } else {
+            Refusal::NotInMaintenance(node)
+        };
+        return Err(refusal.into());
     }
-    if on {
-        enter(&view, node)
+    let effects = if on {
+        enter(&view, node)?
     } else {
-        Ok(vec![format!("allow reads, promotion and automatic rebuilds on {node}")])
-    }
+        vec![MaintenanceEffect::ReturnsToService(node)]
+    };
+    Ok(effects.into_iter().map(String::from).collect())
 }
 
-fn enter(view: &View<'_>, node: &NodeId) -> Result<Vec<String>, Refused> {
+fn enter<'a>(view: &View<'a>, node: &'a NodeId) -> Result<Vec<MaintenanceEffect<'a>>, Refusal<'a>> {
     let is_open = |primary: &&NodeId| view.state.phase == Phase::Open && view.fresh(primary).and_then(facts).is_some();
     let Some(primary) = view.state.primary.as_ref().filter(is_open) else {
-        return Err(Refused::new(
-            format!("no primary is serving, and the failover may need {node}"),
-            "retry when a primary is open; `quorate explain` shows what the failover waits for",
-        ));
+        return Err(Refusal::FailoverMayNeedNode(node));
     };
     let replicas = remaining_replicas(view, primary, node)?;
-    let mut lines = Vec::new();
+    let mut effects = Vec::new();
     if node == primary {
-        lines.push(format!("switch over from {node} to {}", successor(view)?));
+        effects.push(MaintenanceEffect::Switchover {
+            node,
+            target: successor(view)?,
+        });
     }
-    lines.push(format!("stop routing reads to {node}"));
-    lines.push(format!(
-        "suspend automatic rebuilds of {node}, and promote it only as a last resort"
-    ));
+    effects.push(MaintenanceEffect::NoReads(node));
+    effects.push(MaintenanceEffect::NoRebuildOrPromotion(node));
     match replicas {
-        0 => lines.push(format!(
-            "while {node} is stopped, writes have one copy (`empty_ack_set: degrade`)"
-        )),
-        1 if !view.allows_unprotected() => {
-            lines.push(format!("while {node} is stopped, losing another node stops writes"))
-        }
+        0 => effects.push(MaintenanceEffect::WritesUnprotected(node)),
+        1 if !view.allows_unprotected() => effects.push(MaintenanceEffect::NoSpareReplica(node)),
         _ => {}
     }
-    Ok(lines)
+    Ok(effects)
 }
 
 /// How many replicas could still acknowledge writes if `node` and all nodes in maintenance were stopped.
-fn remaining_replicas(view: &View<'_>, primary: &NodeId, node: &NodeId) -> Result<usize, Refused> {
+fn remaining_replicas<'a>(view: &View<'a>, primary: &'a NodeId, node: &'a NodeId) -> Result<usize, Refusal<'a>> {
     let stays = |other: &NodeId| other != node && !view.in_maintenance(other);
     let acknowledges = |other: &NodeId| {
         view.state.ack_set.contains_key(other)
@@ -109,27 +97,18 @@ fn remaining_replicas(view: &View<'_>, primary: &NodeId, node: &NodeId) -> Resul
         2
     };
     if left < needed {
-        return Err(Refused::new(
-            format!("stopping {node} would stop writes (healthy nodes left in service: {left}, required: {needed})"),
-            "restore or add a replica and wait until it is in the ack set, or end another node's maintenance",
-        ));
+        return Err(Refusal::WouldStopWrites { node, left, needed });
     }
     Ok(left - 1)
 }
 
-fn successor<'a>(view: &View<'a>) -> Result<&'a NodeId, Refused> {
+fn successor<'a>(view: &View<'a>) -> Result<&'a NodeId, Refusal<'a>> {
     if view.state.paused.is_some() {
-        return Err(Refused::new(
-            "the cluster is paused, so the primary cannot switch over",
-            "run `quorate resume`",
-        ));
+        return Err(Refusal::Paused);
     }
     let target = precheck(view, None)?;
     if view.report(target).is_some_and(|report| report.wants_handover) {
-        return Err(Refused::new(
-            format!("the best replica, {target}, is shutting down"),
-            "retry when it has stopped or restarted",
-        ));
+        return Err(Refusal::TargetStopping(target));
     }
     Ok(target)
 }
@@ -146,21 +125,21 @@ pub(crate) fn switch_away(view: &View<'_>, draft: &mut Draft) {
     {
         return;
     }
-    let what = format!("switchover from {primary}, which is in maintenance");
+    let what = Action::SwitchoverForMaintenance(primary);
     let retry_at = view.seen.phase_since.after(RETRY_AFTER);
     match remaining_replicas(view, primary, primary).and_then(|_| successor(view)) {
-        Err(refused) => draft.hold(what, format!("a successor: {}; {}", refused.why, refused.hint), None),
+        Err(refused) => draft.hold(what, Wait::MaintenanceSuccessor(refused), None),
         Ok(_) if last_promotion_failed(view) && view.now < retry_at => {
-            draft.hold(what, "the retry delay after a failed promotion", Some(retry_at));
+            draft.hold(what, Wait::PromotionRetryDelay, Some(retry_at));
         }
         Ok(target) => {
-            let fact = format!("{primary} is in maintenance; {target} is caught up");
-            draft.because(primary, fact.clone());
+            let fact = EpochFact::PrimaryInMaintenance { primary, target };
+            draft.because(primary, Reason::Observed(fact));
             draft.change(Change::Begin {
                 epoch: view.epoch().next(),
                 cause: Cause::Switchover {
                     target: None,
-                    why: format!("maintenance of {primary}"),
+                    why: SwitchoverCause::Maintenance(primary).into(),
                 },
                 evidence: vec![Evidence::new(primary, fact)],
             });
@@ -188,8 +167,8 @@ pub(crate) fn delays_election(view: &View<'_>, best: &NodeId, draft: &mut Draft)
     let delays = view.in_maintenance(best) && view.time_in_phase() < ELECTION_WAIT && view.others().any(is_pending);
     if delays {
         draft.hold(
-            format!("election of {best}, which is in maintenance"),
-            "the positions of the other replicas",
+            Action::ElectionInMaintenance(best),
+            Wait::OtherPositions,
             Some(view.seen.phase_since.after(ELECTION_WAIT)),
         );
     }

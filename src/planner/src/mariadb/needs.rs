@@ -6,15 +6,15 @@
 
 use std::time::Duration;
 
-use quorate_model::legacy::brief_reason;
 use quorate_model::mariadb::{
     AgentReport, ExitKind, FaultKind, IoThread, PersistentFault, Phase, ServerFacts, ServerState, StuckCode,
 };
 use quorate_model::{Moment, NodeId};
 
 use super::diverged::diverged;
+use super::explain::RebuildCause;
 use super::versions::outdated;
-use super::view::{View, facts, ms};
+use super::view::{View, facts};
 
 /// A permanent error counts after this long, which covers several retries.
 const PERMANENT_ERROR_WAIT: Duration = Duration::from_secs(10);
@@ -49,8 +49,8 @@ const TRANSIENT_ERRORS: &[u32] = &[
 
 /// Why a node needs a rebuild.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct RebuildNeed {
-    pub(crate) why: String,
+pub(crate) struct RebuildNeed<'a> {
+    pub(crate) why: RebuildCause<'a>,
     /// The end of the grace period or backoff, if it is still running.
     pub(crate) until: Option<Moment>,
     /// Whether the wait is a backoff after a recent rebuild that did not help.
@@ -59,7 +59,7 @@ pub(crate) struct RebuildNeed {
 
 /// Why a replica needs a rebuild, if it does. This needs an open epoch, because the authoritative history is undecided
 /// before.
-pub(crate) fn rebuild_need(view: &View<'_>, node: &NodeId) -> Option<RebuildNeed> {
+pub(crate) fn rebuild_need<'a>(view: &View<'a>, node: &'a NodeId) -> Option<RebuildNeed<'a>> {
     if view.state.phase != Phase::Open || view.state.primary.as_ref() == Some(node) {
         return None;
     }
@@ -67,7 +67,7 @@ pub(crate) fn rebuild_need(view: &View<'_>, node: &NodeId) -> Option<RebuildNeed
     if let Some(why) = diverged(view, node) {
         let until = divergence_backoff(view, node).filter(|until| *until > view.now);
         return Some(RebuildNeed {
-            why,
+            why: RebuildCause::Diverged(why),
             until,
             backoff: until.is_some(),
         });
@@ -105,9 +105,13 @@ fn divergence_backoff(view: &View<'_>, node: &NodeId) -> Option<Moment> {
     Some(view.seen.replaced_at.get(node)?.after(wait))
 }
 
-/// Describes a fault that calls for a rebuild, and returns how long it must last first.
-fn classify_fault(view: &View<'_>, report: &AgentReport, fault: &PersistentFault) -> Option<(String, Duration)> {
-    let lasted = ms(view.now.since(fault.since));
+/// The cause of a fault that calls for a rebuild, and how long it must last first.
+fn classify_fault<'a>(
+    view: &View<'a>,
+    report: &'a AgentReport,
+    fault: &'a PersistentFault,
+) -> Option<(RebuildCause<'a>, Duration)> {
+    let lasted = view.now.since(fault.since);
     match (&fault.kind, &report.server) {
         (FaultKind::Replication { error }, ServerState::Running { facts, .. }) => {
             // A retry may be running, and a replica that has all the primary's transactions needs no rebuild.
@@ -119,10 +123,7 @@ fn classify_fault(view: &View<'_>, report: &AgentReport, fault: &PersistentFault
                 Some(number) if PERMANENT_ERRORS.contains(&number) => PERMANENT_ERROR_WAIT,
                 _ => UNKNOWN_ERROR_WAIT,
             };
-            Some((
-                format!("replication has been stopped for {lasted}: {}", error.brief()),
-                wait,
-            ))
+            Some((RebuildCause::ReplicationStopped(lasted, error), wait))
         }
         (FaultKind::Stuck { why }, _) if why.code == StuckCode::ApplierStopped => None,
         (FaultKind::Stuck { why }, ServerState::Running { facts, .. }) if is_behind_primary(view, facts) => {
@@ -132,20 +133,21 @@ fn classify_fault(view: &View<'_>, report: &AgentReport, fault: &PersistentFault
             } else {
                 UNKNOWN_ERROR_WAIT
             };
-            Some((format!("stuck for {lasted}: {}", brief_reason(why)), wait))
+            Some((RebuildCause::Stuck(lasted, why), wait))
         }
         (FaultKind::Starting { exit, .. }, ServerState::Down { .. } | ServerState::Starting)
             if exit.code == ExitKind::DataMissing =>
         {
-            Some((brief_reason(exit), PERMANENT_ERROR_WAIT))
+            Some((RebuildCause::DataMissing(exit), PERMANENT_ERROR_WAIT))
         }
         (FaultKind::Starting { failures, exit, .. }, ServerState::Down { .. } | ServerState::Starting)
             if *failures >= FAILED_STARTS =>
         {
-            let why = format!(
-                "its server exited {failures} times in a row during startup, for {lasted} ({})",
-                brief_reason(exit)
-            );
+            let why = RebuildCause::StartFails {
+                failures: *failures,
+                lasted,
+                exit,
+            };
             Some((why, FAILING_FOR))
         }
         _ => None,

@@ -11,7 +11,8 @@ use quorate_model::{Change, Moment, NodeId, OperationId, RouterId};
 
 use super::ackset;
 use super::draft::Draft;
-use super::view::{View, facts, ms};
+use super::explain::{Action, EpochFact, Reason, RebuildCause, Wait};
+use super::view::{View, facts};
 
 /// The order for the elected node.
 pub(crate) fn promote(view: &View<'_>, draft: &mut Draft) {
@@ -27,11 +28,11 @@ pub(crate) fn promote(view: &View<'_>, draft: &mut Draft) {
         ack_set: ackset::wanted(view),
         required: view.state.required.clone(),
     };
-    let does = match view.fresh(primary) {
-        Some(_) => "applies its relay log, enables semi-sync, writes the epoch row",
-        None => "it is unreachable, and gets this order when it reconnects",
+    let reason = match view.fresh(primary) {
+        Some(_) => Reason::Promotes(view.epoch()),
+        None => Reason::PromotesOnReconnect(view.epoch()),
     };
-    draft.order(primary, task, format!("elected for epoch {}: {does}", view.epoch()));
+    draft.order(primary, task, reason);
 }
 
 /// Opens the epoch once its first transaction is acknowledged and no reader of the old primary is left.
@@ -44,40 +45,30 @@ pub(crate) fn open(view: &View<'_>, draft: &mut Draft) {
     else {
         return;
     };
-    let what = format!("opening of epoch {} on {primary}", view.epoch());
+    let what = Action::Opening(view.epoch(), primary);
     let progress = view.report(primary).map(|report| &report.progress);
     let Some(Progress::Ready { epoch, barrier }) = progress else {
-        let doing = match progress {
-            Some(Progress::Busy { doing, .. }) => format!(": {doing}"),
-            Some(Progress::Stuck { why, .. }) => format!(", which is stuck: {why}"),
-            _ => String::new(),
+        let waiting = match progress {
+            Some(Progress::Busy { doing, .. }) => Wait::EpochRowWhileBusy(primary, doing),
+            Some(Progress::Stuck { why, .. }) => Wait::EpochRowWhileStuck(primary, why),
+            _ => Wait::EpochRow(primary),
         };
-        draft.hold(what, format!("the acknowledged epoch row of {primary}{doing}"), None);
+        draft.hold(what, waiting, None);
         return;
     };
     if *epoch != view.epoch() {
-        draft.hold(what, format!("the epoch row of epoch {}", view.epoch()), None);
+        draft.hold(what, Wait::CurrentEpochRow(view.epoch()), None);
         return;
     }
     if !epoch_row_is_replicated(view, barrier) {
-        draft.hold(
-            what,
-            format!("a member of the ack set to hold the epoch row {barrier}"),
-            None,
-        );
+        draft.hold(what, Wait::EpochRowReplicated(*barrier), None);
         return;
     }
     match read_fence(view, primary) {
         Ok(fence) => {
             rebuild_the_others(view, primary, draft);
-            let row = Evidence::new(primary, format!("epoch row {barrier} is acknowledged"));
-            draft.because(
-                primary,
-                format!(
-                    "ready: epoch row {barrier} is acknowledged; reads are fenced: {}",
-                    fence.fact
-                ),
-            );
+            let row = Evidence::new(primary, EpochFact::EpochRowAcknowledged(*barrier));
+            draft.because(primary, Reason::Opens(*barrier, &fence));
             draft.change(Change::Open {
                 epoch: view.epoch(),
                 barrier: *barrier,
@@ -112,46 +103,40 @@ fn rebuild_the_others(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
     };
     for (node, record) in &view.state.nodes {
         if node != primary && !view.state.rebuilds.contains_key(node) {
-            let why = format!("{primary} is the primary and alone {local_change}");
-            draft.because(node, why.clone());
+            let why = RebuildCause::PrimaryHasLocalChange(primary, local_change);
+            draft.because(node, Reason::RebuildRequired(why));
             draft.change(Change::RebuildBegan {
                 node: node.clone(),
                 incarnation: record.incarnation.clone(),
                 source: Some(primary.clone()),
                 unprotected: false,
                 accept_loss: false,
-                why,
+                why: why.into(),
             });
         }
     }
 }
 
 /// Returns evidence that no router can still read from the old primary, or the missing condition and its deadline.
-fn read_fence(view: &View<'_>, primary: &NodeId) -> Result<Evidence, (String, Moment)> {
+fn read_fence<'a>(view: &View<'a>, primary: &'a NodeId) -> Result<Evidence, (Wait<'a>, Moment)> {
     let Some(old) = view.state.deposed.as_ref() else {
-        return Ok(Evidence::new("planner", "there was no previous primary"));
+        return Ok(Evidence::new("planner", EpochFact::NoOldPrimary));
     };
     if old == primary {
-        return Ok(Evidence::new(old, "it remains primary: there is no other old primary"));
+        return Ok(Evidence::new(old, EpochFact::SamePrimary));
     }
     if view.policy().read_fence == ReadFence::Bounded {
-        return Ok(Evidence::new(
-            "planner",
-            "the policy does not wait for readers of the old primary",
-        ));
+        return Ok(Evidence::new("planner", EpochFact::BoundedReadFence));
     }
     if let Some(report) = view.report(old)
         && report.fenced >= view.epoch()
         && report.promised >= view.epoch()
     {
-        return Ok(Evidence::new(old, format!("fenced for epoch {}", report.fenced)));
+        return Ok(Evidence::new(old, EpochFact::Fenced(report.fenced)));
     }
     let unconfirmed = unconfirmed(view);
     if unconfirmed.as_ref().is_some_and(Vec::is_empty) {
-        return Ok(Evidence::new(
-            "routers",
-            format!("no connection of an epoch below {} is left", view.epoch()),
-        ));
+        return Ok(Evidence::new("routers", EpochFact::RoutersConfirmed(view.epoch())));
     }
     // A previous leader may have granted a lease until this one took over.
     let granted = view
@@ -162,20 +147,10 @@ fn read_fence(view: &View<'_>, primary: &NodeId) -> Result<Evidence, (String, Mo
     if view.now >= until {
         return Ok(Evidence::new(
             &view.seen.observer,
-            format!(
-                "every lease of the old primary has expired: none was granted for {}",
-                ms(view.now.since(granted))
-            ),
+            EpochFact::LeasesExpired(view.now.since(granted)),
         ));
     }
-    let routers = unconfirmed.map_or_else(String::new, |routers| {
-        let names: Vec<&str> = routers.iter().map(|router| router.as_str()).collect();
-        format!(", that of router {}", names.join(", "))
-    });
-    Err((
-        format!("confirmation from {old} that it serves no client{routers}, or the end of the lease"),
-        until,
-    ))
+    Err((Wait::ReadFence(old, unconfirmed.unwrap_or_default()), until))
 }
 
 /// The routers that may still have connections of a lower epoch; none if routers are not admitted by name. A reporting

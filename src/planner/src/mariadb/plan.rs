@@ -6,10 +6,11 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::mariadb::{Forecast, Observations, Phase, Plan, State, Task};
+use quorate_model::mariadb::{self as model, Observations, Phase, Plan, State, Task};
 use quorate_model::{Change, Moment, NodeId};
 
 use super::draft::Draft;
+use super::explain::{Action, Reason, Wait};
 use super::switchover::{self, Stage};
 use super::view::View;
 use super::{
@@ -22,11 +23,7 @@ use super::{
 pub fn plan(state: &State, seen: &Observations, now: Moment) -> Plan {
     let mut draft = Draft::new(state);
     let Some(view) = View::new(state, seen, now) else {
-        draft.hold(
-            "everything",
-            "the declaration of the cluster, which the first leader commits",
-            None,
-        );
+        draft.hold(Action::Everything, Wait::Declaration, None);
         return Plan {
             changes: draft.changes,
             orders: draft.orders,
@@ -36,7 +33,7 @@ pub fn plan(state: &State, seen: &Observations, now: Moment) -> Plan {
             held_back: draft.held_back,
             nodes: BTreeMap::new(),
             blocked: None,
-            forecast: Forecast::default(),
+            forecast: model::Forecast::default(),
         };
     };
     let lost_memory = log_is_stale(&view, &mut draft);
@@ -60,8 +57,8 @@ pub fn plan(state: &State, seen: &Observations, now: Moment) -> Plan {
         reasons: draft.reasons,
         held_back: draft.held_back,
         nodes: verdict::verdicts(&view),
-        blocked: service::blocked(&view),
-        forecast: forecast::forecast(&view),
+        blocked: service::blocked(&view).map(Into::into),
+        forecast: forecast::forecast(&view).into(),
     }
 }
 
@@ -85,14 +82,12 @@ fn log_is_stale(view: &View<'_>, draft: &mut Draft) -> bool {
         return false;
     };
     draft.hold(
-        "everything",
-        format!(
-            "the log to reach epoch {}, which {} has promised, beyond the agreed epoch {}; if it stays so, these supervisors \
-             were restored from an old state: restore the latest Raft logs",
-            report.promised,
-            report.node,
-            view.epoch()
-        ),
+        Action::Everything,
+        Wait::StaleLog {
+            promised: report.promised,
+            node: &report.node,
+            epoch: view.epoch(),
+        },
         None,
     );
     true
@@ -113,7 +108,7 @@ fn decide(view: &View<'_>, draft: &mut Draft) {
             if let Some(Stage::Abort { bound, why }) = switchover::stage(view)
                 && !elected
             {
-                switchover::abort(view, bound, &why, draft);
+                switchover::abort(view, bound, why, draft);
             }
         }
         Phase::Elected => {
@@ -175,6 +170,6 @@ fn serve(view: &View<'_>, draft: &mut Draft) {
             ack_set: ackset::wanted(view),
             routers: routers::wanted(view),
         };
-        draft.order(primary, task, format!("primary of the open epoch {}", view.epoch()));
+        draft.order(primary, task, Reason::Serves(view.epoch()));
     }
 }

@@ -3,7 +3,9 @@
 use quorate_model::NodeId;
 use quorate_model::mariadb::{Evidence, GtidSet, Progress, ServerState};
 
-use super::view::{View, facts, ms, revoked};
+use super::explain::{MissingProof, UnknownPosition};
+use super::proof_kind::ProofKind;
+use super::view::{View, facts, revoked};
 
 /// A proof that a node that covers all `floors` may be elected.
 #[derive(Debug, Clone)]
@@ -14,54 +16,41 @@ pub(crate) struct SafetyProof {
     pub(crate) evidence: Vec<Evidence>,
 }
 
-/// The kinds of proof, as described in the `safe` module.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ProofKind {
-    Revoked,
-    Dead,
-    Frozen,
-    LossAccepted,
-    Pristine,
-    Seeded,
-}
-
 /// The proofs that hold now, and the conditions that the others still lack.
 #[derive(Debug, Default)]
-pub(crate) struct SafetyProofs {
+pub(crate) struct SafetyProofs<'a> {
     pub(crate) holding: Vec<SafetyProof>,
-    pub(crate) missing: Vec<String>,
+    pub(crate) missing: Vec<MissingProof<'a>>,
 }
 
 /// The final position of an ack-set member, or why it is not known.
-pub(crate) fn member_position<'a>(view: &View<'a>, member: &NodeId) -> Result<&'a GtidSet, String> {
+pub(crate) fn member_position<'a>(view: &View<'a>, member: &'a NodeId) -> Result<&'a GtidSet, UnknownPosition<'a>> {
     let epoch = view.epoch();
     let Some(report) = view.report(member) else {
-        return Err(format!(
-            "{member}, which may hold acknowledged writes and has not reported yet"
-        ));
+        return Err(UnknownPosition::MemberNeverReported(member));
     };
-    let report_age = format!("last report {} ago", ms(view.silence(member)));
+    let silence = view.silence(member);
     if view.state.ack_set.get(member) != Some(&report.incarnation) {
-        return Err(format!(
-            "an operator: {member} may have held acknowledged writes, but its data directory was replaced"
-        ));
+        return Err(UnknownPosition::MemberDirectoryReplaced(member));
     }
     if !revoked(report, epoch) {
-        let state = match (&report.server, &report.progress) {
-            (_, Progress::Stuck { why, .. }) => format!("is stuck: {why}"),
-            (ServerState::Down { .. } | ServerState::Starting, _) => "is starting read-only".to_owned(),
-            (ServerState::Running { .. }, _) => "has not confirmed yet".to_owned(),
-        };
-        return Err(format!(
-            "{member}, which must be revoked for epoch {epoch} and {state} ({report_age})"
-        ));
+        return Err(match (&report.server, &report.progress) {
+            (_, Progress::Stuck { why, .. }) => UnknownPosition::RevocationStuck {
+                member,
+                epoch,
+                error: why,
+                silence,
+            },
+            (ServerState::Down { .. } | ServerState::Starting, _) => {
+                UnknownPosition::Restarting { member, epoch, silence }
+            }
+            (ServerState::Running { .. }, _) => UnknownPosition::RevocationUnconfirmed { member, epoch, silence },
+        });
     }
     if !report.vouch {
-        return Err(format!(
-            "{member}, which cannot confirm its received position ({report_age})"
-        ));
+        return Err(UnknownPosition::CannotVouch(member, silence));
     }
-    facts(report).map(|facts| &facts.received).ok_or_else(|| {
-        format!("{member} is revoked, but its server does not run, so its position is not known ({report_age})")
-    })
+    facts(report)
+        .map(|facts| &facts.received)
+        .ok_or(UnknownPosition::ServerDown(member, silence))
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use quorate_model::mariadb::{Admission, EpochRecord, EvidenceCode, RouterReport};
 use quorate_model::{Moment, NodeId, RouterId};
 
+use super::explain::Partition;
 use super::view::View;
 
 /// The number of routers whose reports are sampled; there may be thousands.
@@ -20,11 +21,11 @@ const RECONNECT_GRACE: Duration = Duration::from_secs(5);
 /// Reports that last this long cannot come from a single stall.
 pub(crate) const UNREACHABLE_GRACE: Duration = Duration::from_secs(10);
 
-/// Describes why `from` cannot connect to `to`, if both are reporting.
-pub(crate) fn partition_between(view: &View<'_>, from: &NodeId, to: &NodeId) -> Option<String> {
-    let why = view.fresh(from)?.unreachable.get(to)?;
+/// Why `from` cannot connect to `to`, if both are reporting.
+pub(crate) fn partition_between<'a>(view: &View<'a>, from: &'a NodeId, to: &'a NodeId) -> Option<Partition<'a>> {
+    let error = view.fresh(from)?.unreachable.get(to)?;
     let link = view.fresh(to).and_then(|_| view.seen.links.get(to))?;
-    (view.now.since(link.since) > RECONNECT_GRACE).then(|| format!("{from} cannot connect to {to} at {why}"))
+    (view.now.since(link.since) > RECONNECT_GRACE).then(|| Partition { from, to, error })
 }
 
 /// The fresh reports of the sampled routers.

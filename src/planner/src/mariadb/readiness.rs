@@ -8,7 +8,8 @@ use std::time::Duration;
 use quorate_model::mariadb::{AgentReport, ServerFacts};
 use quorate_model::{Finding, FindingCode, NodeId};
 
-use super::view::{View, ms};
+use super::explain::Obstacle;
+use super::view::View;
 
 /// A node that needs this long is not elected until it has caught up, so the first ready node wins.
 const SOON: Duration = Duration::from_secs(2);
@@ -105,14 +106,13 @@ pub(crate) fn apply_time(view: &View<'_>, node: &NodeId, facts: &ServerFacts) ->
     stalled_for.max(behind.unwrap_or_default())
 }
 
-/// Describes a privilege that the agent lacks for a promotion, with the remedy.
-pub(crate) fn missing_privilege(report: &AgentReport) -> Option<String> {
-    let finding = report.findings.iter().find(|finding| {
+/// The agent's finding that it lacks a privilege for a promotion.
+pub(crate) fn missing_privilege(report: &AgentReport) -> Option<&Finding> {
+    report.findings.iter().find(|finding| {
         REQUIRED_PRIVILEGES
             .iter()
             .any(|name| finding.code == FindingCode::privilege(name))
-    })?;
-    Some(format!("{}; {}", finding.problem, finding.remedy))
+    })
 }
 
 /// The agent's finding that a local session's lock blocks the applier of `node`. Waiting does not clear it.
@@ -128,32 +128,19 @@ pub(crate) fn is_delayed(view: &View<'_>, node: &NodeId) -> bool {
 }
 
 /// The condition that `node` must meet before it could open; none if it is ready.
-pub(crate) fn obstacle(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> Option<String> {
+pub(crate) fn obstacle<'a>(view: &View<'a>, node: &'a NodeId, facts: &'a ServerFacts) -> Option<Obstacle<'a>> {
     match readiness(view, node, facts) {
         Readiness::Soon | Readiness::FailedBefore => None,
         Readiness::Applying(needs) => {
-            let outlook = match blocking_lock(view, node) {
-                Some(lock) => format!("; {}; a failover ends that within seconds", lock.problem),
-                None if is_delayed(view, node) => {
-                    "; MASTER_DELAY holds them back, and a failover lifts that".to_owned()
-                }
-                None => format!(", busy for {}: expect about as long again", ms(needs)),
-            };
             let missing = facts.applied.missing(&facts.received);
-            Some(format!(
-                "{node} to apply what it has received ({missing} transactions{outlook})"
-            ))
+            Some(match blocking_lock(view, node) {
+                Some(lock) => Obstacle::ApplierLocked { node, missing, lock },
+                None if is_delayed(view, node) => Obstacle::ApplierDelayed { node, missing },
+                None => Obstacle::Applying { node, missing, needs },
+            })
         }
-        Readiness::MissingPrivilege => Some(format!(
-            "{node} to get its privileges back: {}",
-            view.report(node).and_then(missing_privilege).unwrap_or_default()
-        )),
-        Readiness::ApplierStopped => Some(format!(
-            "{node}, whose applier was stopped before the end of its relay log, and starts again once there is no primary"
-        )),
-        Readiness::ApplierFailed => Some(format!(
-            "{node}, whose applier cannot reach the end of its relay log: {}",
-            facts.apply_failure.as_ref().map_or("", |error| &error.text)
-        )),
+        Readiness::MissingPrivilege => Some(Obstacle::MissingPrivilege(node, missing_privilege(view.report(node)?)?)),
+        Readiness::ApplierStopped => Some(Obstacle::ApplierStopped(node)),
+        Readiness::ApplierFailed => Some(Obstacle::ApplierFailed(node, facts.apply_failure.as_ref()?)),
     }
 }

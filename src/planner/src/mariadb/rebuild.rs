@@ -14,15 +14,15 @@ use quorate_model::mariadb::{Observations, PLANNER, Phase, RebuildPolicy, State,
 use quorate_model::{Change, Moment, NodeId};
 
 use super::draft::Draft;
+use super::explain::{Action, CancelCause, NoStandaloneSource, Reason, RebuildWait, Refusal, Wait};
 use super::forecast::standalone_candidate;
 use super::needs::{RebuildNeed, rebuild_need};
 use super::refused::Refused;
 use super::register::proof_dependency;
-use super::seed;
-use super::service;
 use super::source::choose;
 use super::stream::receives;
-use super::view::{View, facts, ms};
+use super::view::{View, facts};
+use super::{seed, service};
 
 /// A rebuild whose node is silent for longer no longer blocks other rebuilds.
 const AWAY_AFTER: Duration = Duration::from_secs(30);
@@ -33,85 +33,82 @@ pub(crate) fn begin(view: &View<'_>, draft: &mut Draft) {
         return;
     }
     for node in view.state.rebuilds.keys().filter(|node| view.fresh(node).is_none()) {
-        draft.hold(format!("rebuild of {node}"), "its agent to report again", None);
+        draft.hold(Action::RebuildOfSilentNode(node), Wait::AgentReport, None);
     }
     let mut begun = false;
     for node in view.others().filter(|node| !view.state.rebuilds.contains_key(*node)) {
         let Some((need, record)) = rebuild_need(view, node).zip(view.state.nodes.get(node)) else {
             continue;
         };
-        let what = format!("rebuild of {node} ({})", need.why);
+        let what = Action::Rebuild(node, need.why);
         if let Some((waiting, until)) = obstacle(view, node, &need) {
-            draft.hold(what, waiting, until);
+            draft.hold(what, Wait::Rebuild(waiting), until);
         } else if begun {
-            draft.hold(what, "the previous rebuild: one at a time", None);
+            draft.hold(what, Wait::PreviousRebuild, None);
         } else {
             begun = true;
-            draft.because(node, format!("cannot recover by itself: {}; it is rebuilt", need.why));
+            draft.because(node, Reason::CannotRecover(need.why));
             draft.change(Change::RebuildBegan {
                 node: node.clone(),
                 incarnation: record.incarnation.clone(),
                 source: None,
                 unprotected: false,
                 accept_loss: false,
-                why: need.why,
+                why: need.why.into(),
             });
         }
     }
 }
 
 /// The condition that defers an automatic rebuild, and its deadline.
-fn obstacle(view: &View<'_>, node: &NodeId, need: &RebuildNeed) -> Option<(String, Option<Moment>)> {
+fn obstacle<'a>(
+    view: &View<'a>,
+    node: &'a NodeId,
+    need: &RebuildNeed<'_>,
+) -> Option<(RebuildWait<'a>, Option<Moment>)> {
     if view.in_maintenance(node) {
-        return Some((format!("the end of its maintenance, or `quorate rebuild {node}`"), None));
+        return Some((RebuildWait::MaintenanceOrOperator(node), None));
     }
     let foreign_seed = seed::held_by(view, node).into_iter().collect();
     if !view.state.timeline.errant(&foreign_seed).is_empty() {
-        let waiting = format!(
-            "an operator: it holds data that was adopted after this cluster started; `quorate rebuild {node}` discards it"
-        );
-        return Some((waiting, None));
+        return Some((RebuildWait::ForeignSeed(node), None));
     }
     if view.policy().rebuild == RebuildPolicy::Manual {
-        let by_hand = format!("an operator: `quorate rebuild {node}` (policy `rebuild: manual`)");
-        return Some((by_hand, None));
+        return Some((RebuildWait::ManualPolicy(node), None));
     }
     let record = view.state.nodes.get(node);
     if view.state.cancelled_rebuilds.get(node) == record.map(|record| &record.incarnation) {
-        let cancelled = format!("an operator, who cancelled it: `quorate rebuild {node}` restarts it");
-        return Some((cancelled, None));
+        return Some((RebuildWait::CancelledByOperator(node), None));
     }
     if view.state.paused.is_some() {
-        return Some(("resume: the cluster is paused".to_owned(), None));
+        return Some((RebuildWait::Resume, None));
     }
     if need.until.is_some() {
         let waiting = if need.backoff {
-            format!("the minimum interval between automatic rebuilds (`quorate rebuild {node}` begins at once)")
+            RebuildWait::Backoff(node)
         } else {
-            "the grace period for transient faults".to_owned()
+            RebuildWait::GracePeriod
         };
         return Some((waiting, need.until));
     }
     if let Some(other) = active_rebuilds(view).next() {
-        return Some((format!("the rebuild of {other} to end: one at a time"), None));
+        return Some((RebuildWait::OtherRebuild(other), None));
     }
     if let Err(why) = may_leave(view, node) {
         return Some((why, None));
     }
     choose(view, node, None, None)
         .err()
-        .map(|why| (format!("a source: {why}"), None))
+        .map(|why| (RebuildWait::Source(why), None))
 }
 
 /// The last member that can acknowledge never leaves the ack set.
-fn may_leave(view: &View<'_>, node: &NodeId) -> Result<(), String> {
+fn may_leave<'a>(view: &View<'a>, node: &'a NodeId) -> Result<(), RebuildWait<'a>> {
     let sound = |other: &&NodeId| *other != node && !view.state.rebuilds.contains_key(*other) && receives(view, other);
     if !view.state.ack_set.contains_key(node) || view.state.ack_set.keys().any(|other| sound(&other)) {
         return Ok(());
     }
-    Err(format!(
-        "another healthy member of the ack set: {node} may hold the only second copy of acknowledged writes"
-    ))
+    Err(RebuildWait::AnotherMember(node))
 }
 
 /// The nodes with a committed rebuild that are reporting and not deferred.
@@ -149,14 +146,14 @@ fn cancel_obsolete(view: &View<'_>, draft: &mut Draft) -> bool {
         return false;
     };
     let why = if is_primary(node) {
-        "it has become the primary"
+        CancelCause::BecamePrimary
     } else {
-        "it is no longer declared"
+        CancelCause::Undeclared
     };
-    draft.because(node, format!("is not rebuilt: {why}"));
+    draft.because(node, Reason::RebuildCancelled(why));
     draft.change(Change::RebuildCancelled {
         node: node.clone(),
-        why: why.to_owned(),
+        why: why.into(),
     });
     true
 }
@@ -167,9 +164,9 @@ pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
     let Some(rebuild) = view.state.rebuilds.get(node) else {
         return false;
     };
-    let what = format!("rebuild of {node} ({})", rebuild.why);
+    let what = Action::CommittedRebuild(node, rebuild);
     if let Some(why) = proof_dependency(view, node) {
-        draft.hold(what, why, None);
+        draft.hold(what, Wait::ProofDependency(why), None);
         return false;
     }
     if view
@@ -177,38 +174,34 @@ pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
         .is_some_and(|report| report.incarnation != rebuild.incarnation)
     {
         let task = Task::Revoke;
-        draft.order(node, task, "has a new data directory, which is registered next");
+        draft.order(node, task, Reason::AwaitsRegistration);
         return true;
     }
     let copy = view.copying(node);
     let waiting = if is_deferred(view, node) {
-        Err("the end of its maintenance".to_owned())
+        Err(RebuildWait::Maintenance)
     } else if let Some(first) = next_in_turn(view).filter(|first| *first != node) {
-        Err(format!("the rebuild of {first} to end: one at a time"))
+        Err(RebuildWait::OtherRebuild(first))
     } else if view.state.paused.is_some() && copy.is_none() {
-        Err("resume: the cluster is paused".to_owned())
+        Err(RebuildWait::Resume)
     } else {
         let from = copy.map(|copy| &copy.source);
         // If there is no other source, a running copy waits for its current one.
         let source = choose(view, node, rebuild.source.as_ref(), from);
         source.or_else(|why| {
             from.filter(|from| waits_for(view, from))
-                .ok_or_else(|| format!("a source: {why}"))
+                .ok_or(RebuildWait::Source(why))
         })
     };
     let source = match waiting {
         Ok(source) => source,
         Err(why) => {
-            draft.hold(what, why, None);
+            draft.hold(what, Wait::Rebuild(why), None);
             return false;
         }
     };
     let Some(address) = view.spec.nodes.get(source).map(|spec| spec.door.clone()) else {
-        draft.hold(
-            what,
-            format!("{source} to be declared: its `door` address is not known"),
-            None,
-        );
+        draft.hold(what, Wait::NodeDeclaration(source), None);
         return false;
     };
     let task = Task::Rebuild {
@@ -216,7 +209,7 @@ pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
         source: source.clone(),
         source_door: address,
     };
-    let because = format!("is rebuilt from {source}, as {} requested: {}", rebuild.by, rebuild.why);
+    let because = Reason::Rebuilds(source, rebuild);
     draft.order(node, task, because);
     true
 }
@@ -251,96 +244,72 @@ pub fn rebuild_precheck(
     from: Option<&NodeId>,
     unprotected: bool,
 ) -> Result<NodeId, Refused> {
-    let refused = |why: String, hint: &str| Refused {
-        why,
-        hint: hint.to_owned(),
-    };
     let Some(view) = View::new(state, seen, now).filter(|view| view.state.phase != Phase::Forming) else {
-        return Err(refused(
-            "there has been no primary yet".to_owned(),
-            "wait until the first epoch is open; `explain` shows what it waits for",
-        ));
+        return Err(Refusal::NoPrimaryYet.into());
     };
     let is_primary = |primary: &NodeId| view.state.phase == Phase::Open && view.fresh(primary).is_some();
     if !state.primary.as_ref().is_some_and(is_primary) {
-        let hint = if unprotected {
-            "`explain` shows what the next primary waits for. `--accept-loss` is for nodes that are permanently lost"
+        let refusal = if unprotected {
+            Refusal::CannotOpenAlone
         } else {
-            "wait for the next primary; `explain` shows what it waits for. If no replica is left to acknowledge, `--unprotected` lets \
-             it open alone"
+            Refusal::NoWorkingPrimary
         };
-        return standalone_source(&view, node, from, unprotected).map_err(|why| refused(why, hint));
+        return Ok(standalone_source(&view, node, from, unprotected).map_err(refusal)?);
     }
     if state.primary.as_ref() == Some(node) {
-        return Err(refused(
-            format!("{node} is the primary"),
-            "hand its role over first; `quorate switchover --dry-run` shows whether another node can take it",
-        ));
+        return Err(Refusal::RebuildOfPrimary(node).into());
     }
     if !unprotected {
-        let hint = "bring another replica back first; if there is none, `--unprotected` lets the primary continue without one until this \
-                    node is back: writes made meanwhile exist on the primary only";
-        may_leave(&view, node).map_err(|why| refused(format!("it waits for {why}"), hint))?;
+        may_leave(&view, node).map_err(Refusal::LastAcknowledger)?;
     }
     // With `unprotected`, the node may be absent: it is rebuilt when its machine returns.
     let is_present = view.fresh(node).is_some_and(|report| view.known_directory(report));
     if !unprotected && !is_present {
-        return Err(refused(
-            format!(
-                "the agent of {node} has not reported for {}, or its directory is not registered",
-                ms(view.silence(node))
-            ),
-            "start its agent; a node without one cannot be rebuilt",
-        ));
+        return Err(Refusal::NodeAbsent(node, view.silence(node)).into());
     }
-    let source = choose(&view, node, from, None)
-        .cloned()
-        .map_err(|why| refused(why, "name another source, or wait until one is healthy"))?;
+    let source = choose(&view, node, from, None).cloned().map_err(Refusal::NoSource)?;
     // While writes are blocked, `unprotected` ends the outage, and the copy can wait for space. The disk of an absent
     // node is unknown.
     let ends_outage = unprotected && service::blocked(&view).is_some();
     match lacking_space(&view, node, &source).filter(|_| is_present && !ends_outage) {
         // The rebuild would only wait for space, possibly with unprotected commits all that time.
-        Some(why) => Err(refused(
-            why,
-            "free space, for example in its `quarantine` directory, or enlarge the volume",
-        )),
+        Some(refusal) => Err(refusal.into()),
         None => Ok(source),
     }
 }
 
 /// The node that becomes primary without a replica, if the failover is blocked and the operator allows unprotected
 /// commits. It is the source once its epoch opens.
-fn standalone_source(
-    view: &View<'_>,
-    node: &NodeId,
-    from: Option<&NodeId>,
+fn standalone_source<'a>(
+    view: &View<'a>,
+    node: &'a NodeId,
+    from: Option<&'a NodeId>,
     unprotected: bool,
-) -> Result<NodeId, String> {
+) -> Result<NodeId, NoStandaloneSource<'a>> {
     let Some(blocked) = service::blocked(view) else {
-        return Err("no node can be copied from now: the primary does not report, or is being changed".to_owned());
+        return Err(NoStandaloneSource::PrimaryChanging);
     };
     if !unprotected {
-        return Err(blocked.why);
+        return Err(NoStandaloneSource::NeedsUnprotected(blocked.blocker));
     }
-    let leader = standalone_candidate(view)?;
+    let leader = standalone_candidate(view).map_err(NoStandaloneSource::NoCandidate)?;
     if leader == node {
-        return Err(format!("{node} would become the primary"));
+        return Err(NoStandaloneSource::WouldBePrimary(node));
     }
     match from {
-        Some(from) if from != leader => Err(format!("{leader} is the only source until it is promoted")),
+        Some(from) if from != leader => Err(NoStandaloneSource::OnlySource(leader)),
         _ => Ok(leader.clone()),
     }
 }
 
 /// Why a copy of `source` does not fit beside the current data of `node`, if that is known.
-fn lacking_space(view: &View<'_>, node: &NodeId, source: &NodeId) -> Option<String> {
+fn lacking_space<'a>(view: &View<'_>, node: &'a NodeId, source: &NodeId) -> Option<Refusal<'a>> {
     let needed = space_for_copy(view.report(source)?.data_bytes) >> 20;
     let report = view.report(node)?;
     let free = report.probes.space?.free.saturating_add(report.reclaimable_bytes) >> 20;
-    (free < needed).then(|| {
-        format!(
-            "{node} has no space for a second copy: {needed} MiB are needed, {free} MiB are free or in its quarantine"
-        )
+    (free < needed).then_some(Refusal::NoSpace {
+        node,
+        needed_mib: needed,
+        free_mib: free,
     })
 }

@@ -7,50 +7,43 @@
 use quorate_model::NodeId;
 use quorate_model::mariadb::Evidence;
 
-use super::view::{View, facts, ms};
+use super::explain::{EpochFact, NotRecovered};
+use super::view::{View, facts};
 
 /// Returns the evidence that the last primary may reopen, or why it may not.
-pub(crate) fn check_recovered(view: &View<'_>) -> Result<Vec<Evidence>, String> {
+pub(crate) fn check_recovered<'a>(view: &View<'a>) -> Result<Vec<Evidence>, NotRecovered<'a>> {
     let Some(primary) = view.state.primary.as_ref() else {
-        return Err("an election is in progress".to_owned());
+        return Err(NotRecovered::ElectionInProgress);
     };
     if view.seen.stopped.contains(primary) {
-        return Err(format!("{primary} was stopped on purpose"));
+        return Err(NotRecovered::StoppedOnPurpose(primary));
     }
     let Some(report) = view.fresh(primary) else {
-        return Err(format!("{primary} is silent for {}", ms(view.silence(primary))));
+        return Err(NotRecovered::Silent(primary, view.silence(primary)));
     };
     let ours = facts(report)
         .filter(|facts| report.vouch && !facts.semi_sync_armed)
-        .ok_or_else(|| format!("the server of {primary} has not restarted read-only"))?;
+        .ok_or(NotRecovered::NotRestarted(primary))?;
     if !view.known_directory(report) {
-        return Err(format!("{primary} has another data directory"));
+        return Err(NotRecovered::DirectoryReplaced(primary));
     }
     if let Some(gtid) = view.errant(ours).first() {
-        return Err(format!("{primary} holds {gtid}, an errant transaction"));
+        return Err(NotRecovered::Errant(primary, *gtid));
     }
     if !ours.received.covers(&view.state.required) {
-        return Err(format!("{primary} lacks a part of the agreed {}", view.state.required));
+        return Err(NotRecovered::BelowRequired(primary, &view.state.required));
     }
-    let mut evidence = vec![Evidence::new(
-        primary,
-        format!("recovered during a pause, with everything up to {}", ours.received),
-    )];
+    let mut evidence = vec![Evidence::new(primary, EpochFact::RecoveredInPause(&ours.received))];
     for (member, incarnation) in &view.state.ack_set {
         let theirs = view
             .fresh(member)
             .filter(|report| report.incarnation == *incarnation && report.vouch)
             .and_then(facts)
-            .ok_or_else(|| {
-                format!("{member} may have received more than {primary} holds, and has not reported its position")
-            })?;
+            .ok_or(NotRecovered::MemberPositionUnknown { member, primary })?;
         if !ours.received.covers(&theirs.received) {
-            return Err(format!("{member} has received more than {primary} holds"));
+            return Err(NotRecovered::MemberAhead { member, primary });
         }
-        evidence.push(Evidence::new(
-            member,
-            format!("has received no more than {}", theirs.received),
-        ));
+        evidence.push(Evidence::new(member, EpochFact::ReceivedNoMore(&theirs.received)));
     }
     Ok(evidence)
 }

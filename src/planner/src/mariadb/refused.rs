@@ -8,12 +8,3 @@ pub struct Refused {
     /// What to do next.
     pub hint: String,
 }
-
-impl Refused {
-    pub(crate) fn new(why: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self {
-            why: why.into(),
-            hint: hint.into(),
-        }
-    }
-}

@@ -4,6 +4,7 @@ use quorate_model::mariadb::AgentReport;
 use quorate_model::{Change, NodeId};
 
 use super::draft::Draft;
+use super::explain::{Action, ProofDependency, Reason, Wait};
 use super::view::View;
 
 /// Registers new directories. A replacement is registered only when no safety proof depends on the old one: the node
@@ -17,14 +18,14 @@ pub(crate) fn register(view: &View<'_>, draft: &mut Draft) {
         if known.is_some_and(|known| known.incarnation == report.incarnation && known.server_id == report.server_id) {
             continue;
         }
-        let what = format!("registration of the data directory {} of {node}", report.incarnation);
+        let what = Action::Registration(&report.incarnation, node);
         if let Some(other) = conflicting_node(view, node, report) {
             draft.hold(
                 what,
-                format!(
-                    "a directory and server_id of its own: {other} has the same (a copied data directory? server_id {})",
-                    report.server_id
-                ),
+                Wait::UniqueIdentity {
+                    other,
+                    server_id: report.server_id,
+                },
                 None,
             );
             continue;
@@ -32,15 +33,15 @@ pub(crate) fn register(view: &View<'_>, draft: &mut Draft) {
         if known.is_some_and(|known| known.incarnation != report.incarnation)
             && let Some(why) = proof_dependency(view, node)
         {
-            draft.hold(what, why, None);
+            draft.hold(what, Wait::ProofDependency(why), None);
             continue;
         }
         draft.because(
             node,
-            format!(
-                "reports data directory {} with server_id {}",
-                report.incarnation, report.server_id
-            ),
+            Reason::Registers {
+                incarnation: &report.incarnation,
+                server_id: report.server_id,
+            },
         );
         draft.change(Change::NodeRegistered {
             node: node.clone(),
@@ -69,20 +70,15 @@ fn conflicting_node<'a>(view: &View<'a>, node: &NodeId, report: &AgentReport) ->
 
 /// Why a safety proof may still depend on the node's directory. Until none does, the directory is neither rebuilt nor
 /// registered as replaced.
-pub(crate) fn proof_dependency(view: &View<'_>, node: &NodeId) -> Option<String> {
+pub(crate) fn proof_dependency<'a>(view: &View<'a>, node: &'a NodeId) -> Option<ProofDependency<'a>> {
     if view.state.primary.as_ref() == Some(node) {
-        return Some(format!("the end of the term of {node}"));
+        return Some(ProofDependency::IsPrimary(node));
     }
     if view.state.deposed.as_ref() == Some(node) {
-        return Some(format!(
-            "epoch {} to open: {node} was the previous primary",
-            view.epoch()
-        ));
+        return Some(ProofDependency::WasPrimary(view.epoch(), node));
     }
     if view.state.ack_set.contains_key(node) {
-        return Some(format!(
-            "{node} to leave the ack set: its old directory may hold acknowledged writes"
-        ));
+        return Some(ProofDependency::InAckSet(node));
     }
     None
 }

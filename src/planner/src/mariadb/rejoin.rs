@@ -5,6 +5,7 @@ use quorate_model::mariadb::Task;
 
 use super::diverged::{RejoinStep, rejoin_step};
 use super::draft::Draft;
+use super::explain::{Action, Reason, Wait};
 use super::rebuild;
 use super::view::{View, facts};
 
@@ -14,20 +15,12 @@ pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
         return;
     };
     let Some(address) = view.spec.nodes.get(primary).map(|spec| spec.door.clone()) else {
-        draft.hold(
-            format!("replication from {primary}"),
-            format!("{primary} to be declared: its `door` address is not known"),
-            None,
-        );
+        draft.hold(Action::ReplicationFrom(primary), Wait::NodeDeclaration(primary), None);
         return;
     };
     for node in view.others() {
         let Some(report) = view.report(node) else {
-            draft.hold(
-                format!("{node} as a replica"),
-                "its agent, which has not reported yet",
-                None,
-            );
+            draft.hold(Action::Rejoin(node), Wait::FirstReport, None);
             continue;
         };
         if rebuild::order(view, node, draft) {
@@ -46,19 +39,15 @@ pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
                         .unwrap_or_default(),
                     source_holds: view.state.required.clone(),
                 };
-                draft.order(
-                    node,
-                    task,
-                    format!("replicates from {primary} under epoch {}", view.epoch()),
-                );
+                draft.order(node, task, Reason::Follows(primary, view.epoch()));
             }
             RejoinStep::Outdated(why) => {
-                draft.hold(format!("{node} as a replica"), format!("its upgrade: {why}"), None);
-                draft.order(node, Task::Revoke, why);
+                draft.hold(Action::Rejoin(node), Wait::Upgrade(why), None);
+                draft.order(node, Task::Revoke, Reason::Outdated(why));
             }
             RejoinStep::Diverged(why) => {
-                draft.hold(format!("{node} as a replica"), format!("a rebuild: {why}"), None);
-                draft.order(node, Task::Revoke, why);
+                draft.hold(Action::Rejoin(node), Wait::RebuildOfDiverged(why), None);
+                draft.order(node, Task::Revoke, Reason::Diverged(why));
             }
         }
     }

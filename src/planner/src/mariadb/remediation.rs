@@ -1,4 +1,4 @@
-//! Builds the operator's advice for a blocked failover. No automatic action depends on it.
+//! Chooses the operator's remedy for a blocked failover. No automatic action depends on it.
 //!
 //! Inputs: the ack set, and which nodes are lost, hung or out of disk space. Rule: steps that lose no data come first:
 //! free disk space, cancel an optional rebuild, bring nodes back. `--accept-loss` is suggested only for nodes that are
@@ -7,143 +7,194 @@
 use quorate_model::NodeId;
 use quorate_model::mariadb::{AgentReport, GtidSet, PLANNER, Phase, Rebuild, RebuildStep, ServerFacts};
 
+use super::explain::{FreeSpace, Remedy, StartNode, WritesAtRisk};
 use super::view::{View, facts, revoked};
 
-const STATUS_HINT: &str = "(their rows in `quorate status` show what is missing)";
+/// The remedy for a failover that is blocked by missing nodes or full disks; none if it has another cause.
+pub(crate) fn remediation<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
+    // Both a restart and a rebuild need free disk space, so that step comes first.
+    let free_space_first =
+        |full, then: Option<Remedy<'a>>| Remedy::FreeSpaceFirst(free_space(view, full), then.map(Box::new));
+    let members = || view.state.ack_set.keys();
+    if let Some(full) = members().find(|node| view.bad_disk(node).is_some()) {
+        // If all members answer, they have every acknowledged write, and only a second node to acknowledge may be
+        // missing.
+        let then = if members().any(|member| is_missing(view, member)) {
+            restore_nodes(view)
+        } else {
+            second_node(view).map(Remedy::StartSecondNode)
+        };
+        return Some(free_space_first(full, then));
+    }
+    let restore = restore_nodes(view)?;
+    Some(match needed_full_node(view) {
+        Some(full) => free_space_first(full, Some(restore)),
+        None => restore,
+    })
+}
+
+/// Which nodes to bring back or give up. The cases are in order of precedence.
+fn restore_nodes<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
+    let lost: Vec<&NodeId> = view.spec.nodes.keys().filter(|node| is_awaited(view, node)).collect();
+    let stopped_for_copy = lost.iter().copied().find(|node| keeps_its_directory(view, node));
+    let Some(most_advanced) = most_advanced(view) else {
+        return (lost.len() == view.spec.nodes.len()).then_some(match stopped_for_copy {
+            Some(node) => Remedy::StartAllNodesOrCancelRebuild(lost, node),
+            None => Remedy::StartAllNodes(lost),
+        });
+    };
+    if let Some(node) = stopped_for_copy {
+        return Some(Remedy::CancelRebuild {
+            node,
+            risk: WritesAtRisk::MaybeOnMissingNodes(most_advanced),
+            away: lost.into_iter().filter(|node| view.fresh(node).is_none()).collect(),
+        });
+    }
+    let (unvouched, away): (Vec<&NodeId>, Vec<&NodeId>) = lost.iter().partition(|node| cannot_vouch(view, node));
+    if !unvouched.is_empty() {
+        return Some(give_up_members(view, most_advanced, unvouched, away));
+    }
+    await_nodes(view, most_advanced, lost)
+}
+
+/// The remedy for `members` that [can never vouch](cannot_vouch). The nodes in `away` may still have their writes.
+fn give_up_members<'a>(
+    view: &View<'a>,
+    most_advanced: &'a NodeId,
+    members: Vec<&'a NodeId>,
+    away: Vec<&'a NodeId>,
+) -> Remedy<'a> {
+    if !away.is_empty() {
+        let risk = WritesAtRisk::MaybeOnMissingNodes(most_advanced);
+        return Remedy::RestoreThenAcceptLossOfMembers { members, away, risk };
+    }
+    let risk = harmless_loss(view, most_advanced, &members).unwrap_or(WritesAtRisk::Unrecoverable(most_advanced));
+    Remedy::AcceptLossOfMembers {
+        members,
+        successor: most_advanced,
+        risk,
+    }
+}
+
+/// The remedy while the election waits for members that hang, or for `lost` nodes that may return with their data.
+fn await_nodes<'a>(view: &View<'a>, most_advanced: &'a NodeId, lost: Vec<&'a NodeId>) -> Option<Remedy<'a>> {
+    let members = view.state.ack_set.keys();
+    let members: Vec<&NodeId> = members.filter(|member| is_missing(view, member)).collect();
+    if !members.is_empty() && members.iter().all(|member| !lost.contains(member)) {
+        return Some(Remedy::RestartHungMembers(members));
+    }
+    if lost.is_empty() {
+        return None;
+    }
+    let others: Vec<&NodeId> = lost.iter().copied().filter(|node| *node != most_advanced).collect();
+    let risk = match harmless_loss(view, most_advanced, &lost) {
+        Some(risk) => risk,
+        None if members.contains(&most_advanced) && !others.is_empty() => {
+            WritesAtRisk::MaybeOnOtherNodes(most_advanced, others)
+        }
+        None => WritesAtRisk::MaybeOnMissingNodes(most_advanced),
+    };
+    // The ack set members are enough. The old primary rarely is: under load, its binlog ends with commits that no
+    // replica has.
+    let old = view.state.primary.as_ref().or(view.state.deposed.as_ref());
+    let needed = match old.filter(|old| view.state.ack_set.is_empty() && lost.contains(old)) {
+        Some(old) => vec![old],
+        None if members.is_empty() => lost.clone(),
+        None => members,
+    };
+    Some(Remedy::RestoreOrAcceptLoss { needed, risk, lost })
+}
+
+/// The remaining risk, if it is known that no acknowledged write exists only on the `lost` nodes.
+fn harmless_loss<'a>(view: &View<'a>, most_advanced: &'a NodeId, lost: &[&'a NodeId]) -> Option<WritesAtRisk<'a>> {
+    let received = |node: &NodeId| view.fresh(node).and_then(facts).map(|facts| &facts.received);
+    let required = &view.state.required;
+    let has =
+        |wanted: &GtidSet| wanted.covers(required) && received(most_advanced).is_some_and(|own| own.covers(wanted));
+    // An epoch that has not opened has acknowledged nothing beyond what its election required.
+    if view.state.phase == Phase::Elected && has(required) {
+        return Some(WritesAtRisk::NoneBeforeOpening(most_advanced));
+    }
+    // Crash recovery truncates no acknowledged commit (docs/decisions/mariadb-durability.md).
+    let is_back = |old: &&NodeId| {
+        let is_settled = |report: &AgentReport| view.known_directory(report) && revoked(report, view.epoch());
+        view.state.phase == Phase::Revoking && view.fresh(old).is_some_and(is_settled) && received(old).is_some_and(has)
+    };
+    view.state.deposed.as_ref().filter(is_back)?;
+    Some(WritesAtRisk::OnlyUnconfirmed(most_advanced, lost.to_vec()))
+}
+
+/// The remedy if no acknowledged write is missing, but the best reachable node cannot apply one of them.
+pub(crate) fn skip_transaction<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
+    if view.state.ack_set.keys().any(|member| is_awaited(view, member)) {
+        return None;
+    }
+    let leader = most_advanced(view)?;
+    let stops = |facts: &&ServerFacts| facts.apply_failure.is_some() && !facts.applied.covers(&facts.received);
+    view.report(leader).and_then(facts).filter(stops)?;
+    let mut old_primaries = view.state.primary.iter().chain(&view.state.deposed);
+    let away = old_primaries.find(|node| view.fresh(node).is_none())?;
+    Some(Remedy::RestoreOrSkipTransaction { away, leader })
+}
+
+/// Every disk that accepts no writes, starting with that of `first`.
+pub(crate) fn free_space<'a>(view: &View<'a>, first: &'a NodeId) -> FreeSpace<'a> {
+    let nodes = view.spec.nodes.keys();
+    let more = nodes
+        .filter(|node| *node != first && view.bad_disk(node).is_some())
+        .collect();
+    FreeSpace { first, more }
+}
+
+/// The step to start a second node, if only one is available and no replica could acknowledge its writes.
+pub(crate) fn second_node<'a>(view: &View<'a>) -> Option<StartNode<'a>> {
+    // A new directory is registered only once an epoch is open.
+    let is_known = |node: &NodeId| view.report(node).is_some_and(|report| view.known_directory(report));
+    let answers = |node: &NodeId| view.fresh(node).and_then(facts).is_some() && view.hangs(node).is_none();
+    let is_available = |node: &&NodeId| is_known(node) && (answers(node) || view.bad_disk(node).is_some());
+    let is_alone = view.spec.nodes.keys().filter(is_available).count() < 2 && !view.allows_unprotected();
+    is_alone.then(|| start_node(view))
+}
+
+/// The step to start another node, with the running ones that are ineligible because their directory is new.
+pub(crate) fn start_node<'a>(view: &View<'a>) -> StartNode<'a> {
+    let is_new = |node: &&NodeId| view.fresh(node).is_some_and(|report| !view.known_directory(report));
+    StartNode {
+        ineligible: view.spec.nodes.keys().filter(is_new).collect(),
+    }
+}
+
+/// Whether the election waits for this member: it hangs, or it is [awaited](is_awaited).
+fn is_missing(view: &View<'_>, member: &NodeId) -> bool {
+    is_awaited(view, member) || view.hangs(member).is_some()
+}
+
+/// Whether the node is lost, and no operator has declared that.
+fn is_awaited(view: &View<'_>, node: &NodeId) -> bool {
+    is_lost(view, node) && loss_consent(view, node).is_none()
+}
+
+/// Whether the node has no reliable position: it is silent or down, has an unregistered directory, or does not vouch.
+pub(crate) fn is_lost(view: &View<'_>, node: &NodeId) -> bool {
+    let vouching = view
+        .fresh(node)
+        .filter(|report| report.vouch && view.known_directory(report));
+    vouching.and_then(facts).is_none()
+}
 
 /// The rebuild with which an operator declared `node` lost, if there is one.
 pub(crate) fn loss_consent<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a Rebuild> {
     view.state.rebuilds.get(node).filter(|rebuild| rebuild.accept_loss)
 }
 
-/// The remedy for a failover that is blocked by missing nodes or full disks; none if it has another cause.
-pub(crate) fn remediation(view: &View<'_>) -> Option<String> {
-    // Both a restart and a rebuild need free disk space, so that step comes first.
-    let mut members = view.state.ack_set.keys();
-    let Some(full) = members.find(|node| view.bad_disk(node).is_some()) else {
-        let rest = restore_nodes_advice(view)?;
-        return Some(match needed_full_node(view) {
-            Some(full) => format!("first {}; then {rest}", free_space_advice(view, full)),
-            None => rest,
-        });
+/// Whether a reporting ack set member can never vouch for the writes that it acknowledged: its directory was replaced,
+/// or it is revoked and cannot vouch.
+fn cannot_vouch(view: &View<'_>, node: &NodeId) -> bool {
+    let (Some(acknowledged), Some(report)) = (view.state.ack_set.get(node), view.fresh(node)) else {
+        return false;
     };
-    // If all members answer, they have every acknowledged write, and only a second node to acknowledge may be missing.
-    let rest = if view.state.ack_set.keys().any(|member| is_missing(view, member)) {
-        restore_nodes_advice(view)
-    } else {
-        second_node_advice(view)
-    };
-    let then = rest.map_or_else(String::new, |rest| format!("; then {rest}"));
-    Some(format!("first {}{then}", free_space_advice(view, full)))
-}
-
-/// Advice to free every disk that accepts no writes, starting with `first`. A write needs two nodes, so one disk may
-/// not be enough.
-pub(crate) fn free_space_advice(view: &View<'_>, first: &NodeId) -> String {
-    let nodes = view.spec.nodes.keys();
-    let more: Vec<&NodeId> = nodes
-        .filter(|node| *node != first && view.bad_disk(node).is_some())
-        .collect();
-    if more.is_empty() {
-        return format!("free space on the disk of {first}, or repair it");
-    }
-    format!(
-        "free space on the disk of {first}, and on {}, or repair them",
-        names(&more)
-    )
-}
-
-/// Advice to start a second node, if only one is available and no replica could acknowledge its writes.
-pub(crate) fn second_node_advice(view: &View<'_>) -> Option<String> {
-    // A new directory is registered only once an epoch is open.
-    let is_known = |node: &NodeId| view.report(node).is_some_and(|report| view.known_directory(report));
-    let answers = |node: &NodeId| view.fresh(node).and_then(facts).is_some() && view.hangs(node).is_none();
-    let is_available = |node: &&NodeId| is_known(node) && (answers(node) || view.bad_disk(node).is_some());
-    let is_alone = view.spec.nodes.keys().filter(is_available).count() < 2 && !view.allows_unprotected();
-    is_alone.then(|| start_server_advice(view))
-}
-
-/// Advice to start another node. It names the running ones that are ineligible because their directory is new.
-pub(crate) fn start_server_advice(view: &View<'_>) -> String {
-    let is_new = |node: &&NodeId| view.fresh(node).is_some_and(|report| !view.known_directory(report));
-    let new: Vec<&NodeId> = view.spec.nodes.keys().filter(is_new).collect();
-    let but = match new.as_slice() {
-        [] => String::new(),
-        [node] => format!(" ({node} is not eligible: its data directory is new)"),
-        _ => format!(" ({} are not eligible: their data directories are new)", names(&new)),
-    };
-    format!("get the server of another node running and reachable{but}")
-}
-
-/// A node with a full disk, if the next primary would otherwise have no replica to acknowledge its writes.
-fn needed_full_node<'a>(view: &View<'a>) -> Option<&'a NodeId> {
-    let will_help = |node: &&NodeId| {
-        view.state.ack_set.contains_key(*node) || (view.fresh(node).is_some() && view.bad_disk(node).is_none())
-    };
-    let is_alone = view.spec.nodes.keys().filter(will_help).count() < 2 && !view.allows_unprotected();
-    let mut nodes = view.spec.nodes.keys();
-    nodes.find(|node| is_alone && view.bad_disk(node).is_some())
-}
-
-/// Whether the election waits for this member: it hangs, or it is lost and an operator has not declared that.
-fn is_missing(view: &View<'_>, member: &NodeId) -> bool {
-    (is_lost(view, member) && loss_consent(view, member).is_none()) || view.hangs(member).is_some()
-}
-
-/// Advice on which nodes to bring back, the writes at risk without them, and how to give them up.
-fn restore_nodes_advice(view: &View<'_>) -> Option<String> {
-    let waited_for = |node: &&NodeId| is_lost(view, node) && loss_consent(view, node).is_none();
-    let lost: Vec<&NodeId> = view.spec.nodes.keys().filter(waited_for).collect();
-    let Some(leader) = most_advanced(view) else {
-        let mut all = format!(
-            "get the servers of {} running and reachable {STATUS_HINT}",
-            names(&lost)
-        );
-        if let Some(node) = lost.iter().find(|node| keeps_its_directory(view, node)) {
-            all.push_str(&format!(
-                ". That of {node} was stopped for a copy: `quorate rebuild {node} --cancel` starts it"
-            ));
-        }
-        return (lost.len() == view.spec.nodes.len()).then_some(all);
-    };
-    if let Some(node) = lost.iter().find(|node| keeps_its_directory(view, node)) {
-        let away: Vec<&NodeId> = lost.iter().copied().filter(|it| view.fresh(it).is_none()).collect();
-        let too =
-            (!away.is_empty()).then(|| format!(". Also get the servers of {} running and reachable", names(&away)));
-        return Some(format!(
-            "first `quorate rebuild {node} --cancel`: {node} is reachable with its old data directory, and {}{}",
-            writes_at_risk(leader),
-            too.unwrap_or_default()
-        ));
-    }
-    let (unvouched, away): (Vec<&NodeId>, Vec<&NodeId>) = lost.iter().partition(|node| cannot_vouch(view, node));
-    if !unvouched.is_empty() {
-        return Some(unvouched_members_advice(view, leader, &unvouched, &away));
-    }
-    // The ack set members are enough. The old primary rarely is: under load, its binlog ends with commits that no
-    // replica has.
-    let members = view.state.ack_set.keys();
-    let members: Vec<&NodeId> = members.filter(|member| is_missing(view, member)).collect();
-    let old = view.state.primary.as_ref().or(view.state.deposed.as_ref());
-    let needed = match old.filter(|old| view.state.ack_set.is_empty() && lost.contains(old)) {
-        Some(old) => old.to_string(),
-        None => names(if members.is_empty() { &lost } else { &members }),
-    };
-    let first = format!("get the servers of {needed} running and reachable {STATUS_HINT}");
-    if !members.is_empty() && members.iter().all(|member| !lost.contains(member)) {
-        return Some(format!(
-            "{first}. A server that hangs may be killed: its agent restarts it, and nothing is lost"
-        ));
-    }
-    let others: Vec<&NodeId> = lost.iter().copied().filter(|node| *node != leader).collect();
-    let at_stake = no_writes_at_risk(view, leader, &lost).unwrap_or_else(|| {
-        if members.contains(&leader) && !others.is_empty() {
-            format!("acknowledged writes that {leader} lacks may be on {}", names(&others))
-        } else {
-            writes_at_risk(leader)
-        }
-    });
-    (!lost.is_empty()).then(|| format!("{first}: {at_stake}. {}", accept_loss_advice(&lost)))
+    let is_settled = facts(report).is_some() && revoked(report, view.epoch());
+    *acknowledged != report.incarnation || (view.state.phase == Phase::Revoking && is_settled && !report.vouch)
 }
 
 /// Whether a reporting node still has its old directory, and waits for a rebuild that an operator requested. The
@@ -157,116 +208,14 @@ pub(crate) fn keeps_its_directory(view: &View<'_>, node: &NodeId) -> bool {
     is_optional && is_untouched && report.incarnation == rebuild.incarnation && !report.pristine
 }
 
-/// Whether a reporting ack set member can never vouch for the writes that it acknowledged: its directory was replaced,
-/// or it is revoked and cannot vouch.
-fn cannot_vouch(view: &View<'_>, node: &NodeId) -> bool {
-    let (Some(acknowledged), Some(report)) = (view.state.ack_set.get(node), view.fresh(node)) else {
-        return false;
+/// A node with a full disk, if the next primary would otherwise have no replica to acknowledge its writes.
+fn needed_full_node<'a>(view: &View<'a>) -> Option<&'a NodeId> {
+    let will_help = |node: &&NodeId| {
+        view.state.ack_set.contains_key(*node) || (view.fresh(node).is_some() && view.bad_disk(node).is_none())
     };
-    let is_settled = facts(report).is_some() && revoked(report, view.epoch());
-    *acknowledged != report.incarnation || (view.state.phase == Phase::Revoking && is_settled && !report.vouch)
-}
-
-/// Advice for members that [can never vouch](has_forgotten). The nodes in `away` may still have their writes.
-fn unvouched_members_advice(
-    view: &View<'_>,
-    most_advanced: &NodeId,
-    unvouched: &[&NodeId],
-    away: &[&NodeId],
-) -> String {
-    let (members, commands) = (names(unvouched), accept_loss(unvouched));
-    let warning = format!("do not wait for {members}: acknowledged writes may be gone from its disk");
-    if away.is_empty() {
-        let cost = no_writes_at_risk(view, most_advanced, unvouched)
-            .unwrap_or_else(|| format!("Acknowledged writes that {most_advanced} lacks are lost then"));
-        return format!("{warning}. With {commands} {most_advanced} becomes primary. {cost}");
-    }
-    format!(
-        "{warning}. First get the servers of {} running and reachable {STATUS_HINT}: {}. Then {commands} promotes the most advanced node. {}",
-        names(away),
-        writes_at_risk(most_advanced),
-        accept_loss_advice(away)
-    )
-}
-
-fn writes_at_risk(most_advanced: &NodeId) -> String {
-    format!("acknowledged writes may be there that {most_advanced} lacks")
-}
-
-/// Explains that no acknowledged write exists only on the `lost` nodes, if that is known.
-fn no_writes_at_risk(view: &View<'_>, most_advanced: &NodeId, lost: &[&NodeId]) -> Option<String> {
-    let received = |node: &NodeId| view.fresh(node).and_then(facts).map(|facts| &facts.received);
-    let required = &view.state.required;
-    let has =
-        |wanted: &GtidSet| wanted.covers(required) && received(most_advanced).is_some_and(|own| own.covers(wanted));
-    // An epoch that has not opened has acknowledged nothing beyond what its election required.
-    if view.state.phase == Phase::Elected && has(required) {
-        return Some(format!(
-            "{most_advanced} has every acknowledged write, but an election needs confirmation from the ack set"
-        ));
-    }
-    // Crash recovery truncates no acknowledged commit (docs/decisions/mariadb-durability.md).
-    let is_back = |old: &&NodeId| {
-        let is_settled = |report: &AgentReport| view.known_directory(report) && revoked(report, view.epoch());
-        view.state.phase == Phase::Revoking && view.fresh(old).is_some_and(is_settled) && received(old).is_some_and(has)
-    };
-    view.state.deposed.as_ref().filter(is_back)?;
-    Some(format!(
-        "{most_advanced} has every write that was confirmed to a client, but readers may have seen later ones on {}",
-        names(lost)
-    ))
-}
-
-/// Advice for when no acknowledged write is missing, but the best reachable node cannot apply one of them.
-pub(crate) fn skip_transaction_advice(view: &View<'_>) -> Option<String> {
-    let known = |member: &NodeId| !is_lost(view, member) || loss_consent(view, member).is_some();
-    if !view.state.ack_set.keys().all(known) {
-        return None;
-    }
-    let leader = most_advanced(view)?;
-    let stops = |facts: &&ServerFacts| facts.apply_failure.is_some() && !facts.applied.covers(&facts.received);
-    view.report(leader).and_then(facts).filter(stops)?;
-    let others = view.state.primary.iter().chain(&view.state.deposed);
-    let away = others.into_iter().find(|node| view.fresh(node).is_none())?;
-    Some(format!(
-        "start the machine or the agent of {away}. If it does not come back: {leader} has received everything, and stops at one \
-         transaction that it cannot apply. Let it skip that one, which is then lost although it was acknowledged; on its machine \
-         as `admin`: `STOP SLAVE SQL_THREAD; SET GLOBAL sql_slave_skip_counter = 1; START SLAVE SQL_THREAD`; see \
-         docs/runbooks/blocked-failover.md"
-    ))
-}
-
-fn accept_loss(nodes: &[&NodeId]) -> String {
-    let commands: Vec<String> = nodes
-        .iter()
-        .map(|node| format!("`quorate rebuild {node} --accept-loss`"))
-        .collect();
-    commands.join(" and ")
-}
-
-/// The last-resort advice: declare `nodes` permanently lost.
-pub(crate) fn accept_loss_advice(nodes: &[&NodeId]) -> String {
-    let (lost, gives) = match nodes {
-        [node] => (format!("{node} is"), "gives"),
-        _ => (format!("{} are", names(nodes)), "give"),
-    };
-    format!(
-        "Only if {lost} permanently lost: {} {gives} up the writes that no other node has",
-        accept_loss(nodes)
-    )
-}
-
-pub(crate) fn names(nodes: &[&NodeId]) -> String {
-    let names: Vec<&str> = nodes.iter().map(|node| node.as_str()).collect();
-    names.join(" and ")
-}
-
-/// Whether the node has no reliable position: it is silent or down, has an unregistered directory, or does not vouch.
-pub(crate) fn is_lost(view: &View<'_>, node: &NodeId) -> bool {
-    let vouching = view
-        .fresh(node)
-        .filter(|report| report.vouch && view.known_directory(report));
-    vouching.and_then(facts).is_none()
+    let is_alone = view.spec.nodes.keys().filter(will_help).count() < 2 && !view.allows_unprotected();
+    let mut nodes = view.spec.nodes.keys();
+    nodes.find(|node| is_alone && view.bad_disk(node).is_some())
 }
 
 /// The reachable candidate with the highest received GTID.

@@ -9,6 +9,7 @@ use quorate_model::NodeId;
 use quorate_model::mariadb::Task;
 
 use super::draft::Draft;
+use super::explain::{Action, Reason, Wait};
 use super::rebuild;
 use super::switchover::{self, Stage};
 use super::view::{View, revoked};
@@ -19,23 +20,13 @@ pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
         Some(Stage::Freezing { until }) => {
             if let Some(old) = view.state.deposed.as_ref() {
                 let limit = view.policy().freeze_limit;
-                draft.order(
-                    old,
-                    Task::Freeze { limit },
-                    "handover: commits stop until the successor has caught up",
-                );
-                draft.hold(
-                    format!("abort of the switchover from {old}"),
-                    "the freeze and a successor that has caught up",
-                    Some(until),
-                );
+                draft.order(old, Task::Freeze { limit }, Reason::Freezes);
+                draft.hold(Action::AbortOfFreeze(old), Wait::FreezeAndSuccessor, Some(until));
             }
         }
-        Some(Stage::Aborting { until }) => draft.hold(
-            "abort of the switchover",
-            "a member of the ack set to receive everything that the old primary wrote",
-            Some(until),
-        ),
+        Some(Stage::Aborting { until }) => {
+            draft.hold(Action::AbortWithoutFreeze, Wait::OldPrimaryReplicated, Some(until));
+        }
         // The old primary is re-elected immediately, so it must be neither frozen again nor killed.
         Some(Stage::Abort { .. }) => {}
         None => revoke_all(view, draft),
@@ -52,11 +43,7 @@ fn revoke_all(view: &View<'_>, draft: &mut Draft) {
         .collect();
     for node in all_nodes {
         let Some(report) = view.report(node) else {
-            draft.hold(
-                format!("revocation of {node}"),
-                "its agent, which has not reported yet",
-                None,
-            );
+            draft.hold(Action::Revocation(node), Wait::FirstReport, None);
             continue;
         };
         // No proof depends on a node that is being rebuilt, so its copy continues during the election.
@@ -64,17 +51,11 @@ fn revoke_all(view: &View<'_>, draft: &mut Draft) {
             continue;
         }
         let why = if revoked(report, view.epoch()) {
-            format!("is revoked for epoch {}", view.epoch())
+            Reason::IsRevoked(view.epoch())
         } else if view.state.deposed.as_ref() == Some(node) {
-            format!(
-                "former primary: must be killed and restarted read-only for epoch {}",
-                view.epoch()
-            )
+            Reason::FencesOldPrimary(view.epoch())
         } else {
-            format!(
-                "must receive nothing under epochs below {} and report its position",
-                view.epoch()
-            )
+            Reason::Revokes(view.epoch())
         };
         draft.order(node, Task::Revoke, why);
     }

@@ -11,6 +11,7 @@ use quorate_model::mariadb::{Admission, Phase, Progress};
 use quorate_model::{Change, RouterId};
 
 use super::draft::Draft;
+use super::explain::{Action, Reason, Wait};
 use super::view::View;
 
 /// The time since the router last reported, or since this supervisor became the leader.
@@ -60,12 +61,7 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
         let limit = named_max(view);
         let all = present(view, limit).map(|present| names | &present);
         let Some(all) = all.filter(|all| all.len() <= limit) else {
-            draft.because(
-                "routers",
-                format!(
-                    "there are more than {limit}: agents may admit any, and none of them is waited for by name any more"
-                ),
-            );
+            draft.because("routers", Reason::TooManyRouters(limit));
             draft.change(Change::RoutersAdmitted {
                 routers: Admission::Any,
             });
@@ -73,10 +69,7 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
         };
         if all != *names {
             let new = Admission::Named(&all - names);
-            draft.because(
-                "routers",
-                format!("{new} reports: agents may admit it, and it must confirm every epoch"),
-            );
+            draft.because("routers", Reason::NewRouters(&new));
             draft.change(Change::RoutersAdmitted {
                 routers: Admission::Named(all),
             });
@@ -87,7 +80,7 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
     if fewer == *agreed {
         return;
     }
-    let what = format!("end of the admission of routers that are absent: {fewer} is left");
+    let what = Action::RouterRemoval(&fewer);
     let admitted = view
         .state
         .primary
@@ -98,10 +91,10 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
         .map(|report| &report.admitted);
     match admitted {
         Some(admitted) if admitted.is_subset_of(&fewer) => {
-            draft.because("routers", format!("agents now admit only {fewer}"));
+            draft.because("routers", Reason::RoutersRemoved(&fewer));
             draft.change(Change::RoutersAdmitted { routers: fewer });
         }
-        Some(_) => draft.hold(what, "the primary's agent to stop admitting them", None),
-        None => draft.hold(what, "a serving primary", None),
+        Some(_) => draft.hold(what, Wait::RoutersNoLongerAdmitted, None),
+        None => draft.hold(what, Wait::ServingPrimary, None),
     }
 }

@@ -8,7 +8,7 @@
 //!   empty ack set, the recovered server's position also counts, because recovery truncates no acknowledged write.
 //! - *frozen*: in a switchover, the old primary has promised the new epoch and frozen its commits at a position.
 //! - *loss accepted*: an operator declared the missing nodes lost, and all others report final positions
-//!   ([`super::loss`]).
+//!   ([`super::accepted_loss`]).
 //! - *pristine*: no node has been written to (first primary).
 //! - *seeded*: no node has more than the adopted data (first primary).
 //!
@@ -19,12 +19,14 @@ use quorate_model::mariadb::{Evidence, Gtid, Phase, Progress, ServerFacts, Serve
 use quorate_model::{Cause, NodeId};
 
 use super::accepted_loss::prove_with_accepted_loss;
-use super::proof::{ProofKind, SafetyProof, SafetyProofs, member_position};
+use super::explain::{EpochFact, MissingProof, Unelectable};
+use super::proof::{SafetyProof, SafetyProofs, member_position};
+use super::proof_kind::ProofKind;
 use super::seed;
-use super::view::{View, facts, ms, revoked};
+use super::view::{View, facts, revoked};
 
 /// The proofs that hold now. There are none outside the revoking phase.
-pub(crate) fn safety_proofs(view: &View<'_>) -> SafetyProofs {
+pub(crate) fn safety_proofs<'a>(view: &View<'a>) -> SafetyProofs<'a> {
     let mut safety_proofs = SafetyProofs::default();
     if view.state.phase != Phase::Revoking {
         return safety_proofs;
@@ -33,7 +35,7 @@ pub(crate) fn safety_proofs(view: &View<'_>) -> SafetyProofs {
         match seed::find(view) {
             Ok(None) => pristine(view, &mut safety_proofs),
             Ok(Some((seed, holder))) => seeded(view, seed, holder, &mut safety_proofs),
-            Err(why) => safety_proofs.missing.push(why),
+            Err(why) => safety_proofs.missing.push(MissingProof::Seed(why)),
         }
         return safety_proofs;
     }
@@ -44,10 +46,9 @@ pub(crate) fn safety_proofs(view: &View<'_>) -> SafetyProofs {
     safety_proofs
 }
 
-fn ack_set_revoked(view: &View<'_>, safety_proofs: &mut SafetyProofs) {
+fn ack_set_revoked<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
     if view.state.ack_set.is_empty() {
-        let missing = "the old primary: the ack set was empty, so it may be the only node with its acknowledged writes";
-        safety_proofs.missing.push(missing.to_owned());
+        safety_proofs.missing.push(MissingProof::AckSetWasEmpty);
         return;
     }
     let mut floors = Vec::new();
@@ -59,19 +60,13 @@ fn ack_set_revoked(view: &View<'_>, safety_proofs: &mut SafetyProofs) {
             // election since then already covered its earlier acknowledgements.
             Ok(received) if !view.state.timeline.errant(received).is_empty() => evidence.push(Evidence::new(
                 member,
-                format!(
-                    "revoked for epoch {}, diverged at {received} before it could acknowledge",
-                    view.epoch()
-                ),
+                EpochFact::RevokedAndDiverged(view.epoch(), received),
             )),
             Ok(received) => {
-                evidence.push(Evidence::new(
-                    member,
-                    format!("revoked for epoch {}, received {received}", view.epoch()),
-                ));
+                evidence.push(Evidence::new(member, EpochFact::Revoked(view.epoch(), received)));
                 floors.push((member.clone(), received.clone()));
             }
-            Err(why) => safety_proofs.missing.push(why),
+            Err(why) => safety_proofs.missing.push(MissingProof::MemberPosition(why)),
         }
     }
     if safety_proofs.missing.len() == before {
@@ -83,14 +78,12 @@ fn ack_set_revoked(view: &View<'_>, safety_proofs: &mut SafetyProofs) {
     }
 }
 
-fn dead(view: &View<'_>, safety_proofs: &mut SafetyProofs) {
+fn dead<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
     let Some(old) = view.state.deposed.as_ref() else {
         return;
     };
     let Some(report) = view.report(old) else {
-        safety_proofs
-            .missing
-            .push(format!("or the end of the binlog of {old}, which has not reported"));
+        safety_proofs.missing.push(MissingProof::OldPrimaryReport(old));
         return;
     };
     let is_fenced = report.promised >= view.epoch()
@@ -109,18 +102,15 @@ fn dead(view: &View<'_>, safety_proofs: &mut SafetyProofs) {
     safety_proofs.holding.extend(ends.map(|end| SafetyProof {
         kind: ProofKind::Dead,
         floors: vec![(old.clone(), end.clone())],
-        evidence: vec![Evidence::new(
-            old,
-            format!("promised epoch {}, server dead, its binlog ends at {end}", view.epoch()),
-        )],
+        evidence: vec![Evidence::new(old, EpochFact::OldPrimaryDead(view.epoch(), end))],
     }));
     if safety_proofs.holding.len() == before {
-        let missing = format!("or proof of the end of the binlog of {old}, the old primary");
+        let missing = MissingProof::OldPrimaryBinlogEnd(old);
         safety_proofs.missing.push(missing);
     }
 }
 
-fn frozen(view: &View<'_>, safety_proofs: &mut SafetyProofs) {
+fn frozen<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
     if !is_switchover(view) {
         return;
     }
@@ -135,21 +125,21 @@ fn frozen(view: &View<'_>, safety_proofs: &mut SafetyProofs) {
             safety_proofs.holding.push(SafetyProof {
                 kind: ProofKind::Frozen,
                 floors: vec![(old.clone(), position.clone())],
-                evidence: vec![Evidence::new(old, format!("commits frozen at {position}"))],
+                evidence: vec![Evidence::new(old, EpochFact::Frozen(position))],
             });
         }
-        _ => safety_proofs.missing.push(format!("{old} to freeze its commits")),
+        _ => safety_proofs.missing.push(MissingProof::Freeze(old)),
     }
 }
 
-fn pristine(view: &View<'_>, safety_proofs: &mut SafetyProofs) {
+fn pristine<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
     let mut evidence = Vec::new();
     for node in view.spec.nodes.keys() {
         match view.report(node) {
-            Some(report) if facts(report).is_some() && !report.pristine => safety_proofs
-                .missing
-                .push(format!("{node} has been written to: the first primary must be empty")),
-            Some(report) if report.pristine => evidence.push(Evidence::new(node, "initialised and never written to")),
+            Some(report) if facts(report).is_some() && !report.pristine => {
+                safety_proofs.missing.push(MissingProof::NotPristine(node));
+            }
+            Some(report) if report.pristine => evidence.push(Evidence::new(node, EpochFact::Pristine)),
             // It was pristine when the epoch began, and no client could write since.
             Some(_) | None => {}
         }
@@ -163,19 +153,17 @@ fn pristine(view: &View<'_>, safety_proofs: &mut SafetyProofs) {
     }
 }
 
-fn seeded(view: &View<'_>, seed: Gtid, holder: &NodeId, safety_proofs: &mut SafetyProofs) {
+fn seeded<'a>(view: &View<'a>, seed: Gtid, holder: &'a NodeId, safety_proofs: &mut SafetyProofs<'a>) {
     for report in view.spec.nodes.keys().filter_map(|node| view.report(node)) {
         if !report.pristine && facts(report).is_some_and(|facts| facts.binlog_state.only_seed() != Some(seed)) {
-            safety_proofs
-                .missing
-                .push(format!("an operator: {} holds data that was not adopted", report.node));
+            safety_proofs.missing.push(MissingProof::DataNotAdopted(&report.node));
         }
     }
     if safety_proofs.missing.is_empty() {
         safety_proofs.holding.push(SafetyProof {
             kind: ProofKind::Seeded,
             floors: vec![(holder.clone(), [seed].into_iter().collect())],
-            evidence: vec![Evidence::new(holder, format!("holds the adopted data, {seed}"))],
+            evidence: vec![Evidence::new(holder, EpochFact::HoldsSeed(seed))],
         });
     }
 }
@@ -189,54 +177,67 @@ pub(crate) fn is_switchover(view: &View<'_>) -> bool {
 }
 
 /// Returns the node's facts if this proof allows its election, or the reason why not.
-pub(crate) fn check_safe<'a>(view: &View<'a>, node: &NodeId, proof: &SafetyProof) -> Result<&'a ServerFacts, String> {
+pub(crate) fn check_safe<'a>(
+    view: &View<'a>,
+    node: &'a NodeId,
+    proof: &'a SafetyProof,
+) -> Result<&'a ServerFacts, Unelectable<'a>> {
     let Some(report) = view.fresh(node) else {
-        return Err(format!("{node} is silent for {}", ms(view.silence(node))));
+        return Err(Unelectable::Silent(node, view.silence(node)));
     };
     let Some(facts) = facts(report) else {
-        return Err(format!("the server of {node} does not run"));
+        return Err(Unelectable::ServerDown(node));
     };
     if view.spec.nodes.get(node).is_none_or(|spec| spec.priority == 0) {
-        return Err(format!("{node} has priority 0: it is never promoted"));
+        return Err(Unelectable::PriorityZero(node));
     }
     if !view.known_directory(report) {
-        return Err(format!("the data directory of {node} is not the registered one"));
+        return Err(Unelectable::UnregisteredDirectory(node));
     }
     let is_revoked = revoked(report, view.epoch());
     let follows = matches!(report.progress, Progress::Following { .. }) && report.vouch;
     let may_follow = proof.kind == ProofKind::Frozen && Some(node) != view.state.deposed.as_ref();
     let fits = is_revoked || (may_follow && follows);
     if !fits {
-        return Err(format!("{node} is not revoked for epoch {} yet", view.epoch()));
+        return Err(Unelectable::NotRevoked(node, view.epoch()));
     }
     if let Some(gtid) = view.errant(facts).first() {
-        return Err(format!("{node} holds {gtid}, an errant transaction"));
+        return Err(Unelectable::Errant(node, *gtid));
     }
     if let Some(error) = facts
         .apply_failure
         .as_ref()
         .filter(|_| !facts.applied.covers(&facts.received))
     {
-        return Err(format!("{node} can never apply its relay log: {error}"));
+        return Err(Unelectable::ApplierFailed(node, error));
     }
     if proof.kind != ProofKind::LossAccepted && !facts.received.covers(&view.state.required) {
         let agreed = &view.state.required;
         return Err(if facts.received.is_empty() {
-            format!("{node} is empty")
+            Unelectable::Empty(node)
         } else {
-            format!("{node} has {}, less than the agreed {agreed}", facts.received)
+            Unelectable::BelowRequired {
+                node,
+                received: &facts.received,
+                agreed,
+            }
         });
     }
     if proof.kind == ProofKind::Pristine && !report.pristine {
-        return Err(format!("{node} has been written to"));
+        return Err(Unelectable::NotPristine(node));
     }
     for (source, floor) in &proof.floors {
         if !facts.received.covers(floor) {
             let has = &facts.received;
             return Err(if source == node {
-                format!("{node} has {has} since its restart, and had logged up to {floor}")
+                Unelectable::TruncatedAtRestart { node, has, floor }
             } else {
-                format!("{node} has {has}, less than {floor} of {source}")
+                Unelectable::BelowFloor {
+                    node,
+                    has,
+                    floor,
+                    source,
+                }
             });
         }
     }

@@ -8,6 +8,7 @@ use quorate_model::mariadb::{Gtid, Rebuild, Task};
 use quorate_model::{Change, NodeId};
 
 use super::draft::Draft;
+use super::explain::{Action, Reason, RebuildCause, RebuildWait, SeedProblem, Wait};
 use super::versions::version_mismatch;
 use super::view::{View, facts};
 
@@ -18,14 +19,12 @@ pub(crate) fn held_by(view: &View<'_>, node: &NodeId) -> Option<Gtid> {
 
 /// The cluster's seed and a node that holds it, or none if the cluster starts empty. The error is the condition to wait
 /// for.
-pub(crate) fn find<'a>(view: &View<'a>) -> Result<Option<(Gtid, &'a NodeId)>, String> {
+pub(crate) fn find<'a>(view: &View<'a>) -> Result<Option<(Gtid, &'a NodeId)>, SeedProblem<'a>> {
     let nodes = view.spec.nodes.keys();
     let mut seeds: BTreeMap<Gtid, &NodeId> = nodes.filter_map(|node| Some((held_by(view, node)?, node))).collect();
     match (seeds.pop_first(), seeds.pop_first()) {
-        (Some((_, one)), Some((_, other))) => Err(format!(
-            "an operator: {one} and {other} hold separately adopted data; keep one, and move the other data directory away"
-        )),
-        (None, _) if view.state.seeded => Err("a running node with the adopted data".to_owned()),
+        (Some((_, one)), Some((_, other))) => Err(SeedProblem::Conflicting { one, other }),
+        (None, _) if view.state.seeded => Err(SeedProblem::NoHolder),
         (seed, _) => Ok(seed),
     }
 }
@@ -36,7 +35,7 @@ pub(crate) fn distribute(view: &View<'_>, seed: Gtid, draft: &mut Draft) {
     let agreed = nodes().find_map(|node| view.state.rebuilds.get_key_value(node));
     if let Some((node, rebuild)) = agreed {
         if let Err(waiting) = order(view, node, rebuild, seed, draft) {
-            draft.hold(format!("copy of the adopted data to {node}"), waiting, None);
+            draft.hold(Action::SeedCopy(node), Wait::Rebuild(waiting), None);
         }
         return;
     }
@@ -45,31 +44,37 @@ pub(crate) fn distribute(view: &View<'_>, seed: Gtid, draft: &mut Draft) {
         return;
     };
     if view.state.paused.is_some() {
-        draft.hold("copies of the adopted data", "resume: the cluster is paused", None);
+        draft.hold(Action::SeedCopies, Wait::Resume, None);
         return;
     }
-    let why = "it is empty, and the cluster starts from adopted data".to_owned();
-    draft.because(&empty.node, why.clone());
+    let why = RebuildCause::NeedsSeed;
+    draft.because(&empty.node, Reason::RebuildRequired(why));
     draft.change(Change::RebuildBegan {
         node: empty.node.clone(),
         incarnation: empty.incarnation.clone(),
         source: None,
         unprotected: false,
         accept_loss: false,
-        why,
+        why: why.into(),
     });
 }
 
-fn order(view: &View<'_>, node: &NodeId, rebuild: &Rebuild, seed: Gtid, draft: &mut Draft) -> Result<(), String> {
+fn order<'a>(
+    view: &View<'a>,
+    node: &'a NodeId,
+    rebuild: &Rebuild,
+    seed: Gtid,
+    draft: &mut Draft,
+) -> Result<(), RebuildWait<'a>> {
     if view
         .report(node)
         .is_none_or(|report| report.incarnation != rebuild.incarnation)
     {
-        return Err("a report from its registered data directory".to_owned());
+        return Err(RebuildWait::RegisteredDirectory);
     }
     let current = view.copying(node).map(|copy| &copy.source);
     if current.is_none() && view.state.paused.is_some() {
-        return Err("resume: the cluster is paused".to_owned());
+        return Err(RebuildWait::Resume);
     }
     let holders = view
         .spec
@@ -78,15 +83,15 @@ fn order(view: &View<'_>, node: &NodeId, rebuild: &Rebuild, seed: Gtid, draft: &
         .filter(|(other, _)| *other != node && held_by(view, other) == Some(seed));
     let (source, spec) = holders
         .min_by_key(|(other, _)| (Some(*other) != current, view.fresh(other).is_none()))
-        .ok_or("a running node with the adopted data")?;
+        .ok_or(RebuildWait::SeedHolder)?;
     if let Some(why) = version_mismatch(view, node, source) {
-        return Err(why);
+        return Err(RebuildWait::SameVersion(why));
     }
     let task = Task::Rebuild {
         operation: rebuild.operation.clone(),
         source: source.clone(),
         source_door: spec.door.clone(),
     };
-    draft.order(node, task, format!("receives the adopted data from {source}"));
+    draft.order(node, task, Reason::ReceivesSeed(source));
     Ok(())
 }

@@ -8,11 +8,12 @@ use std::time::Duration;
 use quorate_model::NodeId;
 use quorate_model::mariadb::{Phase, Progress, ServerState};
 
+use super::explain::UnfitSource;
 use super::forecast;
 use super::needs::rebuild_need;
 use super::stream::streams;
 use super::versions::version_mismatch;
-use super::view::{View, facts, ms};
+use super::view::{View, facts};
 
 /// A replica with more lag would provide a stale copy.
 const LAG_MAX_MS: u64 = 5_000;
@@ -20,13 +21,13 @@ const LAG_MAX_MS: u64 = 5_000;
 const LOST_AFTER: Duration = Duration::from_secs(10);
 
 /// The node to copy from. `named` is the operator's choice, and is binding. `current` is the source of a running copy,
-/// which is kept if possible.
+/// which is kept if possible. The error has the reason against each node that was considered.
 pub(crate) fn choose<'a>(
     view: &View<'a>,
-    node: &NodeId,
-    named: Option<&NodeId>,
-    current: Option<&NodeId>,
-) -> Result<&'a NodeId, String> {
+    node: &'a NodeId,
+    named: Option<&'a NodeId>,
+    current: Option<&'a NodeId>,
+) -> Result<&'a NodeId, Vec<UnfitSource<'a>>> {
     let declared = |node: &NodeId| view.spec.nodes.get_key_value(node).map(|(node, _)| node);
     if let Some(current) = current.filter(|current| named.is_none_or(|named| named == *current))
         && let Some(current) = declared(current)
@@ -35,8 +36,10 @@ pub(crate) fn choose<'a>(
         return Ok(current);
     }
     if let Some(named) = named {
-        let source = declared(named).ok_or_else(|| format!("{named}, which is not declared"))?;
-        return check_source(view, node, source).map(|()| source);
+        let source = declared(named).ok_or_else(|| vec![UnfitSource::NotDeclared(named)])?;
+        return check_source(view, node, source)
+            .map(|()| source)
+            .map_err(|why| vec![why]);
     }
     let mut reasons = Vec::new();
     let mut sources = Vec::new();
@@ -58,12 +61,12 @@ pub(crate) fn choose<'a>(
             view.in_maintenance(source),
             view.state.primary.as_ref() == Some(*source),
             view.state.ack_set.contains_key(*source),
-            successor.as_ref() == Some(*source),
+            successor == Some(*source),
             priority,
             *source,
         )
     });
-    sources.first().copied().ok_or_else(|| reasons.join("; "))
+    sources.first().copied().ok_or(reasons)
 }
 
 /// Whether a running copy may continue from `source`, even if its role has changed.
@@ -79,45 +82,40 @@ fn can_continue(view: &View<'_>, source: &NodeId) -> bool {
 }
 
 /// Checks that a new copy may start from `source`.
-fn check_source(view: &View<'_>, node: &NodeId, source: &NodeId) -> Result<(), String> {
+fn check_source<'a>(view: &View<'a>, node: &'a NodeId, source: &'a NodeId) -> Result<(), UnfitSource<'a>> {
     if source == node {
-        return Err(format!("{node} cannot be copied from itself"));
+        return Err(UnfitSource::SameNode(node));
     }
     let Some(report) = view.fresh(source) else {
-        return Err(format!("{source} is silent for {}", ms(view.silence(source))));
+        return Err(UnfitSource::Silent(source, view.silence(source)));
     };
     let Some(facts) = facts(report) else {
-        return Err(format!("the server of {source} does not run"));
+        return Err(UnfitSource::ServerDown(source));
     };
     if !view.known_directory(report) || !view.errant(facts).is_empty() {
-        return Err(format!("{source} is not on the agreed history"));
+        return Err(UnfitSource::OffHistory(source));
     }
     if let Some(why) = version_mismatch(view, node, source) {
-        return Err(why);
+        return Err(UnfitSource::OtherVersion(why));
     }
     if view.state.phase != Phase::Open {
-        return Err(format!(
-            "epoch {} to open, which decides the authoritative history",
-            view.epoch()
-        ));
+        return Err(UnfitSource::EpochNotOpen(view.epoch()));
     }
     if view.state.primary.as_ref() == Some(source) {
         let serves = matches!(report.progress, Progress::Serving { epoch } if epoch == view.epoch());
-        return serves
-            .then_some(())
-            .ok_or_else(|| format!("{source} does not serve yet"));
+        return serves.then_some(()).ok_or(UnfitSource::NotServing(source));
     }
     if view.state.rebuilds.contains_key(source) || rebuild_need(view, source).is_some() {
-        return Err(format!("{source} needs a rebuild itself"));
+        return Err(UnfitSource::NeedsRebuild(source));
     }
     if let Some(why) = view.hangs(source) {
-        return Err(format!("{source} hangs: {why}"));
+        return Err(UnfitSource::Hangs(source, why));
     }
     if !streams(view, source) || !facts.applier {
-        return Err(format!("{source} does not replicate"));
+        return Err(UnfitSource::NotReplicating(source));
     }
     match facts.lag_ms {
-        Some(lag) if lag > LAG_MAX_MS => Err(format!("{source} is {} behind", ms(Duration::from_millis(lag)))),
+        Some(lag) if lag > LAG_MAX_MS => Err(UnfitSource::Lagging(source, Duration::from_millis(lag))),
         _ => Ok(()),
     }
 }

@@ -5,17 +5,14 @@
 //! data.
 
 use quorate_model::mariadb::{
-    AgentReport, Blocked, ClusterSpec, Forecast, NodeRole, NodeState, NodeVerdict, Observations, Phase, Plan, Progress,
+    self as model, AgentReport, ClusterSpec, NodeRole, NodeState, NodeVerdict, Observations, Phase, Plan, Progress,
     State,
 };
 use quorate_model::{Moment, NodeId};
 
-use super::remediation::names;
+use super::explain::{Blocked, Blocker, LogBehind, LogEnd, NodeNote, Remedy};
 use super::verdict::verdict;
 use super::view::{View, facts};
-
-const NOT_KNOWN: &str = "it is not known whether writes are acknowledged";
-const ASK_ANOTHER: &str = "ask another supervisor (`--api`)";
 
 /// A replacement for the plan if agent reports prove that the log is behind. It shows the reported roles and gives no
 /// advice about the nodes.
@@ -31,14 +28,17 @@ pub fn plan_if_log_behind(state: &State, declared: &ClusterSpec, seen: &Observat
         .filter(|report| is_ahead(state, report))
         .max_by_key(|report| (report.promised, matches!(report.progress, Progress::Serving { .. })))?;
     let known = match (&state.spec, state.phase) {
-        (None, _) => "is empty".to_owned(),
-        (_, Phase::Open) => format!("ends in epoch {}", state.epoch),
-        _ => format!("ends before epoch {} opens", state.epoch),
+        (None, _) => LogEnd::Empty,
+        (_, Phase::Open) => LogEnd::InEpoch(state.epoch),
+        _ => LogEnd::BeforeOpening(state.epoch),
     };
-    let why = format!(
-        "the log of supervisor {} {known}, and {} has reached epoch {}",
-        seen.observer, ahead.node, ahead.promised
-    );
+    let behind = LogBehind {
+        supervisor: &seen.observer,
+        end: known,
+        node: &ahead.node,
+        promised: ahead.promised,
+    };
+    let blocked = Blocked::new(Blocker::LogBehind(behind), Remedy::AwaitLogCatchUp);
     let nodes = spec.nodes.keys();
     Some(Plan {
         changes: Vec::new(),
@@ -48,16 +48,10 @@ pub fn plan_if_log_behind(state: &State, declared: &ClusterSpec, seen: &Observat
         reasons: Vec::new(),
         held_back: Vec::new(),
         nodes: nodes.map(|node| (node.clone(), as_reported(&view, node))).collect(),
-        blocked: Some(Blocked {
-            why: format!("{NOT_KNOWN}: {why}"),
-            remedy: Some(format!(
-                "{ASK_ANOTHER}. This one catches up by itself once it reaches a leader: do nothing to its log or to the nodes"
-            )),
-            unknown: true,
-        }),
-        forecast: Forecast {
-            note: why,
-            ..Forecast::default()
+        blocked: Some(blocked.into()),
+        forecast: model::Forecast {
+            note: behind.into(),
+            ..model::Forecast::default()
         },
     })
 }
@@ -65,29 +59,22 @@ pub fn plan_if_log_behind(state: &State, declared: &ClusterSpec, seen: &Observat
 /// On a supervisor without a quorum, replaces "blocked" with "unknown" if the nodes that do not report to it could be
 /// serving.
 #[must_use]
-pub fn unknown_without_quorum(plan: &Plan, state: &State, seen: &Observations, now: Moment) -> Option<Blocked> {
+pub fn unknown_without_quorum(plan: &Plan, state: &State, seen: &Observations, now: Moment) -> Option<model::Blocked> {
     let me = &seen.observer;
     let Some(view) = View::new(state, seen, now) else {
-        return seen.agents.is_empty().then(|| Blocked {
-            why: format!("{NOT_KNOWN}: the log of supervisor {me} is empty, and no agent reports to it"),
-            remedy: Some(format!("{ASK_ANOTHER}, unless the cluster is new")),
-            unknown: true,
-        });
+        let blocked = Blocked::new(Blocker::LogEmpty(me), Remedy::AskAnotherUnlessNew);
+        return seen.agents.is_empty().then(|| blocked.into());
     };
     let blocked = plan.blocked.as_ref().filter(|blocked| !blocked.unknown)?;
     let nodes = view.spec.nodes.keys();
     let silent_nodes: Vec<&NodeId> = nodes.filter(|node| view.fresh(node).is_none()).collect();
     // Two nodes can commit: a primary and a replica that acknowledges.
-    (silent_nodes.len() >= 2).then(|| Blocked {
-        why: format!(
-            "{NOT_KNOWN}: supervisor {me} has no quorum and has no report from {}, which may have continued with the other supervisors",
-            names(&silent_nodes)
-        ),
-        remedy: Some(match &blocked.remedy {
-            Some(remedy) => format!("{ASK_ANOTHER}. If they are down: {remedy}"),
-            None => ASK_ANOTHER.to_owned(),
-        }),
-        unknown: true,
+    (silent_nodes.len() >= 2).then(|| {
+        Blocked::new(
+            Blocker::NoQuorum(me, silent_nodes),
+            Remedy::AskAnother(blocked.remedy.as_deref()),
+        )
+        .into()
     })
 }
 
@@ -107,16 +94,16 @@ fn as_reported(view: &View<'_>, node: &NodeId) -> NodeVerdict {
             ..judged
         };
     };
-    let (role, activity) = match &report.progress {
-        Progress::Serving { epoch } => (NodeRole::Primary, format!("serves epoch {epoch}")),
-        Progress::Following { epoch, source } => (NodeRole::Replica, format!("follows {source} in epoch {epoch}")),
-        _ => (NodeRole::None, format!("has promised epoch {}", report.promised)),
+    let (role, note) = match &report.progress {
+        Progress::Serving { epoch } => (NodeRole::Primary, NodeNote::ReportsServing(*epoch)),
+        Progress::Following { epoch, source } => (NodeRole::Replica, NodeNote::ReportsFollowing(source, *epoch)),
+        _ => (NodeRole::None, NodeNote::ReportsPromise(report.promised)),
     };
     NodeVerdict {
         role,
         state: NodeState::Unknown,
         stuck: None,
-        note: format!("its agent reports that it {activity}"),
+        note: note.into(),
         ..judged
     }
 }

@@ -11,8 +11,9 @@ use quorate_model::mariadb::{AgentReport, Evidence, Progress, ServerState};
 use quorate_model::{Cause, Moment, NodeId};
 
 use super::draft::Draft;
+use super::explain::{Action, Fact, Wait};
 use super::reachability::{UNREACHABLE_GRACE, is_reachable_alternative, unreachable_since};
-use super::view::{View, facts, ms};
+use super::view::{View, facts};
 
 /// After this multiple of `stuck_commit`, commits that every member has received are waiting for a lost
 /// acknowledgement. Replicas never resend one.
@@ -48,7 +49,7 @@ impl Suspicion {
     }
 
     /// A suspicion for a server that is known to have exited.
-    pub(super) fn proven(cause: Cause, node: &NodeId, fact: String, since: Moment) -> Self {
+    pub(super) fn proven(cause: Cause, node: &NodeId, fact: Fact<'_>, since: Moment) -> Self {
         Self {
             cause,
             evidence: vec![Evidence::new(node, fact)],
@@ -74,21 +75,21 @@ pub(crate) fn primary(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion> {
 }
 
 /// Why the primary's own report proves that its term has ended, if it does.
-fn proof_of_death(view: &View<'_>, report: &AgentReport) -> Option<String> {
+fn proof_of_death<'a>(view: &View<'a>, report: &'a AgentReport) -> Option<Fact<'a>> {
     match &report.server {
-        ServerState::Down { exit } => return Some(describe_exit(exit.as_deref())),
-        ServerState::Starting => return Some("its server was restarted".to_owned()),
+        ServerState::Down { exit } => return Some(exit_fact(exit.as_deref())),
+        ServerState::Starting => return Some(Fact::ServerRestarted),
         ServerState::Running { .. } => {}
     }
     if !view.known_directory(report) {
-        return Some(format!("its data directory was replaced by {}", report.incarnation));
+        return Some(Fact::DirectoryReplacedBy(&report.incarnation));
     }
     match &report.progress {
-        Progress::Idle => Some("its agent was restarted, and the server with it".to_owned()),
-        Progress::Revoked { epoch } => Some(format!("its server was restarted read-only (epoch {epoch})")),
-        Progress::Following { source, .. } => Some(format!("it replicates from {source}")),
+        Progress::Idle => Some(Fact::AgentRestarted),
+        Progress::Revoked { epoch } => Some(Fact::RestartedAndRevoked(*epoch)),
+        Progress::Following { source, .. } => Some(Fact::Replicates(source)),
         Progress::Busy { .. } | Progress::Stuck { .. } if facts(report).is_some_and(|facts| !facts.semi_sync_armed) => {
-            Some("its server was restarted and is read-only".to_owned())
+            Some(Fact::RestartedReadOnly)
         }
         Progress::Busy { .. }
         | Progress::Stuck { .. }
@@ -98,11 +99,8 @@ fn proof_of_death(view: &View<'_>, report: &AgentReport) -> Option<String> {
     }
 }
 
-pub(super) fn describe_exit(exit: Option<&str>) -> String {
-    exit.map_or_else(
-        || "its server is not running".to_owned(),
-        |exit| format!("its server exited: {exit}"),
-    )
+pub(super) fn exit_fact(exit: Option<&str>) -> Fact<'_> {
+    exit.map_or(Fact::ServerNotRunning, Fact::ServerExited)
 }
 
 /// Evidence that the agent died, and its server with it: its link was reset, and the replicas or another supervisor
@@ -111,7 +109,7 @@ pub(super) fn link_reset_evidence(view: &View<'_>, node: &NodeId) -> Option<Vec<
     let link = view.seen.links.get(node).filter(|link| !link.connected && link.reset)?;
     let mut evidence = vec![Evidence::new(
         &view.seen.observer,
-        format!("the link to {node} broke {} ago", ms(view.now.since(link.since))),
+        Fact::LinkReset(node, view.now.since(link.since)),
     )];
     let since = |replica: &&NodeId| view.seen.agents.get(*replica).is_some_and(|seen| seen.at >= link.since);
     let reporting: Vec<&NodeId> = view.others().filter(since).collect();
@@ -121,8 +119,8 @@ pub(super) fn link_reset_evidence(view: &View<'_>, node: &NodeId) -> Option<Vec<
         .copied()
         .collect();
     if !reporting.is_empty() && without.len() * 2 > reporting.len() {
-        let fact = format!("its stream from {node} ended");
-        evidence.extend(without.into_iter().map(|replica| Evidence::new(replica, fact.clone())));
+        let fact = Fact::StreamEnded(node);
+        evidence.extend(without.into_iter().map(|replica| Evidence::new(replica, fact)));
         return Some(evidence);
     }
     if without.len() < reporting.len() {
@@ -130,7 +128,7 @@ pub(super) fn link_reset_evidence(view: &View<'_>, node: &NodeId) -> Option<Vec<
         return None;
     }
     let voter = view.voters().find(|voter| voter.disconnected.contains(node))?;
-    evidence.push(Evidence::new(&voter.voter, format!("its link to {node} is down")));
+    evidence.push(Evidence::new(&voter.voter, Fact::LinkDown(node)));
     Some(evidence)
 }
 
@@ -141,9 +139,9 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
     if view.silence(primary) <= threshold {
         return None;
     }
-    let what = format!("failover from {primary}, silent for {}", ms(view.silence(primary)));
+    let what = Action::Failover(primary, view.silence(primary));
     let Some((voter, silence)) = view.second_witness(primary, threshold) else {
-        draft.hold(what, "another supervisor to confirm the failure", None);
+        draft.hold(what, Wait::SecondSupervisor, None);
         return None;
     };
     let mut evidence = vec![
@@ -159,10 +157,9 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
         .collect();
     if cut.len() * 2 > replicas.len() {
         evidence.extend(cut.into_iter().map(|node| {
-            let fact = view.stream_silence(node).map_or_else(
-                || format!("no stream from {primary}"),
-                |silence| format!("nothing from {primary} for {}", ms(silence)),
-            );
+            let fact = view.stream_silence(node).map_or(Fact::NoStream(primary), |silence| {
+                Fact::NothingReceived(primary, silence)
+            });
             Evidence::new(node, fact)
         }));
         return Some(evidence);
@@ -172,10 +169,7 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
         .map(|report| report.probes.commit_stuck)
         .unwrap_or_default();
     if stuck >= view.policy().stuck_commit {
-        evidence.push(Evidence::new(
-            primary,
-            format!("at its last report, commits had been stuck for {}", ms(stuck)),
-        ));
+        evidence.push(Evidence::new(primary, Fact::CommitsStuckAtLastReport(stuck)));
         return Some(evidence);
     }
     // Replication may use a separate network. A silent primary cannot switch over, so this needs a failover.
@@ -183,25 +177,21 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
     if let Some(since) = unreachable_since(view, primary).filter(|_| is_another_reached) {
         let due = since.after(UNREACHABLE_GRACE);
         if view.now < due {
-            draft.hold(
-                what,
-                "the grace period for a transient network partition of the routers",
-                Some(due),
-            );
+            draft.hold(what, Wait::RouterPartitionGrace, Some(due));
             return None;
         }
-        evidence.push(Evidence::new(primary, "no router can connect to it"));
+        evidence.push(Evidence::new(primary, Fact::UnreachableForRouters));
         return Some(evidence);
     }
     let waiting = if replicas.is_empty() {
-        "a replica to report"
+        Wait::ReplicaReport
     } else if replicas
         .iter()
         .any(|node| view.hangs(node).is_some() && !cut.contains(node))
     {
-        "a majority of replicas to confirm the failure: a replica whose server hangs cannot tell"
+        Wait::ConfirmationByHungReplicas
     } else {
-        "a majority of replicas to confirm the failure: they are still connected to it"
+        Wait::ConfirmationByConnectedReplicas
     };
     draft.hold(what, waiting, None);
     None
@@ -210,11 +200,11 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
 pub(super) fn local_silence_evidence(view: &View<'_>, node: &NodeId, threshold: Duration) -> Evidence {
     Evidence::new(
         &view.seen.observer,
-        format!(
-            "nothing from {node} for {} (threshold {})",
-            ms(view.silence(node)),
-            ms(threshold)
-        ),
+        Fact::SilentBeyondThreshold {
+            node,
+            silence: view.silence(node),
+            threshold,
+        },
     )
 }
 
@@ -223,10 +213,9 @@ pub(super) fn peer_silence_evidence(
     node: &NodeId,
     silence: Option<Duration>,
 ) -> Evidence {
-    let fact = silence.map_or_else(
-        || format!("no report ever received from {node}"),
-        |silence| format!("nothing from {node} for {}", ms(silence)),
-    );
+    let fact = silence.map_or(Fact::NeverReported(node), |silence| {
+        Fact::NothingReceived(node, silence)
+    });
     Evidence::new(voter, fact)
 }
 
@@ -257,21 +246,21 @@ fn replication_cut(view: &View<'_>, primary: &NodeId) -> Option<Suspicion> {
             .map(|node| {
                 let theirs = view.fresh(node).and_then(facts)?;
                 let holds = theirs.received.covers(&end.binlog_pos);
-                holds.then(|| Evidence::new(node, "has received everything, and no acknowledgement arrived"))
+                holds.then(|| Evidence::new(node, Fact::AcknowledgementLost))
             })
             .collect()
     })?;
-    let mut evidence = vec![Evidence::new(primary, format!("commits stuck for {}", ms(stuck)))];
+    let mut evidence = vec![Evidence::new(primary, Fact::CommitsStuck(stuck))];
     evidence.extend(members);
     Some(Suspicion::new(Cause::ReplicationCut, evidence, view.now.before(stuck)))
 }
 
 /// Evidence that a member has received nothing from the primary for `stuck_commit`.
-fn severed(view: &View<'_>, primary: &NodeId, node: &NodeId) -> Option<String> {
+fn severed<'a>(view: &View<'a>, primary: &'a NodeId, node: &'a NodeId) -> Option<Fact<'a>> {
     let limit = view.policy().stuck_commit;
     let Some(report) = view.fresh(node) else {
         let silence = view.silence(node);
-        return (silence >= limit).then(|| format!("no report for {}", ms(silence)));
+        return (silence >= limit).then_some(Fact::Silent(silence));
     };
     if !report.is_stuck()
         && view
@@ -283,8 +272,9 @@ fn severed(view: &View<'_>, primary: &NodeId, node: &NodeId) -> Option<String> {
         return None;
     }
     match report.source_silence {
-        Some(silence) => (silence >= limit && view.is_stream_idle(node))
-            .then(|| format!("nothing from {primary} for {}", ms(silence))),
+        Some(silence) => {
+            (silence >= limit && view.is_stream_idle(node)).then_some(Fact::NothingReceived(primary, silence))
+        }
         None => {
             // The timer restarts when its server runs again.
             let since = match report.server {
@@ -292,7 +282,7 @@ fn severed(view: &View<'_>, primary: &NodeId, node: &NodeId) -> Option<String> {
                 ServerState::Down { .. } | ServerState::Starting => &view.seen.no_stream_since,
             };
             let without = view.now.since(*since.get(node)?);
-            (without >= limit).then(|| format!("no stream from {primary} for {}", ms(without)))
+            (without >= limit).then_some(Fact::NoStreamFor(primary, without))
         }
     }
 }

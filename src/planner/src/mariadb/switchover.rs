@@ -13,14 +13,15 @@ use quorate_model::mariadb::{
 use quorate_model::{Change, Moment, NodeId};
 
 use super::draft::Draft;
-use super::elect::rank;
+use super::explain::{AbortCause, EpochFact, Reason, Refusal, UnfitTarget};
 use super::forecast::available_facts;
+use super::rank::rank;
 use super::reachability::unreachable;
 use super::readiness::{blocking_lock, obstacle};
 use super::refused::Refused;
 use super::safe::is_switchover;
 use super::versions::too_new;
-use super::view::{View, facts, ms};
+use super::view::{View, facts};
 
 /// The allowance for message latency, added to the policy's freeze limit.
 const GRACE: Duration = Duration::from_millis(100);
@@ -31,14 +32,14 @@ const TARGET_MISSING_MAX: u64 = 1_000;
 
 /// The stage of a switchover whose old primary is still in its role.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Stage {
+pub(crate) enum Stage<'a> {
     /// Commits are frozen, or about to be; aborted at `until`.
     Freezing { until: Moment },
     /// Commits could not be frozen. The old primary reopens once a position is known that covers its acknowledged
     /// writes.
     Aborting { until: Moment },
     /// The old primary reopens. `bound` covers every write that it acknowledged.
-    Abort { bound: GtidSet, why: String },
+    Abort { bound: GtidSet, why: AbortCause<'a> },
 }
 
 /// The node that would be promoted if a switchover began now. This is the dry run and the check before the commit.
@@ -53,121 +54,91 @@ pub fn switchover_precheck(
     target: Option<&NodeId>,
 ) -> Result<NodeId, Refused> {
     let Some(view) = View::new(state, seen, now) else {
-        return Err(Refused::new(
-            "no cluster is declared yet",
-            "wait for the first leader, then try again",
-        ));
+        return Err(Refusal::NoCluster.into());
     };
-    precheck(&view, target).cloned()
+    Ok(precheck(&view, target)?.clone())
 }
 
 /// As [`switchover_precheck`].
-pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&NodeId>) -> Result<&'a NodeId, Refused> {
+pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&'a NodeId>) -> Result<&'a NodeId, Refusal<'a>> {
     let Some(primary) = view.state.primary.as_ref().filter(|_| view.state.phase == Phase::Open) else {
-        return Err(Refused::new(
-            format!("epoch {} is not open: a change of primary is in progress", view.epoch()),
-            "wait until it is open; `explain` shows what it waits for",
-        ));
+        return Err(Refusal::EpochNotOpen(view.epoch()));
     };
     cooperates(view, primary)?;
     if let Some(target) = target {
         let Some((node, spec)) = view.spec.nodes.get_key_value(target) else {
-            return Err(Refused::new(
-                format!("node `{target}` is not declared"),
-                "name one of the nodes that `status` lists",
-            ));
+            return Err(Refusal::TargetNotDeclared(target));
         };
         if node == primary {
-            return Err(Refused::new(
-                format!("{node} is the primary already"),
-                "name another node",
-            ));
+            return Err(Refusal::TargetIsPrimary(node));
         }
         if view.in_maintenance(node) {
-            return Err(Refused::new(
-                format!("{node} is in maintenance"),
-                "end its maintenance or name another node",
-            ));
+            return Err(Refusal::TargetInMaintenance(node));
         }
         if spec.priority == 0 {
-            return Err(Refused::new(
-                format!("{node} has priority 0: it is never promoted"),
-                "raise its priority in the configuration or name another node",
-            ));
+            return Err(Refusal::TargetHasPriorityZero(node));
         }
         return match caught_up(view, primary, node) {
             Ok(_) => Ok(node),
-            Err(why) => {
-                let usual = "fix that, or wait until it has caught up and can be reached";
-                let first = blocking_lock(view, node).map_or(usual, |it| &it.remedy);
-                Err(Refused::new(why, format!("{first}, or name another node")))
-            }
+            Err(why) => Err(match blocking_lock(view, node) {
+                Some(lock) => Refusal::TargetLocked(why, lock),
+                None => Refusal::TargetUnfit(why),
+            }),
         };
     }
     let mut reasons = Vec::new();
     let mut fit: Vec<(&NodeId, &ServerFacts)> = Vec::new();
     for node in view.others() {
         match caught_up(view, primary, node) {
-            _ if view.in_maintenance(node) => reasons.push(format!("{node} is in maintenance")),
+            _ if view.in_maintenance(node) => reasons.push(UnfitTarget::InMaintenance(node)),
             Ok(facts) => fit.push((node, facts)),
             Err(why) => reasons.push(why),
         }
     }
     fit.retain(|(node, _)| view.spec.nodes.get(*node).is_some_and(|spec| spec.priority > 0));
     fit.sort_by_key(|(node, facts)| rank(view, node, facts));
-    fit.first().map(|(node, _)| *node).ok_or_else(|| {
-        Refused::new(
-            format!("no replica could take over: {}", reasons.join("; ")),
-            "fix that first: a replica must run, have caught up, and be reached by the routers",
-        )
-    })
+    fit.first().map(|(node, _)| *node).ok_or(Refusal::NoTarget(reasons))
 }
 
-fn cooperates(view: &View<'_>, primary: &NodeId) -> Result<(), Refused> {
-    let condition = match view.fresh(primary).map(|report| &report.progress) {
-        Some(Progress::Serving { epoch }) if *epoch == view.epoch() => return Ok(()),
-        Some(_) => "is not serving".to_owned(),
+fn cooperates<'a>(view: &View<'a>, primary: &'a NodeId) -> Result<(), Refusal<'a>> {
+    match view.fresh(primary).map(|report| &report.progress) {
+        Some(Progress::Serving { epoch }) if *epoch == view.epoch() => Ok(()),
+        Some(_) => Err(Refusal::PrimaryNotServing(primary)),
         // It may still be serving.
-        None => format!("is silent for {}", ms(view.silence(primary))),
-    };
-    Err(Refused::new(
-        format!("the primary {primary} {condition}: a switchover needs a working primary"),
-        "`status` shows its condition; if it is lost, failover is automatic",
-    ))
+        None => Err(Refusal::PrimarySilent(primary, view.silence(primary))),
+    }
 }
 
 /// Whether a replica could take over within a freeze.
-fn caught_up<'a>(view: &View<'a>, primary: &NodeId, node: &NodeId) -> Result<&'a ServerFacts, String> {
+fn caught_up<'a>(view: &View<'a>, primary: &'a NodeId, node: &'a NodeId) -> Result<&'a ServerFacts, UnfitTarget<'a>> {
     let Some(report) = view.fresh(node) else {
-        return Err(format!("{node} is silent for {}", ms(view.silence(node))));
+        return Err(UnfitTarget::Silent(node, view.silence(node)));
     };
     let Some(facts) = facts(report) else {
-        return Err(format!("the server of {node} does not run"));
+        return Err(UnfitTarget::ServerDown(node));
     };
     if let Some(why) = view.stuck(node) {
-        return Err(format!("{node} is stuck: {why}"));
+        return Err(UnfitTarget::Stuck(node, why));
     }
     if let Some(why) = unreachable(view, node).filter(|_| unreachable(view, primary).is_none()) {
-        return Err(format!("routers cannot reach the agent of {node} ({why})"));
+        return Err(UnfitTarget::Unreachable(node, why));
     }
     let follows = matches!(&report.progress, Progress::Following { epoch, source }
         if *epoch == view.epoch() && source == primary);
     if follows && facts.io == IoThread::Yes && !facts.applier {
-        return Err(format!(
-            "{node} receives and does not apply: its applier is stopped (`START SLAVE SQL_THREAD` there, if it was stopped manually)"
-        ));
+        return Err(UnfitTarget::ApplierStopped(node));
     }
     if !follows || facts.io != IoThread::Yes {
-        return Err(format!("{node} does not replicate from {primary}"));
+        return Err(UnfitTarget::NotReplicating { node, primary });
     }
     if !view.known_directory(report) || !view.errant(facts).is_empty() {
-        return Err(format!("{node} has diverged from {primary}: it needs a rebuild"));
+        return Err(UnfitTarget::Diverged { node, primary });
     }
     if let Some(why) = too_new(view, node) {
-        return Err(why);
+        return Err(UnfitTarget::TooNew(why));
     }
     if let Some(lock) = blocking_lock(view, node).filter(|_| !facts.applied.covers(&facts.received)) {
-        return Err(format!("{node} is behind: {}", lock.problem));
+        return Err(UnfitTarget::ApplierLocked(node, lock));
     }
     // If there is no other replica, the old primary must acknowledge its successor's writes.
     let has_witness = view.allows_unprotected()
@@ -175,17 +146,19 @@ fn caught_up<'a>(view: &View<'a>, primary: &NodeId, node: &NodeId) -> Result<&'a
             .others()
             .any(|other| other != node && available_facts(view, other).is_some());
     if let Some(why) = view.bad_disk(primary).filter(|_| !has_witness) {
-        return Err(format!(
-            "no replica could acknowledge the writes of {node}: no other replica is reachable, and {primary} is stuck: {why}"
-        ));
+        return Err(UnfitTarget::NoAcknowledger {
+            node,
+            primary,
+            stall: why,
+        });
     }
     let position = view.report(primary).and_then(super::view::facts);
     let missing = position.map_or(0, |position| facts.applied.missing(&position.binlog_pos));
     if missing > TARGET_MISSING_MAX {
-        return Err(format!("{node} is {missing} transactions behind {primary}"));
+        return Err(UnfitTarget::TooFarBehind { node, missing, primary });
     }
     if let Some(obstacle) = obstacle(view, node, facts) {
-        return Err(format!("a switchover to {node} would wait for {obstacle}"));
+        return Err(UnfitTarget::NotReady(node, obstacle));
     }
     Ok(facts)
 }
@@ -209,7 +182,7 @@ fn in_role<'a>(view: &View<'a>, old: &NodeId) -> Option<&'a AgentReport> {
 
 /// The stage of the switchover. None if this epoch is not a switchover, or if the old primary no longer cooperates,
 /// which makes it an ordinary failover.
-pub(crate) fn stage(view: &View<'_>) -> Option<Stage> {
+pub(crate) fn stage<'a>(view: &View<'a>) -> Option<Stage<'a>> {
     let old = view.state.deposed.as_ref()?;
     if view.state.phase != Phase::Revoking || !is_switchover(view) {
         return None;
@@ -220,17 +193,14 @@ pub(crate) fn stage(view: &View<'_>) -> Option<Stage> {
     match &report.progress {
         Progress::Frozen { position, .. } if view.now > until => Some(Stage::Abort {
             bound: position.clone(),
-            why: format!(
-                "no successor caught up within {}",
-                ms(view.now.since(view.seen.phase_since))
-            ),
+            why: AbortCause::NoSuccessorCaughtUp(view.now.since(view.seen.phase_since)),
         }),
         Progress::Frozen { .. } => Some(Stage::Freezing { until }),
         _ if view.now > give_up => None,
         Progress::Stuck { epoch, why } if *epoch == view.epoch() => Some(match unfrozen_bound(view, report) {
             Some(bound) => Stage::Abort {
                 bound,
-                why: format!("commits could not be frozen: {why}"),
+                why: AbortCause::FreezeFailed(why),
             },
             None => Stage::Aborting { until: give_up },
         }),
@@ -258,15 +228,17 @@ fn unfrozen_bound(view: &View<'_>, report: &AgentReport) -> Option<GtidSet> {
 
 /// Re-elects the old primary under the new epoch, because epochs never decrease. It must hold `bound`, which guards
 /// against an unnoticed restart.
-pub(crate) fn abort(view: &View<'_>, bound: GtidSet, why: &str, draft: &mut Draft) {
+pub(crate) fn abort(view: &View<'_>, bound: GtidSet, why: AbortCause<'_>, draft: &mut Draft) {
     let Some(old) = view.state.deposed.as_ref() else {
         return;
     };
-    let reason = format!(
-        "switchover aborted ({why}): it remains primary under epoch {} with everything up to {bound}",
-        view.epoch()
-    );
-    draft.because(old, reason.clone());
+    let fact = EpochFact::SwitchoverAborted {
+        why,
+        epoch: view.epoch(),
+        bound: &bound,
+    };
+    draft.because(old, Reason::Observed(fact));
+    let evidence = vec![Evidence::new(old, fact)];
     draft.change(Change::Elect {
         epoch: view.epoch(),
         candidate: old.clone(),
@@ -274,6 +246,6 @@ pub(crate) fn abort(view: &View<'_>, bound: GtidSet, why: &str, draft: &mut Draf
         // The old members were not revoked, so they can still acknowledge.
         ack_set: view.state.ack_set.clone(),
         positions: [(old.clone(), bound)].into(),
-        evidence: vec![Evidence::new(old, reason)],
+        evidence,
     });
 }

@@ -10,7 +10,8 @@ use std::time::Duration;
 use quorate_model::NodeId;
 use quorate_model::mariadb::{AgentReport, ExitKind, Gtid, GtidSet, HISTORY_DOMAIN, Phase, ServerState};
 
-use super::proof::{ProofKind, member_position};
+use super::proof::member_position;
+use super::proof_kind::ProofKind;
 use super::safe::safety_proofs;
 use super::view::{View, facts};
 

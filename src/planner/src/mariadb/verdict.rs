@@ -7,12 +7,13 @@ use quorate_model::mariadb::{
     AgentReport, FaultKind, GtidSet, IoThread, NodeRole, NodeState, NodeVerdict, Phase, Progress, RebuildProgress,
     RebuildStep, ReplicationError, ReplicationErrorKind, ServerFacts, ServerState, StuckCode,
 };
-use quorate_model::{Bytes, CodeGroup, Finding, FindingCode, NodeId};
+use quorate_model::{CodeGroup, Finding, FindingCode, NodeId};
 
 use super::diverged::diverged;
+use super::explain::NodeNote;
 use super::stream::streams;
 use super::versions::outdated;
-use super::view::{View, facts, ms};
+use super::view::{View, facts};
 
 /// A replica with more lag is reported as lagging.
 const LAG_MAX_MS: u64 = 5_000;
@@ -41,7 +42,7 @@ pub(crate) fn verdict(view: &View<'_>, node: &NodeId) -> NodeVerdict {
             gtid: GtidSet::new(),
             lag_ms: None,
             age: None,
-            note: "no report yet".to_owned(),
+            note: NodeNote::NeverReported.into(),
         };
     };
     let facts = facts(report);
@@ -56,8 +57,14 @@ pub(crate) fn verdict(view: &View<'_>, node: &NodeId) -> NodeVerdict {
             .filter(|_| age.is_some_and(|age| age < LAG_KNOWN_FOR))
             .and_then(|facts| facts.lag_ms),
         age,
-        note,
+        note: note.into(),
     }
+}
+
+/// The detail of a node's condition, as in its verdict.
+pub(crate) fn note<'a>(view: &View<'a>, node: &'a NodeId) -> NodeNote<'a> {
+    view.report(node)
+        .map_or(NodeNote::NeverReported, |report| condition(view, node, report).1)
 }
 
 /// The code for the note of a stuck node. Disk faults, hangs and replaced directories take precedence, and have none.
@@ -99,42 +106,43 @@ fn role(view: &View<'_>, node: &NodeId, report: &AgentReport) -> NodeRole {
     }
 }
 
-fn condition(view: &View<'_>, node: &NodeId, report: &AgentReport) -> (NodeState, String) {
+fn condition<'a>(view: &View<'a>, node: &'a NodeId, report: &'a AgentReport) -> (NodeState, NodeNote<'a>) {
     if view.fresh(node).is_none() {
-        return (NodeState::Silent, format!("no report for {}", ms(view.silence(node))));
+        return (NodeState::Silent, NodeNote::Silent(view.silence(node)));
     }
     if let Some(progress) = view.copying(node) {
         return (NodeState::Rebuilding, rebuilding(view, progress));
     }
     let facts = match (&report.server, facts(report)) {
         (ServerState::Down { exit }, _) => {
-            let note = exit.as_deref().unwrap_or("server not running").to_owned();
+            let note = exit
+                .as_deref()
+                .map_or(NodeNote::ServerNotRunning, NodeNote::ServerExited);
             return (NodeState::Down, note);
         }
-        (_, None) if report.wants_handover => return (NodeState::Down, "its agent was signalled to stop".to_owned()),
+        (_, None) if report.wants_handover => return (NodeState::Down, NodeNote::AgentStopping),
         (_, None) => {
             return match view.bad_disk(node) {
-                Some(why) => (NodeState::Stuck, format!("its server is not up: {why}")),
-                None => (NodeState::Joining, "server starting".to_owned()),
+                Some(why) => (NodeState::Stuck, NodeNote::StartStalled(why)),
+                None => (NodeState::Joining, NodeNote::ServerStarting),
             };
         }
         (_, Some(facts)) => facts,
     };
     if let Some(why) = view.stuck(node) {
-        return (NodeState::Stuck, why);
+        return (NodeState::Stuck, NodeNote::Stalled(why));
     }
     if view.state.primary.as_ref() == Some(node) {
         return primary_condition(view, report);
     }
     if holds_up_the_election(view, report) {
-        let note = "its data directory was replaced: it no longer has the writes that it acknowledged";
-        return (NodeState::Stuck, note.to_owned());
+        return (NodeState::Stuck, NodeNote::DirectoryReplaced);
     }
     if let Some(why) = diverged(view, node) {
-        return (NodeState::Diverged, why);
+        return (NodeState::Diverged, NodeNote::Diverged(why));
     }
     if let Some(why) = outdated(view, node) {
-        return (NodeState::Joining, why);
+        return (NodeState::Joining, NodeNote::Outdated(why));
     }
     replica_condition(view, node, report, facts)
 }
@@ -146,41 +154,40 @@ fn holds_up_the_election(view: &View<'_>, report: &AgentReport) -> bool {
 }
 
 /// The condition of a replica whose server and data are sound.
-fn replica_condition(view: &View<'_>, node: &NodeId, report: &AgentReport, facts: &ServerFacts) -> (NodeState, String) {
+fn replica_condition<'a>(
+    view: &View<'a>,
+    node: &'a NodeId,
+    report: &'a AgentReport,
+    facts: &'a ServerFacts,
+) -> (NodeState, NodeNote<'a>) {
     let streams = streams(view, node);
     if !streams && facts.applier && facts.apply_failure.is_none() && is_leaderless(view) {
-        return (NodeState::Joining, "waits for a primary".to_owned());
+        return (NodeState::Joining, NodeNote::AwaitsPrimary);
     }
     // The server's own error names the local relay's port, which misleads.
     if let Some((primary, why)) = unreachable_source(view, report) {
-        return (NodeState::Stuck, format!("cannot connect to {primary} at {why}"));
+        return (NodeState::Stuck, NodeNote::PrimaryUnreachable(primary, why));
     }
     if let Progress::Stuck { why, .. } = &report.progress {
-        return (NodeState::Stuck, why.text.clone());
+        return (NodeState::Stuck, NodeNote::OrderFails(why));
     }
     if let Some(error) = persistent_replication_error(view, node).filter(|_| !streams || !facts.applier) {
-        return (NodeState::Stuck, error.to_string());
+        return (NodeState::Stuck, NodeNote::ReplicationStopped(error));
     }
     if !streams {
         return (NodeState::Joining, joining(view, report, facts.io));
     }
     if !facts.applier {
-        let why = facts
-            .replication_error
-            .as_ref()
-            .map_or_else(|| "applier stopped".to_owned(), ToString::to_string);
-        return (NodeState::Lagging, why);
+        let error = facts.replication_error.as_ref();
+        return (
+            NodeState::Lagging,
+            error.map_or(NodeNote::ApplierStopped, NodeNote::ReplicationStopped),
+        );
     }
     match facts.lag_ms {
         Some(lag) if lag > LAG_MAX_MS && has_backlog(view, facts) => (NodeState::Lagging, behind(report, lag)),
-        Some(lag) if lag > LAG_MAX_MS => {
-            let since = ms(Duration::from_millis(lag));
-            (
-                NodeState::Healthy,
-                format!("has applied all that was sent; the primary has committed nothing for {since}"),
-            )
-        }
-        _ => (NodeState::Healthy, "replicating".to_owned()),
+        Some(lag) if lag > LAG_MAX_MS => (NodeState::Healthy, NodeNote::PrimaryIdle(Duration::from_millis(lag))),
+        _ => (NodeState::Healthy, NodeNote::Replicating),
     }
 }
 
@@ -199,16 +206,16 @@ fn has_backlog(view: &View<'_>, theirs: &ServerFacts) -> bool {
     !theirs.applied.covers(&theirs.received) || written.is_some_and(|written| theirs.applied.missing(written) > 1)
 }
 
-/// Describes the lag, with its cause if the agent reports one.
-fn behind(report: &AgentReport, lag_ms: u64) -> String {
-    let lag = ms(Duration::from_millis(lag_ms));
+/// The lag, with its cause if the agent reports one.
+fn behind(report: &AgentReport, lag_ms: u64) -> NodeNote<'_> {
+    let lag = Duration::from_millis(lag_ms);
     let reason = report
         .findings
         .iter()
         .find(|finding| finding.code.is_in(CodeGroup::Applier));
     match reason {
-        Some(finding) => format!("{lag} behind: {}", finding.problem),
-        None => format!("{lag} behind"),
+        Some(finding) => NodeNote::LaggingBecause(lag, finding),
+        None => NodeNote::Lagging(lag),
     }
 }
 
@@ -221,33 +228,13 @@ pub(crate) fn persistent_replication_error<'a>(view: &View<'a>, node: &NodeId) -
     }
 }
 
-fn rebuilding(view: &View<'_>, progress: &RebuildProgress) -> String {
+fn rebuilding<'a>(view: &View<'a>, progress: &'a RebuildProgress) -> NodeNote<'a> {
     let (step, source) = (progress.step, &progress.source);
     // The rate is the mean of the whole copy, so it would predict an end while no data arrives.
     if step == RebuildStep::Copying && (view.hangs(source).is_some() || view.fresh(source).is_none()) {
-        let copied = Bytes(progress.copied);
-        return format!("{step} from {source}: {copied} so far, but {source} does not answer");
+        return NodeNote::CopyStalled(progress);
     }
-    let mut note = match step {
-        RebuildStep::Copying if progress.total > 0 => format!(
-            "{step} from {source}: {} of {}, {}/s",
-            Bytes(progress.copied),
-            Bytes(progress.total),
-            Bytes(progress.rate())
-        ),
-        RebuildStep::Copying => format!("{step} from {source}: {}", Bytes(progress.copied)),
-        RebuildStep::Waiting => format!("waiting to copy from {source}"),
-        RebuildStep::Preparing | RebuildStep::Placing => format!("{step} the copy of {source}"),
-    };
-    if let Some(left) = progress.remaining() {
-        note.push_str(&format!(", about {} s left", left.as_secs()));
-    }
-    if let Some(error) = &progress.error {
-        let is_past = step != RebuildStep::Waiting;
-        note.push_str(if is_past { "; previous attempt: " } else { "; " });
-        note.push_str(error);
-    }
-    note
+    NodeNote::Rebuilding(progress)
 }
 
 /// The agent's finding that commits are waiting for MariaDB's own retry after a full disk.
@@ -255,36 +242,35 @@ pub(crate) fn disk_full_wait(report: &AgentReport) -> Option<&Finding> {
     report.finding(FindingCode::CommitsAsleep)
 }
 
-fn primary_condition(view: &View<'_>, report: &AgentReport) -> (NodeState, String) {
+fn primary_condition<'a>(view: &View<'a>, report: &'a AgentReport) -> (NodeState, NodeNote<'a>) {
     match &report.progress {
         Progress::Serving { epoch } if *epoch == view.epoch() => {
             if let Some(finding) = disk_full_wait(report) {
-                return (NodeState::Stuck, finding.problem.clone());
+                return (NodeState::Stuck, NodeNote::CommitsWait(finding));
             }
             let locked = report.finding(FindingCode::CommitsLocked);
             let locked = locked.or_else(|| report.finding(FindingCode::StatementsLocked));
-            let serving = || format!("serving under epoch {epoch}");
             (
                 NodeState::Healthy,
-                locked.map_or_else(serving, |finding| finding.problem.clone()),
+                locked.map_or(NodeNote::Serving(*epoch), NodeNote::CommitsWait),
             )
         }
-        Progress::Ready { epoch, .. } if *epoch == view.epoch() => (NodeState::Joining, "ready to open".to_owned()),
-        Progress::Busy { doing, .. } => (NodeState::Joining, doing.clone()),
-        Progress::Stuck { why, .. } => (NodeState::Stuck, why.text.clone()),
-        _ => (NodeState::Joining, "elected".to_owned()),
+        Progress::Ready { epoch, .. } if *epoch == view.epoch() => (NodeState::Joining, NodeNote::ReadyToOpen),
+        Progress::Busy { doing, .. } => (NodeState::Joining, NodeNote::Busy(doing)),
+        Progress::Stuck { why, .. } => (NodeState::Stuck, NodeNote::OrderFails(why)),
+        _ => (NodeState::Joining, NodeNote::Elected),
     }
 }
 
-fn joining(view: &View<'_>, report: &AgentReport, io: IoThread) -> String {
+fn joining<'a>(view: &View<'a>, report: &'a AgentReport, io: IoThread) -> NodeNote<'a> {
     match &report.progress {
         Progress::Revoked { epoch } if *epoch == view.epoch() && view.state.phase == Phase::Revoking => {
-            "revoked, waiting for the election".to_owned()
+            NodeNote::AwaitsElection
         }
-        Progress::Revoked { .. } | Progress::Idle => "read-only, waiting".to_owned(),
-        Progress::Busy { doing, .. } => doing.clone(),
-        Progress::Following { source, .. } if io == IoThread::Yes => format!("receives from {source}"),
-        Progress::Following { source, .. } => format!("connecting to {source}"),
-        _ => "changing its role".to_owned(),
+        Progress::Revoked { .. } | Progress::Idle => NodeNote::ReadOnly,
+        Progress::Busy { doing, .. } => NodeNote::Busy(doing),
+        Progress::Following { source, .. } if io == IoThread::Yes => NodeNote::Receiving(source),
+        Progress::Following { source, .. } => NodeNote::Connecting(source),
+        _ => NodeNote::ChangingRole,
     }
 }

@@ -7,6 +7,7 @@
 use quorate_model::NodeId;
 use quorate_model::mariadb::Series;
 
+use super::explain::VersionConflict;
 use super::stream::is_only_acknowledger;
 use super::view::View;
 
@@ -16,30 +17,39 @@ pub(crate) fn series(view: &View<'_>, node: &NodeId) -> Option<Series> {
 }
 
 /// Why `node` should not replicate from `source`, if its server is older.
-pub(crate) fn older(view: &View<'_>, node: &NodeId, source: &NodeId) -> Option<String> {
+pub(crate) fn older<'a>(view: &View<'a>, node: &'a NodeId, source: &'a NodeId) -> Option<VersionConflict<'a>> {
     let (own, theirs) = series(view, node).zip(series(view, source))?;
-    (own < theirs).then(|| {
-        format!("{node} runs MariaDB {own} and does not replicate from {source}, which runs {theirs}: upgrade {node}")
+    (own < theirs).then_some(VersionConflict::OlderThanSource {
+        node,
+        own,
+        source,
+        theirs,
     })
 }
 
 /// Why `node` must not replicate from the primary now: its server is older, and another replica can acknowledge.
-pub(crate) fn outdated(view: &View<'_>, node: &NodeId) -> Option<String> {
+pub(crate) fn outdated<'a>(view: &View<'a>, node: &'a NodeId) -> Option<VersionConflict<'a>> {
     older(view, node, view.state.primary.as_ref()?).filter(|_| !is_only_acknowledger(view, node))
 }
 
 /// Why `node` cannot use a copy from `source`: a physical backup works only with the major version that made it.
-pub(crate) fn version_mismatch(view: &View<'_>, node: &NodeId, source: &NodeId) -> Option<String> {
+pub(crate) fn version_mismatch<'a>(
+    view: &View<'a>,
+    node: &'a NodeId,
+    source: &'a NodeId,
+) -> Option<VersionConflict<'a>> {
     let (own, theirs) = series(view, node).zip(series(view, source))?;
-    (own != theirs).then(|| {
-        format!("{source} runs MariaDB {theirs} and {node} {own}: a copy needs the same major version, so upgrade the older one")
+    (own != theirs).then_some(VersionConflict::CopyNeedsSameSeries {
+        source,
+        theirs,
+        node,
+        own,
     })
 }
 
 /// Why a switchover to `target` is refused: every other replica has an older major version.
-pub(crate) fn too_new(view: &View<'_>, target: &NodeId) -> Option<String> {
+pub(crate) fn too_new<'a>(view: &View<'a>, target: &'a NodeId) -> Option<Vec<VersionConflict<'a>>> {
     let mut others = view.others().filter(|node| *node != target).peekable();
     others.peek()?;
-    let reasons: Option<Vec<String>> = others.map(|node| older(view, node, target)).collect();
-    reasons.map(|reasons| reasons.join("; "))
+    others.map(|node| older(view, node, target)).collect()
 }

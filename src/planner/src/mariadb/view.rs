@@ -8,6 +8,8 @@ use quorate_model::mariadb::{
 };
 use quorate_model::{CodeGroup, Epoch, Moment, NodeId};
 
+use super::explain::Stall;
+
 /// An older view from another supervisor is ignored.
 const VOTER_FRESH: Duration = Duration::from_secs(1);
 
@@ -129,7 +131,7 @@ impl<'a> View<'a> {
     }
 
     /// Why the node can neither write nor receive: its disk is full, failing or hung.
-    pub(crate) fn bad_disk(&self, node: &NodeId) -> Option<String> {
+    pub(crate) fn bad_disk(&self, node: &NodeId) -> Option<Stall<'a>> {
         let report = self.fresh(node)?;
         let stalled = report.probes.disk_stalled;
         if stalled < self.policy().stalled_disk {
@@ -139,8 +141,9 @@ impl<'a> View<'a> {
             .findings
             .iter()
             .find(|finding| finding.code.is_in(CodeGroup::Disk));
-        let what = disk_finding.map_or("its disk takes no writes", |finding| finding.problem.as_str());
-        Some(format!("{what}, for {}", ms(stalled)))
+        Some(disk_finding.map_or(Stall::DiskBlocked(stalled), |finding| {
+            Stall::DiskFault(finding, stalled)
+        }))
     }
 
     /// The age of the server's last response, including the age of the report; none if the server is not running.
@@ -152,14 +155,14 @@ impl<'a> View<'a> {
     }
 
     /// Why the server counts as hung although its agent reports. Its reported positions are then stale.
-    pub(crate) fn hangs(&self, node: &NodeId) -> Option<String> {
+    pub(crate) fn hangs(&self, node: &NodeId) -> Option<Stall<'a>> {
         self.fresh(node)?;
         let age = self.answer_age(node).filter(|age| *age >= HANG_TIMEOUT)?;
-        Some(format!("its server has not answered for {}", ms(age)))
+        Some(Stall::ServerHangs(age))
     }
 
     /// Why a running server cannot work now: a failed disk or a hang.
-    pub(crate) fn stuck(&self, node: &NodeId) -> Option<String> {
+    pub(crate) fn stuck(&self, node: &NodeId) -> Option<Stall<'a>> {
         self.bad_disk(node).or_else(|| self.hangs(node))
     }
 
@@ -244,13 +247,4 @@ pub(crate) fn revoked(report: &AgentReport, epoch: Epoch) -> bool {
 /// The highest sequence number of a position.
 pub(crate) fn max_seq(position: &GtidSet) -> u64 {
     position.iter().map(|gtid| gtid.seq).max().unwrap_or_default()
-}
-
-/// Formats a duration: in milliseconds below ten seconds, otherwise in seconds.
-pub(crate) fn ms(span: Duration) -> String {
-    if span < Duration::from_secs(10) {
-        format!("{} ms", span.as_millis())
-    } else {
-        format!("{} s", span.as_secs())
-    }
 }

@@ -9,6 +9,7 @@ use quorate_model::mariadb::{AgentReport, Evidence};
 use quorate_model::{Change, Incarnation, NodeId};
 
 use crate::mariadb::draft::Draft;
+use crate::mariadb::explain::{AckSetChange, JoinWait, Joiner, Reason};
 use crate::mariadb::stream::{is_only_acknowledger, streams};
 use crate::mariadb::versions::outdated;
 use crate::mariadb::view::{View, facts};
@@ -17,61 +18,65 @@ use crate::mariadb::view::{View, facts};
 const JOIN_MISSING_MAX: u64 = 100;
 
 /// Returns why the replica may join the ack set, or the condition that it must meet first.
-pub(crate) fn check_join(view: &View<'_>, primary: &NodeId, report: &AgentReport) -> Result<String, String> {
+pub(crate) fn check_join<'a>(
+    view: &View<'a>,
+    primary: &'a NodeId,
+    report: &'a AgentReport,
+) -> Result<Joiner<'a>, JoinWait<'a>> {
     let node = &report.node;
     if view.state.rebuilds.contains_key(node) {
-        return Err("the end of its rebuild".to_owned());
+        return Err(JoinWait::RebuildEnd);
     }
     if let Some(why) = view.bad_disk(node) {
-        return Err(format!("a writable disk ({why})"));
+        return Err(JoinWait::WritableDisk(why));
     }
     if let Some(why) = view.hangs(node) {
-        return Err(format!("a response from its server ({why})"));
+        return Err(JoinWait::ServerResponse(why));
     }
     if !view.known_directory(report) {
-        return Err(format!("the registration of the data directory of {node}"));
+        return Err(JoinWait::Registration(node));
     }
     if !streams(view, node) {
-        return Err(format!("its stream from {primary}"));
+        return Err(JoinWait::Stream(primary));
     }
     // Joining is stricter than staying, so that a member does not flap. The check is skipped if commits wait and no
     // member is streaming.
     let is_urgent = !view.state.unprotected && !view.state.ack_set.keys().any(|member| streams(view, member));
     if !is_urgent && !is_stream_steady(view, node) {
-        return Err(format!("its stream from {primary} to be steady"));
+        return Err(JoinWait::SteadyStream(primary));
     }
     if !report.vouch {
-        return Err("its confirmation that it has lost nothing".to_owned());
+        return Err(JoinWait::Vouching);
     }
     let Some(theirs) = facts(report).filter(|facts| view.errant(facts).is_empty()) else {
-        return Err("a history without errant transactions".to_owned());
+        return Err(JoinWait::NoErrantTransactions);
     };
     if let Some(local_change) = theirs
         .local_change
         .as_ref()
         .filter(|_| !is_only_acknowledger(view, node))
     {
-        return Err(format!("its rebuild: only this node {local_change}"));
+        return Err(JoinWait::RebuildOfLocalChange(local_change));
     }
     if let Some(why) = outdated(view, node) {
-        return Err(format!("its upgrade: {why}"));
+        return Err(JoinWait::Upgrade(why));
     }
     let ours = view.report(primary).and_then(facts);
     let missing = ours.map_or(0, |ours| theirs.received.missing(&ours.binlog_pos));
     if missing > JOIN_MISSING_MAX {
-        return Err(format!("it to catch up: {missing} transactions are missing"));
+        return Err(JoinWait::CatchUp(missing));
     }
-    Ok(format!("follows {primary}, {missing} transactions behind"))
+    Ok(Joiner { primary, missing })
 }
 
 pub(crate) fn propose(
     view: &View<'_>,
     ack_set: BTreeMap<NodeId, Incarnation>,
     about: &NodeId,
-    why: String,
+    why: AckSetChange<'_>,
     draft: &mut Draft,
 ) {
-    draft.because(about, why.clone());
+    draft.because(about, Reason::AckSet(why));
     draft.change(Change::AckSetChanged {
         epoch: view.epoch(),
         ack_set,

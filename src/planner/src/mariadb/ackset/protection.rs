@@ -9,6 +9,7 @@ use quorate_model::{Change, NodeId};
 
 use super::join::{check_join, propose};
 use crate::mariadb::draft::Draft;
+use crate::mariadb::explain::{AckSetChange, Action, Reason, Wait};
 use crate::mariadb::view::{View, facts};
 
 /// Takes the next step towards a non-empty ack set, or lets commits continue unprotected again if no replica is ready.
@@ -17,24 +18,18 @@ pub(super) fn restore(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
     for report in view.others().filter_map(|node| view.fresh(node)) {
         match check_join(view, primary, report) {
             Ok(why) => ready = ready.or(Some((report, why))),
-            Err(waiting) => draft.hold(format!("{} in the ack set", report.node), waiting, None),
+            Err(waiting) => draft.hold(Action::Join(&report.node), Wait::Join(waiting), None),
         }
     }
     let Some((replica, why)) = ready else {
         if !view.state.unprotected && view.allows_unprotected() {
-            protect(
-                view,
-                primary,
-                false,
-                "no replica can acknowledge any more".to_owned(),
-                draft,
-            );
+            protect(view, primary, false, AckSetChange::ProtectionEnds, draft);
         }
         return;
     };
     let node = &replica.node;
     if view.state.unprotected {
-        protect(view, node, true, format!("can acknowledge soon: {why}"), draft);
+        protect(view, node, true, AckSetChange::ProtectionResumes(why), draft);
         return;
     }
     let armed_primary = view
@@ -44,7 +39,7 @@ pub(super) fn restore(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
         .filter(|facts| facts.semi_sync_armed);
     match armed_primary {
         Some(end) if facts(replica).is_some_and(|theirs| theirs.received.covers(&end.binlog_pos)) => {
-            let why = format!("joins the ack set: it has received everything up to {}", end.binlog_pos);
+            let why = AckSetChange::JoinsAsFirstMember(&end.binlog_pos);
             propose(
                 view,
                 [(node.clone(), replica.incarnation.clone())].into(),
@@ -53,21 +48,13 @@ pub(super) fn restore(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
                 draft,
             );
         }
-        Some(end) => draft.hold(
-            format!("{node} in the ack set"),
-            format!("it to receive everything up to {}", end.binlog_pos),
-            None,
-        ),
-        None => draft.hold(
-            format!("{node} in the ack set"),
-            format!("{primary} to wait for acknowledgements again"),
-            None,
-        ),
+        Some(end) => draft.hold(Action::Join(node), Wait::WholeBinlog(&end.binlog_pos), None),
+        None => draft.hold(Action::Join(node), Wait::SemiSyncArmed(primary), None),
     }
 }
 
-fn protect(view: &View<'_>, about: &NodeId, on: bool, why: String, draft: &mut Draft) {
-    draft.because(about, why.clone());
+fn protect(view: &View<'_>, about: &NodeId, on: bool, why: AckSetChange<'_>, draft: &mut Draft) {
+    draft.because(about, Reason::AckSet(why));
     draft.change(Change::Protection {
         epoch: view.epoch(),
         on,

@@ -1,0 +1,33 @@
+//! The planner's explanations, as types: each variant is one case, and carries the facts about it.
+//!
+//! They borrow from the planner's inputs. Text fields are messages of agents, servers or operators, which are only
+//! passed on. `text` has the wording of each case, in a file of the same name.
+
+mod ackset;
+mod action;
+mod blocked;
+mod election;
+mod evidence;
+mod forecast;
+mod node;
+mod reason;
+mod rebuild;
+mod remedy;
+mod request;
+mod wait;
+
+pub(crate) use ackset::{AckSetChange, JoinWait, Joiner, RemovalCause};
+pub(crate) use action::Action;
+pub(crate) use blocked::{Blocked, Blocker, MissingReplica};
+pub(crate) use election::{FormingWait, MissingProof, NotRecovered, SeedProblem, Unelectable, UnknownPosition};
+pub(crate) use evidence::{AbortCause, Election, EpochFact, Fact, SwitchoverCause};
+pub(crate) use forecast::{Caveat, Forecast, ForecastNote, Isolation, LogBehind, LogEnd, NoSuccessor};
+pub(crate) use node::{Divergence, NodeNote, Obstacle, Partition, Stall, VersionConflict};
+pub(crate) use reason::Reason;
+pub(crate) use rebuild::{CancelCause, ProofDependency, RebuildCause, RebuildWait, UnfitSource};
+pub(crate) use remedy::{
+    DiskRemedy, Failover, FreeSpace, Remedy, ReplicaRepair, ReplicaReturn, RunUnprotected, Shortcuts, StartNode,
+    WritesAtRisk,
+};
+pub(crate) use request::{MaintenanceEffect, NoStandaloneSource, Refusal, UnfitTarget};
+pub(crate) use wait::Wait;

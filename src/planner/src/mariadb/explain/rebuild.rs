@@ -1,0 +1,75 @@
+//! Why a node is rebuilt, and what a rebuild waits for.
+
+use std::time::Duration;
+
+use quorate_model::mariadb::ReplicationError;
+use quorate_model::{Epoch, NodeId};
+
+use super::node::{Divergence, Stall, VersionConflict};
+
+/// Why the planner rebuilds a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RebuildCause<'a> {
+    NeedsSeed,
+    PrimaryHasLocalChange(&'a NodeId, &'a str),
+    Diverged(Divergence<'a>),
+    ReplicationStopped(Duration, &'a ReplicationError),
+    Stuck(Duration, &'a str),
+    DataMissing(&'a str),
+    StartFails {
+        failures: u32,
+        lasted: Duration,
+        exit: &'a str,
+    },
+}
+
+/// Why the planner cancels a rebuild.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CancelCause {
+    BecamePrimary,
+    Undeclared,
+}
+
+/// The condition that defers a rebuild.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum RebuildWait<'a> {
+    SeedHolder,
+    Resume,
+    RegisteredDirectory,
+    SameVersion(VersionConflict<'a>),
+    MaintenanceOrOperator(&'a NodeId),
+    ForeignSeed(&'a NodeId),
+    ManualPolicy(&'a NodeId),
+    CancelledByOperator(&'a NodeId),
+    Backoff(&'a NodeId),
+    GracePeriod,
+    OtherRebuild(&'a NodeId),
+    Source(Vec<UnfitSource<'a>>),
+    AnotherMember(&'a NodeId),
+    Maintenance,
+}
+
+/// Why a safety proof may still depend on a node's data directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ProofDependency<'a> {
+    IsPrimary(&'a NodeId),
+    WasPrimary(Epoch, &'a NodeId),
+    InAckSet(&'a NodeId),
+}
+
+/// Why a node cannot be the source of a copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum UnfitSource<'a> {
+    NotDeclared(&'a NodeId),
+    SameNode(&'a NodeId),
+    Silent(&'a NodeId, Duration),
+    ServerDown(&'a NodeId),
+    OffHistory(&'a NodeId),
+    OtherVersion(VersionConflict<'a>),
+    EpochNotOpen(Epoch),
+    NotServing(&'a NodeId),
+    NeedsRebuild(&'a NodeId),
+    Hangs(&'a NodeId, Stall<'a>),
+    NotReplicating(&'a NodeId),
+    Lagging(&'a NodeId, Duration),
+}
