@@ -1,7 +1,7 @@
 //! The CRC32 at the end of an event, which covers its header and body.
 
-use crate::header::Header;
-use crate::{code, format};
+use crate::code;
+use crate::header::{Header, clear_in_use};
 
 /// The size of a checksum.
 pub const CHECKSUM_BYTES: usize = 4;
@@ -32,7 +32,7 @@ pub fn verified(event: &[u8]) -> Option<&[u8]> {
     let (covered, stored) = event.split_last_chunk()?;
     let computed = if Header::code_of(covered) == Some(code::FORMAT_DESCRIPTION) {
         let mut closed = covered.to_vec();
-        format::clear_in_use(&mut closed);
+        clear_in_use(&mut closed);
         of(&closed)
     } else {
         of(covered)

@@ -9,7 +9,7 @@
 use std::ops::Range;
 
 use crate::checksum::{self, CHECKSUM_BYTES};
-use crate::header::FLAGS_OFFSET;
+use crate::header::clear_in_use;
 
 const SERVER_VERSION: Range<usize> = 21..71;
 /// The server's start time, in its first file only. It makes a replica drop its temporary tables.
@@ -17,8 +17,6 @@ const CREATED: Range<usize> = 71..75;
 /// Everything before the post-header sizes.
 const FIXED_BYTES: usize = 76;
 const ALGORITHM_CRC32: u8 = 1;
-/// `LOG_EVENT_BINLOG_IN_USE_F`
-const IN_USE: u8 = 1;
 
 /// Whether the event is longer than its fixed part, as every one from a server is.
 pub const fn exceeds_fixed_part(event: &[u8]) -> bool {
@@ -33,13 +31,6 @@ pub fn declares_checksums(event: &[u8]) -> bool {
 /// The server's version, padded with zeros.
 pub fn server_version(event: &[u8]) -> Option<&[u8]> {
     event.get(SERVER_VERSION)
-}
-
-/// Clears the flag that marks a file as open. The checksum is computed without it.
-pub fn clear_in_use(event: &mut [u8]) {
-    if let Some(flags) = event.get_mut(FLAGS_OFFSET) {
-        *flags &= !IN_USE;
-    }
 }
 
 /// A copy that a server can apply without side effects: it has no in-use flag and no start time. `None` if the event is

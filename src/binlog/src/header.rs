@@ -10,7 +10,9 @@ pub const MAGIC: [u8; 4] = *b"\xfebin";
 pub const HEADER_BYTES: usize = 19;
 
 const CODE_OFFSET: usize = 4;
-pub(crate) const FLAGS_OFFSET: usize = 17;
+const FLAGS_OFFSET: usize = 17;
+/// `LOG_EVENT_BINLOG_IN_USE_F`
+const IN_USE: u8 = 1;
 /// `LOG_EVENT_THREAD_SPECIFIC_F`
 const THREAD_SPECIFIC: u16 = 4;
 /// `LOG_EVENT_SUPPRESS_USE_F`
@@ -62,6 +64,13 @@ impl Header {
     /// Whether the statement runs without selecting the event's schema.
     pub const fn suppresses_use(self) -> bool {
         self.flags & SUPPRESS_USE != 0
+    }
+}
+
+/// Clears the flag that marks a file as open, in its format description. The checksum is computed without it.
+pub fn clear_in_use(event: &mut [u8]) {
+    if let Some(flags) = event.get_mut(FLAGS_OFFSET) {
+        *flags &= !IN_USE;
     }
 }
 

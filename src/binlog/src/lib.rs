@@ -29,5 +29,5 @@ pub mod table_map;
 
 pub use fields::{DecodeError, Fields};
 pub use gtid::{GtidEvent, gtid_list};
-pub use header::{HEADER_BYTES, Header, MAGIC};
+pub use header::{HEADER_BYTES, Header, MAGIC, clear_in_use};
 pub use query::QueryEvent;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use quorate_binlog::checksum::{CHECKSUM_BYTES, Hasher};
 use quorate_binlog::format::{self, declares_checksums};
 use quorate_binlog::table_map::TableMap;
-use quorate_binlog::{HEADER_BYTES, Header, MAGIC, code};
+use quorate_binlog::{HEADER_BYTES, Header, MAGIC, clear_in_use, code};
 use quorate_model::mariadb::{Gtid, ServerVersion};
 
 use super::LogError;
@@ -169,7 +169,7 @@ impl TransactionReader {
         let header = Header::parse(&head);
         let is_format = header.code == code::FORMAT_DESCRIPTION;
         if is_format {
-            format::clear_in_use(&mut head);
+            clear_in_use(&mut head);
         }
         let trailer = if is_format || declares_checksums(&self.format) {
             CHECKSUM_BYTES
