@@ -6,6 +6,7 @@
 mod catalog;
 mod events;
 mod nextest;
+mod program;
 mod shared;
 mod table;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::catalog::{Binary, Test};
+use super::program::{Binary, Test};
 
 /// Lines of a failed test's output that the summary repeats: build servers keep only the end of a log.
 const LINES_MAX: usize = 25;

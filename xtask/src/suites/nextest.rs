@@ -7,8 +7,8 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
-use super::catalog::Test;
 use super::events::Events;
+use super::program::Test;
 use super::table::Suite;
 use crate::context::{Context, Environment};
 use crate::level::Level;

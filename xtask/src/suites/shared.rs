@@ -8,8 +8,9 @@ use std::time::Duration;
 use anyhow::Context as _;
 use serde_json::Value;
 
-use super::catalog::{Catalog, Test};
+use super::catalog::Catalog;
 use super::events::{Events, TestStatus};
+use super::program::Test;
 use super::table::Suite;
 use crate::context::Environment;
 use crate::stopwatch::Stopwatch;
