@@ -60,7 +60,7 @@ mod verdict;
 mod versions;
 mod view;
 
-pub use audit::{Violation, audit};
+pub use audit::{Defect, EpochStep, Invariant, Violation, audit};
 pub use loss::{Loss, loss_precheck};
 pub use maintenance::maintenance_precheck;
 pub use plan::plan;

@@ -18,7 +18,9 @@ use quorate_model::mariadb::{Observations, Plan, State};
 
 use findings::{AuditInput, Violations};
 
+pub use defect::{Defect, EpochStep};
 pub use findings::Violation;
+pub use invariant::Invariant;
 
 /// Returns every invariant violation in the plan. A plan with any violation must not be executed.
 #[must_use]
