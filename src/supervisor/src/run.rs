@@ -67,13 +67,11 @@ pub fn run_with_build(
         let keys = Arc::new(TokenStore::load(config.tokens_file.clone())?);
         let claim = claim::DataDirLock::take(&config)?;
         start_resolver(&config);
-        let links = bind("link", config.listen.link)?;
-        let apis = bind("api", config.listen.api)?;
+        let (links, apis) = (bind("link", config.listen.link)?, bind("api", config.listen.api)?);
         let raft = raft::Raft::start(&config, &tls).await?;
-        let stop = shutdown.child_token();
+        let (stop, tasks) = (shutdown.child_token(), TaskTracker::new());
         // The links' thread must end too if this future is dropped.
         let _stopping = stop.clone().drop_guard();
-        let tasks = TaskTracker::new();
 
         let (confirmed, leadership) = watch::channel(Leadership::default());
         let environment = Environment {
@@ -129,16 +127,20 @@ pub fn run_with_build(
             ended = core.run(stop.clone()) => ended,
             served = rest::serve(apis, &tls, api) => served,
         };
-        stop.cancel();
-        tasks.close();
-        raft.stop().await;
-        if timeout(STOP_TIMEOUT, tasks.wait()).await.is_err() {
-            warn!("some tasks did not end in time");
-        }
+        wind_down(raft, &tasks, &stop).await;
         drop(claim);
         info!(id = config.id, "supervisor ended");
         ended
     })
+}
+
+async fn wind_down(raft: raft::Raft, tasks: &TaskTracker, stop: &CancellationToken) {
+    stop.cancel();
+    tasks.close();
+    raft.stop().await;
+    if timeout(STOP_TIMEOUT, tasks.wait()).await.is_err() {
+        warn!("some tasks did not end in time");
+    }
 }
 
 /// Resolves and caches addresses in advance. A follower first connects to some of them at an election, when DNS may
