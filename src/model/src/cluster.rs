@@ -2,12 +2,14 @@
 
 mod change;
 mod engine;
+mod engine_kind;
 mod job;
 mod record;
 mod shared;
 
 pub use change::{Note, RecordChange};
-pub use engine::{Data, Engine, EngineKind, Records};
+pub use engine::{Data, Engine, Records};
+pub use engine_kind::EngineKind;
 pub use job::{Job, JobId, JobState};
 pub use record::{ACTIVE_JOBS_MAX, JOBS_MAX, Origin, Record};
 pub use shared::Shared;

@@ -1,7 +1,6 @@
-//! The commands of the Raft log and their replies.
+//! The commands of the Raft log.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +9,7 @@ use crate::cluster::RecordChange;
 use crate::mariadb::{Admission, ClusterSpec, Evidence, Gtid, GtidSet};
 use crate::redis::{MapUpdate, Redis};
 use crate::seaweedfs::Seaweedfs;
-use crate::{ClusterId, Epoch, Incarnation, NodeId, OperationId, RouterId, UnixMillis};
+use crate::{Cause, ClusterId, Epoch, Incarnation, NodeId, OperationId, RouterId, UnixMillis};
 
 /// One Raft log entry: an irreversible fact. A repeated `key` changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -207,121 +206,4 @@ pub enum Change {
         /// The reason.
         why: String,
     },
-}
-
-/// Why an epoch begins.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", tag = "cause")]
-pub enum Cause {
-    /// The first primary.
-    Bootstrap,
-    /// The primary's server ended or was restarted.
-    PrimaryDown,
-    /// The primary's agent stopped reporting.
-    PrimarySilent,
-    /// The primary is running, but no replica can acknowledge its commits.
-    ReplicationCut,
-    /// The primary's disk accepts no writes.
-    DiskStalled,
-    /// The elected candidate failed before it opened, or was not ready while another node was.
-    CandidateLost,
-    /// A planned change of primary, requested by an operator or the planner.
-    Switchover {
-        /// The new primary; none selects the best candidate.
-        target: Option<NodeId>,
-        /// The reason.
-        why: String,
-    },
-}
-
-impl fmt::Display for Cause {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Bootstrap => f.write_str("first primary"),
-            Self::PrimaryDown => f.write_str("the primary's server ended"),
-            Self::PrimarySilent => f.write_str("the primary is silent"),
-            Self::ReplicationCut => f.write_str("no replica can acknowledge the primary"),
-            Self::DiskStalled => f.write_str("the primary's disk takes no writes"),
-            Self::CandidateLost => f.write_str("the elected candidate was lost, or did not get ready"),
-            Self::Switchover {
-                target: Some(target),
-                why,
-            } => {
-                write!(f, "switchover to {target}: {why}")
-            }
-            Self::Switchover { target: None, why } => write!(f, "switchover: {why}"),
-        }
-    }
-}
-
-/// The result of applying a committed command.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", tag = "reply")]
-pub enum Reply {
-    /// It took effect.
-    Applied {
-        /// Its log index.
-        index: u64,
-    },
-    /// It was applied before under the same key.
-    Repeated {
-        /// The log index of the original command.
-        index: u64,
-    },
-    /// It had no effect.
-    Refused {
-        /// The reason.
-        why: Refusal,
-    },
-}
-
-/// Why a committed command had no effect.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", tag = "code")]
-pub enum Refusal {
-    /// It belongs to another epoch.
-    StaleEpoch {
-        /// The current epoch.
-        current: Epoch,
-    },
-    /// The phase does not allow it.
-    WrongPhase {
-        /// A message for operators.
-        why: String,
-    },
-    /// It names a node that is not declared.
-    UnknownNode {
-        /// The node.
-        node: NodeId,
-    },
-    /// No such cluster was ever declared.
-    UnknownCluster {
-        /// The cluster.
-        cluster: ClusterId,
-    },
-    /// The cluster was removed, and its id cannot be reused.
-    Removed {
-        /// The cluster.
-        cluster: ClusterId,
-    },
-    /// The state already matches the command.
-    NoChange,
-}
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::StaleEpoch { current } => write!(f, "stale epoch: epoch {current} is agreed"),
-            Self::WrongPhase { why } => f.write_str(why),
-            Self::UnknownNode { node } => write!(f, "node `{node}` is not declared"),
-            Self::UnknownCluster { cluster } => write!(f, "cluster `{cluster}` is not declared"),
-            Self::Removed { cluster } => {
-                write!(
-                    f,
-                    "cluster `{cluster}` was removed; give a new cluster an id of its own"
-                )
-            }
-            Self::NoChange => f.write_str("already so"),
-        }
-    }
 }

@@ -28,13 +28,16 @@ pub mod legacy;
 pub mod mariadb;
 pub mod redis;
 mod repair_vote;
+mod reply;
 pub mod seaweedfs;
 mod tier;
 
 pub use clusters::{ClusterState, Removed, SharedMap, Tier};
-pub use command::{Cause, Change, Command, Refusal, Reply};
+pub use command::{Change, Command};
+pub use mariadb::cause::Cause;
 pub use mariadb::rebuild::Bytes;
 pub use repair_vote::RepairVote;
+pub use reply::{Refusal, Reply};
 pub use tier::disk::DiskSpace;
 pub use tier::epoch::Epoch;
 pub use tier::finding::{Finding, Severity};

@@ -2,9 +2,11 @@
 
 pub(crate) mod admission;
 mod apply;
+pub(crate) mod cause;
 pub(crate) mod config_drift;
 mod event_kind;
 pub(crate) mod evidence;
+pub(crate) mod evidence_code;
 pub(crate) mod gtid;
 pub(crate) mod observations;
 pub(crate) mod order;
@@ -23,7 +25,8 @@ pub(crate) mod version;
 pub use admission::Admission;
 pub use config_drift::{UNIFORM_SETTINGS, UniformSetting, drift_findings};
 pub use event_kind::EventKind;
-pub use evidence::{Evidence, EvidenceCode};
+pub use evidence::Evidence;
+pub use evidence_code::EvidenceCode;
 pub use gtid::{Gtid, GtidSet, HISTORY_DOMAIN, LOCAL_DOMAIN, ParseGtidError};
 pub use observations::{FailoverBlocker, Link, Observations, PromotionFailure, Timestamped, VoterView};
 pub use order::{LeaseGrant, Order, Task};

@@ -1,61 +1,13 @@
 //! What an engine contributes to a record.
 
 use std::collections::BTreeMap;
-use std::fmt::{self, Debug};
+use std::fmt::Debug;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
-use super::{Record, RecordChange, Shared};
+use super::{EngineKind, Record, RecordChange, Shared};
 use crate::{Change, ClusterId, Refusal, Tier, UnixMillis};
-
-/// The supported engines.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum EngineKind {
-    /// A MariaDB primary and its replicas.
-    Mariadb,
-    /// Redis Cluster.
-    Redis,
-    /// SeaweedFS.
-    Seaweedfs,
-    /// The tier's backups, which have one record.
-    Backup,
-}
-
-impl EngineKind {
-    /// Names a record of this engine in a message.
-    #[must_use]
-    pub fn subject(self, name: &str) -> String {
-        if self == Self::Backup {
-            "the backup schedule".to_owned()
-        } else {
-            format!("{self} cluster `{name}`")
-        }
-    }
-
-    /// The name in configuration files and JSON.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Mariadb => "mariadb",
-            Self::Redis => "redis",
-            Self::Seaweedfs => "seaweedfs",
-            Self::Backup => "backup",
-        }
-    }
-}
-
-impl fmt::Display for EngineKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Mariadb => "MariaDB",
-            Self::Redis => "Redis",
-            Self::Seaweedfs => "SeaweedFS",
-            Self::Backup => "Backup",
-        })
-    }
-}
 
 /// A value that can be stored in the log.
 pub trait Data: Debug + Clone + Eq + Serialize + DeserializeOwned + Send + Sync + 'static {}

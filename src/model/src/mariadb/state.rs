@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use crate::mariadb::{Admission, ClusterSpec, EmptyAckSet, EventKind, Evidence, GtidSet, Rebuild, Timeline};
+use crate::mariadb::{
+    Admission, ClusterSpec, EmptyAckSet, EventKind, Evidence, EvidenceCode, GtidSet, Rebuild, Timeline,
+};
 use crate::{Cause, Epoch, Incarnation, NodeId, OperationId, UnixMillis, legacy};
 
 /// Epochs kept with their evidence; older ones are in the journal only.
@@ -104,6 +106,19 @@ impl State {
     #[must_use]
     pub fn accepts_loss(&self) -> bool {
         self.rebuilds.values().any(|rebuild| rebuild.accept_loss)
+    }
+}
+
+impl Evidence {
+    /// Attaches a code, in the encoding that the log format of `state` allows.
+    #[must_use]
+    pub fn with_code(mut self, code: EvidenceCode, state: &State) -> Self {
+        if state.stores_codes() {
+            self.code = Some(code);
+        } else {
+            self.fact = legacy::evidence_text(code, self.fact);
+        }
+        self
     }
 }
 
