@@ -137,12 +137,7 @@ impl Agent {
     /// Starts the background tasks and returns the shell that owns the state machine.
     fn assemble(&self, server: Prepared, secrets: Secrets, listeners: Listeners, disk: mpsc::Sender<()>) -> Shell {
         let stop = || self.stop.clone();
-        let identity = machine::Identity {
-            node: self.caller.node.clone(),
-            incarnation: server.identity.incarnation.clone(),
-            server_id: server.identity.server_id,
-        };
-        let machine = Machine::new(identity, self.config.timing.settings(), server.durable, Clock.now());
+        let machine = self.machine(&server);
         let (persist, wanted) = watch::channel(None);
         self.spawn(durable_store::run_writer(
             server.store.clone(),
@@ -211,6 +206,15 @@ impl Agent {
             boot: None,
             local_events: Vec::new(),
         }
+    }
+
+    fn machine(&self, server: &Prepared) -> Machine {
+        let identity = machine::Identity {
+            node: self.caller.node.clone(),
+            incarnation: server.identity.incarnation.clone(),
+            server_id: server.identity.server_id,
+        };
+        Machine::new(identity, self.config.timing.settings(), server.durable, Clock.now())
     }
 
     fn rebuilds(&self, context: Arc<ServerContext>) -> watch::Sender<Option<RebuildJob>> {

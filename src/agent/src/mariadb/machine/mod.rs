@@ -14,7 +14,7 @@
 //! - `primary`: drain, arm, epoch row, open, freeze (I14, I15).
 //! - `rebuild`: keeps the server down until its data directory is replaced (I3).
 //! - `lease`, `failsafe`: when clients may be served, and the leases granted to a primary (I9, I10).
-//! - `door`: which connections are admitted and which acknowledgements are forwarded (I3, I8).
+//! - `proxy`: which connections are admitted and which acknowledgements are forwarded (I3, I8).
 //! - `probe`, `stop`, `findings`, `report`: write probes, the planned stop, and reports to the supervisors.
 
 mod boot;
@@ -23,6 +23,7 @@ mod effect;
 mod event;
 mod failsafe;
 mod findings;
+mod identity;
 mod lease;
 mod orders;
 mod primary;
@@ -42,11 +43,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_model::mariadb::{GtidSet, Order, ServerVersion, StuckReason, Task};
-use quorate_model::{Epoch, Finding, Incarnation, Moment, NodeId};
+use quorate_model::{Epoch, Finding, Moment, NodeId};
 
 pub use durable::Durable;
 pub use effect::{BinlogRecovery, Effect, Probe, ProxyPolicy, RebuildJob, Step, Target};
 pub use event::{Disk, Event, StepResult};
+pub use identity::Identity;
 pub use settings::Settings;
 
 use failsafe::{Grantor, Requester};
@@ -56,17 +58,6 @@ use probe::Probes;
 use rebuild::Rebuilding;
 use report::Reports;
 use server::{PendingStep, Role, Server};
-
-/// The identity of the node and its data directory.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Identity {
-    /// The node.
-    pub node: NodeId,
-    /// Its data directory.
-    pub incarnation: Incarnation,
-    /// The `server_id` it writes under.
-    pub server_id: u32,
-}
 
 /// The state machine of one MariaDB agent.
 #[derive(Debug)]

@@ -213,7 +213,7 @@ impl Listener {
             Purpose::Backup { node } => self.backup(tls, &node).await,
             Purpose::Archive { .. } => {
                 welcome(&mut tls, self.gate.epoch()).await?;
-                Box::pin(archive::serve(self, tls, epoch)).await
+                Box::pin(archive::serve(&self.gate, &self.donor, &self.context, tls, epoch)).await
             }
             Purpose::MemoryTables { node } => self.memory_tables(tls, node, epoch).await,
         }

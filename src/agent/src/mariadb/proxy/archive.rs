@@ -3,6 +3,7 @@
 //! The binlog is read from its files, so a slow worker holds no lock or connection in the server.
 
 use std::io::{self, SeekFrom};
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::chain;
@@ -18,8 +19,9 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tokio_rustls::server::TlsStream;
 
-use super::Listener;
-use crate::mariadb::server::retention;
+use super::gate::Gate;
+use crate::mariadb::rebuild::Donor;
+use crate::mariadb::server::{ServerContext, retention};
 
 /// The size of a segment while the archive catches up.
 const SEGMENT_BYTES: u64 = 32 * 1024 * 1024;
@@ -28,10 +30,17 @@ const COPY_BUFFER_BYTES: usize = 256 * 1024;
 const IDLE_TIMEOUT_MS: u32 = 120_000;
 
 /// Answers requests until the worker disconnects.
-pub(super) async fn serve(proxy: &Listener, mut tls: TlsStream<TcpStream>, epoch: Epoch) -> io::Result<()> {
+pub(super) async fn serve(
+    gate: &Gate,
+    donor: &Donor,
+    context: &Arc<ServerContext>,
+    mut tls: TlsStream<TcpStream>,
+    epoch: Epoch,
+) -> io::Result<()> {
     let _best_effort = set_tcp_user_timeout(tls.get_ref().0, IDLE_TIMEOUT_MS);
     let mut binlog = Binlog {
-        proxy,
+        gate,
+        context,
         epoch,
         cursor: None,
     };
@@ -42,14 +51,14 @@ pub(super) async fn serve(proxy: &Listener, mut tls: TlsStream<TcpStream>, epoch
         )
         .await?;
         let answer = match request.map_err(io::Error::other)? {
-            Request::Base => return Box::pin(proxy.donor.serve_worker(tls, || proxy.gate.is_primary())).await,
+            Request::Base => return Box::pin(donor.serve_worker(tls, || gate.is_primary())).await,
             Request::Binlog(position) => binlog.read(position, SEGMENT_BYTES).await,
             Request::Confirm(position) => match binlog.read(position, 0).await {
                 Ok((Reply::Binlog { .. }, _)) => Ok((Reply::Current, Vec::new())),
                 other => other,
             },
             Request::Retain(position) => {
-                let context = proxy.context.clone();
+                let context = context.clone();
                 let stored = spawn_blocking(move || retention::store(&context.config.layout, &position)).await?;
                 stored.map(|()| (Reply::Retained, Vec::new()))
             }
@@ -64,7 +73,8 @@ pub(super) async fn serve(proxy: &Listener, mut tls: TlsStream<TcpStream>, epoch
 
 /// One connection's view of the binlog.
 struct Binlog<'a> {
-    proxy: &'a Listener,
+    gate: &'a Gate,
+    context: &'a ServerContext,
     epoch: Epoch,
     /// Kept between requests, so that each reads only new events.
     cursor: Option<Cursor>,
@@ -72,7 +82,7 @@ struct Binlog<'a> {
 
 impl Binlog<'_> {
     async fn read(&mut self, position: GtidPosition, batch_bytes: u64) -> io::Result<(Reply, Vec<Excerpt>)> {
-        let context = &self.proxy.context;
+        let context = self.context;
         let kept = self.cursor.take().filter(|cursor| *cursor.position() == position);
         let mut cursor = kept.unwrap_or_else(|| Cursor::new(context.config.layout.binlog_index(), position));
         self.require_primary()?;
@@ -102,7 +112,7 @@ impl Binlog<'_> {
     }
 
     fn require_primary(&self) -> io::Result<()> {
-        if self.proxy.gate.is_open(self.epoch) {
+        if self.gate.is_open(self.epoch) {
             return Ok(());
         }
         Err(io::Error::other(format!(
