@@ -225,16 +225,14 @@ async fn rows_that_only_this_server_has_are_named_without_passwords() {
     );
 }
 
-/// Statements that the primary carries out and no replica can: doctor found nothing.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_statement_that_replicas_cannot_carry_out_is_found_with_its_text() {
-    let mut cluster = Cluster::of(2).await;
+/// The replica's error number, a part of its message, and the statements that cause it.
+fn unreplicable_statements() -> [(u32, &'static str, Vec<String>); 4] {
     // Longer than the 8126 bytes that a row may have.
     let long = (0..40)
         .map(|n| format!("c{n} CHAR(255)"))
         .collect::<Vec<_>>()
         .join(", ");
-    let cases: [(u32, &str, Vec<String>); 4] = [
+    [
         (
             1146,
             "RENAME TABLE",
@@ -271,8 +269,14 @@ async fn a_statement_that_replicas_cannot_carry_out_is_found_with_its_text() {
                 "DELETE FROM mysql.column_stats".to_owned(),
             ],
         ),
-    ];
-    for (code, text, statements) in cases {
+    ]
+}
+
+/// Statements that the primary carries out and no replica can: doctor found nothing.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_statement_that_replicas_cannot_carry_out_is_found_with_its_text() {
+    let mut cluster = Cluster::of(2).await;
+    for (code, text, statements) in unreplicable_statements() {
         let mut admin = cluster.nodes[0].admin().await;
         for sql in statements {
             let _one_fails_here_too = admin.query_drop(sql).await;

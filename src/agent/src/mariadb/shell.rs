@@ -132,7 +132,7 @@ impl Shell {
             }
             Effect::Report(report) => self.report(*report),
             Effect::RequestFailsafe { epoch, seq, release } => {
-                self.gate.request_failsafe(&FailsafeRequest { epoch, seq, release })
+                self.gate.request_failsafe(&FailsafeRequest { epoch, seq, release });
             }
             Effect::ReplyFailsafe { epoch, seq, ttl, .. } => {
                 let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);

@@ -100,7 +100,7 @@ impl AgentReport {
     /// Its finding with that code.
     #[must_use]
     pub fn finding(&self, code: FindingCode) -> Option<&Finding> {
-        self.findings.iter().find(|finding| finding.code == code)
+        self.findings.iter().find(move |finding| finding.code == code)
     }
 }
 

@@ -1,6 +1,8 @@
 //! Simulated server processes: their start behind the boot gate, their crashes, and the steps that the agent executes
 //! on them.
 
+use std::time::Duration;
+
 use quorate_agent::machine::{BinlogRecovery, Disk, Event, Probe, Step, StepResult};
 use quorate_model::Epoch;
 use quorate_model::mariadb::IoThread;
@@ -223,30 +225,32 @@ impl World {
             Step::WriteEpoch { .. } => self.write_epoch(at, generation, id, &step, again),
             Step::Protect { on } => self.protect(at, id, on),
             Step::Unlock => self.unlock(at, id),
-            Step::Freeze { limit } => {
-                let until = self.now + u64::try_from(limit.as_micros()).unwrap_or(0);
-                self.edit(at, |server| {
-                    server.freeze = Freeze::Requested {
-                        generation,
-                        step: id,
-                        until,
-                    }
-                });
-                self.at(
-                    until,
-                    SimEvent::FreezeEnds {
-                        node: at,
-                        boot,
-                        step: id,
-                    },
-                );
-                self.try_freeze(at);
-            }
+            Step::Freeze { limit } => self.request_freeze(at, generation, boot, id, limit),
             Step::Thaw => {
                 self.thaw_commits(at);
                 self.step_done(at, id, Ok(()));
             }
         }
+    }
+
+    fn request_freeze(&mut self, at: usize, generation: u32, boot: u64, id: u64, limit: Duration) {
+        let until = self.now + u64::try_from(limit.as_micros()).unwrap_or(0);
+        self.edit(at, |server| {
+            server.freeze = Freeze::Requested {
+                generation,
+                step: id,
+                until,
+            };
+        });
+        self.at(
+            until,
+            SimEvent::FreezeEnds {
+                node: at,
+                boot,
+                step: id,
+            },
+        );
+        self.try_freeze(at);
     }
 
     pub(crate) fn edit(&mut self, at: usize, change: impl FnOnce(&mut Server)) {

@@ -100,7 +100,7 @@ impl Searches {
         let binlog = async { server?.send_command(&sql, &command).await };
         match binlog.await {
             Ok(mut binlog) => {
-                forward_redacted(&mut binlog, &mut router_side, &keys, READ_BYTES_MAX, || pass.is_valid()).await?
+                forward_redacted(&mut binlog, &mut router_side, &keys, READ_BYTES_MAX, || pass.is_valid()).await?;
             }
             Err(error) => {
                 let why = format!("the agent cannot read the binlog ({error})");
