@@ -6,20 +6,11 @@
 
 use std::collections::BTreeSet;
 
+use quorate_binlog::checksum::{self, CHECKSUM_BYTES};
+use quorate_binlog::{GtidEvent, HEADER_BYTES, Header, QueryEvent, code, format, rows, table_map};
+
 use super::marker::leading_marker;
 
-/// The event header: timestamp, type, server ID, size, end position and flags.
-const HEADER_BYTES: usize = 19;
-/// The CRC32 at the end of each event, if the format description declares one.
-const CHECKSUM_BYTES: usize = 4;
-/// The part of a format description before its table of post-header lengths.
-const FORMAT_FIXED_BYTES: usize = 57;
-/// The table ID and flags.
-const TABLE_FIXED_BYTES: usize = 8;
-/// The thread ID, execution time, schema length, error code and status variable length.
-const QUERY_FIXED_BYTES: usize = 13;
-/// Sequence number, domain, flags.
-const GTID_FIXED_BYTES: usize = 13;
 /// The placeholder for a marker that was not requested.
 const OTHER_MARKER: &[u8] = b"/*q:0000000000000000*/";
 
@@ -52,53 +43,48 @@ impl Redactor {
 
     /// Redacts the next event. If `is_whole` is false, `event` is only the start of a long row or statement event.
     pub(super) fn view(&mut self, event: &[u8], is_whole: bool) -> View {
-        let (Some(header), Some(body)) = (event.get(..HEADER_BYTES), event.get(HEADER_BYTES..)) else {
+        let Some((header, body)) = event.split_first_chunk::<HEADER_BYTES>() else {
             return View::Nothing;
         };
-        let end = if self.checksums && is_whole { CHECKSUM_BYTES } else { 0 };
-        let inner = body.get(..body.len().saturating_sub(end)).unwrap_or_default();
+        let inner = if self.checksums && is_whole {
+            checksum::strip(body)
+        } else {
+            body
+        };
         let only = |body: &[u8]| {
             let checksum: &[u8] = if self.checksums { &[0; CHECKSUM_BYTES] } else { &[] };
-            View::Redacted([header, body, checksum].concat())
+            View::Redacted([header.as_slice(), body, checksum].concat())
         };
-        match header.get(4).copied().unwrap_or_default() {
-            // FORMAT_DESCRIPTION_EVENT.
-            15 => {
-                let algorithm = body.len().checked_sub(CHECKSUM_BYTES + 1).and_then(|at| body.get(at));
-                self.checksums = body.len() > FORMAT_FIXED_BYTES && algorithm == Some(&1);
+        match Header::parse(header).code {
+            code::FORMAT_DESCRIPTION => {
+                self.checksums = format::exceeds_fixed_part(event) && format::declares_checksums(event);
                 View::Whole
             }
-            // GTID_EVENT.
-            162 => {
-                let view = only(inner.get(..GTID_FIXED_BYTES).unwrap_or(inner));
+            code::GTID => {
+                let view = only(inner.get(..GtidEvent::FIXED_BYTES).unwrap_or(inner));
                 self.is_wanted = false;
                 view
             }
-            // ANNOTATE_ROWS_EVENT.
-            160 => {
+            code::ANNOTATE_ROWS => {
                 let marker = leading_marker(inner);
                 let view = only(if marker.is_some() { OTHER_MARKER } else { b"" });
                 self.is_wanted = marker.is_some_and(|marker| self.wanted.contains(&marker));
                 if self.is_wanted { View::Whole } else { view }
             }
-            // TABLE_MAP_EVENT.
-            19 if !self.is_wanted => only(&table(inner)),
-            // Row events of all versions, including compressed ones. A flag marks the last one of a statement.
-            23..=25 | 30..=32 | 166..=171 => {
-                let fixed = inner.get(..TABLE_FIXED_BYTES).unwrap_or(inner);
+            code::TABLE_MAP if self.is_wanted => View::Whole,
+            code::TABLE_MAP => only(&table(inner)),
+            kind if rows::kind(kind).is_some() => {
+                let fixed = inner.get(..table_map::FIXED_BYTES).unwrap_or(inner);
                 let view = if self.is_wanted { View::Whole } else { only(fixed) };
-                self.is_wanted &= fixed.get(6).is_none_or(|flags| flags & 1 == 0);
+                self.is_wanted &= !rows::ends_statement(inner);
                 view
             }
-            // QUERY_EVENT.
-            2 => match text(inner) {
+            code::QUERY => match QueryEvent::parse(inner).ok().map(|query| query.text) {
                 Some(text) if leading_marker(text).is_some_and(|marker| self.wanted.contains(&marker)) => View::Whole,
                 Some(text @ (b"COMMIT" | b"ROLLBACK")) if is_whole => only(&query(text)),
                 _ => only(&query(b"")),
             },
-            19 => View::Whole,
-            // XID_EVENT, INCIDENT_EVENT and QUERY_COMPRESSED_EVENT.
-            16 | 26 | 165 => only(b""),
+            code::XID | code::INCIDENT | code::QUERY_COMPRESSED => only(b""),
             _ => View::Nothing,
         }
     }
@@ -106,27 +92,15 @@ impl Redactor {
 
 /// A table map event with only the table's name, without its schema and columns.
 fn table(body: &[u8]) -> Vec<u8> {
-    let fixed = body.get(..TABLE_FIXED_BYTES).unwrap_or(body);
-    let name = || {
-        let schema = usize::from(*body.get(TABLE_FIXED_BYTES)?);
-        let at = TABLE_FIXED_BYTES + 1 + schema + 1;
-        let len = usize::from(*body.get(at)?);
-        // Includes the length prefix.
-        body.get(at..=at + len)
-    };
-    [fixed, &[0, 0], name().unwrap_or(&[0]), &[0, 0, 0]].concat()
-}
-
-/// The text of a query event.
-fn text(body: &[u8]) -> Option<&[u8]> {
-    let schema = usize::from(*body.get(8)?);
-    let variables = usize::from(u16::from_le_bytes([*body.get(11)?, *body.get(12)?]));
-    body.get(QUERY_FIXED_BYTES + variables + schema + 1..)
+    let fixed = body.get(..table_map::FIXED_BYTES).unwrap_or(body);
+    let name = table_map::table(body).unwrap_or_default();
+    // The name was read with a length of one byte.
+    [fixed, &[0, 0, name.len() as u8], name, &[0, 0, 0]].concat()
 }
 
 /// A query event without variables and schema.
 fn query(text: &[u8]) -> Vec<u8> {
-    [&[0; QUERY_FIXED_BYTES + 1], text].concat()
+    [&[0; QueryEvent::FIXED_BYTES + 1], text].concat()
 }
 
 #[cfg(test)]
