@@ -26,11 +26,6 @@ impl<T> Parsed<T> {
         self.documents.iter().flat_map(Node::fields)
     }
 
-    /// Whether the file has nothing but blank lines and comments.
-    pub(crate) const fn is_blank(&self) -> bool {
-        self.documents.is_empty()
-    }
-
     /// Prefixes a message that begins with a field with the line of that field.
     pub(super) fn locate(&self, message: &str) -> String {
         let path = message.split([':', ' ']).next().unwrap_or_default();

@@ -6,13 +6,12 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use quorate_api::pki::CA_CERT;
-use quorate_output::Problem;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::chart::Generated;
 use super::files::ROUTER;
-use super::load::{is_blank, values};
+use super::load::values;
 use super::objects::{PART_OF, annotate_settings_digest, digest, labels, yaml};
 use super::previous::Previous;
 use super::secrets::Secrets;
@@ -37,21 +36,10 @@ const VALUES_NOTE: &str =
 
 /// Writes all files into `dir`, creating it if necessary. Existing secrets and an existing `quorate.yaml` are kept.
 pub fn write(dir: &Path) -> anyhow::Result<Values> {
-    let values = values(dir)?;
-    // A truncated file must not reset a site to the defaults. One that began with an empty file already has them.
-    if is_blank(dir) && dir.join("kustomization.yaml").exists() && !is_current(dir, &values) {
-        return Err(Problem::usage(
-            format!(
-                "{FILE} is empty, but `{}` was generated from other settings",
-                dir.display()
-            ),
-            "restore the file. To use the defaults, write `{}` into it",
-        )
-        .into());
-    }
-    Previous::read(dir).check(&values)?;
-    fill(dir, &values)?;
-    Ok(values)
+    let answers = values(dir)?;
+    Previous::read(dir).check(&answers)?;
+    fill(dir, &answers)?;
+    Ok(answers)
 }
 
 /// Whether the folder was generated from these settings.

@@ -392,27 +392,3 @@ fn certificates_are_valid_in_nineteen_years_and_replace_those_of_two() {
     write(dir).unwrap();
     assert_eq!(expired(), ["redis-1"], "a lifetime that the operator chose stays");
 }
-
-#[test]
-fn an_emptied_settings_file_does_not_reset_a_site() {
-    let home = tempfile::tempdir().unwrap();
-    let dir = home.path();
-    fs::write(dir.join(FILE), "namespace: shop\nredis: {}\n").unwrap();
-    write(dir).unwrap();
-    for blank in ["", "\n", "# a comment\n"] {
-        fs::write(dir.join(FILE), blank).unwrap();
-        let before = files(dir);
-        let error = write(dir).unwrap_err().to_string();
-        assert!(error.contains("quorate.yaml is empty"), "{blank:?}: {error}");
-        assert!(files(dir) == before, "{blank:?}");
-    }
-    fs::write(dir.join(FILE), "{}").unwrap();
-    assert_eq!(write(dir).unwrap().namespace, "quorate");
-}
-
-#[test]
-fn a_site_can_begin_and_continue_with_an_empty_settings_file() {
-    let home = tempfile::tempdir().unwrap();
-    fs::write(home.path().join(FILE), "").unwrap();
-    assert_eq!(write(home.path()).unwrap(), write(home.path()).unwrap());
-}

@@ -45,11 +45,6 @@ pub fn warnings(dir: &Path) -> anyhow::Result<Vec<String>> {
     Ok(warnings)
 }
 
-/// Whether the folder has a `quorate.yaml` with nothing but blank lines and comments.
-pub(super) fn is_blank(dir: &Path) -> bool {
-    read_values::<Values>(&dir.join(FILE)).is_ok_and(|parsed| parsed.is_blank())
-}
-
 fn read(dir: &Path) -> anyhow::Result<(Values, Vec<String>)> {
     let path = dir.join(FILE);
     if !path.exists() {
