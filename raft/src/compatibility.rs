@@ -135,7 +135,7 @@ fn decode_lossless<T: DeserializeOwned + Serialize>(written: &Value) -> Result<T
     }
 }
 
-/// The path of the first field that `written` has and `kept` has not.
+/// The path of the first field that is present in `written` and missing from `kept`.
 fn dropped(written: &Value, kept: &Value) -> Option<String> {
     let within = |name: &str, (written, kept): (&Value, &Value)| {
         let inner = dropped(written, kept)?;

@@ -1,4 +1,4 @@
-//! Renders the server's configuration file: the contract, the boot gate and the tuning.
+//! Renders the server's configuration file: the required settings (the *contract*), the boot gate and the tuning.
 //!
 //! The file is the whole configuration (`--defaults-file`). The operator's file is included *before* the generated
 //! options, so that it can tune the server but not weaken the contract.
@@ -60,7 +60,7 @@ pub struct ServerConfig {
     pub tuning: Tuning,
     /// The operator's option file, which is read before the generated options.
     pub include: Option<PathBuf>,
-    /// The SQL for `init_file`, from [`crate::install::restore`].
+    /// The SQL for `init_file`, from [`crate::install::init_file_sql`].
     pub init_sql: String,
 }
 
@@ -169,7 +169,8 @@ impl ServerConfig {
             ("init_file", path(&self.layout.init_file())),
             ("server_id", self.server_id.to_string()),
             ("report_host", self.report_host.clone()),
-            // The boot gate: unacknowledged transactions are truncated, nothing replicates before a permit.
+            // The boot gate: crash recovery truncates unacknowledged transactions, and replication starts only on an
+            // order.
             ("init_rpl_role", text("SLAVE")),
             ("skip_slave_start", text("1")),
             ("log_bin_index", text("binlog.index")),

@@ -6,11 +6,11 @@
 pub enum Scope {
     /// At boot and at any later time, whatever the role.
     Always,
-    /// At boot and until the server is armed or open as primary.
+    /// At boot, and until semi-sync is enabled for a promotion ("armed") or the server is open as primary.
     UntilArmed,
     /// At boot and until writes are opened.
     UntilOpen,
-    /// Only while the server is armed or open as primary: the value differs from the one in the file.
+    /// Only while semi-sync is enabled or the server is open as primary. The value differs from the one in the file.
     OncePrimary,
 }
 

@@ -6,7 +6,7 @@
 //! ```text
 //!  binaries ─► install ─► config ─► process ──► connect ─► observe ─► Facts
 //!  (version)   (datadir)  (my.cnf)  (child,        │
-//!                                    SIGKILL)      ├─► act::{salvage, attach, stop_receiving, drain, arm,
+//!                                    SIGKILL)      ├─► act::{salvage, attach, stop_receiving, drain, arm_semi_sync,
 //!                                                  │         write_epoch_row, open_writes, freeze}
 //!                                                  ├─► probe  (write probes)
 //!                                                  └─► doctor (findings)

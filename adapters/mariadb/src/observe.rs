@@ -82,7 +82,7 @@ pub struct SemiSync {
     pub clients: u64,
     /// Commits acknowledged by a replica.
     pub yes_tx: u64,
-    /// Commits that succeeded without an acknowledgement. Any increase is an incident.
+    /// Commits that succeeded without an acknowledgement. Any increase means that a commit was unprotected.
     pub no_tx: u64,
     /// Commits that are waiting for an acknowledgement.
     pub wait_sessions: u64,

@@ -14,8 +14,8 @@ use crate::session::{Deadline, Pending, Session, cell};
 /// The row that a probe writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
-    /// The heartbeat, which tests the whole commit path: it is logged, acknowledged and replicated. Only for an armed
-    /// primary.
+    /// The heartbeat, which tests the whole commit path: it is logged, acknowledged and replicated. Only for a primary
+    /// with semi-sync enabled.
     CommitPath {
         /// The primary's epoch.
         epoch: u64,
@@ -38,13 +38,13 @@ pub enum Beat {
     Written,
     /// The write is still in progress.
     Hanging,
-    /// The write failed. The next beat opens a new session.
+    /// The write failed. The next probe opens a new session.
     Failed(SqlError),
 }
 
 type Outcome = Result<Session, SqlError>;
 
-/// Writes one beat at a time on a dedicated session.
+/// Writes one probe row at a time on a dedicated session.
 pub struct WriteProbe {
     connector: Connector,
     target: Target,

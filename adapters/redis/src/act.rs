@@ -115,6 +115,7 @@ impl Client {
         let promotion = match promoted.await {
             Ok(promotion) => promotion,
             Err(error) => {
+                // A failure is harmless, because the pause expires by itself.
                 let _the_pause_ends_by_itself = resume_writes(&mut master).await;
                 return Err(error);
             }

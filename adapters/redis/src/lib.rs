@@ -1,6 +1,6 @@
 //! A node-by-node client for Redis Cluster and Valkey.
 //!
-//! [`Client::poll`] discovers all nodes from any address and returns an observation of each; [`Client::carry_out`]
+//! [`Client::poll`] discovers all nodes from any address and returns an observation of each; [`Client::execute`]
 //! executes one step. This crate has no policy: the planner interprets the observations. The client library's cluster
 //! mode is not used, because it would follow redirections and hide which node sent a reply.
 

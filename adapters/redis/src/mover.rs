@@ -46,7 +46,7 @@ pub(crate) const UNREPLICATED_KEYS_MAX: usize = 100;
 /// A replica that still lacks migrated keys after this many polls, a tenth of a second, is barred.
 const POLLS_BEFORE_BAR: u32 = 10;
 
-/// Moves slots between two masters.
+/// Migrates slots between two masters.
 #[derive(Debug)]
 pub struct Mover<'a> {
     client: &'a Client,
@@ -87,8 +87,8 @@ impl Client {
         Ok(())
     }
 
-    /// Connects a mover to all masters and takes the migration lock. `observations` is the poll that the migration was
-    /// planned on.
+    /// Connects a migrator to all masters and takes the migration lock. `observations` is the poll that the migration
+    /// was planned on.
     ///
     /// # Errors
     /// A master is no longer reachable, or another migration is running.
@@ -135,9 +135,9 @@ impl Client {
 }
 
 impl Mover<'_> {
-    /// Takes the migration lock. Two movers that sent one slot to different masters would delete each other's keys.
-    /// Each names its connections first and then checks for other names, so at least one of two concurrent movers sees
-    /// the other.
+    /// Takes the migration lock. Two migrators that sent one slot to different masters would delete each other's keys.
+    /// Each names its connections first and then checks for other names, so at least one of two concurrent migrators
+    /// sees the other.
     async fn acquire_lock(&mut self) -> Result<(), StepError> {
         let name = format!("{MOVER_PREFIX}{:016x}", RandomState::new().build_hasher().finish());
         for connection in [&mut self.source, &mut self.target].into_iter().chain(&mut self.others) {

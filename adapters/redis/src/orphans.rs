@@ -13,8 +13,8 @@ use crate::{Client, StepError};
 const SLOTS_AT_ONCE: usize = 256;
 
 impl Client {
-    /// Adds to each master's `orphans` the slots of [interrupted migrations](broken) in which it has keys. A master
-    /// that does not reply gets none.
+    /// Adds to each master's `stranded_slots` the slots of interrupted migrations in which it has keys. A master that
+    /// does not reply gets none.
     pub(crate) async fn find_orphans(&self, observations: &mut Observations) {
         let slots = interrupted_slots(observations);
         if slots.is_empty() {

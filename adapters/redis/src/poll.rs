@@ -53,8 +53,8 @@ impl Client {
         self.poll(seeds).await
     }
 
-    /// Like [`Client::poll`], but in a large cluster `CLUSTER NODES` is requested only from the [`witnesses`] of this
-    /// round.
+    /// Like [`Client::poll`], but in a large cluster `CLUSTER NODES` is requested only from a sample of the nodes,
+    /// which depends on `round`.
     pub async fn sample(&self, seeds: &[String], round: usize) -> Observations {
         let queried = witnesses(seeds, round).unwrap_or_default();
         let seen = join_all(queried.iter().map(|address| self.poll_address(address))).await;

@@ -1,21 +1,22 @@
 //! Builds a node's view from its replies to a poll.
 //!
 //! `CLUSTER NODES` has a line for every node, so the lists of a thousand nodes total over 100 MB. In a large cluster it
-//! is requested only from a few witnesses, which change with each poll, and from every node that they disagree about.
+//! is requested only from a sample of the nodes, which changes with each poll, and from every node that they disagree
+//! about.
 
 use quorate_model::redis::{NodeId, NodeLine, Nodes, SlotSet, View};
 
 use crate::ParseError;
 use crate::parse::{Info, disk_fails, nodes, refuses_writes, replication};
 
-/// With up to this many addresses, every node is a witness.
+/// With up to this many addresses, all nodes are sampled.
 const SMALL_MAX: usize = 32;
-/// The number of witnesses in one poll of a larger cluster.
+/// The number of sampled nodes in one poll of a larger cluster.
 const WITNESSES: usize = 9;
-/// If fewer witnesses reply, `CLUSTER NODES` is requested from all nodes.
+/// If fewer sampled nodes reply, `CLUSTER NODES` is requested from all nodes.
 const WITNESSES_MIN: usize = 3;
 
-/// The witnesses of this round, spread evenly over the addresses; `None` in a small cluster, where every node is one.
+/// The sample of this round, spread evenly over the addresses; `None` in a small cluster, where all nodes are sampled.
 #[must_use]
 pub fn witnesses(addresses: &[String], round: usize) -> Option<Vec<String>> {
     let stride = addresses.len().div_ceil(WITNESSES);
@@ -46,7 +47,7 @@ impl PollReplies {
         Ok(self.view(nodes(listed, address)?))
     }
 
-    /// The view without `CLUSTER NODES`. `None` unless the witnesses agree on the node and its own replies are
+    /// The view without `CLUSTER NODES`. `None` unless the sampled views agree on the node and its own replies are
     /// consistent with them.
     #[must_use]
     pub fn brief(&self, witnesses: &[View], address: &str) -> Option<View> {

@@ -54,7 +54,7 @@ impl Refusal {
         })
     }
 
-    /// Whether `error` is this refusal.
+    /// Whether `error` is of this kind.
     pub(crate) fn matches(self, error: &Error) -> bool {
         matches!(error, Error::Refused { call, reason, .. } if Self::of(call, reason) == Some(self))
     }

@@ -112,8 +112,8 @@ impl Client {
         matches!(answer, Ok(_) | Err(Error::Refused { .. })).then_some(server)
     }
 
-    /// Stops the masters from assigning writes to the `withheld` volumes, each given with a server that has it, and
-    /// resumes them for the `released` ones.
+    /// Stops the masters from assigning writes to the volumes in `to_fence`, each given with a server that has it, and
+    /// resumes writes to those in `to_unfence`.
     ///
     /// The call must be repeated: some versions lift a mark on a server's heartbeat, and a new leader knows no marks.
     /// 4.18 never lifts one (docs/decisions/seaweedfs-hangs.md).

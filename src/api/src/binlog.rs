@@ -6,7 +6,7 @@
 //! `docs/decisions/router-privileges.md`.
 //!
 //! ```text
-//!   router: DoorHello { searches } ──► DoorWelcome::Searches ── Search ──► packets of COM_BINLOG_DUMP, redacted
+//!   router: ProxyHello ──► ProxyWelcome::BinlogSearch ── Search ──► packets of COM_BINLOG_DUMP, redacted
 //! ```
 
 use std::io;
@@ -36,7 +36,7 @@ const HEAD_MAX: usize = 80 * 1024;
 /// The buffer size for reading and writing.
 const BUFFER_BYTES: usize = 64 * 1024;
 
-/// A router's search request, sent after [`ProxyWelcome::Searches`](crate::link::DoorWelcome::Searches).
+/// A router's search request, sent after [`ProxyWelcome::BinlogSearch`](crate::link::ProxyWelcome::BinlogSearch).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Search {
     /// Begin after this transaction, which the server must have.

@@ -10,7 +10,7 @@ use crate::rest::InferencePod;
 /// A router posts a [`RoutePoll`] to this path of a syncer, and receives a [`SyncerStatus`].
 pub const POLL_PATH: &str = "/v1/route";
 
-/// What one router sees of the Triton servers.
+/// One router's view of the Triton servers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     /// The router's id.
@@ -19,7 +19,7 @@ pub struct Report {
     pub pods: Vec<InferencePod>,
 }
 
-/// What a router has seen of one pod since its last poll.
+/// A router's observations of one pod since its last poll.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RoutePoll {
@@ -42,7 +42,7 @@ pub struct Counts {
     pub failed: u64,
 }
 
-/// What routers need to know from a syncer.
+/// The pod state that a syncer reports to routers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SyncerStatus {
@@ -96,7 +96,8 @@ impl Drain {
     }
 }
 
-/// The model instance whose Python worker has died, if an error message of Triton says so. The error has no code of its own.
+/// The model instance whose Python worker has died, if a Triton error message reports that. The error has no code of
+/// its own.
 #[must_use]
 pub fn dead_worker(message: &str) -> Option<&str> {
     let (before, _) = message

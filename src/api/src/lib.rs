@@ -12,7 +12,7 @@
 //!
 //! ```text
 //!   agent, router ──link───► supervisor         Hello / Welcome, then ToSupervisor | FromSupervisor
-//!   router, agent ──proxy──► agent              DoorHello / DoorWelcome, then bytes
+//!   router, agent ──proxy──► agent              ProxyHello / ProxyWelcome, then bytes
 //! ```
 
 pub mod backoff;

@@ -2,8 +2,8 @@
 //! (docs/decisions/router-privileges.md).
 //!
 //! ```text
-//!   router: DoorHello { accounts } ──► DoorWelcome::Accounts ── Question::List  ──► Answer::Accounts …, Answer::End
-//!                                                            └─ Question::Check ──► Answer::Right | Wrong | Limited
+//!   router: ProxyHello ──► ProxyWelcome::Accounts ── AccountRequest::List  ──► AccountReply::Accounts …, AccountReply::End
+//!                                                 └─ AccountRequest::Check ──► AccountReply::Valid | Invalid | RateLimited
 //! ```
 //! Each connection carries one request. [`native`] and [`ed25519`] are the two authentication plugins that a router supports.
 

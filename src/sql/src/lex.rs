@@ -1,8 +1,8 @@
 //! Splits SQL text into tokens. It accepts any bytes and does not allocate.
 //!
 //! It follows the rules of MariaDB 10.11: the content of an executable comment (`/*! … */`, `/*!50001 … */`,
-//! `/*M! … */`) is code. A comment with a version that 10.11 does not execute marks the whole text as *unsure*, and the
-//! router then sends it to the primary.
+//! `/*M! … */`) is code. A comment with a version that 10.11 does not execute marks the whole text as ambiguous, and
+//! the router then sends it to the primary.
 
 mod bytes;
 mod dialect;

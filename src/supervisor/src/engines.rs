@@ -96,7 +96,8 @@ impl Engines {
         }
     }
 
-    /// Passes a frame to the runners that it concerns, and returns it if the core needs it. `cluster` is an agent's cluster.
+    /// Passes a frame to the runners that it concerns, and returns it if the main event loop (`Core`) needs it.
+    /// `cluster` is an agent's cluster.
     pub(crate) fn deliver(&self, cluster: &str, peer: &PeerName, frame: ToSupervisor) -> Option<ToSupervisor> {
         match frame {
             ToSupervisor::Redis(vote) => self.redis.get(&vote.cluster)?.deliver(Event::Vote(vote)),

@@ -148,7 +148,7 @@ impl Group {
         (self, voters)
     }
 
-    /// Marks unreachable members, records disk faults and stragglers, and counts the voters that have a link.
+    /// Marks unreachable members, records disk faults and lagging voters, and counts the voters that have a link.
     fn count(&mut self, machine: &impl Voter, now: Moment, stragglers: &[SupervisorId]) -> Voters {
         let mut linked = Voters { all: 0, reachable: 0 };
         for member in &mut self.view.members {

@@ -29,7 +29,7 @@ use quorate_model::mariadb::{LeaseGrant, Order};
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// A peer's live connection, as the core holds it. Dropping it ends the connection.
+/// A peer's live connection, as the main event loop (`Core`) holds it. Dropping it ends the connection.
 #[derive(Debug)]
 pub(crate) struct LiveLink {
     /// The connection ID.

@@ -6,6 +6,8 @@
 //!   Driver (servers) ◄─────────Output── Runner ◄─Effect──┘
 //! ```
 //!
+//! A cluster's *record* is its state in Raft, and its *spec* is the configured part of that record.
+//!
 //! [`Runner`] has no IO, so the simulation drives it as `shell` does in production. MariaDB's
 //! [`Machine`](crate::mariadb::machine::Machine) has its own state and protocol, and uses the same authority, proposal
 //! and declaration components.

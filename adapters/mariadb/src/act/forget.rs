@@ -7,9 +7,9 @@ use super::attach::flush_engine;
 use crate::observe::observe;
 use crate::session::{Deadline, Session};
 
-/// Stops the appliers of an armed primary and runs `RESET SLAVE ALL`, which deletes the relay logs. This is separate
-/// from arming because it syncs several files and clients need not wait for it: nothing is received or left to apply,
-/// and replication never starts automatically at boot.
+/// Stops the appliers of a primary with semi-sync enabled and runs `RESET SLAVE ALL`, which deletes the relay logs.
+/// This is separate from enabling semi-sync because it syncs several files and clients need not wait for it: nothing is
+/// received or left to apply, and replication never starts automatically at boot.
 ///
 /// # Errors
 /// If a statement fails, for example because replication was started meanwhile.
@@ -17,7 +17,7 @@ pub async fn forget_source(session: &mut Session, limit: Duration) -> Result<(),
     let deadline = Deadline::after(limit);
     let facts = observe(session, deadline.left()).await?;
     let armed = facts.semi_sync.master_enabled;
-    // An unprotected primary is writable without being armed.
+    // An unprotected primary is writable without semi-sync.
     if facts.replication.is_some() && (armed || !facts.read_only) {
         session
             .execute("stop replication", "STOP ALL SLAVES", deadline.left())

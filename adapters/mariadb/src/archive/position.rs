@@ -66,7 +66,7 @@ pub struct Jump {
 }
 
 impl Jump {
-    /// The jump between two consecutive transactions, if an epoch starts there.
+    /// The gap between two consecutive transactions, if an epoch starts there.
     pub fn between(after: Gtid, next: Gtid) -> Option<Self> {
         (next.domain == HISTORY_DOMAIN && Epoch::of_seq(after.seq) < Epoch::of_seq(next.seq))
             .then_some(Self { after, next })

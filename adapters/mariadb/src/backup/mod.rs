@@ -1,9 +1,9 @@
 //! Copies a running server's data with `mariabackup` to a data directory on another host.
 //!
 //! ```text
-//!  donor:      Backup::start ──► stdout: the stream ──► Backup::finish ──► binlog state at the end of the copy
-//!  recipient:  Unpack::start ──► stdin: the stream ──► prepare ──► adopt ──► seal: identity written, all on disk
-//!  replaced:   lost ──► the transactions that only the old directory had, as SQL
+//!  donor:      Backup::start ──► stdout: the stream ──► Backup::wait ──► binlog state at the end of the copy
+//!  recipient:  Unpack::start ──► stdin: the stream ──► prepare ──► adopt ──► mark_complete: identity written, all on disk
+//!  replaced:   find_lost, write_lost ──► the transactions that only the old directory had, as SQL
 //! ```
 //!
 //! This module makes no decisions, and never modifies the recipient's current data directory.

@@ -23,7 +23,8 @@ const SERVER_ARGUMENTS: [&str; 5] = [
     "--skip-name-resolve",
 ];
 
-/// System tables. Not in the shared temporary folder: every starting server deletes the temporary tables it finds there.
+/// Creates the system tables. It avoids the shared temporary directory, because every starting server deletes the
+/// temporary tables that it finds there.
 pub(super) async fn install_db(
     binaries: &Binaries,
     spec: &InstallSpec,
@@ -44,7 +45,8 @@ pub(super) async fn install_db(
     run("mariadb-install-db", command, "", limit).await
 }
 
-/// Accounts and schema. They go in through standard input, so that no password is ever in an argument list.
+/// Creates the accounts and the schema. The SQL is passed on standard input, so that no password appears in an argument
+/// list.
 pub(super) async fn bootstrap(
     binaries: &Binaries,
     spec: &InstallSpec,

@@ -5,9 +5,9 @@
 //! applies the later changes from its binlog, and enables exactly the resulting events:
 //!
 //! ```text
-//! open primary   information_schema.events ──► quorate.schedule { position, events }      keep
+//! open primary   information_schema.events ──► quorate.schedule { position, events }           record_events
 //!                                                   │ replicated
-//! next primary   record + CREATE/ALTER/DROP EVENT after `position` ──► ALTER EVENT … ENABLE    resume
+//! next primary   record + CREATE/ALTER/DROP EVENT after `position` ──► ALTER EVENT … ENABLE    resume_events
 //! ```
 //!
 //! See docs/decisions/mariadb-local-state.md.

@@ -14,7 +14,8 @@ use crate::node_connection::NodeConnection;
 use crate::timeouts::{POLL_EVERY, POLLS_MAX, STEP_MAX};
 
 impl Mover<'_> {
-    /// Returns open slots and their keys to the source, and reports the number of keys. The mover must not be used for more slots.
+    /// Returns open slots and their keys to the source, and reports the number of keys. The migrator must not be used
+    /// for more slots.
     ///
     /// # Errors
     /// [`StepError::Irreversible`] or [`StepError::SourceFull`] if nothing was changed. After any other error the usual repairs close the slots.

@@ -1,9 +1,7 @@
 //! Copies the rows of `ENGINE=MEMORY` tables from the primary's agent to a replica that has restarted.
 //!
-//! ```text
-//! primary's agent   Held ─ Run … ─ All ────────── StillHeld
-//! replica's agent                      Filled ──┘
-//! ```
+//! The primary's agent sends `Held`, one `Run` per statement, and `All`. The replica's agent replies with `Filled`. The
+//! primary's agent then releases its locks and sends `StillHeld`.
 
 use std::time::Duration;
 

@@ -134,7 +134,7 @@ impl Agent {
         signals.run(self.tls.clone(), self.events.clone(), shutdown, self.stop.clone())
     }
 
-    /// Starts the background tasks and returns the shell that owns the state machine.
+    /// Starts the background tasks and returns the executor that owns the state machine.
     fn assemble(&self, server: Prepared, secrets: Secrets, listeners: Listeners, disk: mpsc::Sender<()>) -> Shell {
         let stop = || self.stop.clone();
         let machine = self.machine(&server);

@@ -26,7 +26,7 @@ pub struct Options {
     pub command: Vec<String>,
     /// `host:port` names that locate the other nodes after their addresses have changed.
     pub nodes: Vec<String>,
-    /// Skips the start gate.
+    /// Skips the checks that delay a start until it is safe.
     pub start_empty: bool,
     /// Keeps `min-replicas-to-write` at 1 while the server has a replica.
     pub fence_writes: bool,

@@ -2,8 +2,8 @@
 //!
 //! Redis cannot distinguish the two cases. The replicas of the previous master at this address request a full
 //! synchronization, which would wipe them. Rule: the server starts with full synchronizations withheld, and the best of
-//! those replicas takes over. Invariant: synchronizations are allowed only once the server belongs to a cluster and the
-//! start gate is open for every master lost at its address.
+//! those replicas takes over. Invariant: synchronizations are allowed only once the server belongs to a cluster and
+//! `Rules::after_disk_loss` permits them for every master lost at its address.
 
 use quorate_api::clock::Clock;
 use quorate_model::redis::{NodeId, Observation, Observations, TakeoverCause};

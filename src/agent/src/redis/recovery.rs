@@ -210,6 +210,7 @@ impl<'a> Recovery<'a> {
             }
         }
         self.data_dir.clear_fallback();
+        // After a timeout the supervisors readmit the remaining replicas.
         let _left_to_the_supervisors = timeout(READMIT_MAX, self.readmit()).await;
         pending::<()>().await;
     }

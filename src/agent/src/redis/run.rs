@@ -1,4 +1,4 @@
-//! The main loop of a Redis agent: the start gate, then one server process after another.
+//! The main loop of a Redis agent: waits until a start is safe, then runs one server process after another.
 
 use std::cell::RefCell;
 use std::convert::Infallible;

@@ -1,9 +1,8 @@
-//! TCP timeouts for a server whose sockets cannot be borrowed, because the usual container seccomp profile forbids
-//! `pidfd_getfd`.
+//! TCP timeouts for a server whose sockets the agent cannot duplicate, because the usual container seccomp profile
+//! forbids `pidfd_getfd`.
 //!
 //! gRPC obeys `HTTPS_PROXY`, so the agent acts as the server's proxy (`CONNECT`, RFC 9110, 9.3.6) and owns its outgoing
-//! connections. It owns the incoming ones too if the server listens only on loopback, with the agent in [`front`] of
-//! it.
+//! connections. It owns the incoming ones too if the server listens only on loopback, behind [`front`].
 
 use std::convert::Infallible;
 use std::io;

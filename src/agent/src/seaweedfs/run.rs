@@ -117,7 +117,7 @@ async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Res
     }
 }
 
-/// Opens a relay if the server's sockets cannot be borrowed.
+/// Opens a relay if the server's sockets cannot be duplicated with `pidfd_getfd`.
 async fn relay(limit: Duration) -> Result<Option<Relay>, ServeError> {
     if limit.is_zero() || timeouts::can_borrow() {
         return Ok(None);

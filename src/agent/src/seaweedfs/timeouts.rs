@@ -1,7 +1,7 @@
 //! Makes a server notice a lost machine within seconds, regardless of its own settings.
 //!
 //! A machine that loses power closes no connections, and SeaweedFS's own timeouts take 80 to 120 seconds. With
-//! `TCP_USER_TIMEOUT` the kernel closes such a connection much sooner. The agent borrows its child's sockets
+//! `TCP_USER_TIMEOUT` the kernel closes such a connection much sooner. The agent duplicates its child's sockets
 //! (`pidfd_getfd`) and sets that option. A peer that is merely busy is unaffected, because its kernel still
 //! acknowledges.
 
@@ -35,7 +35,7 @@ const KEEPALIVE_PROBES: u32 = 2;
 /// A socket's inode number, which is unique while it is open.
 type Inode = String;
 
-/// Whether the kernel, and the container if there is one, let a process borrow sockets at all.
+/// Whether the kernel, and the container if there is one, allow `pidfd_getfd`.
 pub(super) fn can_borrow() -> bool {
     let own = pidfd_open(getpid(), PidfdFlags::empty());
     own.and_then(|own| pidfd_getfd(&own, own.as_raw_fd(), PidfdGetfdFlags::empty()))

@@ -73,7 +73,7 @@ pub struct AgentReport {
     #[serde(default)]
     #[serde(rename = "alike")]
     pub uniform_settings: BTreeMap<String, String>,
-    /// Size of the data directory; 0 until it was measured. What a rebuild from here would copy.
+    /// The size of the data directory, which a rebuild from this node would copy; 0 until it has been measured.
     #[serde(default)]
     pub data_bytes: u64,
     /// The size of quarantined data directories that the agent deletes when a rebuild needs the space.

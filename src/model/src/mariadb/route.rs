@@ -48,7 +48,7 @@ pub struct RouteTable {
 }
 
 impl RouteTable {
-    /// Order of issue: by epoch, log index and revision.
+    /// Orders tables from oldest to newest: by epoch, log index and revision.
     #[must_use]
     pub fn cmp_issue(&self, other: &Self) -> Ordering {
         (self.epoch, self.index, self.revision).cmp(&(other.epoch, other.index, other.revision))
@@ -60,7 +60,7 @@ impl RouteTable {
 pub struct RouterReport {
     /// The reporting router.
     pub router: RouterId,
-    /// It has no connection left of an epoch below this one, and never will.
+    /// The router has closed all connections of lower epochs, and opens no new ones.
     pub confirmed: Epoch,
     /// The log index of the route table in use.
     pub index: u64,

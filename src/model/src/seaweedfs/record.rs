@@ -35,7 +35,7 @@ pub struct Spec {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct State {
-    /// The policies. The file in the filers is their projection.
+    /// The policies. The leader writes them to the policy file in the filers.
     pub policies: Shared<PolicyFile>,
     /// Whether that file has been imported.
     pub is_imported: bool,

@@ -16,7 +16,7 @@ pub(crate) struct SafetyProof {
     pub(crate) evidence: Vec<Evidence>,
 }
 
-/// The proofs that hold now, and the conditions that the others still lack.
+/// The proofs that are valid now, and the conditions that the others still lack.
 #[derive(Debug, Default)]
 pub(crate) struct SafetyProofs<'a> {
     pub(crate) holding: Vec<SafetyProof>,

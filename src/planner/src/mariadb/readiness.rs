@@ -31,7 +31,7 @@ const REQUIRED_PRIVILEGES: [&str; 8] = [
 /// How soon a node could open, best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Readiness {
-    /// At once, or in a moment.
+    /// It has no backlog, or can apply it within `SOON`.
     Soon,
     /// Ready, but its last promotion failed. The cause may have cleared.
     FailedBefore,

@@ -164,7 +164,7 @@ pub(crate) fn start_node<'a>(view: &View<'a>) -> StartNode<'a> {
     }
 }
 
-/// Whether the election waits for this member: it hangs, or it is [awaited](is_awaited).
+/// Whether the election waits for this member: it hangs, or it is lost and no operator has declared that.
 fn is_missing(view: &View<'_>, member: &NodeId) -> bool {
     is_awaited(view, member) || view.hangs(member).is_some()
 }

@@ -1,6 +1,6 @@
 //! Proves that a candidate has every acknowledged write (I4, I5 and I14 in docs/protocol.md).
 //!
-//! Each proof lists positions, its *floors*, that the candidate must have received. One proof is enough:
+//! Each proof lists the minimum positions that the candidate must have received. One proof is enough:
 //!
 //! - *revoked*: every ack set member has promised the new epoch, has stopped receiving, and vouches. One of them received
 //!   each acknowledged write before it was disconnected, so their positions cover all of those writes.

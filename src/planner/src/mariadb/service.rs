@@ -133,7 +133,7 @@ fn stale_heartbeat_age(view: &View<'_>, replica: &NodeId) -> Option<Duration> {
     (age > HEARTBEAT_AGE_MAX && facts.applied.covers(&facts.received)).then_some(age)
 }
 
-/// The block of a working primary whose commits wait because every replica is missing.
+/// Why writes are blocked on a working primary whose commits wait because every replica is missing.
 fn without_replicas<'a>(view: &View<'a>, primary: &'a NodeId, stuck: Duration) -> Blocked<'a> {
     let missing = |node| MissingReplica {
         node,

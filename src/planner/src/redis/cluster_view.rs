@@ -1,8 +1,9 @@
 //! Combines the views of all reachable nodes into one view of the cluster.
 //!
 //! Rule: a slot belongs to the master that most views name, and the higher config epoch breaks ties. Nodes outside the
-//! majority's connected component are set apart as strays. Invariant: a node is not declared dead only because this
-//! observer cannot reach it; the other nodes must confirm that, unless its address is unknown or used by another node.
+//! majority's connected component are set apart as non-members. Invariant: a node is not declared dead only because
+//! this observer cannot reach it; the other nodes must confirm that, unless its address is unknown or used by another
+//! node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;

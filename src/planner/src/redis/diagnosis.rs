@@ -80,7 +80,7 @@ pub(super) enum Remedy {
     RunUnderAgent,
     DisableFullCoverage,
 
-    /// Keep a stray server, which may be this unreachable master under a new node ID.
+    /// Keep a non-member server, which may be this unreachable master under a new node ID.
     PreserveStray {
         master: NodeId,
         slots: SlotSet,

@@ -128,7 +128,7 @@ pub enum Refusal {
         master: NamedNode,
         /// The requested successor.
         successor: NamedNode,
-        /// What rules it out.
+        /// Why it cannot take over.
         why: Unfitness,
     },
 }

@@ -1,4 +1,4 @@
-//! What can be wrong with a SeaweedFS cluster: the facts of each case, and its code and severity.
+//! The possible problems of a SeaweedFS cluster, each with its details, code and severity.
 //!
 //! `text` turns a problem into a [`Finding`].
 

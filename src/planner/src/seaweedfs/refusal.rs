@@ -1,4 +1,4 @@
-//! Why an operator's request is refused, and what it warns of when it is accepted.
+//! The reasons for refusing an operator's request, and the warnings that accompany an accepted one.
 
 use quorate_model::seaweedfs::{FailureDomain, Placement, VolumeId};
 
@@ -24,7 +24,7 @@ pub(super) enum Refusal<'a> {
         minimum: usize,
         copies: usize,
     },
-    /// SeaweedFS can keep at most `most` copies that far apart.
+    /// SeaweedFS can place at most `most` copies in separate failure domains of this kind.
     CopiesOutOfRange {
         copies: usize,
         apart: FailureDomain,

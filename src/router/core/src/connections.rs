@@ -1,8 +1,8 @@
 //! Tracks server connections by epoch, and closes those of ended epochs.
 //!
-//! Inputs: registrations, and a cut for each new epoch. Rule: a cut raises the floor, cancels every connection below it
-//! and refuses new ones below it. Invariant: `drained` reaches an epoch only when no connection of a lower epoch is
-//! left, which the router's confirmation relies on.
+//! Inputs: registrations, and the start of each new epoch. Rule: a new epoch raises the floor (the lowest valid epoch),
+//! cancels every connection below it and refuses new ones below it. Invariant: `drained` reaches an epoch only when no
+//! connection of a lower epoch is left, which the router's confirmation relies on.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 /// All connections to agents' proxies, by epoch. A connection is registered *before* it is dialled, so that a
-/// concurrent cut cannot miss it.
+/// concurrent `cut` cannot miss it.
 #[derive(Debug)]
 pub struct Connections {
     inner: Mutex<Inner>,
@@ -124,7 +124,7 @@ impl Connections {
         self.drained.subscribe()
     }
 
-    /// The lowest epoch that has not ended; changes with every cut, before its connections are gone.
+    /// The lowest epoch that has not ended. It rises before the connections of the ended epochs are gone.
     pub fn floor(&self) -> watch::Receiver<Epoch> {
         self.floor.subscribe()
     }

@@ -47,7 +47,7 @@ pub struct Driver {
     pub disk_fault: watch::Receiver<Option<String>>,
     /// Why the servers' accounts cannot be read.
     pub login_fault: watch::Receiver<Option<String>>,
-    /// The results of the probes that run while the primary is unreachable.
+    /// The other nodes that this router can reach while the primary is unreachable.
     pub alternatives: watch::Receiver<BTreeSet<NodeId>>,
 }
 

@@ -50,7 +50,7 @@ pub(crate) struct Cluster {
     /// Polls are numbered. `wanted` is the last one requested, and `done` the last one completed.
     wanted: watch::Sender<u64>,
     done: watch::Sender<u64>,
-    /// The last poll that did not rely on a single node while others were silent.
+    /// The last corroborated poll: one that did not rely on a single node while others were silent.
     corroborated: AtomicU64,
     /// When each node last answered a poll, by address. Entries older than `UNRESPONSIVE_AFTER` are dropped.
     answered: Mutex<BTreeMap<String, Instant>>,

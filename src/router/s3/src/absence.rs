@@ -57,8 +57,8 @@ impl Race<'_> {
         ended
     }
 
-    /// Reads a [lossy listing](super::request::Ask::is_lossy_list) until two responses are equal. If it keeps changing,
-    /// the longest is used.
+    /// Reads a [listing that may silently lack entries](super::request::RequestInfo::is_lossy_list) until two responses
+    /// are equal. If it keeps changing, the longest is used.
     ///
     /// # Errors
     /// The request's outcome, if that is not a listing that can be compared.

@@ -9,8 +9,8 @@
 //!
 //! With `s3.cache`, some buckets' objects are also cached locally ([`cache`]).
 //!
-//! Start with [`race`], which has the retry rules and explains why a late upload does no harm. The router holds no keys:
-//! signatures stay valid because nothing that they cover is changed.
+//! Start with [`race`], which has the retry rules and explains why an abandoned upload that is executed late does no harm.
+//! The router holds no keys: signatures stay valid because nothing that they cover is changed.
 
 mod absence;
 mod backoff;

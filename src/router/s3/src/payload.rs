@@ -29,7 +29,8 @@ pub(super) fn full(bytes: Bytes) -> Payload {
     Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
 }
 
-/// A part of a file, read one piece ahead in the blocking pool. A slow reader holds no thread. A file that is too short is an error.
+/// A part of a file, read one chunk ahead in the blocking pool. A slow reader holds no thread. A file that is too short
+/// is an error.
 pub(super) fn of_file(file: Arc<File>, first: u64, length: u64, tasks: &TaskTracker) -> Payload {
     let (tasks, end) = (tasks.clone(), first + length);
     let reads = stream::iter((first..end).step_by(PIECE)).map(move |at| {

@@ -24,11 +24,11 @@ use super::race::{Outcome, Race};
 use super::request::RequestInfo;
 use super::sink::Sink;
 
-/// The stall timeout. It grows with each further break, because the store may only be slow. A frozen volume server
-/// blocks its readers for half a minute.
+/// The stall timeout. It grows with each further interruption, because the store may only be slow. A frozen volume
+/// server blocks its readers for half a minute.
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum number of consecutive breaks. Progress resets the count, because each chunk of a large object can hit the
-/// hung server.
+/// Maximum number of consecutive interruptions. Progress resets the count, because each chunk of a large object can hit
+/// the hung server.
 const BREAKS_MAX: u32 = 24;
 
 /// The router-wide state that a download needs to resume.

@@ -25,7 +25,7 @@ use crate::peek::Peeked;
 
 /// Up to this length a body is kept in memory, in bytes.
 const SMALL_MAX: u64 = 256 * 1024;
-/// The capacity, in pieces, of the channels to the gateway and to the spool file.
+/// The capacity, in chunks, of the channels to the gateway and to the spool file.
 const PIECES_MAX: usize = 4;
 /// Maximum number of concurrent spool files. Each occupies a thread.
 const FILES_MAX: u64 = 256;
@@ -47,7 +47,7 @@ pub(super) struct Spool {
     pub(super) missed: metrics::Counter,
 }
 
-/// Pieces of a body, and then `None`. A channel that ends without it was cut off.
+/// Chunks of a body, and then `None`. A channel that ends without it was cut off.
 type Pieces = mpsc::Receiver<Option<Bytes>>;
 
 /// The progress of receiving the body from the client.
@@ -188,7 +188,7 @@ impl Upload {
     }
 }
 
-/// A body that streams these pieces. It fails if the channel closes early.
+/// A body that streams these chunks. It fails if the channel closes early.
 fn streamed(pieces: Option<Pieces>) -> Payload {
     let pieces = stream::unfold(pieces, async |pieces| {
         let mut pieces = pieces?;
@@ -222,7 +222,7 @@ impl Spooled {
         }
     }
 
-    /// Writes the pieces to the file. Returns whether all of them were stored.
+    /// Writes the chunks to the file. Returns whether all of them were stored.
     fn write(&self, mut pieces: mpsc::Receiver<Bytes>) -> bool {
         while let Some(piece) = pieces.blocking_recv() {
             let length = piece.len() as u64;
@@ -248,7 +248,7 @@ impl Drop for Spooled {
     }
 }
 
-/// Takes a body from the client and gives each piece to the gateway and to the file.
+/// Reads a body from the client and passes each chunk to the gateway and to the spool file.
 struct Pump {
     checksum: Option<Checksum>,
     body: Peeked,
@@ -267,7 +267,7 @@ impl Pump {
             }
             None => (None, None),
         };
-        // A gateway stores the object once it has the last byte, so the last piece waits for the checksum.
+        // A gateway stores the object once it has the last byte, so the last chunk waits for the checksum.
         let mut withheld = None;
         while let Some(frame) = self.body.frame().await {
             let Ok(frame) = frame else {
@@ -313,7 +313,7 @@ impl Pump {
         self.progress.send_replace(Receiving::Whole { is_replayable });
     }
 
-    /// Passes a piece to the gateway. A stalled gateway is abandoned, and sooner if the body can be sent to another.
+    /// Passes a chunk to the gateway. A stalled gateway is abandoned, and sooner if the body can be sent to another.
     async fn pass(&mut self, piece: Option<Bytes>, is_replayable: bool) {
         let Some(live) = &self.live else { return };
         let stall_timeout = if is_replayable { STALL_MAX } else { self.spool.wait };

@@ -21,7 +21,7 @@ const KEYS_RETRY: Duration = Duration::from_secs(30);
 const UNREVIEWED_DAYS: u32 = 2;
 /// Longest DNS label, and so the longest router id.
 const NAME_MAX: usize = 63;
-/// Characters of a hash that replace the end of a longer one.
+/// The number of hash characters that replace the end of an id that is too long.
 const HASH_CHARS: usize = 8;
 
 /// Signs routers' certificates for pods.

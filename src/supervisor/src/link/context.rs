@@ -23,7 +23,7 @@ pub(crate) struct LinkContext {
     pub(crate) builds: Arc<Builds>,
     /// The admission rules for peers.
     pub(crate) rules: AdmissionRules,
-    /// The core's input queue.
+    /// The input queue of the main event loop (`Core`).
     pub(crate) core: mpsc::Sender<Input>,
     /// The broadcast of route tables.
     pub(crate) routes: Fanout,

@@ -1,4 +1,4 @@
-//! Broadcasts route tables from the core to the routers' links.
+//! Broadcasts route tables from the main event loop to the routers' links.
 //!
 //! One task for each cluster writes to all links in a loop, oldest first. That avoids waking ten thousand tasks.
 

@@ -1,8 +1,8 @@
 //! A thread for TLS handshakes and the routers' links.
 //!
-//! Sending one route table to ten thousand routers takes more than 100 ms of system calls. On the core's thread, the
-//! orders and reports of every cluster's failover would queue behind it. Links of agents and supervisors move to the
-//! core's thread once they are authenticated.
+//! Sending one route table to ten thousand routers takes more than 100 ms of system calls. On the thread of the main
+//! event loop, the orders and reports of every cluster's failover would queue behind it. Links of agents and
+//! supervisors move to that thread once they are authenticated.
 
 use std::future::Future;
 use std::os::fd::AsFd as _;

@@ -53,7 +53,7 @@ pub enum DriverReport {
 /// Work for the driver.
 #[derive(Debug, Clone)]
 pub enum Action {
-    /// Executes the [next steps](Trouble::next_steps) of each finding, in order.
+    /// Executes the [next steps](RedisFinding::next_steps) of each finding, in order.
     Repair {
         /// The findings.
         findings: Vec<RedisFinding>,

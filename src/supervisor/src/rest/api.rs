@@ -87,7 +87,7 @@ impl Api {
         }
     }
 
-    /// Runs a closure on a MariaDB cluster's machine, on the core's thread.
+    /// Runs a closure on a MariaDB cluster's state machine, on the thread of the main event loop (`Core`).
     pub(super) async fn inspect<T: Send + 'static>(
         &self,
         cluster: ClusterId,
@@ -101,7 +101,7 @@ impl Api {
         seen.await?.ok_or(gone)
     }
 
-    /// Runs a closure on the machines of all MariaDB clusters and the tier, on the core's thread.
+    /// Runs a closure on the state machines of all MariaDB clusters and the tier, on the thread of the main event loop.
     pub(super) async fn inspect_all<T: Send + 'static>(
         &self,
         inspect: impl FnOnce(&mut ClusterControllers, Moment) -> T + Send + 'static,

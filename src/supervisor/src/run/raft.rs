@@ -15,11 +15,11 @@ use tracing::info;
 use crate::config::Config;
 use crate::error::Error;
 
-/// A handover takes milliseconds; without a successor there is nothing to wait for.
+/// A leadership transfer takes milliseconds; without a successor there is nothing to wait for.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for closing the log.
 const STOP_TIMEOUT: Duration = Duration::from_secs(12);
-/// Entries between snapshots. Commands are few: this is months of quiet operation, or an hour of the worst.
+/// Entries between snapshots. Commands are rare: this is months of quiet operation, or an hour at the highest rate.
 const SNAPSHOT_EVERY: u64 = 2048;
 
 /// The limit on unauthenticated connections to Raft's listener. The two peers open only a few.

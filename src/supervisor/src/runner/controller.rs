@@ -64,7 +64,7 @@ pub struct Context<'a, C: Controller> {
     pub now: Moment,
     /// Wall time.
     pub unix: UnixMillis,
-    /// The cluster's record.
+    /// The cluster's record: its settings, jobs, events and engine state.
     pub record: &'a Record<C::Engine>,
     /// The whole replicated state.
     pub tier: &'a Tier,

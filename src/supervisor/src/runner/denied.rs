@@ -3,7 +3,7 @@
 use quorate_model::mariadb::Phase;
 use quorate_model::{Epoch, NodeId};
 
-/// The ID of a request, chosen by the shell.
+/// The ID of a request, chosen by the IO layer that submits it.
 pub type RequestId = u64;
 
 /// Why a request failed. Nothing was changed, except after [`Denied::LeadershipLost`], whose outcome is unknown.

@@ -24,7 +24,7 @@ pub enum ProposalOutcome {
     Unknown(String),
 }
 
-/// A command without its time.
+/// A Raft command before it gets its timestamp and, if it has none, its key.
 #[derive(Debug)]
 pub(crate) struct Draft {
     /// None generates a key.

@@ -39,7 +39,7 @@ const STACK_BYTES: usize = 8 * 1024 * 1024;
 /// This supervisor's latest vote on each cluster, with a sequence number.
 pub(crate) type Votes<S> = BTreeMap<String, (u64, RepairVote<S>)>;
 
-/// Leadership as the core has confirmed it.
+/// Leadership as the main event loop (`Core`) has confirmed it.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Leadership {
     pub(crate) term: Option<u64>,
@@ -72,6 +72,7 @@ struct Outbox<C: Controller> {
     observations: mpsc::Sender<C::Observation>,
 }
 
+/// The IO loop around one `Runner`: delivers its events and performs its outputs.
 struct Shell<'a, C: Controller, D> {
     runner: Runner<C>,
     driver: &'a D,

@@ -60,7 +60,7 @@ impl SeaweedfsController {
         controller
     }
 
-    /// A leader merges the record before it plans, so what it commits includes what its predecessors knew.
+    /// A leader merges the record before it plans, so that its commits include the facts that earlier leaders recorded.
     fn merge_record(&mut self, cx: &Context<'_>) {
         let state = &cx.record.state;
         if self.has_merged || cx.term.is_none() && state.volumes.is_empty() {

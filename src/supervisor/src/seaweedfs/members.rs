@@ -1,9 +1,9 @@
 //! Tracks the known volume servers, and finds those that the leading master does not list.
 //!
 //! After an election, servers can take a minute to register, and trusting the master's list meanwhile would lower
-//! replication needlessly. Inputs: surveys, agent reports and the committed roster. Rule: an unlisted server that still
-//! responds is awaited until the list has been stable for a minute. One that does not respond, or is shutting down, is
-//! gone.
+//! replication needlessly. Inputs: surveys, agent reports and the committed list of known servers. Rule: an unlisted
+//! server that still responds is awaited until the list has been stable for a minute. One that does not respond, or is
+//! shutting down, is gone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,7 +20,7 @@ const AGENT_KNOWN_FOR: Duration = Duration::from_hours(7 * 24);
 const AGENTS_MAX: usize = 1024;
 /// A running server that stays unlisted for this long, while the list does not change, has left.
 const REGISTERS_WITHIN: Duration = Duration::from_secs(60);
-/// Times in the roster are rounded to this, so that they change together and rarely.
+/// Last-seen times are rounded to this, so that they change together and rarely.
 const TIME_STEP_MS: u64 = 300_000;
 
 pub(super) const fn rounded(time: UnixMillis) -> UnixMillis {
@@ -39,8 +39,8 @@ pub(super) struct Members {
     listed: BTreeSet<String>,
     list_changed: Moment,
     master: String,
-    /// The last server that left the list alone. A server that is being stopped unregisters at once, and runs for up to
-    /// 40 s more.
+    /// The last server that was the only one to leave the list. A server that is being stopped unregisters at once, and
+    /// runs for up to 40 s more.
     stopping: Option<String>,
 }
 
@@ -70,8 +70,8 @@ impl Members {
         }
     }
 
-    /// Records a survey, and returns the missing servers. None if the survey is older than the roster, and has not
-    /// probed every known server.
+    /// Records a survey, and returns the missing servers. None if the survey began before a server became known, and so
+    /// has not probed it.
     pub(super) fn observe(&mut self, cx: &Context<'_>, survey: &Survey) -> Option<Missing> {
         let (listed, last_seen) = (&survey.topology.servers, rounded(cx.unix));
         self.observe_agents(cx);

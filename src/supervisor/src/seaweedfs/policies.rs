@@ -1,4 +1,4 @@
-//! Projects the committed policies into the filers, imports edits made there, and adjusts the rules to the available
+//! Writes the committed policies to the filers, imports edits made there, and adjusts the rules to the available
 //! servers.
 //!
 //! Inputs: the Raft record, the filers' settings and the current view. Rule: a committed edit wins until it has reached

@@ -21,7 +21,7 @@ const QUERY_MAX: Duration = Duration::from_secs(5);
 /// Pause after a failed query, and between polls for a reply that is still held.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 
-/// The acknowledged part of a primary's binlog.
+/// Tracks the acknowledged part of a primary's binlog, and delays replies to clients until it includes their commits.
 #[derive(Debug)]
 pub(crate) struct Barrier {
     binlog: Arc<ActiveBinlog>,

@@ -3,7 +3,7 @@
 use super::assignments::{Assignments, Variable};
 use super::lexer::{Lexer, Token};
 
-/// What a command's reply can tell a client about commits.
+/// Whether a command's reply can imply a commit.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Effect {
     /// Nothing. Such replies are never held, so that an operator can still list and kill sessions.

@@ -183,8 +183,8 @@ pub enum Probe {
         /// Its epoch.
         epoch: Epoch,
     },
-    /// A replicated row on a separate session, written while commits are stuck. An acknowledgement that was lost with
-    /// its connection is never repeated, so only the acknowledgement of a later row releases the commit.
+    /// A nudge is a replicated row, written on a separate session while commits are stuck. An acknowledgement that was
+    /// lost with its connection is never repeated, so only the acknowledgement of a later row releases the commit.
     Nudge {
         /// The primary's epoch.
         epoch: Epoch,

@@ -14,7 +14,7 @@ use quorate_model::{Epoch, Finding, FindingCode, NodeId, OperationId, Severity};
 use super::server::{Primary, Role};
 use super::{Effect, Machine, Step};
 
-/// How long a new primary waits before it acts on that finding.
+/// How long after a `Promote` order a finding of a missing replication account causes a restart.
 const REFUSED_MAX: Duration = Duration::from_secs(1);
 
 impl Machine {

@@ -222,7 +222,8 @@ async fn forward_replies(
             return Ok(Some(bytes.to_vec()));
         }
         if let Some(at) = release.binlog_disabled_at.filter(|_| !unlogged.allowed) {
-            // A stored procedure or computed SQL did it. Closing the session prevents further unlogged writes.
+            // A stored procedure or dynamic SQL disabled the binlog. Closing the session prevents further unlogged
+            // writes.
             pass.denied(REFUSAL);
             to.write_all(&[&bytes[..at], &Denied::unlogged(0).packet()].concat())
                 .await?;

@@ -131,6 +131,7 @@ impl EventReframer {
         }
     }
 
+    /// Writes the header of the next output packet. Returns false if its size is not known yet.
     fn open(&mut self, out: &mut Vec<u8>) -> bool {
         if self.due < self.full && !self.is_last() {
             return false;

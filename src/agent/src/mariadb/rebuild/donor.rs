@@ -61,7 +61,7 @@ enum Recipient {
 }
 
 impl Recipient {
-    /// Sends a piece, or a keep-alive.
+    /// Sends a chunk, or a keep-alive.
     async fn send(self, to: &mut (impl AsyncWrite + Unpin), piece: Option<&Packed>) -> io::Result<()> {
         match (self, piece) {
             (Self::Agent, Some(piece)) => send(to, piece).await,

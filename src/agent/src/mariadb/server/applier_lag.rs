@@ -142,7 +142,8 @@ fn finding(work: &ApplierWork) -> Finding {
     }
 }
 
-/// "one of the connections 7 (a@h), 9 (b@h) has locked rows of app.t; …"
+/// Describes the sessions that may hold the lock, as in "one of the connections 7 (a@h), 9 (b@h) has locked rows of
+/// app.t; …".
 fn one_of(suspects: &[Culprit]) -> String {
     let named = suspects.iter().take(NAMED_MAX);
     let mut names: Vec<String> = named.map(|it| format!("{} ({})", it.connection, it.who)).collect();

@@ -18,7 +18,7 @@ impl Kill {
         self.ordered.cancel();
     }
 
-    /// Waits for the order, and returns its reason.
+    /// Waits for the request, and returns its reason.
     pub(super) async fn ordered(&self) -> &'static str {
         self.ordered.cancelled().await;
         self.why.get().copied().unwrap_or_default()

@@ -74,7 +74,7 @@ pub(crate) struct ServerContext {
     pub(crate) own: Arc<OwnServer>,
 }
 
-/// State shared with the background tasks. The shell updates the state machine's part with each report.
+/// State shared with the background tasks. The effect executor updates the state machine's part with each report.
 #[derive(Debug, Default)]
 pub(crate) struct StateSnapshot {
     observe_every_ms: AtomicU64,

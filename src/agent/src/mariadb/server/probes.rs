@@ -1,4 +1,5 @@
-//! Executes the commit probes and nudges that the state machine requests, each on its own session.
+//! Executes the commit probes and nudges that the state machine requests, each on its own session. A nudge is an extra
+//! row whose acknowledgement releases earlier commits whose own acknowledgement was lost.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -38,7 +38,7 @@ pub(crate) enum Divergence<'a> {
     ApplierFailed(&'a NodeId, &'a ReplicationError),
 }
 
-/// What keeps a node from opening as soon as it is elected.
+/// The condition that keeps a node from opening as soon as it is elected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Obstacle<'a> {
     Applying {

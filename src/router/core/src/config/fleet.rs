@@ -102,7 +102,7 @@ impl Reads {
         Duration::from_millis(self.causal_wait_ms)
     }
 
-    /// The duration below which a read counts as light.
+    /// Reads that usually take less than this run on the primary instead of waiting for a replica.
     pub const fn light(&self) -> Duration {
         Duration::from_millis(self.light_ms)
     }
@@ -171,7 +171,7 @@ impl Pooling {
         Duration::from_millis(self.wait_ms)
     }
 
-    /// `keep_ms` as a duration.
+    /// How long an idle connection is kept.
     pub const fn keep(&self) -> Duration {
         Duration::from_millis(self.keep_ms)
     }

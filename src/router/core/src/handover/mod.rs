@@ -2,11 +2,11 @@
 //!
 //! ```text
 //!   old (serves)                                       new (`--take-over`, everything checked)
-//!     │◄───────────────── Claim: identity ──────────────── │
-//!     │ ────────── Offer: the listening sockets ─────────► │  binds those that were not offered
-//!     │◄───────────────────── Take ─────────────────────── │
+//!     │◄──────────────────── Identity ──────────────────── │
+//!     │ ─────── OfferReply: the listening sockets ───────► │  binds those that were not offered
+//!     │◄──────────────── TakeOverRequest ───────────────── │
 //!     │ stops its listeners, links and state file writes   │  (new clients wait in the accept queue)
-//!     │ ────────────── Handed: route table ──────────────► │  serves
+//!     │ ──────────── HandedOver: route table ────────────► │  serves
 //!     │◄─────────────────── tables ─────────────────────── │
 //!     │ ────────────────── Drained{below} ───────────────► │  confirms only epochs that both have drained
 //!     │ serves its remaining clients, then exits           │

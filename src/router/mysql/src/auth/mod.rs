@@ -6,9 +6,9 @@
 //!             accounts             change_user                  its OK or ERR reaches the client unchanged
 //!          (from the agents)
 //! ```
-//! The router stores no client passwords and cannot read the servers' hashes: an agent checks the first login
-//! (`withheld.rs`). With `mysql_native_password`, a correct response to the router's scramble yields SHA1(password), from
-//! which the response to any server's scramble can be computed. It is kept for the lifetime of the session. `ed25519`
+//! The router stores no client passwords, and the agents withhold the servers' hashes from it: an agent checks the first
+//! login (`withheld.rs`). With `mysql_native_password`, a correct response to the router's scramble yields SHA1(password),
+//! from which the response to any server's scramble can be computed. It is kept for the lifetime of the session. `ed25519`
 //! responses yield nothing reusable, so those passwords come from a file.
 //!
 //! Start with `greet.rs` (client side), then `login.rs` (server side). The packet codecs in `hello.rs`, `response.rs`,

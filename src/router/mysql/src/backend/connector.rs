@@ -100,7 +100,7 @@ impl Connector {
         connected.unwrap_or(Err(ConnectError::Pool(AcquireError::TooLong(wait))))
     }
 
-    /// Returns a connection that is at rest to the pool.
+    /// Returns an idle connection to the pool.
     pub(crate) fn release(&self, backend: Box<Backend>) {
         backend.return_to(&self.pool);
     }

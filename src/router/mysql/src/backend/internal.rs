@@ -121,7 +121,7 @@ impl<S: Stream> Connection<S> {
         Ok(self.read_reply(reply).await?.0)
     }
 
-    /// Reads a swallowed reply to its end.
+    /// Reads a reply to its end without forwarding it to the client.
     pub(crate) async fn read_reply(
         &mut self,
         mut reply: Reply,

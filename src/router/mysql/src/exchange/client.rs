@@ -98,7 +98,7 @@ impl<S: Stream> Client<S> {
         self.inbound.get(HEADER_BYTES..len).unwrap_or_default()
     }
 
-    /// Drops the command at the front of the buffer, and reads the rest of it if it is not `whole`.
+    /// Drops the command at the front of the buffer, and reads the rest of it if it is not `fully_buffered`.
     pub(crate) async fn skip(&mut self, len: usize, whole: bool) -> io::Result<()> {
         if whole {
             self.inbound.advance(len.min(self.inbound.len()));

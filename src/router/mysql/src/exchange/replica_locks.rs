@@ -68,7 +68,7 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
         })
     }
 
-    /// Moves the received part of the reply to `held`.
+    /// Moves the received part of the reply to `withheld`.
     fn hold(&mut self, reply: &mut Reply, held: &mut Vec<u8>) -> Result<Progress, ConnectionLost> {
         let forward = &mut self.client.forward;
         forward.clear();

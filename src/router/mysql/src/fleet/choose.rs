@@ -1,9 +1,10 @@
 //! Chooses the server for a read.
 //!
-//! Inputs: a [`View`] and an [`ReadRequest`]; there is no I/O. Rule: a replica is eligible if its lag was measured recently and
-//! is within the bound, and it has not just failed. The cheapest eligible server wins, where cost is queued statements
-//! times latency; near-equal ones take turns. A session keeps its server unless another is much cheaper, because moving
-//! costs a connection and a replay of its state. Invariant: an ineligible replica is never chosen.
+//! Inputs: a [`View`] and a [`ReadRequest`]; there is no I/O. Rule: a replica is eligible if its lag was measured
+//! recently and is within the bound, and it has not just failed. The cheapest eligible server wins, where cost is
+//! queued statements times latency; near-equal ones take turns. A session keeps its server unless another is much
+//! cheaper, because moving costs a connection and a replay of its state. Invariant: an ineligible replica is never
+//! chosen.
 
 use std::fmt;
 use std::sync::Arc;
@@ -50,7 +51,7 @@ pub(crate) struct ReadRequest<'a> {
 /// The chosen server.
 #[derive(Debug, Clone)]
 pub(crate) enum Choice {
-    /// This replica. Unless it `covers` the token, the read must first wait for it.
+    /// This replica. Unless it has `caught_up` with the required sequence number, the read must first wait for it.
     Replica { server: Arc<Server>, covers: bool },
     /// The primary.
     Primary(PrimaryReason),
@@ -89,7 +90,7 @@ pub(crate) struct Evaluation {
     pub(crate) ineligible: Option<Ineligible>,
     /// Its cost; lower is better.
     pub(crate) cost: u64,
-    /// Whether its known position covers the token.
+    /// Whether its known position has reached the required sequence number.
     pub(crate) covers: bool,
     pub(crate) outstanding: u32,
     pub(crate) latency: Duration,
@@ -97,7 +98,7 @@ pub(crate) struct Evaluation {
 }
 
 impl ReadRequest<'_> {
-    /// A read with no token, no attached server and the configured limits.
+    /// A read with no required position, no attached server and the configured limits.
     pub(crate) const fn any(now: Moment, reads: &Reads) -> Self {
         Self {
             now,

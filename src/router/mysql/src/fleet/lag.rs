@@ -104,7 +104,7 @@ impl PrimaryHistory {
         if let Some(beat) = reading.beat.filter(|beat| beat.epoch == epoch)
             && self.last_beat != Some(beat)
         {
-            // The first beat that is seen may have been written long ago.
+            // The first heartbeat that is seen may have been written long ago.
             if self.last_beat.replace(beat).is_some() {
                 self.clock_offsets_ms
                     .push_back(millis(at.0) - i128::from(beat.written_ms));

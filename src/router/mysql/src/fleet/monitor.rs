@@ -436,7 +436,7 @@ impl Shared {
         if fleet.supervisors.receiver_count() * 2 > self.monitor.config.load().supervisors.len() {
             return self.reference().final_lag(reading);
         }
-        // Without an open epoch the reference's clock is stopped, so the lag is unknown.
+        // Without an open epoch the clock of the primary's history is stopped, so the lag is unknown.
         let open = fleet.view().primary.is_some();
         self.reference().lag(reading, now).filter(|_| open)
     }

@@ -3,8 +3,9 @@
 //! Every connection, idle or in use, holds one of its server's `max_backends` permits ([`Permit`]). A session gets, in
 //! this order: a matching idle connection; a free permit to dial; the permit of an idle connection that does not match,
 //! which is closed; or a position in a FIFO queue. Sessions held back by the dial window (see
-//! [`credits`](super::credits)) join the same queue, so after a failover the first connections serve all sessions in
-//! turn. While any session waits, [`Permit::is_wanted`] makes the others release their connections after each statement.
+//! [`slow_start`](super::slow_start)) join the same queue, so after a failover the first connections serve all sessions
+//! in turn. While any session waits, [`Permit::is_wanted`] makes the others release their connections after each
+//! statement.
 //!
 //! Invariant: no pooled connection outlives its epoch. [`Pool::keep`] drops them when it ends, and none is accepted
 //! later.

@@ -38,8 +38,8 @@ pub(crate) enum Binlog<S> {
 /// The limits of a resolution.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Limits {
-    /// How long a question may wait for its verdict.
+    /// How long an outcome query may wait for its verdict.
     pub(crate) timeout: Duration,
-    /// Most bytes of binlog that are read for one batch of questions.
+    /// Most bytes of binlog that are read for one batch of outcome queries.
     pub(crate) scan_bytes_max: u64,
 }

@@ -1,5 +1,6 @@
-//! The resolver task, which determines from the current primary's binlog whether interrupted writes committed. It runs
-//! one scan at a time for all waiting sessions, and answers `Unprovable` when a question times out.
+//! The resolver task, which determines from the current primary's binlog whether interrupted writes committed. Each
+//! request (a *question*) is an `OutcomeQuery`. The task runs one scan at a time for all waiting sessions, and answers
+//! `Unprovable` when a question times out.
 
 use std::time::Duration;
 

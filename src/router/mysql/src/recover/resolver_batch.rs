@@ -1,4 +1,5 @@
-//! One round of the resolver: decides the pending questions that can be decided, and keeps the rest.
+//! One round of the resolver: decides the pending questions (each an `OutcomeQuery`) that can be decided, and keeps the
+//! rest.
 //!
 //! Inputs: the primary's thread list, binlog position and binlog, and the replicas' position. Rule: a write's outcome
 //! is final once the binlog has reached the next epoch or, in the same epoch, its server thread is gone. It is

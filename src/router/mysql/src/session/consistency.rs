@@ -40,7 +40,7 @@ pub(crate) enum Step {
 }
 
 impl ReplicaRead {
-    /// The read must see everything that was committed at this moment; none if the session's token is enough.
+    /// The read must see everything that was committed at this moment; none if the session's causal position is enough.
     pub(crate) const fn as_of(&self) -> Option<Moment> {
         match self.level {
             Causal::None => None,

@@ -1,9 +1,9 @@
 //! The state of one session and the decisions made from it, without IO.
 //!
 //! ```text
-//!   reply ─► update ─► state (journal, pins, holdings, statements) ─┬─► route: which server, and why
-//!   statement ─► sql::classify ─► needs ────────────────────────────┤
-//!                                                                   └─► backend_state: what a connection lacks
+//!   reply ─► update ─► state (journal, pins, resources, statements) ─┬─► route: which server, and why
+//!   statement ─► sql::classify ─► statement profile ─────────────────┤
+//!                                                                    └─► backend_state: state to restore
 //! ```
 
 pub(crate) mod backend_state;

@@ -119,7 +119,7 @@ pub(crate) struct Needs {
     pub(crate) pin: Option<Pin>,
     /// The reason for `place`, for display.
     pub(crate) why: &'static str,
-    /// Hash of the statement's shape.
+    /// Hash of the statement's digest.
     pub(crate) shape: u64,
     pub(crate) hints: RoutingHints,
 }
@@ -130,7 +130,7 @@ impl Needs {
         self.hold == ResourceChange::Opaque || self.facts.has(Facts::CALLS_ROUTINE)
     }
 
-    /// The needs of an unclassified statement.
+    /// The profile of an unclassified statement.
     pub(crate) const UNKNOWN: Self = Self {
         place: Place::Primary,
         effect: Effect::Unknown,
@@ -153,7 +153,7 @@ impl Needs {
         },
     };
 
-    /// The needs of a classified statement.
+    /// The profile of a classified statement.
     pub(crate) fn of(text: &[u8], verdict: &Verdict<'_>) -> Self {
         let place = match verdict.class {
             Class::Read => Place::Anywhere,

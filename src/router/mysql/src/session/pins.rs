@@ -103,12 +103,12 @@ impl fmt::Display for Pin {
 #[derive(Debug, Default)]
 pub(crate) struct Pins {
     set: u16,
-    /// For each pin, the shape of the statement that set it.
+    /// For each pin, the digest of the statement that set it.
     causes: Vec<(Pin, Box<str>)>,
 }
 
 impl Pins {
-    /// Sets a pin. `shape` is the statement without its literals. The first cause is kept.
+    /// Sets a pin. `digest` is the statement without its literals. The first cause is kept.
     pub(crate) fn set(&mut self, pin: Pin, shape: &str) {
         if self.has(pin) {
             return;

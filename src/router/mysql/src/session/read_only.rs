@@ -37,7 +37,7 @@ pub(crate) fn admit(state: &SessionState, command: &ClientCommand<'_>) -> Admiss
     let computes_variable = needs.effect == Effect::Session
         && effects(command.text(), state.dialect)
             .any(|it| matches!(it.target, Target::User(_)) && (!it.literal || it.depends_on_dialect()));
-    // Measurements are taken on the primary, outside the transaction.
+    // Profiling applies to the primary's connection, outside the transaction.
     let pin = needs.pin.filter(|pin| *pin != Pin::Measurements);
     match pin.or_else(|| computes_variable.then_some(Pin::UserVariable)) {
         None => Admission::Run,

@@ -46,7 +46,7 @@ pub(crate) struct SessionState {
     pub(crate) causal: Causal,
     /// The configured level.
     pub(crate) default_causal: Causal,
-    /// Highest sequence number that was acknowledged to this session.
+    /// Highest sequence number that was acknowledged to this session. Its causal reads wait for it.
     pub(crate) token: u64,
     pub(crate) observed: Observed,
     /// The isolation level is `READ COMMITTED` or weaker.
@@ -200,7 +200,7 @@ impl SessionState {
         digest::text(command.text(), self.dialect).into()
     }
 
-    /// A statement's needs in this session.
+    /// A statement's profile in this session.
     pub(crate) fn needs(&self, text: &[u8], verdict: &Verdict<'_>) -> Needs {
         let needs = Needs::of(text, verdict);
         match self.required_place(&needs, text) {

@@ -77,7 +77,8 @@ impl Session {
         self.send_unavailable(&why).await.map(|()| None)
     }
 
-    /// Attaches the primary, with the open transaction if it `replays`. False if the client has received an error.
+    /// Attaches the primary, and replays the open transaction there if `with_replay` is set. False if the client has
+    /// received an error.
     pub(super) async fn attach_primary(&mut self, replays: bool) -> Result<bool, SessionEnd> {
         if self.backends.has(Side::Primary) && (!replays || self.backends.has_transaction_of(&self.state)) {
             return Ok(true);

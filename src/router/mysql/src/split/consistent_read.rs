@@ -194,7 +194,7 @@ impl ReadRouter<'_> {
     pub(super) fn observe(self, request: &Request, side: Side, outcome: &Outcome, now: Moment) {
         let needs = &request.needs;
         if outcome.gtid.is_some() && (is_write(needs) || needs.effect == Effect::Commit) {
-            // The commit is ordered after everything seen so far, so the token covers it.
+            // The commit is ordered after everything seen so far, so the session's causal position covers it.
             self.state.observed = Observed::default();
             return;
         }

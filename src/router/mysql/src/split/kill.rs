@@ -195,8 +195,8 @@ async fn kill_unattached(session: &Session, info: &SessionInfo, kill_request: &K
     Ok(())
 }
 
-/// Sends `KILL` on the session's own connection to that node, or on a borrowed one. Does nothing if `due` returns false
-/// by then.
+/// Sends `KILL` on the session's own connection to that node, or on a borrowed one. Does nothing if `still_needed`
+/// returns false by then.
 async fn kill_thread(
     session: &mut Session,
     thread: &Thread,

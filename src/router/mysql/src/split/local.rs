@@ -134,8 +134,8 @@ pub(super) async fn query_replicas(session: &Session, sql: &[u8]) -> Vec<Listing
     join_all(queries).await.into_iter().flatten().collect()
 }
 
-/// Runs a statement as the session's user on a borrowed connection, unless `due` returns false by then. Also returns
-/// that connection's thread id.
+/// Runs a statement as the session's user on a borrowed connection, unless `still_needed` returns false by then. Also
+/// returns that connection's thread id.
 pub(super) async fn query_server(
     session: &Session,
     node: &NodeId,

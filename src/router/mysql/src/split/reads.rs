@@ -141,7 +141,7 @@ impl ReadRouter<'_> {
         live.reads.causal_wait().min(live.limits.hold_wait() / 2)
     }
 
-    /// Attaches a server by lag, load and the session's token; none if no server may take the read now.
+    /// Attaches a server by lag, load and the session's causal position; none if no server may take the read now.
     pub(super) async fn attach_eligible(&mut self, decision: &Decision, needs: &Needs) -> Option<Reader> {
         for _ in 0..REPLICAS_MAX {
             let (choice, token, epoch) = {

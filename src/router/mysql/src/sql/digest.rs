@@ -1,11 +1,11 @@
-//! A statement's digest, or shape: its text without values, comments and white space.
+//! A statement's digest: its text without values, comments and white space.
 //!
-//! The hash is computed during the classifier's scan, without allocation. The readable text is built only when a shape is
+//! The hash is computed during the classifier's scan, without allocation. The readable text is built only when a digest is
 //! first seen. Both come from one state machine ([`Shaper`]), so they cannot disagree:
 //!
 //! - every literal and every `?` becomes `?`, including a number's sign;
 //! - a list of literals after `IN` becomes `(...)`, as does a row of literals after `VALUES`;
-//! - a row after `VALUES` with the same shape as the previous one is omitted;
+//! - a row after `VALUES` with the same digest as the previous one is omitted;
 //! - unquoted words are case-insensitive.
 
 use super::lex::{Dialect, Kind, Lexer, Token};

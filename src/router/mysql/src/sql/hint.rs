@@ -22,7 +22,7 @@ pub(crate) struct Hint<'a> {
     pub(crate) max_lag: Option<Duration>,
     /// The causal level of this statement alone.
     pub(crate) causal: Option<Causal>,
-    /// Wait for this sequence number first.
+    /// The causal read position: a GTID sequence number that the server must have applied first.
     pub(crate) token: Option<u64>,
     /// Why (a part of) the hint is not followed.
     pub(crate) refused: Option<&'static str>,
@@ -87,7 +87,7 @@ impl Causal {
     }
 }
 
-/// The sequence number of a token (`0-1-42`): the whole cluster writes in one domain, whose sequence numbers only rise.
+/// The sequence number of a GTID (`0-1-42`): the whole cluster writes in one domain, whose sequence numbers only rise.
 pub(crate) fn parse_token(token: &[u8]) -> Option<u64> {
     let mut parts = token.trim_ascii().split(|byte| *byte == b'-');
     let (domain, server, sequence) = (parts.next()?, parts.next()?, parts.next()?);

@@ -1,11 +1,11 @@
 //! Analyses a statement's text. It uses no I/O, no clock and no state from earlier statements.
 //!
 //! ```text
-//! text ─> lex ─> scan ──┬─> classify ─> Verdict { class, why, facts, hint, shape }
-//!                       └─> digest (the hash of the statement's shape, in the same pass)
+//! text ─> lex ─> scan ──┬─> classify ─> Classification { class, why, facts, hint, digest }
+//!                       └─> digest (the hash of the text without literals, in the same pass)
 //! ```
 //!
-//! The verdict does not track transactions. The server's status flags report whether one is open, so that a `COMMIT`
+//! The classifier does not track transactions. The server's status flags report whether one is open, so that a `COMMIT`
 //! inside a prepared statement or a procedure is noticed. Any statement whose text is inconclusive goes to the primary.
 //!
 //! Start at [`classify::classify`]; its result types are in [`verdict`].

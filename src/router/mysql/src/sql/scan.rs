@@ -32,7 +32,7 @@ pub(super) struct Scan<'a> {
     pub(super) empty: bool,
     /// The first comment, if it is a hint.
     pub(super) hint: Option<Hint<'a>>,
-    /// Hash of the shape.
+    /// The hash of the statement's digest.
     pub(super) shape: u64,
 }
 

@@ -15,7 +15,7 @@ pub(crate) struct Verdict<'a> {
     pub(crate) sees_data: bool,
     /// The first comment, when it is a routing hint.
     pub(crate) hint: Option<Hint<'a>>,
-    /// Hash of the statement's shape; [`super::digest::text`] makes it readable.
+    /// The hash of the statement's digest; [`super::digest::text`] gives the readable form.
     pub(crate) shape: u64,
 }
 
@@ -201,11 +201,11 @@ pub(crate) enum ShowQuorate {
     Routes,
     /// All sessions of this router.
     Sessions,
-    /// Statement shapes and their times.
+    /// Statement digests and their durations.
     Digests,
     /// The last slow statements.
     Slow,
-    /// This session's causal token.
+    /// This session's causal read position.
     Token,
     /// Which statements pinned this session to its connection, and why.
     Pins,

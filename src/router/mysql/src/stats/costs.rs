@@ -1,14 +1,14 @@
-//! The recent duration of each statement shape, in a fixed table without locks.
+//! The recent duration of each statement digest, in a fixed table without locks.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Shapes that share a slot evict each other.
+/// Digests that share a slot evict each other.
 const SLOTS: u64 = 16_384;
-/// A slot has microseconds in these bits, and the upper half of the shape's hash in the others.
+/// A slot has microseconds in these bits, and the upper half of the digest's hash in the others.
 const MICROS: u64 = 0xffff_ffff;
 
-/// Moving averages by shape. A lost update between threads drops one sample.
+/// Moving averages by digest. A lost update between threads drops one sample.
 #[derive(Debug)]
 pub(crate) struct Costs(Box<[AtomicU64]>);
 
@@ -17,7 +17,7 @@ impl Costs {
         Self((0..SLOTS).map(|_| AtomicU64::new(0)).collect())
     }
 
-    /// None for a shape that has not run yet, or was evicted.
+    /// Returns `None` for a digest that has not run yet, or was evicted.
     pub(crate) fn estimate(&self, shape: u64) -> Option<Duration> {
         let entry = self.slot(shape)?.load(Ordering::Relaxed);
         (entry != 0 && entry & !MICROS == shape & !MICROS).then(|| Duration::from_micros(entry & MICROS))

@@ -15,13 +15,13 @@ pub(crate) const DIGESTS_MAX_DEFAULT: usize = 1000;
 /// The number of replicas counted separately in one row. Further ones share the last counter.
 const REPLICAS: usize = 6;
 
-/// The name of the row for shapes beyond the limit.
+/// The name of the row for digests beyond the limit.
 const OTHERS: &str = "(others)";
 
 /// One statement that ran.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sample {
-    /// The shape's hash.
+    /// The digest's hash.
     pub(crate) shape: u64,
     /// From the command's last byte to the reply's last byte.
     pub(crate) took: Duration,
@@ -126,14 +126,14 @@ struct Shard {
     others: Row,
 }
 
-/// All shapes of this router.
+/// The statistics of all digests of this router.
 #[derive(Debug)]
 pub(crate) struct Digests {
     shards: Box<[Mutex<Shard>]>,
     max: usize,
 }
 
-/// One shape over all threads.
+/// One digest's statistics, merged over all threads.
 #[derive(Debug, Clone)]
 struct Summary {
     /// The digest's hash; 0 for the overflow row.

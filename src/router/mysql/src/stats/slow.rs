@@ -1,4 +1,4 @@
-//! The last slow statements and the slowest of all, by shape.
+//! The most recent slow statements and the slowest of all, without their literals.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -26,9 +26,9 @@ pub(crate) struct SlowStatement {
     pub(crate) session: u64,
     /// Where it ran, by name.
     pub(crate) node: Box<str>,
-    /// The shape's hash.
+    /// The digest's hash.
     pub(crate) shape: u64,
-    /// The readable shape.
+    /// The digest's readable text.
     pub(crate) text: Box<str>,
 }
 

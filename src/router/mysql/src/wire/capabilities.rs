@@ -269,7 +269,7 @@ pub(crate) enum Track {
 }
 
 impl Dialect {
-    /// The dialect of a client with the capabilities `client`.
+    /// The protocol variant of a client with the capabilities `client`.
     pub(crate) const fn of(client: Capabilities) -> Self {
         Self {
             deprecate_eof: client.has(Capabilities::DEPRECATE_EOF),

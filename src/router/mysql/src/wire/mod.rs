@@ -1,14 +1,14 @@
 //! The command phase of the MySQL protocol, as implemented by MariaDB 10.11. No I/O and no clock.
 //!
 //! ```text
-//!   client ──► Head::parse, input scanner ──────────────────────────► server      command.rs, request.rs, statement.rs
-//!   client ◄── Forward ◄── Reply::advance(chunk) ◄────────────────── server      forward.rs, reply/
-//!                             └─► Outcome: status flags, GTID, counts, changes, checksum
+//!   client ──► command header, input scanner ──────────────────────► server      command.rs, request.rs, statement.rs
+//!   client ◄── client output ◄── Reply::advance(chunk) ◄──────────── server      forward.rs, reply/
+//!                                   └─► Outcome: status flags, GTID, counts, changes, checksum
 //! ```
 //!
-//! The router always negotiates DEPRECATE_EOF and SESSION_TRACK with servers. [`capabilities::Dialect`] describes what
-//! the client negotiated, and [`reply::Reply`] rewrites only the packets that differ. For a current client, those are
-//! just the OK packets with more session tracking than it requested. Everything else, including rows of any size, is
+//! The router always negotiates DEPRECATE_EOF and SESSION_TRACK with servers. [`capabilities::ClientProtocol`] describes
+//! what the client negotiated, and [`reply::Reply`] rewrites only the packets that differ. For a current client, those
+//! are just the OK packets with more session tracking than it requested. Everything else, including rows of any size, is
 //! forwarded from the read buffer without allocating (`reply/allocation_test.rs`).
 //!
 //! Start with [`reply`].

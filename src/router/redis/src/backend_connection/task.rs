@@ -31,7 +31,7 @@ const CONFIRM_AFTER: Duration = Duration::from_millis(250);
 const REPLACED_GRACE: Duration = Duration::from_millis(250);
 /// A replica that is silent for this long is abandoned, and its master serves the reads.
 const REPLICA_SILENCE: Duration = Duration::from_millis(200);
-/// A line that no client has used for so long is closed.
+/// A connection that no client has used for this long is closed.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 /// After this many bytes of replies the task yields, so that sessions can send them before they reach a buffer limit.
 const BURST_MAX: usize = 1024 * 1024;

@@ -44,6 +44,7 @@ pub(crate) struct Watcher {
     queries: JoinSet<QueryResult>,
     busy: BTreeSet<String>,
     round: u64,
+    /// No node answered the last poll.
     silent: bool,
     migrations: Migrations,
 }
@@ -51,6 +52,7 @@ pub(crate) struct Watcher {
 #[derive(Debug)]
 struct PollConnection {
     peer: Peer,
+    /// The node's run ID.
     run: String,
     /// The credentials with which the connection was opened.
     access: Arc<Access>,

@@ -24,7 +24,8 @@ use crate::cluster::Cluster;
 const IDLE: Duration = Duration::from_millis(500);
 /// Longest pause between polls while writes wait, and the pause before a monitor is replaced.
 const RETRY: Duration = Duration::from_millis(25);
-/// Fruitless polls that are repeated without a pause. A healthy replica is behind by less than the shortest timer.
+/// Polls without progress that are repeated without a pause. A healthy replica is behind by less than the shortest
+/// timer.
 const AT_ONCE: u64 = 2;
 /// How long the list of replicas is used. `CLUSTER NODES` costs too much for every batch.
 const ROSTER_MAX_AGE: Duration = Duration::from_millis(200);

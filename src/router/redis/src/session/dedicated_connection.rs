@@ -233,7 +233,7 @@ impl Session {
             || request.bytes.clone(),
             |(limit, waited)| limit.with_remaining(request, waited),
         );
-        // Accept an overtaken reply: an element that the master popped is gone on its successor too
+        // Accept the reply of a replaced master: an element that it popped is gone on its successor too
         // (docs/decisions/redis-replies.md).
         let answer = self.await_master(&mut connection, &bytes, Duration::MAX).await;
         let reply = answer.map(|(Answer::Current(reply) | Answer::Overtaken(reply))| reply);

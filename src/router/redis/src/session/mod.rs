@@ -160,7 +160,7 @@ impl Session {
     /// Serves until the client leaves, or until `stopping` once it has no request under way.
     pub(crate) async fn run(mut self, stopping: CancellationToken, stopped: CancellationToken) {
         let account = self.charge.account().clone();
-        // The task's waker is registered once, so that a turn only has to read a flag.
+        // The task's waker is registered once, so that the fast path only has to read a flag.
         let _ = poll_fn(|cx| Poll::Ready(account.poll_eviction(cx.waker()))).await;
         let serving = async {
             loop {

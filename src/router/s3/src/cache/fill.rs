@@ -89,7 +89,7 @@ impl Fill {
             let is_due = cover.iter().any(|it| it.integrity != Integrity::Verified);
             (is_due && cover.iter().all(|it| it.agrees_with(&self.record))).then_some(cover)
         };
-        // Two verifications with different covers would evict each other's ranges.
+        // Two verifications that chose different ranges would evict each other's.
         let turn = cover().map(|_| cache.verifying.lock().unwrap_or_else(PoisonError::into_inner));
         let Some(cover) = turn.as_ref().and_then(|_| cover()) else {
             return Ok(());

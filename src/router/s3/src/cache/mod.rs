@@ -44,7 +44,7 @@ pub struct Cache {
     state: Mutex<State>,
     /// Held while the ranges of an object are hashed.
     verifying: Mutex<()>,
-    /// Numbers drafts and tickets.
+    /// Numbers temporary files and pending reads.
     serial: AtomicU64,
     tasks: TaskTracker,
 }
@@ -52,7 +52,7 @@ pub struct Cache {
 #[derive(Debug, Default)]
 struct State {
     index: Index,
-    /// Keys of the reads in flight, by ticket. A write removes those that it affects.
+    /// Keys of the reads in flight, by id. A write removes those that it affects.
     reads: BTreeMap<u64, String>,
     /// By bucket; see [`repairs`].
     repair_markers: BTreeMap<String, String>,
@@ -115,7 +115,7 @@ impl Cache {
         for file in fs::read_dir(&settings.dir)?.flatten() {
             match cache.read(&file.path()) {
                 Some(record) => cache.add(&mut cache.state().index, record),
-                // An incomplete draft from an earlier run.
+                // An incomplete temporary file from an earlier run.
                 None if file.path().extension().is_some_and(|it| it == "new") => drop(fs::remove_file(file.path())),
                 None => {}
             }

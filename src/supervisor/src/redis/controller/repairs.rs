@@ -50,7 +50,7 @@ pub(super) struct Repairs {
     attempted: Vec<(Vec<Step>, Moment)>,
     barring: Option<ActionId>,
     bar_after: Option<Moment>,
-    /// New masters, with the searches that are left for each.
+    /// New masters, each with its remaining attempts to scan it for stranded keys.
     unsearched: BTreeMap<NodeId, u8>,
     searching: Option<(ActionId, NodeId)>,
 }
@@ -130,7 +130,7 @@ impl Repairs {
             }
             return;
         }
-        // The search marks slots, so only a failover may run beside it.
+        // The scan marks slots, so only a failover may run beside it.
         ready.retain(|it| self.searching.is_none() || it.steps().iter().any(is_urgent));
         if ready.iter().any(promotes) {
             ready.retain(promotes);

@@ -1,10 +1,10 @@
 //! Searches a binlog for markers, to determine whether interrupted writes committed.
 //!
 //! Inputs: the wanted markers, each with a sequence number that precedes its write, and the events in order. Rule: a
-//! marker is found when a later group that contains it ends. A group could also contain the write without its marker:
-//! rows logged without their statement's text or under the text of a trigger or function, a compressed statement, or a
-//! gap. Each such group is recorded as a `AmbiguousGroup`. Invariant: a marker's absence proves that the write did not commit
-//! only if `ambiguity_between` returns `None`.
+//! marker is found when a later event group that contains it ends. A group could also contain the write without its
+//! marker: rows logged without their statement's text or under the text of a trigger or function, a compressed
+//! statement, or a gap. Each such group is recorded as an `AmbiguousGroup`. Invariant: a marker's absence proves that
+//! the write did not commit only if `ambiguity_between` returns `None`.
 
 use std::collections::BTreeMap;
 
@@ -238,7 +238,7 @@ impl BinlogSearch {
         }
     }
 
-    /// Ends the open group; `whole` is false after ROLLBACK. The first group with a marker counts, because a session
+    /// Ends the open group; `complete` is false after ROLLBACK. The first group with a marker counts, because a session
     /// sends nothing more until it has its verdict.
     fn commit(&mut self, whole: bool) {
         let Some(group) = self.group else {

@@ -2,7 +2,7 @@
 
 use crate::sql::lex::Kind;
 
-/// Longest readable shape, in bytes.
+/// Maximum length of a digest's text, in bytes.
 pub(crate) const TEXT_MAX_BYTES: usize = 1024;
 
 /// Receives the readable text. `()` discards it when only the hash is needed.

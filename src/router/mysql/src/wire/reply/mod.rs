@@ -64,7 +64,7 @@ pub(crate) enum Progress {
     /// More bytes from the server.
     More,
     /// A file from the client; the request for it is in the forwarded output. Relay it with
-    /// [`super::command::Upstream::file`], then call [`Reply::file_sent`].
+    /// [`super::command::InputScanner::file`], then call [`Reply::file_sent`].
     SendFile,
     /// None: the reply is complete.
     Done,

@@ -218,7 +218,7 @@ pub(super) fn unexplained_alarms(alarms: &[String], reported: &[&FindingView]) -
 }
 
 pub(super) fn of_supervisors(supervisors: &[SupervisorStatus], quorum: bool) -> Vec<FindingView> {
-    // One that is no member yet does not know who is.
+    // A supervisor that is not a member yet does not know the membership.
     let knows_members = quorum || supervisors.iter().any(|it| it.role != MemberRole::Absent);
     let missing = supervisors.iter().filter_map(|it| of_supervisor(it, quorum));
     missing.filter(|_| knows_members).collect()
