@@ -133,7 +133,7 @@ pub async fn join(
             break;
         }
         let observations = client.poll(nodes).await;
-        let Some(step) = quorate_planner::redis::further_replica(&observations) else {
+        let Some(step) = quorate_planner::redis::plan_extra_replica(&observations) else {
             return Ok(found);
         };
         host.note(step.to_string());

@@ -21,8 +21,8 @@ use quorate_model::seaweedfs::{
 };
 use quorate_model::{Moment, UnixMillis};
 use quorate_planner::seaweedfs::{
-    HangDetector, History, Limits, Restrictions, RuleAdjustment, Situation, VolumeFacts, audit, compliance, deltas,
-    disks, in_force, plan, rule_changes,
+    HangDetector, PlanInput, PlannerState, RepairLimits, Restrictions, RuleAdjustment, VolumeFacts, audit, compliance,
+    deltas, effective_policies, mark_full_disks, plan, rule_changes,
 };
 
 const SERVERS: u32 = 20;
@@ -33,7 +33,7 @@ const RATIO_MAX: f64 = 12.0;
 struct Cluster {
     topology: Topology,
     file: PolicyFile,
-    history: History,
+    history: PlannerState,
     silence: HangDetector,
     state: State,
     largest_commit: usize,
@@ -119,15 +119,15 @@ impl Cluster {
             .keys()
             .map(|server| (server.clone(), Disk::new(1 << 40, 1 << 41, 1)))
             .collect();
-        black_box(disks(&mut topology, &room));
+        black_box(mark_full_disks(&mut topology, &room));
         self.silence.observe(&topology, now);
         self.history.inventory.record(&topology, now);
-        let policies = in_force(&self.file, true, Some(&config), &topology);
-        let situation = Situation {
+        let policies = effective_policies(&self.file, true, Some(&config), &topology);
+        let situation = PlanInput {
             topology: &topology,
             disks: &room,
             policies: &policies,
-            limits: Limits::new(0, 0),
+            limits: RepairLimits::new(0, 0),
             restrictions: &Restrictions::default(),
             running: &BTreeMap::new(),
             unverified: &BTreeSet::new(),
@@ -137,12 +137,12 @@ impl Cluster {
         };
         let plan = plan(&mut self.history, &situation);
         assert!(audit(&situation, &plan.due).is_empty());
-        assert_eq!(plan.due.len(), plan.found.volumes - plan.found.complete);
+        assert_eq!(plan.due.len(), plan.report.volumes - plan.report.complete);
         plan.due
             .iter()
             .for_each(|(step, _)| self.silence.step_attempted(step, now));
         black_box((
-            self.silence.withheld(&topology, now),
+            self.silence.volumes_to_fence(&topology, now),
             compliance(&topology, &policies, &config),
             self.deltas(),
         ));
@@ -151,7 +151,7 @@ impl Cluster {
             &policies,
             &config,
             &BTreeSet::new(),
-            RuleAdjustment::Fully,
+            RuleAdjustment::AllowRaising,
         ));
         started.elapsed()
     }

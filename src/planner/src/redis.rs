@@ -49,7 +49,7 @@ mod users;
 
 pub use acl::{AclState, UserChanges, UserRules};
 pub use addresses::relocated;
-pub use agreement::{agree, due, due_at};
+pub use agreement::{due, due_at, has_enough_votes};
 pub use audit::{Violation, audit};
 pub use capacity::migration_capacity;
 pub use creation::{await_creation, create};
@@ -57,20 +57,22 @@ pub use disks::{has_room, is_nearly_full, room_for_rewrite};
 pub use examine::{examine, examine_declared};
 pub use fence::may_write_alone;
 pub use gate::{
-    FrozenAction, Gate, SafeToKill, SafeToStart, UnsafeToStart, clear_fail_flag, frozen_action, gate, is_expendable,
-    is_given_away, is_replaced, successor, successor_of, vanished_masters,
+    FrozenAction, SafeToKill, SafeToStart, StartDecision, UnsafeToStart, clear_fail_flag, decide_start, frozen_action,
+    is_expendable, is_replaced, is_shard_reassigned, successor, successor_of, vanished_masters,
 };
 pub use ineligibility::{Ineligibility, NoCandidate};
-pub use joining::{emptied, follow, further_replica, non_member_keys, plan_join, plan_removal, replaced_by};
-pub use layout::{SlotSelection, find, rebalance, reshard, resume, resume_rebalance, vacate};
+pub use joining::{
+    non_member_keys, plan_extra_replica, plan_join, plan_removal, plan_replication, replaced_by, simulate_reset,
+};
+pub use layout::{SlotSelection, find_node, rebalance, reshard, resume_rebalance, resume_reshard, vacate};
 pub use maintenance::{respect_maintenance, switchover_target};
 pub use map::is_at_address;
 pub use migrations::open_migrations;
 pub use named_node::NamedNode;
 pub use observer::PollHistory;
-pub use offsets::{Gap, Offsets, reachable_views};
-pub use plan::{Hold, Planned, assess, plan, urgent_bars};
+pub use offsets::{OffsetGap, Offsets, reachable_views};
+pub use plan::{PlannedRepair, WaitReason, assess, plan, urgent_bars};
 pub use quorate_model::redis::Grace;
 pub use recovery::{AofExtent, RestartGrace, has_stalled_replica, replicas_of};
-pub use refusal::{Refusal, Unfitness};
+pub use refusal::{Refusal, SuccessorIneligibility};
 pub use stalls::Stalls;

@@ -41,39 +41,40 @@ mod shards;
 mod text;
 mod withheld;
 
-use copies::{Slots, copy};
-use problems::{Irregular, ServerProblem, VolumeProblem, repairable, reported};
+use copies::{FreeSlots, copy};
+use problems::{Irregular, ServerProblem, VolumeProblem, finding_with_steps, finding_without_steps};
 
-pub use anti_entropy::{AntiEntropyState, differ};
+pub use anti_entropy::{AntiEntropyState, copies_differ_finding};
 pub use audit::{Violation, audit, audit_rules};
-pub use coverage::growth;
+pub use coverage::plan_growth;
 pub use deltas::{DELTA_BYTES_MAX, VolumeFacts, deltas};
 pub use drain::{Restrictions, drain_steps};
-pub use failover::{FailureDetector, abandoned};
-pub use filer_rules::{RuleAdjustment, in_force, policy_gaps, rule_changes};
+pub use failover::{FailureDetector, masters_to_disconnect};
+pub use filer_rules::{RuleAdjustment, effective_policies, policy_gaps, rule_changes};
 pub use forecast::Forecast;
-pub use grace::{Grace, Limits};
+pub use grace::{GraceTimers, RepairLimits};
 pub use hang_detector::HangDetector;
 pub use incidents::{Change, OpenIncidents};
-pub use lost::{VolumeInventory, safe_id, spare_id};
+pub use lost::{VolumeInventory, direct_allocation_id, resume_id};
 pub use operations::{Compliance, compliance, forecast, policy_edit};
-pub use plan::{History, Plan, RETRY_AFTER, Situation, SpaceBudget, Wait, plan};
+pub use plan::{Plan, PlanInput, PlannerState, RETRY_AFTER, SpaceBudget, WaitReason, plan};
 pub use policy::{default_rule, rules};
 pub use refusal::Rejection;
 pub use schedule::{Estimate, duration, estimate};
-pub use scrub::{Check, Depth, Scrub};
+pub use scrub::{Check, CheckDepth, ScrubState};
 pub use servers::{
-    FilerReadError, FrontendKind, disks, exhausted, filers, gateways, gone_servers, hangs, masters, new_leader,
-    scripts, single_frontend, unregistered_finding,
+    FilerReadError, FrontendKind, filers_finding, gateways_finding, gone_servers_finding, hung_servers_finding,
+    mark_full_disks, masters_finding, new_leader_finding, out_of_space, scripts_finding, single_frontend_finding,
+    unregistered_finding,
 };
 pub use text::describe_rules;
-pub use withheld::{released, withheld};
+pub use withheld::{volumes_to_fence, volumes_to_unfence};
 
 /// Checks all volumes, and whether each bucket meets its policy. `anti_entropy` must have been updated with the same
 /// topology.
 #[must_use]
-pub fn examine(topology: &Topology, policies: &Policies, compared: &AntiEntropyState) -> HealthReport {
-    examine_with(topology, policies, compared, &Restrictions::default())
+pub fn examine(topology: &Topology, policies: &Policies, anti_entropy_state: &AntiEntropyState) -> HealthReport {
+    examine_with(topology, policies, anti_entropy_state, &Restrictions::default())
 }
 
 /// As [`examine`], with servers in maintenance or draining.
@@ -81,21 +82,22 @@ pub fn examine(topology: &Topology, policies: &Policies, compared: &AntiEntropyS
 pub fn examine_with(
     topology: &Topology,
     policies: &Policies,
-    compared: &AntiEntropyState,
+    anti_entropy_state: &AntiEntropyState,
     restrictions: &Restrictions,
 ) -> HealthReport {
     if topology.servers.is_empty() {
         return HealthReport {
-            findings: vec![reported(ServerProblem::NoneRegistered)],
+            findings: vec![finding_without_steps(ServerProblem::NoneRegistered)],
             ..HealthReport::default()
         };
     }
     let volumes = topology.volumes();
-    let mut found = HealthReport {
+    let mut report = HealthReport {
         volumes: volumes.len(),
         ..HealthReport::default()
     };
-    let (mut lacking, mut surplus, mut torn, mut leaving) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let (mut under_replicated, mut surplus, mut torn, mut on_draining) =
+        (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     let mut irregular: BTreeMap<Irregular, Vec<VolumeId>> = BTreeMap::new();
     for id in volumes {
         if let Some(kind) = Irregular::of(topology, id) {
@@ -108,58 +110,68 @@ pub fn examine_with(
         match copies.len().cmp(&volume.placement.copies()) {
             // Without an intact copy, a torn one is replicated as it is.
             order if is_torn && (order.is_ge() || damage::has_intact_copy(topology, id)) => torn.push(id),
-            std::cmp::Ordering::Less => lacking.push((copies.len(), id)),
+            std::cmp::Ordering::Less => under_replicated.push((copies.len(), id)),
             std::cmp::Ordering::Equal => {
-                found.complete += 1;
-                leaving.extend(restrictions.leaving(topology, id).map(|server| (id, server)));
+                report.complete += 1;
+                on_draining.extend(restrictions.draining_server(topology, id).map(|server| (id, server)));
             }
             std::cmp::Ordering::Greater => surplus.push(id),
         }
     }
     // Volumes with the fewest copies go first, since they are closest to data loss, and among these the smallest, which
     // finish soonest. Empty volumes go last, or they would take slots that data needs.
-    lacking.sort_by_cached_key(|(copies, id)| {
+    under_replicated.sort_by_cached_key(|(copies, id)| {
         let size = topology.copies(*id).map(|(_, _, copy)| copy.size).max();
         (size <= Some(coverage::EMPTY_VOLUME_BYTES), *copies, size)
     });
-    let mut free = restrictions.slots(topology);
-    found.findings.extend(damage::corrupt(topology));
-    found.findings.extend(missing_copies(topology, &lacking, &mut free));
-    found
+    let mut free_slots = restrictions.slots(topology);
+    report.findings.extend(damage::corrupt_objects_finding(topology));
+    report
         .findings
-        .extend(damage::torn(topology, &torn, compared, &mut free));
-    found
+        .extend(missing_copies(topology, &under_replicated, &mut free_slots));
+    report
         .findings
-        .extend(surplus_copies(topology, &surplus, compared, restrictions));
-    found.findings.extend(
+        .extend(damage::torn(topology, &torn, anti_entropy_state, &mut free_slots));
+    report
+        .findings
+        .extend(surplus_copies(topology, &surplus, anti_entropy_state, restrictions));
+    report.findings.extend(
         irregular
             .iter()
-            .map(|(kind, volumes)| kind.finding(topology, volumes, &mut free)),
+            .map(|(kind, volumes)| kind.finding(topology, volumes, &mut free_slots)),
     );
-    found.findings.extend(policy::examine(topology, policies, &mut free));
-    found.findings.extend(drain::examine(topology, &leaving, &mut free));
-    found.findings.extend(coverage::examine(topology, policies));
-    found.findings.extend(shards::examine(topology));
-    found.findings.sort_by_key(|finding| Reverse(finding.severity));
-    found
+    report
+        .findings
+        .extend(policy::examine(topology, policies, &mut free_slots));
+    report
+        .findings
+        .extend(drain::examine(topology, &on_draining, &mut free_slots));
+    report.findings.extend(coverage::examine(topology, policies));
+    report.findings.extend(shards::examine(topology));
+    report.findings.sort_by_key(|finding| Reverse(finding.severity));
+    report
 }
 
 fn missing_copies<'a>(
     topology: &'a Topology,
-    lacking: &[(usize, VolumeId)],
-    free: &mut Slots<'a>,
+    under_replicated: &[(usize, VolumeId)],
+    free_slots: &mut FreeSlots<'a>,
 ) -> Option<StorageFinding> {
-    let (fewest, _) = lacking.iter().min()?;
-    let (mut steps, mut stuck) = (Vec::new(), Vec::new());
-    for (_, id) in lacking {
-        match copy(topology, *id, free) {
+    let (fewest, _) = under_replicated.iter().min()?;
+    let (mut steps, mut unrepairable) = (Vec::new(), Vec::new());
+    for (_, id) in under_replicated {
+        match copy(topology, *id, free_slots) {
             Some(step) => steps.push(step),
-            None => stuck.extend(topology.volume(*id).map(|volume| (*id, volume.placement))),
+            None => unrepairable.extend(topology.volume(*id).map(|volume| (*id, volume.placement))),
         }
     }
-    let (volumes, fewest) = (lacking.len(), *fewest);
-    Some(repairable(
-        VolumeProblem::TooFewCopies { volumes, fewest, stuck },
+    let (volumes, fewest) = (under_replicated.len(), *fewest);
+    Some(finding_with_steps(
+        VolumeProblem::TooFewCopies {
+            volumes,
+            fewest,
+            unrepairable,
+        },
         steps,
     ))
 }
@@ -167,14 +179,14 @@ fn missing_copies<'a>(
 fn surplus_copies(
     topology: &Topology,
     surplus: &[VolumeId],
-    compared: &AntiEntropyState,
+    anti_entropy_state: &AntiEntropyState,
     restrictions: &Restrictions,
 ) -> Option<StorageFinding> {
     let steps = surplus
         .iter()
-        .filter_map(|id| quarantine_step(topology, *id, compared, restrictions));
+        .filter_map(|id| quarantine_step(topology, *id, anti_entropy_state, restrictions));
     let steps: Vec<Step> = steps.collect();
-    (!surplus.is_empty()).then(|| repairable(VolumeProblem::TooManyCopies { volumes: surplus.len() }, steps))
+    (!surplus.is_empty()).then(|| finding_with_steps(VolumeProblem::TooManyCopies { volumes: surplus.len() }, steps))
 }
 
 /// Plans to quarantine one surplus copy whose removal leaves a valid placement. It prefers a draining server, then the
@@ -182,7 +194,7 @@ fn surplus_copies(
 fn quarantine_step(
     topology: &Topology,
     id: VolumeId,
-    compared: &AntiEntropyState,
+    anti_entropy_state: &AntiEntropyState,
     restrictions: &Restrictions,
 ) -> Option<Step> {
     let copies: Vec<_> = topology.copies(id).collect();
@@ -191,17 +203,17 @@ fn quarantine_step(
     if copies.iter().any(|(_, _, copy)| copy.damage.is_some()) {
         return None;
     }
-    let keeps_placement = |without: &String, volume: &Volume| {
-        let others = copies.iter().filter(|(address, _, _)| *address != without);
+    let keeps_placement = |removed: &String, volume: &Volume| {
+        let others = copies.iter().filter(|(address, _, _)| *address != removed);
         let others: Vec<_> = others.map(|(_, server, _)| &server.place).collect();
         volume.placement.allows(&others)
     };
     // With more than one surplus copy any may go, and the next poll finds the next one.
-    let wanted = copies.first()?.2.placement.copies();
-    let several = copies.len() > wanted + 1;
+    let required_copies = copies.first()?.2.placement.copies();
+    let has_several_surplus = copies.len() > required_copies + 1;
     let candidates = copies
         .iter()
-        .filter(|(address, _, volume)| several || keeps_placement(address, volume));
+        .filter(|(address, _, volume)| has_several_surplus || keeps_placement(address, volume));
     let mut candidates: Vec<_> = candidates.map(|(address, server, _)| (server.free, *address)).collect();
     candidates.sort_unstable();
     if candidates
@@ -214,6 +226,6 @@ fn quarantine_step(
         volume: id,
         holders: topology.holders(id),
         candidate_servers: candidates.into_iter().map(|(_, address)| address.clone()).collect(),
-        protected: compared.protected_servers(id).into_iter().cloned().collect(),
+        protected: anti_entropy_state.protected_servers(id).into_iter().cloned().collect(),
     })
 }

@@ -202,20 +202,22 @@ impl Agent {
         if server.keys.iter().all(Vec::is_empty) {
             return Files::default();
         }
-        let aof = self
-            .checkpoint
-            .filter(|(history, _)| *history == server.history)
-            .map(|(history, seen)| AofExtent {
-                replication_id: history.to_string(),
-                seen,
-                covered: seen.min(server.offset),
-                has_unobserved: server.offset > seen,
-            });
+        let aof =
+            self.checkpoint
+                .filter(|(history, _)| *history == server.history)
+                .map(|(history, observed_offset)| AofExtent {
+                    replication_id: history.to_string(),
+                    observed_offset,
+                    covered_offset: observed_offset.min(server.offset),
+                    has_unobserved: server.offset > observed_offset,
+                });
         Files {
             has_all_data: true,
             keeps_role: self.keeps_role.is_some(),
             is_complete: self.keeps_role == Some(Exit::Saved),
-            may_restart: aof.as_ref().is_some_and(|aof| aof.covered == aof.seen),
+            may_restart: aof
+                .as_ref()
+                .is_some_and(|aof| aof.covered_offset == aof.observed_offset),
             aof,
         }
     }
@@ -243,7 +245,7 @@ impl Agent {
             .rules(tier)
             .gap(&own, files, observations)
             .and(files.aof.as_ref())
-            .map(|aof| aof.covered);
+            .map(|aof| aof.covered_offset);
         for replica in replicas_of(&own, observations)
             .filter(|it| !it.replication.barred)
             .map(|it| node(&it.id))

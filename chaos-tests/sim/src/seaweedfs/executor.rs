@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_model::seaweedfs::{Damage, FilerConfig, FilerUpdate, PolicyEdit, Step};
-use quorate_planner::seaweedfs::{Check, safe_id};
+use quorate_planner::seaweedfs::{Check, resume_id};
 use quorate_supervisor::seaweedfs::{Action, Outcome, RepairError, Report, SeaweedfsController};
 
 use super::Tier;
@@ -140,7 +140,7 @@ impl Executor {
             ))),
             Action::SkipIds(used, ..) => {
                 let known = &mut servers.master.highest_id;
-                *known = safe_id(*used, *known).unwrap_or(*known);
+                *known = resume_id(*used, *known).unwrap_or(*known);
             }
         }
         Some(Outcome::Done(reports))

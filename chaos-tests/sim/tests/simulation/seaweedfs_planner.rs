@@ -172,7 +172,7 @@ impl Cluster {
     /// The steps that start together, with their rates.
     fn steps(&mut self, grace_expired: bool) -> Vec<(Step, u64)> {
         let topology = self.model.topology(true, |_| true);
-        let compare = self.compared.due(&topology, self.now());
+        let compare = self.compared.required_comparisons(&topology, self.now());
         let found = examine(&topology, &Policies::new(), &self.compared);
         let repairs = found.findings.iter().flat_map(|finding| &finding.steps);
         let due = repairs.filter(|step| grace_expired || !matches!(step, Step::Copy { .. } | Step::Replace { .. }));

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_planner::redis::{is_expendable, is_given_away, successor_of};
+use quorate_planner::redis::{is_expendable, is_shard_reassigned, successor_of};
 use quorate_redis::{AofEnd, Client, DataDir};
 use tokio::process::Command;
 use tokio::time::{sleep, timeout};
@@ -56,7 +56,7 @@ pub(super) async fn quarantine_unique_data(
         return Ok(());
     };
     let observations = client.poll(&others).await;
-    let why = if is_given_away(&known, &observations) {
+    let why = if is_shard_reassigned(&known, &observations) {
         "other shards serve its slots now"
     } else if is_ahead && successor_of(&own, &observations).is_some() {
         "a replica that may lack some of its writes was promoted"

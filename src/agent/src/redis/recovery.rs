@@ -13,7 +13,7 @@ use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::files::disk_space;
 use quorate_model::redis::{NodeId, Observation, Observations, Step, TakeoverCause};
-use quorate_planner::redis::{AofExtent, Gate, examine, gate, has_stalled_replica, replicas_of};
+use quorate_planner::redis::{AofExtent, StartDecision, decide_start, examine, has_stalled_replica, replicas_of};
 use quorate_redis::{Checkpoint, Checkpoints, Client, DataDir, Divergence};
 use tokio::time::{sleep, timeout};
 
@@ -86,9 +86,9 @@ impl<'a> Recovery<'a> {
     fn extent(self, covered: fn(&DataDir, &Checkpoint) -> Option<u64>) -> Option<AofExtent> {
         let checkpoint = self.data_dir.checkpoint()?;
         Some(AofExtent {
-            covered: covered(self.data_dir, &checkpoint)?,
+            covered_offset: covered(self.data_dir, &checkpoint)?,
             has_unobserved: self.data_dir.has_unobserved_writes(&checkpoint),
-            seen: checkpoint.seen,
+            observed_offset: checkpoint.seen,
             replication_id: checkpoint.replication_id,
         })
     }
@@ -129,7 +129,7 @@ impl<'a> Recovery<'a> {
             if let Some(extent) = ahead {
                 for replica in replicas_of(own, &observations).filter(|it| !it.replication.barred) {
                     if barred.insert(replica.id.clone()) {
-                        self.bar(&replica.id, Some(extent.covered), &observations).await;
+                        self.bar(&replica.id, Some(extent.covered_offset), &observations).await;
                     }
                 }
             }
@@ -139,7 +139,7 @@ impl<'a> Recovery<'a> {
                 None => {
                     extent.is_some()
                         && has_stalled_replica(own, &observations)
-                        && matches!(gate(own, false, &observations), Gate::Closed { .. })
+                        && matches!(decide_start(own, false, &observations), StartDecision::Wait { .. })
                 }
             };
             if (is_reading && polls < DRAIN_POLLS) || (is_undecided && Clock.now().since(begun) < DRAIN_MAX) {

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_planner::seaweedfs::abandoned;
+use quorate_planner::seaweedfs::masters_to_disconnect;
 use quorate_seaweedfs::{StatusClient, named_masters};
 use tokio::time::sleep;
 
@@ -29,7 +29,7 @@ pub(super) async fn monitor(
     let client = StatusClient::new(limit)?;
     let mut before = BTreeSet::new();
     loop {
-        let left = abandoned(&client.roles(&masters).await);
+        let left = masters_to_disconnect(&client.roles(&masters).await);
         for master in left.difference(&before) {
             tracing::warn!(
                 "master {master} has not answered for {limit:?} and another is the leader: closing the server's connections to it"

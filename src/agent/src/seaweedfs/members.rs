@@ -83,7 +83,7 @@ impl Monitor {
                 .into_iter()
                 .flatten()
                 .collect();
-            let hung = detector.probed(&targets, |member| silent.contains_key(member));
+            let hung = detector.record_probes(&targets, |member| silent.contains_key(member));
             for member in hung.symmetric_difference(&before.into_keys().collect()) {
                 let news = if hung.contains(member) {
                     "is unresponsive: closing the server's connections to it"

@@ -28,14 +28,14 @@ pub fn findings(record: &Record<Backup>, report: Option<&Report>, connected: boo
         finding,
         grace: Duration::ZERO,
     }));
-    all.extend(of_repository(report).map(Problem::from));
+    all.extend(repository_fault(report).map(Problem::from));
     if is_restoring(&record.state, report) {
         all.push(Fault::RestorePending.into());
     } else {
         let faults = report
             .clusters
             .iter()
-            .flat_map(|it| of_cluster(it, record.spec.interval_s, now));
+            .flat_map(|it| cluster_faults(it, record.spec.interval_s, now));
         all.extend(faults.map(Problem::from));
     }
     all
@@ -69,7 +69,7 @@ fn failed_jobs(record: &Record<Backup>) -> impl Iterator<Item = Fault<'_>> {
     faults.into_iter().flatten()
 }
 
-fn of_repository(report: &Report) -> Option<Fault<'_>> {
+fn repository_fault(report: &Report) -> Option<Fault<'_>> {
     if let Some(error) = &report.repository_error {
         let repository = &report.repository;
         Some(Fault::RepositoryUnusable { repository, error })
@@ -80,7 +80,7 @@ fn of_repository(report: &Report) -> Option<Fault<'_>> {
     }
 }
 
-fn of_cluster(cluster: &Coverage, interval_s: u32, now: UnixMillis) -> Vec<Fault<'_>> {
+fn cluster_faults(cluster: &Coverage, interval_s: u32, now: UnixMillis) -> Vec<Fault<'_>> {
     let Some(last) = cluster.last_backup else {
         return vec![Fault::NeverBackedUp(cluster)];
     };

@@ -13,8 +13,8 @@ const CLOCK_SKEW_MAX_MS: u64 = HOUR_MS;
 /// Whether the tier is new and may lack data that the repository has. Its backups would then hide the complete ones.
 #[must_use]
 pub fn is_restoring(state: &State, report: &Report) -> bool {
-    let never = |routine| state.history(routine).succeeded.is_none();
-    report.awaiting_restore && never(Routine::NewTier) && never(Routine::Backup)
+    let never_succeeded = |routine| state.history(routine).succeeded.is_none();
+    report.awaiting_restore && never_succeeded(Routine::NewTier) && never_succeeded(Routine::Backup)
 }
 
 /// Whether every cluster has a backup, and every binlog archive a base.
@@ -71,10 +71,10 @@ fn next_run(last: &History, interval_s: u32, at_s: Option<u32>, now: UnixMillis)
         return Some(now);
     };
     let interval = u64::from(interval_s) * 1000;
-    let into_slot = at_s.map_or(0, |at| {
+    let offset_in_interval = at_s.map_or(0, |at| {
         (started + interval - u64::from(at) * 1000 % interval) % interval
     });
-    let regular = started + interval - into_slot;
+    let regular = started + interval - offset_in_interval;
     Some(UnixMillis(retry_at(last).map_or(regular, |retry| retry.min(regular))))
 }
 

@@ -11,7 +11,7 @@ use super::explain::{EpochFact, MissingProof, UnknownPosition};
 use super::proof::{SafetyProof, SafetyProofs, member_position};
 use super::proof_kind::ProofKind;
 use super::remediation::loss_consent;
-use super::view::{View, facts, revoked};
+use super::view::{View, facts, is_revoked_for};
 
 /// Adds the proof if an operator accepted data loss and all nodes are accounted for; otherwise records the nodes still
 /// missing.
@@ -19,18 +19,18 @@ pub(crate) fn prove_with_accepted_loss<'a>(view: &View<'a>, proofs: &mut SafetyP
     if !view.state.accepts_loss() {
         return;
     }
-    let (mut floors, mut evidence, mut missing) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut min_positions, mut evidence, mut missing) = (Vec::new(), Vec::new(), Vec::new());
     for node in view.spec.nodes.keys() {
         let consent = loss_consent(view, node);
         match position(view, node) {
             // Its reported position is still valid, but that data is lost with the node.
-            Ok(_) if consent.is_some() && view.fresh(node).is_none() => {
+            Ok(_) if consent.is_some() && view.fresh_report(node).is_none() => {
                 evidence.extend(consent.map(|it| consent_evidence(node, it)));
             }
             Ok(received) if !view.state.timeline.errant(received).is_empty() => {}
             Ok(received) => {
                 evidence.push(Evidence::new(node, EpochFact::Received(received)));
-                floors.push((node.clone(), received.clone()));
+                min_positions.push((node.clone(), received.clone()));
             }
             Err(why) => match consent {
                 Some(consent) => evidence.push(consent_evidence(node, consent)),
@@ -39,9 +39,9 @@ pub(crate) fn prove_with_accepted_loss<'a>(view: &View<'a>, proofs: &mut SafetyP
         }
     }
     if missing.is_empty() {
-        proofs.holding.push(SafetyProof {
+        proofs.valid.push(SafetyProof {
             kind: ProofKind::LossAccepted,
-            floors,
+            min_positions,
             evidence,
         });
     } else {
@@ -63,10 +63,10 @@ fn position<'a>(view: &View<'a>, node: &'a NodeId) -> Result<&'a GtidSet, Unknow
         return member_position(view, node);
     }
     let report = view.report(node).ok_or(UnknownPosition::NeverReported(node))?;
-    if !view.known_directory(report) {
+    if !view.is_registered(report) {
         return Err(UnknownPosition::DirectoryLost(node));
     }
-    let settled = facts(report).filter(|_| revoked(report, view.epoch()));
-    let settled = settled.map(|facts| &facts.received);
-    settled.ok_or_else(|| UnknownPosition::NotFinal(node, view.silence(node)))
+    let revoked_position = facts(report).filter(|_| is_revoked_for(report, view.epoch()));
+    let revoked_position = revoked_position.map(|facts| &facts.received);
+    revoked_position.ok_or_else(|| UnknownPosition::NotFinal(node, view.silence(node)))
 }

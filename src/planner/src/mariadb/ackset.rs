@@ -19,7 +19,7 @@ use join::{check_join, propose};
 
 use super::draft::Draft;
 use super::explain::{AckSetChange, Action, RemovalCause, Wait};
-use super::stream::{is_only_acknowledger, receives, streams};
+use super::stream::{is_only_acknowledger, is_receiving_events, is_streaming};
 use super::versions::outdated;
 use super::view::{View, facts};
 
@@ -39,21 +39,22 @@ pub(crate) fn next_removal<'a>(view: &View<'a>) -> Option<Removal<'a>> {
         return Some(Removal { node, why });
     }
     let members = || view.state.ack_set.keys();
-    let is_healthy = |other: &NodeId| fault(view, other).is_none() && receives(view, other);
+    let is_healthy = |other: &NodeId| fault(view, other).is_none() && is_receiving_events(view, other);
     // Failed members leave first: a member that awaits a rebuild still acknowledges, and may have to remain.
-    let (node, why, remains) = match members().find_map(|node| Some((node, fault(view, node)?))) {
+    let (node, why, healthy_member_remains) = match members().find_map(|node| Some((node, fault(view, node)?))) {
         Some((node, why)) => {
-            let remains = members().any(|other| other != node && is_healthy(other));
-            (node, why, remains)
+            let healthy_member_remains = members().any(|other| other != node && is_healthy(other));
+            (node, why, healthy_member_remains)
         }
         None => {
             let to_rebuild = |node: &NodeId| view.state.rebuilds.contains_key(node);
             let node = members().find(|node| to_rebuild(node))?;
-            let remains = members().any(|other| other != node && is_healthy(other) && !to_rebuild(other));
-            (node, RemovalCause::ToBeRebuilt, remains)
+            let healthy_member_remains =
+                members().any(|other| other != node && is_healthy(other) && !to_rebuild(other));
+            (node, RemovalCause::ToBeRebuilt, healthy_member_remains)
         }
     };
-    remains.then_some(Removal { node, why })
+    healthy_member_remains.then_some(Removal { node, why })
 }
 
 /// Returns one member and its fault if all members are lost and unprotected commits are allowed. All then leave at
@@ -62,8 +63,9 @@ fn all_members_lost<'a>(view: &View<'a>) -> Option<(&'a NodeId, RemovalCause<'a>
     if !view.allows_unprotected() {
         return None;
     }
-    let consented = |node: &NodeId| view.state.rebuilds.get(node).is_some_and(|rebuild| rebuild.unprotected);
-    let lost = |node: &'a NodeId| fault(view, node).or_else(|| consented(node).then_some(RemovalCause::ToBeRebuilt));
+    let allows_unprotected = |node: &NodeId| view.state.rebuilds.get(node).is_some_and(|rebuild| rebuild.unprotected);
+    let lost =
+        |node: &'a NodeId| fault(view, node).or_else(|| allows_unprotected(node).then_some(RemovalCause::ToBeRebuilt));
     let members = view.state.ack_set.keys();
     let lost: Option<Vec<_>> = members.map(|node| Some((node, lost(node)?))).collect();
     lost?.into_iter().next()
@@ -77,27 +79,27 @@ fn all_replaced<'a>(view: &View<'a>) -> Option<(&'a NodeId, RemovalCause<'a>)> {
             .is_some_and(|report| report.incarnation != *incarnation)
     };
     let (node, _) = view.state.ack_set.first_key_value()?;
-    let all = view.state.ack_set.iter().all(replaced);
-    all.then_some((node, RemovalCause::AllDirectoriesReplaced))
+    let all_members = view.state.ack_set.iter().all(replaced);
+    all_members.then_some((node, RemovalCause::AllDirectoriesReplaced))
 }
 
 /// The replicas whose acknowledgements the primary should accept: the committed set without the member being removed.
-pub(crate) fn wanted(view: &View<'_>) -> BTreeSet<NodeId> {
+pub(crate) fn desired_members(view: &View<'_>) -> BTreeSet<NodeId> {
     if view.state.paused.is_none() && !is_about_to_open(view) && all_members_lost(view).is_some() {
         return BTreeSet::new();
     }
-    let failing = next_removal(view);
+    let removal = next_removal(view);
     view.state
         .ack_set
         .keys()
-        .filter(|node| failing.as_ref().is_none_or(|failing| failing.node != *node))
+        .filter(|node| removal.as_ref().is_none_or(|removal| removal.node != *node))
         .cloned()
         .collect()
 }
 
 /// Whether the epoch is elected and a member can acknowledge its epoch row, so that the set needs no change yet.
 fn is_about_to_open(view: &View<'_>) -> bool {
-    view.state.phase == Phase::Elected && view.state.ack_set.keys().any(|node| streams(view, node))
+    view.state.phase == Phase::Elected && view.state.ack_set.keys().any(|node| is_streaming(view, node))
 }
 
 /// Adds a replica that has caught up, or removes one that failed. One change at a time.
@@ -110,8 +112,8 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
     }
     if view.state.paused.is_some() {
         let is_member = |node| view.state.ack_set.contains_key(node) && removal_reason(view, node).is_none();
-        if !view.others().all(is_member) {
-            draft.hold(Action::AckSetChanges, Wait::Resume, None);
+        if !view.non_primaries().all(is_member) {
+            draft.wait_for(Action::AckSetChanges, Wait::Resume, None);
         }
         return;
     }
@@ -129,11 +131,11 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
         return;
     }
     match next_removal(view) {
-        Some(failing) => remove(view, primary, &failing, draft),
+        Some(removal) => remove(view, primary, &removal, draft),
         None => {
             for node in view.state.ack_set.keys() {
                 if let Some(why) = removal_reason(view, node) {
-                    draft.hold(Action::Removal(node, why), Wait::AnotherHealthyMember, None);
+                    draft.wait_for(Action::Removal(node, why), Wait::AnotherHealthyMember, None);
                 }
             }
         }
@@ -150,8 +152,11 @@ fn open_unprotected(view: &View<'_>, draft: &mut Draft) {
 }
 
 fn add(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> bool {
-    for node in view.others().filter(|node| !view.state.ack_set.contains_key(*node)) {
-        let Some(report) = view.fresh(node) else {
+    for node in view
+        .non_primaries()
+        .filter(|node| !view.state.ack_set.contains_key(*node))
+    {
+        let Some(report) = view.fresh_report(node) else {
             continue;
         };
         match check_join(view, primary, report) {
@@ -161,7 +166,7 @@ fn add(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> bool {
                 propose(view, ack_set, node, AckSetChange::Joins(why), draft);
                 return true;
             }
-            Err(waiting) => draft.hold(Action::Join(node), Wait::Join(waiting), None),
+            Err(waiting) => draft.wait_for(Action::Join(node), Wait::Join(waiting), None),
         }
     }
     false
@@ -172,51 +177,57 @@ fn add(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> bool {
 fn remove(view: &View<'_>, primary: &NodeId, next_removal: &Removal<'_>, draft: &mut Draft) {
     let node = next_removal.node;
     let what = Action::Removal(node, next_removal.why);
-    let Some(report) = view.fresh(primary) else {
-        draft.hold(what, Wait::PrimaryReport(primary), None);
+    let Some(report) = view.fresh_report(primary) else {
+        draft.wait_for(what, Wait::PrimaryReport(primary), None);
         return;
     };
     let serving = matches!(report.progress, Progress::Serving { epoch } if epoch == view.epoch());
-    let Some(end) = facts(report).filter(|_| serving).map(|facts| &facts.binlog_pos) else {
-        draft.hold(what, Wait::PrimaryToServe(primary), None);
+    let Some(binlog_end) = facts(report).filter(|_| serving).map(|facts| &facts.binlog_pos) else {
+        draft.wait_for(what, Wait::PrimaryToServe(primary), None);
         return;
     };
-    let all = all_members_lost(view).is_some();
-    if report.ackable.contains(node) || (all && !report.ackable.is_empty()) {
-        draft.hold(what, Wait::MemberDisconnected { primary, node }, None);
+    let all_members = all_members_lost(view).is_some();
+    if report.ackable.contains(node) || (all_members && !report.ackable.is_empty()) {
+        draft.wait_for(what, Wait::MemberDisconnected { primary, node }, None);
         return;
     }
-    if all {
+    if all_members {
         let why = AckSetChange::ContinuesUnprotected(next_removal.why);
         propose(view, BTreeMap::new(), node, why, draft);
         return;
     }
     if all_replaced(view).is_some() {
-        let mut rest = view.state.ack_set.clone();
-        rest.remove(node);
-        propose(view, rest, node, AckSetChange::LeavesReplaced(next_removal.why), draft);
+        let mut remaining_members = view.state.ack_set.clone();
+        remaining_members.remove(node);
+        propose(
+            view,
+            remaining_members,
+            node,
+            AckSetChange::LeavesReplaced(next_removal.why),
+            draft,
+        );
         return;
     }
     let mut ack_set = view.state.ack_set.clone();
     ack_set.remove(node);
     let mut remaining = view.state.ack_set.keys().filter(|member| *member != node);
-    let holder = remaining.find(|member| {
-        receives(view, member)
+    let caught_up_member = remaining.find(|member| {
+        is_receiving_events(view, member)
             && view
                 .report(member)
                 .and_then(facts)
-                .is_some_and(|facts| facts.received.covers(end))
+                .is_some_and(|facts| facts.received.covers(binlog_end))
     });
-    match holder {
-        Some(holder) => {
+    match caught_up_member {
+        Some(caught_up_member) => {
             let why = AckSetChange::Leaves {
                 cause: next_removal.why,
-                holder,
-                end,
+                caught_up_member,
+                binlog_end,
             };
             propose(view, ack_set, node, why, draft);
         }
-        None => draft.hold(what, Wait::RemainingMemberCatchUp(end, node), None),
+        None => draft.wait_for(what, Wait::RemainingMemberCatchUp(binlog_end, node), None),
     }
 }
 
@@ -257,19 +268,19 @@ fn fault<'a>(view: &View<'a>, node: &'a NodeId) -> Option<RemovalCause<'a>> {
             ServerState::Down { .. } | ServerState::Starting => RemovalCause::ServerDown,
         });
     }
-    if let Some(why) = view.stuck(node) {
+    if let Some(why) = view.stall(node) {
         return Some(RemovalCause::Stuck(why));
     }
     let no_stream_since = view
-        .seen
+        .observed
         .no_stream_since
         .get(node)
         .copied()
-        .unwrap_or(view.seen.phase_since);
+        .unwrap_or(view.observed.phase_since);
     let idle_for = match report.source_silence {
         Some(_) if !view.is_stream_idle(node) => return None,
         Some(silence) => silence,
-        None => view.now.since(no_stream_since.max(view.seen.phase_since)),
+        None => view.now.since(no_stream_since.max(view.observed.phase_since)),
     };
     if exceeds_timeout(idle_for) {
         return Some(match &report.server {

@@ -24,10 +24,15 @@ pub use invariant::Invariant;
 
 /// Returns every invariant violation in the plan. A plan with any violation must not be executed.
 #[must_use]
-pub fn audit(plan: &Plan, state: &State, seen: &Observations, now: Moment) -> Vec<Violation> {
-    let case = AuditInput { plan, state, seen, now };
-    let mut findings = Violations::default();
-    orders::check(&case, &mut findings);
-    changes::check(&case, &mut findings);
-    findings.0
+pub fn audit(plan: &Plan, state: &State, observed: &Observations, now: Moment) -> Vec<Violation> {
+    let input = AuditInput {
+        plan,
+        state,
+        observed,
+        now,
+    };
+    let mut violations = Violations::default();
+    orders::check(&input, &mut violations);
+    changes::check(&input, &mut violations);
+    violations.0
 }

@@ -39,18 +39,18 @@ pub(crate) fn begin(view: &View<'_>, suspicion: Suspicion, draft: &mut Draft) {
                     evidence: suspicion.evidence.into_iter().chain(evidence).collect(),
                 });
             }
-            Ok(_) => draft.hold(what, Wait::Resume, None),
-            Err(why) => draft.hold(what, Wait::ResumeOrRecovery(why), None),
+            Ok(_) => draft.wait_for(what, Wait::Resume, None),
+            Err(why) => draft.wait_for(what, Wait::ResumeOrRecovery(why), None),
         }
         return;
     }
     if !suspicion.proven {
         if let Some((why, until)) = flap_delay(view, &suspicion) {
-            draft.hold(what, why, Some(until));
+            draft.wait_for(what, why, Some(until));
             return;
         }
         if let Some(why) = forecast::no_successor_reason(view).filter(|_| !view.state.accepts_loss()) {
-            draft.hold(what, Wait::Successor(why), None);
+            draft.wait_for(what, Wait::Successor(why), None);
             return;
         }
     }
@@ -70,7 +70,7 @@ pub(crate) fn begin(view: &View<'_>, suspicion: Suspicion, draft: &mut Draft) {
 /// The reason and deadline for deferring a failover beyond the flap budget. Each plan evaluates the suspicion again, so
 /// a fault that clears earlier causes no failover.
 fn flap_delay(view: &View<'_>, suspicion: &Suspicion) -> Option<(Wait<'static>, Moment)> {
-    let (recent, budget) = (view.seen.recent_suspicions, view.policy().flap_budget);
+    let (recent, budget) = (view.observed.recent_suspicions, view.policy().flap_budget);
     if recent < budget {
         return None;
     }

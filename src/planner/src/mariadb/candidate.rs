@@ -18,7 +18,7 @@ use super::suspect::{Suspicion, exit_fact, link_reset_evidence, local_silence_ev
 use super::view::{View, facts};
 
 /// A candidate whose promotion fails for this long is abandoned if there is an alternative.
-const STUCK_MAX: Duration = Duration::from_secs(5);
+const PROMOTION_STUCK_MAX: Duration = Duration::from_secs(5);
 /// A candidate that is still applying its relay log after this long is abandoned for a ready one.
 const APPLYING_MAX: Duration = Duration::from_secs(2);
 /// A replica without a stream for this long has failed two connection attempts.
@@ -29,10 +29,10 @@ const RETRY_AFTER: Duration = Duration::from_secs(60);
 /// Returns a reason to abandon the elected candidate, if there is one.
 pub(crate) fn candidate(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion> {
     let candidate = view.state.primary.as_ref()?;
-    let Some(report) = view.fresh(candidate) else {
-        let threshold = view.threshold(candidate);
+    let Some(report) = view.fresh_report(candidate) else {
+        let threshold = view.silence_threshold(candidate);
         let evidence = link_reset_evidence(view, candidate).or_else(|| {
-            let (voter, silence) = view.second_witness(candidate, threshold)?;
+            let (voter, silence) = view.voter_confirming_silence(candidate, threshold)?;
             Some(vec![
                 local_silence_evidence(view, candidate, threshold),
                 peer_silence_evidence(&voter.voter, candidate, silence),
@@ -44,13 +44,13 @@ pub(crate) fn candidate(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion>
             view.last_report_at(candidate),
         ));
     };
-    let gone = match &report.server {
+    let proof_of_death = match &report.server {
         ServerState::Down { exit } => Some(exit_fact(exit.as_deref())),
         ServerState::Starting => Some(Fact::ServerRestarted),
-        ServerState::Running { .. } if !view.known_directory(report) => Some(Fact::DirectoryReplaced),
+        ServerState::Running { .. } if !view.is_registered(report) => Some(Fact::DirectoryReplaced),
         ServerState::Running { .. } => None,
     };
-    if let Some(fact) = gone {
+    if let Some(fact) = proof_of_death {
         return Some(Suspicion::proven(Cause::CandidateLost, candidate, fact, view.now));
     }
     link_reset_evidence(view, candidate)
@@ -69,18 +69,18 @@ fn unreachable_by_replicas(
     report: &AgentReport,
     draft: &mut Draft,
 ) -> Option<Suspicion> {
-    let waits = matches!(report.progress, Progress::Busy { .. }) && facts(report)?.waiting_commits > 0;
-    if !waits || view.time_in_phase() <= STUCK_MAX || view.state.ack_set.is_empty() {
+    let promotion_blocked = matches!(report.progress, Progress::Busy { .. }) && facts(report)?.waiting_commits > 0;
+    if !promotion_blocked || view.time_in_phase() <= PROMOTION_STUCK_MAX || view.state.ack_set.is_empty() {
         return None;
     }
     let address = &view.spec.nodes.get(candidate)?.door;
-    let lacks_stream = |member: &NodeId| {
-        let without = view.now.since(*view.seen.reconnecting_since.get(member)?);
-        (without >= NO_STREAM_MAX).then(|| {
+    let no_stream_evidence = |member: &NodeId| {
+        let disconnected_for = view.now.since(*view.observed.reconnecting_since.get(member)?);
+        (disconnected_for >= NO_STREAM_MAX).then(|| {
             let fact = Fact::NoStreamFromCandidate {
                 candidate,
                 address,
-                duration: without,
+                duration: disconnected_for,
             };
             Evidence::new(member, fact).with_code(EvidenceCode::CandidateUnreachable, view.state)
         })
@@ -89,16 +89,20 @@ fn unreachable_by_replicas(
         .state
         .ack_set
         .keys()
-        .map(lacks_stream)
+        .map(no_stream_evidence)
         .collect::<Option<Vec<_>>>()?;
-    let worth_a_try = |(node, facts): &(&NodeId, &ServerFacts)| {
-        readiness(view, node, facts) == Readiness::Soon
+    let is_untried_or_retry_due = |(node, facts): &(&NodeId, &ServerFacts)| {
+        readiness(view, node, facts) == Readiness::Ready
             && (failed_elections(view, node) == 0 || view.time_in_phase() >= RETRY_AFTER)
     };
-    if alternatives(view).iter().any(worth_a_try) {
-        return Some(Suspicion::new(Cause::CandidateLost, evidence, view.seen.phase_since));
+    if alternatives(view).iter().any(is_untried_or_retry_due) {
+        return Some(Suspicion::new(
+            Cause::CandidateLost,
+            evidence,
+            view.observed.phase_since,
+        ));
     }
-    draft.hold(
+    draft.wait_for(
         Action::Opening(view.epoch(), candidate),
         Wait::ReplicaConnection(address),
         None,
@@ -109,48 +113,56 @@ fn unreachable_by_replicas(
 /// The candidate's disk accepts no writes, or its server hangs. Its agent reports no error, because it is waiting for
 /// the epoch row.
 fn stalled(view: &View<'_>, candidate: &NodeId, draft: &mut Draft) -> Option<Suspicion> {
-    let (stall, waiting) = if let Some(stall) = view.bad_disk(candidate) {
+    let (stall, wait_condition) = if let Some(stall) = view.disk_stall(candidate) {
         (view.time_in_phase() >= APPLYING_MAX).then_some((stall, Wait::CandidateDisk(stall)))?
     } else {
-        let stall = view.hangs(candidate)?;
-        (view.answer_age(candidate)? > STUCK_MAX).then_some((stall, Wait::CandidateServer(stall)))?
+        let stall = view.server_hang(candidate)?;
+        (view.response_age(candidate)? > PROMOTION_STUCK_MAX).then_some((stall, Wait::CandidateServer(stall)))?
     };
-    let is_ready = |(node, facts): &(&NodeId, &ServerFacts)| readiness(view, node, facts) == Readiness::Soon;
+    let is_ready = |(node, facts): &(&NodeId, &ServerFacts)| readiness(view, node, facts) == Readiness::Ready;
     if alternatives(view).iter().any(is_ready) {
         let evidence = vec![Evidence::new(candidate, stall)];
-        return Some(Suspicion::new(Cause::CandidateLost, evidence, view.seen.phase_since));
+        return Some(Suspicion::new(
+            Cause::CandidateLost,
+            evidence,
+            view.observed.phase_since,
+        ));
     }
-    draft.hold(Action::Opening(view.epoch(), candidate), waiting, None);
+    draft.wait_for(Action::Opening(view.epoch(), candidate), wait_condition, None);
     None
 }
 
 /// The candidate needs long to apply its relay log, and an equally advanced node is ready.
 fn slow_to_apply(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut Draft) -> Option<Suspicion> {
-    let held = facts(report).filter(|facts| !facts.applied.covers(&view.state.required))?;
-    let slow = matches!(
-        readiness(view, candidate, held),
+    let candidate_facts = facts(report).filter(|facts| !facts.applied.covers(&view.state.required))?;
+    let is_slow = matches!(
+        readiness(view, candidate, candidate_facts),
         Readiness::Applying(_) | Readiness::ApplierStopped | Readiness::ApplierFailed
     );
-    if !slow || view.time_in_phase() < APPLYING_MAX {
+    if !is_slow || view.time_in_phase() < APPLYING_MAX {
         return None;
     }
-    let waits = obstacle(view, candidate, held)?;
-    let ready = alternatives(view)
+    let promotion_blocked = obstacle(view, candidate, candidate_facts)?;
+    let ready_alternative = alternatives(view)
         .into_iter()
-        .find(|(node, facts)| readiness(view, node, facts) == Readiness::Soon);
-    let Some((other, theirs)) = ready else {
-        draft.hold(
+        .find(|(node, facts)| readiness(view, node, facts) == Readiness::Ready);
+    let Some((alternative, alternative_facts)) = ready_alternative else {
+        draft.wait_for(
             Action::OpeningElsewhere(view.epoch(), candidate),
-            Wait::ReadyAlternative(waits),
+            Wait::ReadyAlternative(promotion_blocked),
             None,
         );
         return None;
     };
     let evidence = vec![
-        Evidence::new(candidate, Fact::SlowToApply(view.time_in_phase(), waits)),
-        Evidence::new(other, Fact::ReadyAlternative(&theirs.received)),
+        Evidence::new(candidate, Fact::SlowToApply(view.time_in_phase(), promotion_blocked)),
+        Evidence::new(alternative, Fact::ReadyAlternative(&alternative_facts.received)),
     ];
-    Some(Suspicion::new(Cause::CandidateLost, evidence, view.seen.phase_since))
+    Some(Suspicion::new(
+        Cause::CandidateLost,
+        evidence,
+        view.observed.phase_since,
+    ))
 }
 
 /// The candidate's promotion keeps failing. Another node is tried unless it already failed for the same reason. If
@@ -164,24 +176,32 @@ fn promotion_failing(
     let Progress::Stuck { epoch, why } = &report.progress else {
         return None;
     };
-    let applies = facts(report).is_some_and(|facts| !facts.applied.covers(&view.state.required) && facts.applier);
-    if *epoch != view.epoch() || view.time_in_phase() <= STUCK_MAX || applies {
+    let is_applying = facts(report).is_some_and(|facts| !facts.applied.covers(&view.state.required) && facts.applier);
+    if *epoch != view.epoch() || view.time_in_phase() <= PROMOTION_STUCK_MAX || is_applying {
         return None;
     }
-    let failed = |node: &NodeId| {
-        let failure = view.seen.failures.get(node);
+    let failed_with_same_cause = |node: &NodeId| {
+        let failure = view.observed.failures.get(node);
         failure.is_some_and(|failure| failure.has_same_cause(why) && failure.epoch < view.epoch())
     };
-    let others = alternatives(view);
-    let soon = |node: &NodeId, facts| matches!(readiness(view, node, facts), Readiness::Soon | Readiness::FailedBefore);
-    let another = others.iter().any(|(node, facts)| soon(node, facts) && !failed(node));
-    let should_retry = others.is_empty() && !failed(candidate) && missing_privilege(report).is_none();
-    if another || should_retry {
+    let alternative_nodes = alternatives(view);
+    let is_ready =
+        |node: &NodeId, facts| matches!(readiness(view, node, facts), Readiness::Ready | Readiness::FailedBefore);
+    let has_untried_alternative = alternative_nodes
+        .iter()
+        .any(|(node, facts)| is_ready(node, facts) && !failed_with_same_cause(node));
+    let should_retry =
+        alternative_nodes.is_empty() && !failed_with_same_cause(candidate) && missing_privilege(report).is_none();
+    if has_untried_alternative || should_retry {
         let fact = Fact::PromotionFailing(view.time_in_phase(), why);
         let evidence = vec![Evidence::new(candidate, fact)];
-        return Some(Suspicion::new(Cause::CandidateLost, evidence, view.seen.phase_since));
+        return Some(Suspicion::new(
+            Cause::CandidateLost,
+            evidence,
+            view.observed.phase_since,
+        ));
     }
-    draft.hold(
+    draft.wait_for(
         Action::Opening(view.epoch(), candidate),
         match missing_privilege(report) {
             Some(finding) => Wait::PromotionPrivilege(why, finding),

@@ -14,7 +14,7 @@ use super::view::{View, facts};
 /// The next step for a node that should become a replica.
 pub(crate) enum RejoinStep<'a> {
     /// It must first restart behind the boot gate.
-    Gate(Reason<'a>),
+    RestartBehindBootGate(Reason<'a>),
     Follow,
     /// It stays behind the boot gate until its major version matches the primary's.
     Outdated(VersionConflict<'a>),
@@ -24,18 +24,18 @@ pub(crate) enum RejoinStep<'a> {
 
 pub(crate) fn rejoin_step<'a>(view: &View<'a>, node: &'a NodeId, report: &'a AgentReport) -> RejoinStep<'a> {
     let Some(facts) = facts(report) else {
-        return RejoinStep::Gate(match &report.server {
+        return RejoinStep::RestartBehindBootGate(match &report.server {
             ServerState::Down { exit: Some(exit) } => Reason::RestartsAfterExit(exit),
             _ => Reason::StartsReadOnly,
         });
     };
-    let replicates = matches!(report.progress, Progress::Following { .. });
+    let is_following = matches!(report.progress, Progress::Following { .. });
     // Until it is fenced, a former primary may have a tail that is truncated at restart, so its errant GTIDs are not
     // final.
-    if report.fenced < view.epoch() && !replicates {
-        return RejoinStep::Gate(Reason::NotFenced(view.epoch()));
+    if report.fenced < view.epoch() && !is_following {
+        return RejoinStep::RestartBehindBootGate(Reason::NotFenced(view.epoch()));
     }
-    if let Some(gtid) = view.errant(facts).first() {
+    if let Some(gtid) = view.errant_gtids(facts).first() {
         return RejoinStep::Diverged(Divergence::Errant(node, *gtid));
     }
     if let Some(why) = outdated(view, node) {
@@ -59,7 +59,7 @@ pub(crate) fn diverged<'a>(view: &View<'a>, node: &'a NodeId) -> Option<Divergen
     let facts = facts(report);
     match rejoin_step(view, node, report) {
         RejoinStep::Diverged(why) => Some(why),
-        RejoinStep::Gate(_) | RejoinStep::Outdated(_) => None,
+        RejoinStep::RestartBehindBootGate(_) | RejoinStep::Outdated(_) => None,
         RejoinStep::Follow => facts.and_then(|facts| local_change(node, facts).or_else(|| apply_failure(node, facts))),
     }
 }

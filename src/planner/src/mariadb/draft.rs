@@ -42,7 +42,7 @@ impl Draft {
     }
 
     /// Records a deferred action with its condition and deadline.
-    pub(crate) fn hold(&mut self, what: Action<'_>, waiting_for: Wait<'_>, until: Option<Moment>) {
+    pub(crate) fn wait_for(&mut self, what: Action<'_>, waiting_for: Wait<'_>, until: Option<Moment>) {
         self.held_back.push(HeldBack {
             what: what.into(),
             waiting_for: waiting_for.into(),

@@ -17,18 +17,18 @@ use super::maintenance::delays_election;
 use super::proof::SafetyProof;
 use super::proof_kind::ProofKind;
 use super::rank::rank;
-use super::readiness::{is_delayed, is_sound, obstacle, readiness};
+use super::readiness::{has_intact_data, is_delayed, obstacle, readiness};
 use super::recovered::sole_candidate_in_pause;
 use super::safe::{check_safe, safety_proofs};
 use super::versions::older;
-use super::view::{View, facts, revoked};
+use super::view::{View, facts, is_revoked_for};
 
 /// A node with a local change is elected only as a last resort, after waiting this long for nodes that have not
 /// reported.
 const LAST_RESORT_AFTER: Duration = Duration::from_secs(30);
 
 /// The first election waits this long for all declared nodes, so that the preferred one can win.
-const FIRST_WAIT: Duration = Duration::from_secs(2);
+const FIRST_ELECTION_WAIT: Duration = Duration::from_secs(2);
 
 struct Candidate<'a> {
     node: &'a NodeId,
@@ -39,12 +39,12 @@ struct Candidate<'a> {
 /// Proposes an election if one is safe; otherwise records the missing conditions.
 pub(crate) fn elect(view: &View<'_>, draft: &mut Draft) {
     let proofs = safety_proofs(view);
-    let mut unfit = Vec::new();
+    let mut rejections = Vec::new();
     let mut candidates = Vec::new();
     for node in view.spec.nodes.keys().filter(|node| is_allowed(view, node)) {
         let mut why = None;
         let found = proofs
-            .holding
+            .valid
             .iter()
             .find_map(|proof| match check_safe(view, node, proof) {
                 Ok(facts) => Some(Candidate { node, facts, proof }),
@@ -55,25 +55,25 @@ pub(crate) fn elect(view: &View<'_>, draft: &mut Draft) {
             });
         match (found, why) {
             (Some(candidate), _) => candidates.push(candidate),
-            (None, Some(reason)) => unfit.push(reason),
+            (None, Some(reason)) => rejections.push(reason),
             (None, None) => {}
         }
     }
-    exclude_locally_changed(view, &mut candidates, &mut unfit);
+    exclude_locally_changed(view, &mut candidates, &mut rejections);
     candidates.sort_by_key(|candidate| rank(view, candidate.node, candidate.facts));
     if waits_for_ready_candidate(view, &candidates, draft) {
         return;
     }
     let Some(best) = candidates.first() else {
-        let mut waiting = if proofs.holding.is_empty() {
+        let mut waiting = if proofs.valid.is_empty() {
             Wait::SafetyProof(proofs.missing)
         } else {
-            Wait::EligibleCandidate(unfit)
+            Wait::EligibleCandidate(rejections)
         };
         if sole_candidate_in_pause(view).is_some() {
             waiting = Wait::OrResume(Box::new(waiting));
         }
-        draft.hold(Action::Election(view.epoch()), waiting, None);
+        draft.wait_for(Action::Election(view.epoch()), waiting, None);
         return;
     };
     if waits_for_all_nodes(view, best, &candidates, draft) || delays_election(view, best.node, draft) {
@@ -81,7 +81,7 @@ pub(crate) fn elect(view: &View<'_>, draft: &mut Draft) {
     }
     let ack_set = next_ack_set(view, best);
     if ack_set.is_empty() && !view.allows_unprotected() {
-        draft.hold(Action::ElectionOf(best.node, view.epoch()), Wait::Acknowledger, None);
+        draft.wait_for(Action::ElectionOf(best.node, view.epoch()), Wait::Acknowledger, None);
         return;
     }
     propose(view, best, ack_set, draft);
@@ -89,18 +89,22 @@ pub(crate) fn elect(view: &View<'_>, draft: &mut Draft) {
 
 /// Removes candidates with a local change, unless no other is left. In that case the other nodes are rebuilt from the
 /// winner ([`super::open`]).
-fn exclude_locally_changed<'a>(view: &View<'_>, candidates: &mut Vec<Candidate<'a>>, unfit: &mut Vec<Unelectable<'a>>) {
-    let sound = candidates.iter().any(|candidate| is_sound(candidate.facts));
-    let settled = view.spec.nodes.keys().all(|node| {
-        view.fresh(node)
-            .is_some_and(|report| revoked(report, view.epoch()) && facts(report).is_some())
+fn exclude_locally_changed<'a>(
+    view: &View<'_>,
+    candidates: &mut Vec<Candidate<'a>>,
+    rejections: &mut Vec<Unelectable<'a>>,
+) {
+    let has_intact_candidate = candidates.iter().any(|candidate| has_intact_data(candidate.facts));
+    let all_revoked = view.spec.nodes.keys().all(|node| {
+        view.fresh_report(node)
+            .is_some_and(|report| is_revoked_for(report, view.epoch()) && facts(report).is_some())
     });
-    if !sound && (settled || view.time_in_phase() >= LAST_RESORT_AFTER) {
+    if !has_intact_candidate && (all_revoked || view.time_in_phase() >= LAST_RESORT_AFTER) {
         return;
     }
     candidates.retain(|candidate| match &candidate.facts.local_change {
         Some(local_change) => {
-            unfit.push(Unelectable::LocalChange(candidate.node, local_change));
+            rejections.push(Unelectable::LocalChange(candidate.node, local_change));
             false
         }
         None => true,
@@ -114,7 +118,7 @@ fn is_allowed(view: &View<'_>, node: &NodeId) -> bool {
         view.state
             .deposed
             .as_ref()
-            .and_then(|old| view.fresh(old))
+            .and_then(|old| view.fresh_report(old))
             .is_some_and(|report| matches!(report.progress, Progress::Frozen { .. }))
     };
     if let Some(only) = sole_candidate_in_pause(view) {
@@ -141,7 +145,7 @@ fn waits_for_ready_candidate(view: &View<'_>, candidates: &[Candidate<'_>], draf
         .iter()
         .filter_map(|candidate| obstacle(view, candidate.node, candidate.facts));
 
-    draft.hold(
+    draft.wait_for(
         Action::ElectionOfFirstReady(view.epoch()),
         Wait::ReadyCandidate(waiting.collect()),
         None,
@@ -151,39 +155,40 @@ fn waits_for_ready_candidate(view: &View<'_>, candidates: &[Candidate<'_>], draf
 
 /// Whether the first election still waits for a declared node.
 fn waits_for_all_nodes(view: &View<'_>, best: &Candidate<'_>, candidates: &[Candidate<'_>], draft: &mut Draft) -> bool {
-    let waits = matches!(best.proof.kind, ProofKind::Pristine | ProofKind::Seeded)
+    let should_wait = matches!(best.proof.kind, ProofKind::Pristine | ProofKind::Seeded)
         && candidates.len() < view.spec.nodes.values().filter(|spec| spec.priority > 0).count()
-        && view.time_in_phase() < FIRST_WAIT;
-    if waits {
-        draft.hold(
+        && view.time_in_phase() < FIRST_ELECTION_WAIT;
+    if should_wait {
+        draft.wait_for(
             Action::FirstElection(best.node),
             Wait::AllDeclaredNodes,
-            Some(view.seen.phase_since.after(FIRST_WAIT)),
+            Some(view.observed.phase_since.after(FIRST_ELECTION_WAIT)),
         );
     }
-    waits
+    should_wait
 }
 
 /// The new ack set: the revoked nodes (in a switchover, also the replicating ones) that are on the candidate's history.
 /// A node without a final position is excluded, because it may prove to have more transactions, which the new term
 /// would make errant.
 fn next_ack_set(view: &View<'_>, best: &Candidate<'_>) -> BTreeMap<NodeId, Incarnation> {
-    let on_history = |facts: &ServerFacts| view.errant(facts).is_empty() && best.facts.received.covers(&facts.received);
+    let is_on_candidate_history =
+        |facts: &ServerFacts| view.errant_gtids(facts).is_empty() && best.facts.received.covers(&facts.received);
     let frozen = best.proof.kind == ProofKind::Frozen;
-    let ready = |report: &AgentReport| {
-        let in_place = revoked(report, view.epoch())
+    let can_be_member = |report: &AgentReport| {
+        let has_final_position = is_revoked_for(report, view.epoch())
             || (frozen && matches!(report.progress, Progress::Following { .. }) && report.vouch);
         // The seed is in no binlog, so an empty node could not replicate.
         let lacks_seed = view.state.seeded && report.pristine;
-        in_place && !lacks_seed && facts(report).is_some_and(on_history)
+        has_final_position && !lacks_seed && facts(report).is_some_and(is_on_candidate_history)
     };
     let others = || {
         view.spec
             .nodes
             .keys()
             .filter(|node| *node != best.node)
-            .filter_map(|node| view.fresh(node))
-            .filter(|report| view.known_directory(report))
+            .filter_map(|node| view.fresh_report(node))
+            .filter(|report| view.is_registered(report))
     };
     let members = |reports: Vec<&AgentReport>| {
         let member = |report: &AgentReport| (report.node.clone(), report.incarnation.clone());
@@ -191,17 +196,21 @@ fn next_ack_set(view: &View<'_>, best: &Candidate<'_>) -> BTreeMap<NodeId, Incar
     };
     let local_change = |report: &AgentReport| facts(report).is_some_and(|facts| facts.local_change.is_some());
     let older = |report: &AgentReport| older(view, &report.node, best.node).is_some();
-    let among = |fits: &dyn Fn(&AgentReport) -> bool| {
-        members(others().filter(|report| ready(report) && fits(report)).collect())
+    let members_matching = |predicate: &dyn Fn(&AgentReport) -> bool| {
+        members(
+            others()
+                .filter(|report| can_be_member(report) && predicate(report))
+                .collect(),
+        )
     };
-    let mut found = among(&|report| !local_change(report) && !older(report));
+    let mut found = members_matching(&|report| !local_change(report) && !older(report));
     // A node with an older version or a local change still stores received transactions safely, so it serves until a
     // better one joins.
     if found.is_empty() {
-        found = among(&|report| !local_change(report));
+        found = members_matching(&|report| !local_change(report));
     }
     if found.is_empty() {
-        found = among(&|_| true);
+        found = members_matching(&|_| true);
     }
     if found.is_empty() && frozen {
         // With two nodes, the frozen old primary acknowledges. It has nothing that its successor lacks.
@@ -225,7 +234,7 @@ fn propose(view: &View<'_>, best: &Candidate<'_>, ack_set: BTreeMap<NodeId, Inca
     };
     let mut evidence = best.proof.evidence.clone();
     evidence.push(Evidence::new(best.node, election.clone()));
-    let mut positions: BTreeMap<NodeId, GtidSet> = best.proof.floors.iter().cloned().collect();
+    let mut positions: BTreeMap<NodeId, GtidSet> = best.proof.min_positions.iter().cloned().collect();
     positions.insert(best.node.clone(), required.clone());
     draft.because(best.node, Reason::Elected(election));
     draft.change(Change::Elect {

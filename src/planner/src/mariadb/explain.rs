@@ -16,7 +16,7 @@ mod remedy;
 mod request;
 mod wait;
 
-pub(crate) use ackset::{AckSetChange, JoinWait, Joiner, RemovalCause};
+pub(crate) use ackset::{AckSetChange, JoinWait, JoiningReplica, RemovalCause};
 pub(crate) use action::Action;
 pub(crate) use blocked::{Blocked, Blocker, MissingReplica};
 pub(crate) use election::{FormingWait, MissingProof, NotRecovered, SeedProblem, Unelectable, UnknownPosition};
@@ -24,10 +24,10 @@ pub(crate) use evidence::{AbortCause, Election, EpochFact, Fact, SwitchoverCause
 pub(crate) use forecast::{Caveat, Forecast, ForecastNote, Isolation, LogBehind, LogEnd, NoSuccessor};
 pub(crate) use node::{Divergence, NodeNote, Obstacle, Partition, Stall, VersionConflict};
 pub(crate) use reason::Reason;
-pub(crate) use rebuild::{CancelCause, ProofDependency, RebuildCause, RebuildWait, UnfitSource};
+pub(crate) use rebuild::{CancelCause, IneligibleSource, ProofDependency, RebuildCause, RebuildWait};
 pub(crate) use remedy::{
-    DiskRemedy, Failover, FreeSpace, Remedy, ReplicaRepair, ReplicaReturn, RunUnprotected, Shortcuts, StartNode,
+    DiskRemedy, Failover, FreeSpace, QuickFixes, Remedy, ReplicaRecovery, ReplicaRepair, RunUnprotected, StartNode,
     WritesAtRisk,
 };
-pub(crate) use request::{MaintenanceEffect, NoStandaloneSource, Refusal, UnfitTarget};
+pub(crate) use request::{IneligibleTarget, MaintenanceEffect, NoStandaloneSource, Refusal};
 pub(crate) use wait::Wait;

@@ -12,10 +12,10 @@ use quorate_model::{FindingCode, NodeId};
 use super::explain::{Caveat, Forecast, ForecastNote, Isolation, NoSuccessor};
 use super::proof::SafetyProof;
 use super::rank::rank;
-use super::reachability::{partition_between, unreachable};
-use super::readiness::{Readiness, apply_time, is_sound, obstacle, readiness};
+use super::reachability::{partition_between, router_connect_error};
+use super::readiness::{Readiness, apply_time, has_intact_data, obstacle, readiness};
 use super::safe::safety_proofs;
-use super::stream::cannot_attach;
+use super::stream::replication_setup_error;
 use super::view::{View, facts};
 
 /// How long a silent primary or hung server gets to recover, before a node with a local change may replace it or a
@@ -24,11 +24,11 @@ const RECOVERY_WAIT: Duration = Duration::from_secs(10);
 
 /// The expected successor, or why there is none. There is none during a pause.
 pub(crate) fn forecast<'a>(view: &View<'a>) -> Forecast<'a> {
-    let able = account_for_failures(view, account_for_partitions(view, base_forecast(view)));
+    let unpaused = account_for_failures(view, account_for_partitions(view, base_forecast(view)));
     let Some(pause) = &view.state.paused else {
-        return able;
+        return unpaused;
     };
-    let (by, then) = (pause.by.as_str(), Box::new(able.note));
+    let (by, then) = (pause.by.as_str(), Box::new(unpaused.note));
     let note = match pause.until {
         Some(_) => ForecastNote::PausedUntilDeadline(by, then),
         None => ForecastNote::PausedUntilResume(by, then),
@@ -36,7 +36,7 @@ pub(crate) fn forecast<'a>(view: &View<'a>) -> Forecast<'a> {
     Forecast {
         successor: None,
         note,
-        ..able
+        ..unpaused
     }
 }
 
@@ -66,8 +66,8 @@ fn failed_with_same_error<'a>(view: &View<'a>, node: &'a NodeId) -> Option<Forec
         .primary
         .as_ref()
         .filter(|_| view.state.phase == Phase::Elected)?;
-    let failure = view.seen.failures.get(node)?;
-    matches!(&view.fresh(elected)?.progress, Progress::Stuck { why, .. } if failure.has_same_cause(why))
+    let failure = view.observed.failures.get(node)?;
+    matches!(&view.fresh_report(elected)?.progress, Progress::Stuck { why, .. } if failure.has_same_cause(why))
         .then_some(ForecastNote::FailedWithSameError(node, &failure.why))
 }
 
@@ -75,24 +75,24 @@ fn failed_with_same_error<'a>(view: &View<'a>, node: &'a NodeId) -> Option<Forec
 /// acknowledgement.
 fn account_for_partitions<'a>(view: &View<'a>, base_forecast: Forecast<'a>) -> Forecast<'a> {
     let isolation = |node: &'a NodeId| {
-        let witnesses = view.others().filter(|other| {
-            *other != node && (available_facts(view, other).is_some() || is_back_after_restart(view, other))
+        let acknowledgers = view.non_primaries().filter(|other| {
+            *other != node && (available_facts(view, other).is_some() || recovers_by_restart(view, other))
         });
-        let blocker = |witness: &'a NodeId| match partition_between(view, witness, node) {
+        let blocker = |acknowledger: &'a NodeId| match partition_between(view, acknowledger, node) {
             Some(why) => Some(Isolation::Partitioned(why)),
             // Its orders fail only because it hangs, and the failover restarts it.
-            None if is_back_after_restart(view, witness) => None,
-            None => cannot_attach(view, witness).map(|why| Isolation::CannotAttach(witness, why)),
+            None if recovers_by_restart(view, acknowledger) => None,
+            None => replication_setup_error(view, acknowledger).map(|why| Isolation::CannotAttach(acknowledger, why)),
         };
-        let cuts: Option<Vec<Isolation<'a>>> = witnesses.map(blocker).collect();
-        cuts?.pop().filter(|_| !view.allows_unprotected())
+        let isolations: Option<Vec<Isolation<'a>>> = acknowledgers.map(blocker).collect();
+        isolations?.pop().filter(|_| !view.allows_unprotected())
     };
     let Some(why) = base_forecast.successor.and_then(isolation) else {
         return base_forecast;
     };
     let next = alternatives(view)
         .into_iter()
-        .find(|(node, _)| isolation(node).is_none() && cannot_attach(view, node).is_none());
+        .find(|(node, _)| isolation(node).is_none() && replication_setup_error(view, node).is_none());
     let note = match next {
         Some((node, _)) => ForecastNote::TakesOverAfterRetry(node, why),
         None => ForecastNote::SuccessorIsolated(why),
@@ -108,8 +108,12 @@ fn account_for_partitions<'a>(view: &View<'a>, base_forecast: Forecast<'a>) -> F
 
 /// The forecast without regard to pauses, network partitions and failed promotions.
 pub(crate) fn base_forecast<'a>(view: &View<'a>) -> Forecast<'a> {
-    let silence_threshold = view.state.primary.as_ref().map(|primary| view.threshold(primary));
-    let restarted = view.others().find(|node| is_back_after_restart(view, node));
+    let silence_threshold = view
+        .state
+        .primary
+        .as_ref()
+        .map(|primary| view.silence_threshold(primary));
+    let restarted = view.non_primaries().find(|node| recovers_by_restart(view, node));
     let found = match (successor(view, false), restarted) {
         (Err(_), Some(hung)) => best(view, false).map(|best| (best, Some(hung))),
         (found, _) => found.map(|best| (best, None)),
@@ -143,9 +147,9 @@ fn caveats<'a>(view: &View<'a>, node: &'a NodeId, facts: &'a ServerFacts, hung: 
     let caveats = [
         hung.map(Caveat::AcknowledgerHangs),
         obstacle(view, node, facts).map(Caveat::NotReady),
-        stopped_witness(view, node).map(|(witness, error)| Caveat::AcknowledgerStopped(witness, error)),
+        stopped_acknowledger(view, node).map(|(acknowledger, error)| Caveat::AcknowledgerStopped(acknowledger, error)),
         altered.map(Caveat::OwnTableAltered),
-        unreachable(view, node).map(Caveat::UnreachableForRouters),
+        router_connect_error(view, node).map(Caveat::UnreachableForRouters),
         facts.local_change.as_deref().map(Caveat::LocalChange),
     ];
     caveats.into_iter().flatten().collect()
@@ -153,10 +157,10 @@ fn caveats<'a>(view: &View<'a>, node: &'a NodeId, facts: &'a ServerFacts, hung: 
 
 /// A replica and its error, if every replica that could acknowledge for `successor` has stopped receiving. The
 /// successor's binlog may also lack the transactions that they need.
-fn stopped_witness<'a>(view: &View<'a>, successor: &NodeId) -> Option<(&'a NodeId, &'a ReplicationError)> {
-    let others = view.others().filter(|other| *other != successor);
-    let witnesses = others.filter_map(|other| Some((other, available_facts(view, other)?)));
-    let errors = witnesses.map(|(other, facts)| {
+fn stopped_acknowledger<'a>(view: &View<'a>, successor: &NodeId) -> Option<(&'a NodeId, &'a ReplicationError)> {
+    let others = view.non_primaries().filter(|other| *other != successor);
+    let acknowledgers = others.filter_map(|other| Some((other, available_facts(view, other)?)));
+    let errors = acknowledgers.map(|(other, facts)| {
         let error = facts.replication_error.as_ref()?;
         (facts.io == IoThread::No).then_some((other, error))
     });
@@ -170,14 +174,14 @@ fn stopped_witness<'a>(view: &View<'a>, successor: &NodeId) -> Option<(&'a NodeI
 /// replica.
 pub(crate) fn no_successor_reason<'a>(view: &View<'a>) -> Option<NoSuccessor<'a>> {
     let elected = view.state.phase == Phase::Elected;
-    let found = if returns_as_replica(view) {
+    let found = if has_restartable_hung_server(view) {
         best(view, elected)
     } else {
         successor(view, elected)
     };
     match found {
         Err(why) => Some(why),
-        Ok((node, facts)) if !elected && facts.local_change.is_some() && !is_away(view) => {
+        Ok((node, facts)) if !elected && facts.local_change.is_some() && !is_primary_long_silent(view) => {
             Some(NoSuccessor::OnlyLocallyChanged(node))
         }
         // Even the best candidate could not finish its promotion, and the primary may still be alive.
@@ -193,58 +197,58 @@ pub(crate) fn no_successor_reason<'a>(view: &View<'a>) -> Option<NoSuccessor<'a>
 
 /// Whether a server has hung for long while its agent runs. The next epoch restarts it, and it can then acknowledge. A
 /// short stall is waited out, because crash recovery can take longer.
-fn returns_as_replica(view: &View<'_>) -> bool {
+fn has_restartable_hung_server(view: &View<'_>) -> bool {
     let mut nodes = view.spec.nodes.keys();
     nodes.any(|node| is_restartable(view, node, RECOVERY_WAIT))
 }
 
 /// Whether a failover would restart this hung server, so that it could acknowledge. The forecast assumes that the hang
 /// persists.
-fn is_back_after_restart(view: &View<'_>, node: &NodeId) -> bool {
+fn recovers_by_restart(view: &View<'_>, node: &NodeId) -> bool {
     is_restartable(view, node, Duration::ZERO) && consistent_facts(view, node).is_some()
 }
 
-/// Whether a server has hung for longer than `least`, and nothing else is wrong with its machine.
-fn is_restartable(view: &View<'_>, node: &NodeId, least: Duration) -> bool {
-    let hangs = view.hangs(node).is_some() && view.answer_age(node) > Some(least);
-    hangs && view.bad_disk(node).is_none()
+/// Whether a server has hung for longer than `min_hang`, and nothing else is wrong with its machine.
+fn is_restartable(view: &View<'_>, node: &NodeId, min_hang: Duration) -> bool {
+    let is_hung = view.server_hang(node).is_some() && view.response_age(node) > Some(min_hang);
+    is_hung && view.disk_stall(node).is_none()
 }
 
 /// Whether the primary has been silent for longer than `RECOVERY_WAIT`.
-fn is_away(view: &View<'_>) -> bool {
+fn is_primary_long_silent(view: &View<'_>) -> bool {
     let primary = view.state.primary.as_ref();
     primary.is_none_or(|primary| view.silence(primary) > RECOVERY_WAIT)
 }
 
 /// The nodes that could replace the elected candidate, best first.
 pub(crate) fn alternatives<'a>(view: &View<'a>) -> Vec<(&'a NodeId, &'a ServerFacts)> {
-    let mut fit = successors(view, false).unwrap_or_default();
-    fit.retain(|(_, facts)| facts.local_change.is_none());
-    fit
+    let mut eligible = successors(view, false).unwrap_or_default();
+    eligible.retain(|(_, facts)| facts.local_change.is_none());
+    eligible
 }
 
 /// The nodes that may take part in the next epoch.
 fn participants<'a>(view: &View<'a>, include_primary: bool) -> impl Iterator<Item = &'a NodeId> {
-    view.others()
+    view.non_primaries()
         .chain(view.state.primary.iter().filter(move |_| include_primary))
 }
 
 /// The best candidate for the next epoch, whether or not a replica could acknowledge its writes.
 fn best<'a>(view: &View<'a>, include_primary: bool) -> Result<(&'a NodeId, &'a ServerFacts), NoSuccessor<'a>> {
-    let full = |node| Some(NoSuccessor::NoWritableCandidate(node, view.bad_disk(node)?));
+    let disk_stall_reason = |node| Some(NoSuccessor::NoWritableCandidate(node, view.disk_stall(node)?));
     let first = successors(view, include_primary)?.first().copied();
     first.ok_or_else(|| {
         participants(view, include_primary)
-            .find_map(full)
+            .find_map(disk_stall_reason)
             .unwrap_or(NoSuccessor::NoCandidate)
     })
 }
 
 fn successor<'a>(view: &View<'a>, include_primary: bool) -> Result<(&'a NodeId, &'a ServerFacts), NoSuccessor<'a>> {
     let best = best(view, include_primary)?;
-    let witness =
+    let acknowledger =
         participants(view, include_primary).any(|node| node != best.0 && available_facts(view, node).is_some());
-    if !witness && !view.allows_unprotected() {
+    if !acknowledger && !view.allows_unprotected() {
         return Err(NoSuccessor::NoAcknowledger(best.0));
     }
     Ok(best)
@@ -261,45 +265,49 @@ fn successors<'a>(
     if view.state.ack_set.is_empty() {
         return Err(NoSuccessor::AckSetEmpty);
     }
-    let mut floors = Vec::new();
+    let mut min_positions = Vec::new();
     for member in view.state.ack_set.keys() {
-        floors.push(vouching_member(view, member).map(|facts| &facts.received)?);
+        min_positions.push(vouching_member(view, member).map(|facts| &facts.received)?);
     }
-    let mut fit: Vec<(&NodeId, &ServerFacts)> = participants(view, include_primary)
+    let mut eligible: Vec<(&NodeId, &ServerFacts)> = participants(view, include_primary)
         .filter(|node| view.spec.nodes.get(*node).is_some_and(|spec| spec.priority > 0))
         .filter_map(|node| Some((node, available_facts(view, node)?)))
-        .filter(|(_, facts)| floors.iter().all(|floor| facts.received.covers(floor)))
+        .filter(|(_, facts)| {
+            min_positions
+                .iter()
+                .all(|min_position| facts.received.covers(min_position))
+        })
         .filter(|(_, facts)| facts.received.covers(&view.state.required))
         .collect();
     // A node with a local change is only a last resort. The other nodes are then rebuilt from it.
-    if fit.iter().any(|(_, facts)| is_sound(facts)) {
-        fit.retain(|(_, facts)| facts.local_change.is_none());
+    if eligible.iter().any(|(_, facts)| has_intact_data(facts)) {
+        eligible.retain(|(_, facts)| facts.local_change.is_none());
     }
-    fit.sort_by_key(|(node, facts)| rank(view, node, facts));
-    Ok(fit)
+    eligible.sort_by_key(|(node, facts)| rank(view, node, facts));
+    Ok(eligible)
 }
 
 /// The facts of a node that could be promoted or acknowledge now. That excludes a failed disk and a hung server.
 pub(crate) fn available_facts<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
-    consistent_facts(view, node).filter(|_| view.stuck(node).is_none())
+    consistent_facts(view, node).filter(|_| view.stall(node).is_none())
 }
 
 /// The facts of a reporting node whose directory is registered and has no errant transaction.
 fn consistent_facts<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
-    let report = view.fresh(node).filter(|report| view.known_directory(report))?;
-    facts(report).filter(|facts| view.errant(facts).is_empty())
+    let report = view.fresh_report(node).filter(|report| view.is_registered(report))?;
+    facts(report).filter(|facts| view.errant_gtids(facts).is_empty())
 }
 
 /// A member of the ack set that could be revoked and vouch now.
 fn vouching_member<'a>(view: &View<'a>, member: &'a NodeId) -> Result<&'a ServerFacts, NoSuccessor<'a>> {
     let report = view
-        .fresh(member)
+        .fresh_report(member)
         .ok_or_else(|| NoSuccessor::MemberSilent(member, view.silence(member)))?;
     if view.state.ack_set.get(member) != Some(&report.incarnation) {
         return Err(NoSuccessor::MemberDirectoryReplaced(member));
     }
     let facts = facts(report).ok_or(NoSuccessor::MemberDown(member))?;
-    if let Some(why) = view.hangs(member) {
+    if let Some(why) = view.server_hang(member) {
         return Err(NoSuccessor::MemberHangs(member, why));
     }
     if !report.vouch {
@@ -310,30 +318,35 @@ fn vouching_member<'a>(view: &View<'a>, member: &'a NodeId) -> Result<&'a Server
 
 /// The node that could become primary without a replica to acknowledge, when there is no working primary.
 pub(crate) fn standalone_candidate<'a>(view: &View<'a>) -> Result<&'a NodeId, NoSuccessor<'a>> {
-    let applies = |facts: &ServerFacts| facts.apply_failure.is_none() || facts.applied.covers(&facts.received);
-    let holds = |node: &&NodeId| {
-        let facts = view.fresh(node).and_then(facts);
+    let can_apply = |facts: &ServerFacts| facts.apply_failure.is_none() || facts.applied.covers(&facts.received);
+    let has_required = |node: &&NodeId| {
+        let facts = view.fresh_report(node).and_then(facts);
         facts.is_some_and(|facts| {
-            applies(facts) && view.errant(facts).is_empty() && facts.received.covers(&view.state.required)
+            can_apply(facts) && view.errant_gtids(facts).is_empty() && facts.received.covers(&view.state.required)
         })
     };
     let found = match view.state.phase {
         Phase::Forming => None,
         Phase::Revoking => {
-            let grounds = safety_proofs(view);
-            if grounds.holding.is_empty() {
-                return Err(NoSuccessor::NoSafetyProof(view.epoch(), grounds.missing));
+            let proofs = safety_proofs(view);
+            if proofs.valid.is_empty() {
+                return Err(NoSuccessor::NoSafetyProof(view.epoch(), proofs.missing));
             }
             // A crashed primary may have had more transactions than it has after its restart.
-            let reaches = |node: &&NodeId, proof: &SafetyProof| {
-                let facts = view.fresh(node).and_then(facts);
-                facts.is_some_and(|facts| proof.floors.iter().all(|(_, floor)| facts.received.covers(floor)))
+            let satisfies_proof = |node: &&NodeId, proof: &SafetyProof| {
+                let facts = view.fresh_report(node).and_then(facts);
+                facts.is_some_and(|facts| {
+                    proof
+                        .min_positions
+                        .iter()
+                        .all(|(_, min_position)| facts.received.covers(min_position))
+                })
             };
-            let mut holders = view.spec.nodes.keys().filter(holds);
-            holders.find(|node| grounds.holding.iter().any(|proof| reaches(node, proof)))
+            let mut candidates = view.spec.nodes.keys().filter(has_required);
+            candidates.find(|node| proofs.valid.iter().any(|proof| satisfies_proof(node, proof)))
         }
         Phase::Elected => match &view.state.primary {
-            Some(elected) if view.fresh(elected).is_none() => {
+            Some(elected) if view.fresh_report(elected).is_none() => {
                 return Err(NoSuccessor::ElectedSilent(elected, view.epoch()));
             }
             elected => elected.as_ref(),
@@ -342,7 +355,7 @@ pub(crate) fn standalone_candidate<'a>(view: &View<'a>) -> Result<&'a NodeId, No
         Phase::Open => successors(view, false)
             .unwrap_or_default()
             .iter()
-            .find(|(_, facts)| applies(facts))
+            .find(|(_, facts)| can_apply(facts))
             .map(|(node, _)| *node),
     };
     found.ok_or(NoSuccessor::NoneCanApply)

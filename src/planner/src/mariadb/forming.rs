@@ -24,11 +24,11 @@ pub(crate) fn form(view: &View<'_>, draft: &mut Draft) {
     let is_seeded = found != Ok(None);
     for node in view.spec.nodes.keys() {
         // Any other order would cancel a copy, for example while a new leader has no report from its source yet.
-        if view.report(node).is_some() && view.copying(node).is_none() && !draft.orders.contains_key(node) {
+        if view.report(node).is_some() && view.rebuild_progress(node).is_none() && !draft.orders.contains_key(node) {
             draft.order(node, Task::Revoke, Reason::AwaitsFirstPrimary);
         }
         match check_initial_state(view, node, is_seeded) {
-            Ok(seen) => evidence.push(seen),
+            Ok(initial_state) => evidence.push(initial_state),
             Err(why) => missing.push(why),
         }
     }
@@ -40,7 +40,7 @@ pub(crate) fn form(view: &View<'_>, draft: &mut Draft) {
         missing.push(FormingWait::SingleNode);
     }
     if !missing.is_empty() {
-        draft.hold(Action::FirstPrimary, Wait::Forming(missing), None);
+        draft.wait_for(Action::FirstPrimary, Wait::Forming(missing), None);
         return;
     }
     let reason = if is_seeded {
@@ -57,7 +57,7 @@ pub(crate) fn form(view: &View<'_>, draft: &mut Draft) {
 }
 
 fn check_initial_state<'a>(view: &View<'a>, node: &'a NodeId, is_seeded: bool) -> Result<Evidence, FormingWait<'a>> {
-    let Some(report) = view.fresh(node) else {
+    let Some(report) = view.fresh_report(node) else {
         return Err(if view.report(node).is_some() {
             FormingWait::Silent(node, view.silence(node))
         } else {
@@ -71,10 +71,10 @@ fn check_initial_state<'a>(view: &View<'a>, node: &'a NodeId, is_seeded: bool) -
         return Err(FormingWait::ServerStart(node));
     };
     let is_empty = report.pristine && facts.binlog_state.is_empty() && facts.applied.is_empty();
-    if !is_empty && seed::held_by(view, node).is_none() {
+    if !is_empty && seed::seed_of(view, node).is_none() {
         return Err(FormingWait::UnexpectedData(node, &facts.applied));
     }
-    if !view.known_directory(report) {
+    if !view.is_registered(report) {
         return Err(FormingWait::Registration(node));
     }
     let fact = if is_empty {

@@ -11,7 +11,9 @@ use quorate_model::{Cause, Change, NodeId, legacy};
 
 use super::draft::Draft;
 use super::explain::{Action, EpochFact, Reason, SwitchoverCause, Wait};
-use super::reachability::{UNREACHABLE_GRACE, is_reachable_alternative, silent_router, unreachable, unreachable_since};
+use super::reachability::{
+    UNREACHABLE_GRACE, is_reachable_alternative, router_connect_error, silent_router, unreachable_since,
+};
 use super::switchover::precheck;
 use super::versions::{older, outdated};
 use super::view::View;
@@ -25,18 +27,18 @@ pub(crate) fn on_planned_stop(view: &View<'_>, draft: &mut Draft) {
     let Some(primary) = view.state.primary.as_ref() else {
         return;
     };
-    if !view.fresh(primary).is_some_and(|report| report.wants_handover) {
+    if !view.fresh_report(primary).is_some_and(|report| report.wants_handover) {
         return;
     }
     let what = Action::HandoverOnStop(primary);
     if view.state.paused.is_some() {
-        draft.hold(what, Wait::Resume, None);
+        draft.wait_for(what, Wait::Resume, None);
         return;
     }
     match precheck(view, None) {
         // A target that is also stopping would need another switchover at once.
         Ok(target) if view.report(target).is_some_and(|report| report.wants_handover) => {
-            draft.hold(what, Wait::SuccessorThatStays, None);
+            draft.wait_for(what, Wait::SuccessorNotStopping, None);
         }
         Ok(target) => {
             let why = EpochFact::PrimaryStopping { primary, target };
@@ -50,7 +52,7 @@ pub(crate) fn on_planned_stop(view: &View<'_>, draft: &mut Draft) {
                 evidence: vec![Evidence::new(primary, why)],
             });
         }
-        Err(refused) => draft.hold(what, Wait::SwitchoverPrecheck(refused), None),
+        Err(refused) => draft.wait_for(what, Wait::SwitchoverPrecheck(refused), None),
     }
 }
 
@@ -60,20 +62,20 @@ pub(crate) fn to_older_version(view: &View<'_>, draft: &mut Draft) {
     let Some(primary) = view.state.primary.as_ref().filter(|_| view.state.paused.is_none()) else {
         return;
     };
-    if view.fresh(primary).is_none_or(|report| report.wants_handover) {
+    if view.fresh_report(primary).is_none_or(|report| report.wants_handover) {
         return;
     }
     let operation = view.state.operation.as_ref().map(|operation| &operation.cause);
     if operation.is_none_or(|cause| matches!(cause, Cause::Switchover { .. })) {
         return;
     }
-    let follows = |node: &&NodeId| older(view, node, primary).is_some() && outdated(view, node).is_none();
-    let Some(target) = view.state.ack_set.keys().find(follows) else {
+    let is_older_replica = |node: &&NodeId| older(view, node, primary).is_some() && outdated(view, node).is_none();
+    let Some(target) = view.state.ack_set.keys().find(is_older_replica) else {
         return;
     };
-    let leaving = view.report(target).is_none_or(|report| report.wants_handover);
-    let is_cut_off = unreachable(view, primary).is_some() && !is_reachable_alternative(view, target);
-    if leaving || is_cut_off || precheck(view, Some(target)).is_err() {
+    let is_stopping = view.report(target).is_none_or(|report| report.wants_handover);
+    let is_cut_off = router_connect_error(view, primary).is_some() && !is_reachable_alternative(view, target);
+    if is_stopping || is_cut_off || precheck(view, Some(target)).is_err() {
         return;
     }
     let why = EpochFact::OlderReplicaCaughtUp { target, primary };
@@ -105,16 +107,16 @@ pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
             let what = Action::HandoverDespiteSilentRouter(primary);
             let grace_period = view.policy().router_patience;
             let waiting = Wait::SilentRouter(router, grace_period);
-            draft.hold(what, waiting, None);
+            draft.wait_for(what, waiting, None);
         }
         return;
     };
     let why = SwitchoverCause::Unreachable(primary);
     let code = EvidenceCode::PrimaryUnreachable;
-    let again = view.state.history.back().is_some_and(|epoch| {
+    let is_repeat = view.state.history.back().is_some_and(|epoch| {
         matches!(epoch.cause, Cause::Switchover { .. }) && epoch.evidence.iter().any(|it| it.code() == Some(code))
     });
-    let grace_period = if again {
+    let grace_period = if is_repeat {
         REPEAT_UNREACHABLE_WAIT
     } else {
         UNREACHABLE_GRACE
@@ -122,18 +124,18 @@ pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
     let due = since.after(grace_period);
     let what = Action::HandoverToReachable(primary);
     let target = precheck(view, None).map(|best| {
-        let eligible = view.others().filter(|node| precheck(view, Some(node)).is_ok());
+        let eligible = view.non_primaries().filter(|node| precheck(view, Some(node)).is_ok());
         once(best)
             .chain(eligible)
             .find(|node| is_reachable_alternative(view, node))
     });
     match target {
-        _ if view.state.paused.is_some() => draft.hold(what, Wait::Resume, None),
-        Err(refused) => draft.hold(what, Wait::SwitchoverPrecheck(refused), None),
-        Ok(None) => draft.hold(what, Wait::ReachableReplica, None),
-        Ok(_) if view.now < due => draft.hold(what, Wait::TransientFaultGrace, Some(due)),
+        _ if view.state.paused.is_some() => draft.wait_for(what, Wait::Resume, None),
+        Err(refused) => draft.wait_for(what, Wait::SwitchoverPrecheck(refused), None),
+        Ok(None) => draft.wait_for(what, Wait::ReachableReplica, None),
+        Ok(_) if view.now < due => draft.wait_for(what, Wait::TransientFaultGrace, Some(due)),
         Ok(Some(target)) => {
-            let fact = EpochFact::PrimaryUnreachable(primary, unreachable(view, primary).unwrap_or_default());
+            let fact = EpochFact::PrimaryUnreachable(primary, router_connect_error(view, primary).unwrap_or_default());
             draft.because(primary, Reason::HandsOver(fact, target));
             draft.change(Change::Begin {
                 epoch: view.epoch().next(),

@@ -5,7 +5,7 @@ use quorate_model::{Moment, NodeId};
 
 use super::explain::Refusal;
 use super::refused::Refused;
-use super::remediation::{is_lost, keeps_its_directory, most_advanced};
+use super::remediation::{has_cancellable_rebuild, is_lost, most_advanced};
 use super::service;
 use super::view::{View, facts};
 
@@ -13,7 +13,7 @@ use super::view::{View, facts};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Loss {
     /// The node that would become primary, once every other node reports or is declared lost too.
-    pub leader: NodeId,
+    pub next_primary: NodeId,
     /// The transactions that the lost node is known to have had and the new primary lacks. There may be more, received
     /// after its last report.
     pub known_lost: u64,
@@ -24,28 +24,30 @@ pub struct Loss {
 /// # Errors
 ///
 /// No data needs to be given up, or giving it up would not restore writes.
-pub fn loss_precheck(state: &State, seen: &Observations, now: Moment, node: &NodeId) -> Result<Loss, Refused> {
-    let view = View::new(state, seen, now).filter(|view| view.state.phase != Phase::Forming);
+pub fn loss_precheck(state: &State, observed: &Observations, now: Moment, node: &NodeId) -> Result<Loss, Refused> {
+    let view = View::new(state, observed, now).filter(|view| view.state.phase != Phase::Forming);
     // Declaring the first of two nodes lost begins an epoch, which is not reported as blocked for some seconds.
     let loss_in_progress = state.phase == Phase::Revoking && state.accepts_loss();
     let Some(view) = view.filter(|view| loss_in_progress || service::blocked(view).is_some()) else {
-        return Err(Refusal::NothingToGiveUp.into());
+        return Err(Refusal::NoLossToAccept.into());
     };
-    let leads = |primary: &NodeId| view.state.phase == Phase::Open && view.fresh(primary).is_some();
-    if let Some(primary) = state.primary.as_ref().filter(|primary| leads(primary)) {
+    let is_serving = |primary: &NodeId| view.state.phase == Phase::Open && view.fresh_report(primary).is_some();
+    if let Some(primary) = state.primary.as_ref().filter(|primary| is_serving(primary)) {
         return Err(Refusal::PrimaryHasAllWrites(primary).into());
     }
     if !is_lost(&view, node) {
         return Err(Refusal::NodeNotLost(node).into());
     }
-    if keeps_its_directory(&view, node) {
+    if has_cancellable_rebuild(&view, node) {
         return Err(Refusal::OldDirectoryIntact(node).into());
     }
-    let leader = most_advanced(&view).ok_or(Refusal::NoReachableCandidate)?;
+    let next_primary = most_advanced(&view).ok_or(Refusal::NoReachableCandidate)?;
     let received = |node: &NodeId| view.report(node).and_then(facts).map(|facts| &facts.received);
-    let known_lost = received(leader).zip(received(node));
+    let known_lost = received(next_primary).zip(received(node));
     Ok(Loss {
-        leader: leader.clone(),
-        known_lost: known_lost.map_or(0, |(ours, theirs)| ours.missing(theirs)),
+        next_primary: next_primary.clone(),
+        known_lost: known_lost.map_or(0, |(next_primary_received, lost_received)| {
+            next_primary_received.missing(lost_received)
+        }),
     })
 }

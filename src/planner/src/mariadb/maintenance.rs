@@ -11,9 +11,9 @@ use quorate_model::{Cause, Change, Moment, NodeId};
 use super::draft::Draft;
 use super::explain::{Action, EpochFact, MaintenanceEffect, Reason, Refusal, SwitchoverCause, Wait};
 use super::refused::Refused;
-use super::stream::receives;
+use super::stream::is_receiving_events;
 use super::switchover::precheck;
-use super::view::{View, facts, revoked};
+use super::view::{View, facts, is_revoked_for};
 
 /// Each attempt interrupts writes, so a failed switchover is not repeated at once.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
@@ -27,12 +27,12 @@ const ELECTION_WAIT: Duration = Duration::from_secs(1);
 /// The request is invalid, or stopping the node would stop writes.
 pub fn maintenance_precheck(
     state: &State,
-    seen: &Observations,
+    observed: &Observations,
     now: Moment,
     node: &NodeId,
     on: bool,
 ) -> Result<Vec<String>, Refused> {
-    let Some(view) = View::new(state, seen, now).filter(|view| view.spec.nodes.contains_key(node)) else {
+    let Some(view) = View::new(state, observed, now).filter(|view| view.spec.nodes.contains_key(node)) else {
         return Err(Refusal::NodeNotDeclared(node).into());
     };
     if !state.supports_maintenance() {
@@ -55,7 +55,8 @@ pub fn maintenance_precheck(
 }
 
 fn enter<'a>(view: &View<'a>, node: &'a NodeId) -> Result<Vec<MaintenanceEffect<'a>>, Refusal<'a>> {
-    let is_open = |primary: &&NodeId| view.state.phase == Phase::Open && view.fresh(primary).and_then(facts).is_some();
+    let is_open =
+        |primary: &&NodeId| view.state.phase == Phase::Open && view.fresh_report(primary).and_then(facts).is_some();
     let Some(primary) = view.state.primary.as_ref().filter(is_open) else {
         return Err(Refusal::FailoverMayNeedNode(node));
     };
@@ -79,17 +80,17 @@ fn enter<'a>(view: &View<'a>, node: &'a NodeId) -> Result<Vec<MaintenanceEffect<
 
 /// How many replicas could still acknowledge writes if `node` and all nodes in maintenance were stopped.
 fn remaining_replicas<'a>(view: &View<'a>, primary: &'a NodeId, node: &'a NodeId) -> Result<usize, Refusal<'a>> {
-    let stays = |other: &NodeId| other != node && !view.in_maintenance(other);
+    let stays_in_service = |other: &NodeId| other != node && !view.in_maintenance(other);
     let acknowledges = |other: &NodeId| {
         view.state.ack_set.contains_key(other)
             && !view.state.rebuilds.contains_key(other)
-            && receives(view, other)
-            && view.stuck(other).is_none()
-            && view.fresh(other).is_some_and(|report| !report.wants_handover)
+            && is_receiving_events(view, other)
+            && view.stall(other).is_none()
+            && view.fresh_report(other).is_some_and(|report| !report.wants_handover)
     };
     let nodes = view.spec.nodes.keys();
     let left = nodes
-        .filter(|other| stays(other) && (*other == primary || acknowledges(other)))
+        .filter(|other| stays_in_service(other) && (*other == primary || acknowledges(other)))
         .count();
     let needed = if view.policy().empty_ack_set == EmptyAckSet::Degrade {
         1
@@ -126,11 +127,11 @@ pub(crate) fn switch_away(view: &View<'_>, draft: &mut Draft) {
         return;
     }
     let what = Action::SwitchoverForMaintenance(primary);
-    let retry_at = view.seen.phase_since.after(RETRY_AFTER);
+    let retry_at = view.observed.phase_since.after(RETRY_AFTER);
     match remaining_replicas(view, primary, primary).and_then(|_| successor(view)) {
-        Err(refused) => draft.hold(what, Wait::MaintenanceSuccessor(refused), None),
+        Err(refused) => draft.wait_for(what, Wait::MaintenanceSuccessor(refused), None),
         Ok(_) if last_promotion_failed(view) && view.now < retry_at => {
-            draft.hold(what, Wait::PromotionRetryDelay, Some(retry_at));
+            draft.wait_for(what, Wait::PromotionRetryDelay, Some(retry_at));
         }
         Ok(target) => {
             let fact = EpochFact::PrimaryInMaintenance { primary, target };
@@ -161,16 +162,17 @@ pub(crate) fn delays_election(view: &View<'_>, best: &NodeId, draft: &mut Draft)
         !view.in_maintenance(node)
             && view.state.deposed.as_ref() != Some(node)
             && view
-                .fresh(node)
-                .is_some_and(|report| facts(report).is_some() && !revoked(report, view.epoch()))
+                .fresh_report(node)
+                .is_some_and(|report| facts(report).is_some() && !is_revoked_for(report, view.epoch()))
     };
-    let delays = view.in_maintenance(best) && view.time_in_phase() < ELECTION_WAIT && view.others().any(is_pending);
-    if delays {
-        draft.hold(
+    let should_wait =
+        view.in_maintenance(best) && view.time_in_phase() < ELECTION_WAIT && view.non_primaries().any(is_pending);
+    if should_wait {
+        draft.wait_for(
             Action::ElectionInMaintenance(best),
             Wait::OtherPositions,
-            Some(view.seen.phase_since.after(ELECTION_WAIT)),
+            Some(view.observed.phase_since.after(ELECTION_WAIT)),
         );
     }
-    delays
+    should_wait
 }

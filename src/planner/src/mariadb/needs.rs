@@ -23,7 +23,7 @@ const UNKNOWN_ERROR_WAIT: Duration = Duration::from_secs(600);
 /// The consecutive failed starts, and their minimum duration, that count as permanent. A killed server or slow disk
 /// recovers sooner.
 const FAILED_STARTS: u32 = 5;
-const FAILING_FOR: Duration = Duration::from_secs(60);
+const FAILED_STARTS_WAIT: Duration = Duration::from_secs(60);
 /// The minimum time until the next rebuild, if the fault returned soon after the last one.
 const REBUILD_BACKOFF: Duration = Duration::from_secs(900);
 /// A node that diverges again after its second consecutive rebuild waits this long, and a minute longer after each
@@ -63,7 +63,7 @@ pub(crate) fn rebuild_need<'a>(view: &View<'a>, node: &'a NodeId) -> Option<Rebu
     if view.state.phase != Phase::Open || view.state.primary.as_ref() == Some(node) {
         return None;
     }
-    let report = view.fresh(node).filter(|report| view.known_directory(report))?;
+    let report = view.fresh_report(node).filter(|report| view.is_registered(report))?;
     if let Some(why) = diverged(view, node) {
         let until = divergence_backoff(view, node).filter(|until| *until > view.now);
         return Some(RebuildNeed {
@@ -73,21 +73,25 @@ pub(crate) fn rebuild_need<'a>(view: &View<'a>, node: &'a NodeId) -> Option<Rebu
         });
     }
     // On a full disk, the disk is the cause, and a copy would need space too.
-    if outdated(view, node).is_some() || view.bad_disk(node).is_some() {
+    if outdated(view, node).is_some() || view.disk_stall(node).is_some() {
         return None;
     }
-    let fault = view.seen.faults.get(node)?;
+    let fault = view.observed.faults.get(node)?;
     let (why, wait) = classify_fault(view, report, fault)?;
-    let certain = fault.since.max(view.seen.phase_since).after(wait);
+    let grace_end = fault.since.max(view.observed.phase_since).after(wait);
     // No backoff applies to an empty directory: it has nothing to lose, and is new because its disk was replaced.
-    let is_gone = matches!(&fault.kind, FaultKind::Starting { exit, .. } if exit.code == ExitKind::DataMissing);
-    let replaced_at = view.seen.replaced_at.get(node).filter(|_| !report.pristine && !is_gone);
+    let is_data_missing = matches!(&fault.kind, FaultKind::Starting { exit, .. } if exit.code == ExitKind::DataMissing);
+    let replaced_at = view
+        .observed
+        .replaced_at
+        .get(node)
+        .filter(|_| !report.pristine && !is_data_missing);
     // The last rebuild failed to help only if the fault started soon after it.
     let ineffective_rebuild = replaced_at.filter(|replaced_at| fault.since < replaced_at.after(NEW_FAULT_AFTER));
     let backoff = ineffective_rebuild
         .map(|replaced_at| replaced_at.after(REBUILD_BACKOFF))
-        .filter(|backoff| *backoff > certain);
-    let until = backoff.unwrap_or(certain);
+        .filter(|backoff| *backoff > grace_end);
+    let until = backoff.unwrap_or(grace_end);
     Some(RebuildNeed {
         why,
         until: (until > view.now).then_some(until),
@@ -98,11 +102,11 @@ pub(crate) fn rebuild_need<'a>(view: &View<'a>, node: &'a NodeId) -> Option<Rebu
 /// The end of the backoff for a node that keeps diverging. Repeated divergence means that its cause persists, usually
 /// an application that bypasses the proxy, and each copy loads its source.
 fn divergence_backoff(view: &View<'_>, node: &NodeId) -> Option<Moment> {
-    let repeats = *view.seen.repeat_replacements.get(node)?;
+    let repeats = *view.observed.repeat_replacements.get(node)?;
     let wait = DIVERGENCE_BACKOFF_STEP
         .saturating_mul(repeats)
         .min(DIVERGENCE_BACKOFF_MAX);
-    Some(view.seen.replaced_at.get(node)?.after(wait))
+    Some(view.observed.replaced_at.get(node)?.after(wait))
 }
 
 /// The cause of a fault that calls for a rebuild, and how long it must last first.
@@ -148,18 +152,22 @@ fn classify_fault<'a>(
                 lasted,
                 exit,
             };
-            Some((why, FAILING_FOR))
+            Some((why, FAILED_STARTS_WAIT))
         }
         _ => None,
     }
 }
 
 /// Whether the primary has written more than this node has applied.
-fn is_behind_primary(view: &View<'_>, theirs: &ServerFacts) -> bool {
-    let primary = view.state.primary.as_ref().and_then(|primary| view.fresh(primary));
+fn is_behind_primary(view: &View<'_>, replica_facts: &ServerFacts) -> bool {
+    let primary = view
+        .state
+        .primary
+        .as_ref()
+        .and_then(|primary| view.fresh_report(primary));
     primary
         .and_then(facts)
-        .is_some_and(|ours| !theirs.applied.covers(&ours.binlog_pos))
+        .is_some_and(|primary_facts| !replica_facts.applied.covers(&primary_facts.binlog_pos))
 }
 
 #[cfg(test)]

@@ -25,10 +25,10 @@ pub(crate) fn promote(view: &View<'_>, draft: &mut Draft) {
     );
     let task = Task::Promote {
         operation,
-        ack_set: ackset::wanted(view),
+        ack_set: ackset::desired_members(view),
         required: view.state.required.clone(),
     };
-    let reason = match view.fresh(primary) {
+    let reason = match view.fresh_report(primary) {
         Some(_) => Reason::Promotes(view.epoch()),
         None => Reason::PromotesOnReconnect(view.epoch()),
     };
@@ -47,53 +47,57 @@ pub(crate) fn open(view: &View<'_>, draft: &mut Draft) {
     };
     let what = Action::Opening(view.epoch(), primary);
     let progress = view.report(primary).map(|report| &report.progress);
-    let Some(Progress::Ready { epoch, barrier }) = progress else {
+    let Some(Progress::Ready {
+        epoch,
+        barrier: epoch_row,
+    }) = progress
+    else {
         let waiting = match progress {
             Some(Progress::Busy { doing, .. }) => Wait::EpochRowWhileBusy(primary, doing),
             Some(Progress::Stuck { why, .. }) => Wait::EpochRowWhileStuck(primary, why),
             _ => Wait::EpochRow(primary),
         };
-        draft.hold(what, waiting, None);
+        draft.wait_for(what, waiting, None);
         return;
     };
     if *epoch != view.epoch() {
-        draft.hold(what, Wait::CurrentEpochRow(view.epoch()), None);
+        draft.wait_for(what, Wait::CurrentEpochRow(view.epoch()), None);
         return;
     }
-    if !epoch_row_is_replicated(view, barrier) {
-        draft.hold(what, Wait::EpochRowReplicated(*barrier), None);
+    if !epoch_row_is_replicated(view, epoch_row) {
+        draft.wait_for(what, Wait::EpochRowReplicated(*epoch_row), None);
         return;
     }
     match read_fence(view, primary) {
         Ok(fence) => {
-            rebuild_the_others(view, primary, draft);
-            let row = Evidence::new(primary, EpochFact::EpochRowAcknowledged(*barrier));
-            draft.because(primary, Reason::Opens(*barrier, &fence));
+            rebuild_replicas_after_local_change(view, primary, draft);
+            let row = Evidence::new(primary, EpochFact::EpochRowAcknowledged(*epoch_row));
+            draft.because(primary, Reason::Opens(*epoch_row, &fence));
             draft.change(Change::Open {
                 epoch: view.epoch(),
-                barrier: *barrier,
+                barrier: *epoch_row,
                 evidence: vec![row, fence],
             });
         }
-        Err((waiting, until)) => draft.hold(what, waiting, Some(until)),
+        Err((waiting, until)) => draft.wait_for(what, waiting, Some(until)),
     }
 }
 
 /// Whether an ack set member has the epoch row, or the set is empty. An acknowledgement does not prove this: replicas
 /// also acknowledge events that they are configured to ignore.
-fn epoch_row_is_replicated(view: &View<'_>, barrier: &Gtid) -> bool {
-    let row: GtidSet = [*barrier].into_iter().collect();
-    let has = |node: &NodeId| {
+fn epoch_row_is_replicated(view: &View<'_>, epoch_row: &Gtid) -> bool {
+    let row: GtidSet = [*epoch_row].into_iter().collect();
+    let has_epoch_row = |node: &NodeId| {
         view.report(node)
             .and_then(facts)
             .is_some_and(|facts| facts.received.covers(&row))
     };
-    view.state.ack_set.is_empty() || view.state.ack_set.keys().any(has)
+    view.state.ack_set.is_empty() || view.state.ack_set.keys().any(has_epoch_row)
 }
 
 /// Rebuilds all other nodes if the primary was elected as a last resort with a local change. Once it opens, its data is
 /// authoritative.
-fn rebuild_the_others(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
+fn rebuild_replicas_after_local_change(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
     let Some(local_change) = view
         .report(primary)
         .and_then(facts)
@@ -140,13 +144,13 @@ fn read_fence<'a>(view: &View<'a>, primary: &'a NodeId) -> Result<Evidence, (Wai
     }
     // A previous leader may have granted a lease until this one took over.
     let granted = view
-        .seen
+        .observed
         .last_grant
-        .map_or(view.seen.leader_since, |(_, at)| at.max(view.seen.leader_since));
+        .map_or(view.observed.leader_since, |(_, at)| at.max(view.observed.leader_since));
     let until = granted.after(view.policy().lease_wait());
     if view.now >= until {
         return Ok(Evidence::new(
-            &view.seen.observer,
+            &view.observed.observer,
             EpochFact::LeasesExpired(view.now.since(granted)),
         ));
     }
@@ -156,24 +160,24 @@ fn read_fence<'a>(view: &View<'a>, primary: &'a NodeId) -> Result<Evidence, (Wai
 /// The routers that may still have connections of a lower epoch; none if routers are not admitted by name. A reporting
 /// router counts even if it is not admitted, because its removal may have raced with its return.
 fn unconfirmed<'a>(view: &View<'a>) -> Option<Vec<&'a RouterId>> {
-    let Admission::Named(agreed) = &view.state.routers else {
+    let Admission::Named(committed) = &view.state.routers else {
         return None;
     };
     let recent = |at: Moment| view.now.since(at) <= view.policy().router_patience.max(Duration::from_secs(1));
     let reporting = view
-        .seen
+        .observed
         .routers
         .iter()
-        .filter(|(router, seen)| recent(seen.at) && !agreed.contains(*router))
+        .filter(|(router, observed)| recent(observed.at) && !committed.contains(*router))
         .map(|(router, _)| router);
-    let unconfirmed = agreed
+    let unconfirmed = committed
         .iter()
         .chain(reporting)
         .filter(|router| {
-            view.seen
+            view.observed
                 .routers
                 .get(*router)
-                .is_none_or(|seen| seen.value.confirmed < view.epoch())
+                .is_none_or(|observed| observed.value.confirmed < view.epoch())
         })
         .collect();
     Some(unconfirmed)

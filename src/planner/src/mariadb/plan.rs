@@ -20,10 +20,10 @@ use super::{
 
 /// Returns the changes, orders and routes that are due now, with their reasons. It is pure (I20).
 #[must_use]
-pub fn plan(state: &State, seen: &Observations, now: Moment) -> Plan {
+pub fn plan(state: &State, observed: &Observations, now: Moment) -> Plan {
     let mut draft = Draft::new(state);
-    let Some(view) = View::new(state, seen, now) else {
-        draft.hold(Action::Everything, Wait::Declaration, None);
+    let Some(view) = View::new(state, observed, now) else {
+        draft.wait_for(Action::Everything, Wait::Declaration, None);
         return Plan {
             changes: draft.changes,
             orders: draft.orders,
@@ -36,10 +36,10 @@ pub fn plan(state: &State, seen: &Observations, now: Moment) -> Plan {
             forecast: model::Forecast::default(),
         };
     };
-    let lost_memory = log_is_stale(&view, &mut draft);
-    if !lost_memory {
+    let is_log_stale = log_is_stale(&view, &mut draft);
+    if !is_log_stale {
         decide(&view, &mut draft);
-        keep_tails(&view, &mut draft);
+        set_binlog_truncation(&view, &mut draft);
         // Changes are committed one at a time. Routers that connect just as the primary fails must not delay the
         // failover.
         draft.changes.sort_by_key(is_about_routers);
@@ -47,12 +47,12 @@ pub fn plan(state: &State, seen: &Observations, now: Moment) -> Plan {
     let lease = state
         .primary
         .clone()
-        .filter(|_| state.phase == Phase::Open && !lost_memory)
+        .filter(|_| state.phase == Phase::Open && !is_log_stale)
         .map(|primary| (primary, state.epoch));
     Plan {
         changes: draft.changes,
         orders: draft.orders,
-        routes: (!lost_memory).then(|| routes::table(&view)),
+        routes: (!is_log_stale).then(|| routes::table(&view)),
         lease,
         reasons: draft.reasons,
         held_back: draft.held_back,
@@ -65,23 +65,23 @@ pub fn plan(state: &State, seen: &Observations, now: Moment) -> Plan {
 /// Whether an agent has promised an epoch beyond the committed one. This log is then stale, and no decision based on it
 /// is safe.
 fn log_is_stale(view: &View<'_>, draft: &mut Draft) -> bool {
-    let ours = |node: &NodeId| {
+    let is_cluster_node = |node: &NodeId| {
         view.spec.nodes.contains_key(node)
             || view.state.ack_set.contains_key(node)
             || view.state.deposed.as_ref() == Some(node)
     };
     let ahead = view
-        .seen
+        .observed
         .agents
         .values()
-        .map(|seen| &seen.value)
-        .filter(|report| ours(&report.node))
+        .map(|observed| &observed.value)
+        .filter(|report| is_cluster_node(&report.node))
         .filter(|report| report.promised > view.epoch())
         .max_by_key(|report| report.promised);
     let Some(report) = ahead else {
         return false;
     };
-    draft.hold(
+    draft.wait_for(
         Action::Everything,
         Wait::StaleLog {
             promised: report.promised,
@@ -141,7 +141,7 @@ const fn is_about_routers(change: &Change) -> bool {
     matches!(change, Change::RoutersAdmitted { .. })
 }
 
-fn keep_tails(view: &View<'_>, draft: &mut Draft) {
+fn set_binlog_truncation(view: &View<'_>, draft: &mut Draft) {
     let ordered: Vec<NodeId> = draft.orders.keys().cloned().collect();
     for node in ordered {
         if let Some(end) = tail::binlog_to_keep(view, &node) {
@@ -152,11 +152,11 @@ fn keep_tails(view: &View<'_>, draft: &mut Draft) {
 
 /// Plans ack set changes and rebuilds, unless this plan begins or opens an epoch.
 fn maintain_replicas(view: &View<'_>, draft: &mut Draft) {
-    let moves = draft
+    let changes_epoch = draft
         .changes
         .iter()
         .any(|change| matches!(change, Change::Begin { .. } | Change::Open { .. }));
-    if !moves {
+    if !changes_epoch {
         ackset::adjust(view, draft);
         if view.state.phase == Phase::Open {
             rebuild::begin(view, draft);
@@ -167,8 +167,8 @@ fn maintain_replicas(view: &View<'_>, draft: &mut Draft) {
 fn serve(view: &View<'_>, draft: &mut Draft) {
     if let Some(primary) = view.state.primary.as_ref() {
         let task = Task::Serve {
-            ack_set: ackset::wanted(view),
-            routers: routers::wanted(view),
+            ack_set: ackset::desired_members(view),
+            routers: routers::desired_admission(view),
         };
         draft.order(primary, task, Reason::Serves(view.epoch()));
     }

@@ -5,21 +5,21 @@ use quorate_model::mariadb::{Evidence, GtidSet, Progress, ServerState};
 
 use super::explain::{MissingProof, UnknownPosition};
 use super::proof_kind::ProofKind;
-use super::view::{View, facts, revoked};
+use super::view::{View, facts, is_revoked_for};
 
-/// A proof that a node that covers all `floors` may be elected.
+/// A proof that a node that covers all `min_positions` may be elected.
 #[derive(Debug, Clone)]
 pub(crate) struct SafetyProof {
     pub(crate) kind: ProofKind,
     /// The positions that the candidate must cover, each with the node that reported it.
-    pub(crate) floors: Vec<(NodeId, GtidSet)>,
+    pub(crate) min_positions: Vec<(NodeId, GtidSet)>,
     pub(crate) evidence: Vec<Evidence>,
 }
 
 /// The proofs that are valid now, and the conditions that the others still lack.
 #[derive(Debug, Default)]
 pub(crate) struct SafetyProofs<'a> {
-    pub(crate) holding: Vec<SafetyProof>,
+    pub(crate) valid: Vec<SafetyProof>,
     pub(crate) missing: Vec<MissingProof<'a>>,
 }
 
@@ -33,7 +33,7 @@ pub(crate) fn member_position<'a>(view: &View<'a>, member: &'a NodeId) -> Result
     if view.state.ack_set.get(member) != Some(&report.incarnation) {
         return Err(UnknownPosition::MemberDirectoryReplaced(member));
     }
-    if !revoked(report, epoch) {
+    if !is_revoked_for(report, epoch) {
         return Err(match (&report.server, &report.progress) {
             (_, Progress::Stuck { why, .. }) => UnknownPosition::RevocationStuck {
                 member,

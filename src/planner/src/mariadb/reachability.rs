@@ -23,16 +23,16 @@ pub(crate) const UNREACHABLE_GRACE: Duration = Duration::from_secs(10);
 
 /// Why `from` cannot connect to `to`, if both are reporting.
 pub(crate) fn partition_between<'a>(view: &View<'a>, from: &'a NodeId, to: &'a NodeId) -> Option<Partition<'a>> {
-    let error = view.fresh(from)?.unreachable.get(to)?;
-    let link = view.fresh(to).and_then(|_| view.seen.links.get(to))?;
+    let error = view.fresh_report(from)?.unreachable.get(to)?;
+    let link = view.fresh_report(to).and_then(|_| view.observed.links.get(to))?;
     (view.now.since(link.since) > RECONNECT_GRACE).then(|| Partition { from, to, error })
 }
 
 /// The fresh reports of the sampled routers.
 fn sampled_reports<'a>(view: &View<'a>) -> impl Iterator<Item = &'a RouterReport> {
-    let (routers, now) = (view.seen.routers.values(), view.now);
-    let reporting = routers.filter(move |seen| now.since(seen.at) <= RouterReport::AGE_MAX);
-    reporting.take(ROUTER_SAMPLE_SIZE).map(|seen| &seen.value)
+    let (routers, now) = (view.observed.routers.values(), view.now);
+    let reporting = routers.filter(move |observed| now.since(observed.at) <= RouterReport::AGE_MAX);
+    reporting.take(ROUTER_SAMPLE_SIZE).map(|observed| &observed.value)
 }
 
 /// How many routers cannot reach the node.
@@ -43,7 +43,7 @@ pub(crate) fn failing_router_count(view: &View<'_>, node: &NodeId) -> usize {
 }
 
 /// Why most routers cannot reach the node, if so.
-pub(crate) fn unreachable<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str> {
+pub(crate) fn router_connect_error<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str> {
     let why = sampled_reports(view).find_map(|it| it.unreachable.get(node))?;
     (failing_router_count(view, node) * 2 > sampled_reports(view).count()).then_some(why)
 }
@@ -60,37 +60,38 @@ pub(crate) fn is_reachable_alternative(view: &View<'_>, node: &NodeId) -> bool {
 
 /// Whether there is at least one router, and every router has a fresh report that lists the node as unreachable.
 pub(crate) fn is_unreachable_for_all_routers(view: &View<'_>, node: &NodeId) -> bool {
-    let mut routers = view.seen.routers.values();
-    !view.seen.routers.is_empty()
-        && routers
-            .all(|seen| view.now.since(seen.at) <= RouterReport::AGE_MAX && seen.value.unreachable.contains_key(node))
+    let mut routers = view.observed.routers.values();
+    !view.observed.routers.is_empty()
+        && routers.all(|observed| {
+            view.now.since(observed.at) <= RouterReport::AGE_MAX && observed.value.unreachable.contains_key(node)
+        })
 }
 
 /// Since when, in this phase, no router has been able to connect to the node.
 pub(crate) fn unreachable_since(view: &View<'_>, node: &NodeId) -> Option<Moment> {
     // A router that has not reported to this leader may still be writing.
     let all_reported = match &view.state.routers {
-        Admission::Named(names) => names.iter().all(|name| view.seen.routers.contains_key(name)),
+        Admission::Named(names) => names.iter().all(|name| view.observed.routers.contains_key(name)),
         Admission::Any => true,
     };
-    let since = view.seen.unreachable.get(node)?;
-    (all_reported && is_unreachable_for_all_routers(view, node)).then(|| view.seen.phase_since.max(*since))
+    let since = view.observed.unreachable.get(node)?;
+    (all_reported && is_unreachable_for_all_routers(view, node)).then(|| view.observed.phase_since.max(*since))
 }
 
 /// A silent router, if all reporting ones cannot connect to the node. It may still be writing there.
 pub(crate) fn silent_router<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a RouterId> {
-    let routers = view.seen.routers.iter().take(ROUTER_SAMPLE_SIZE);
+    let routers = view.observed.routers.iter().take(ROUTER_SAMPLE_SIZE);
     let (reporting, silent): (Vec<_>, Vec<_>) =
-        routers.partition(|(_, seen)| view.now.since(seen.at) <= RouterReport::AGE_MAX);
+        routers.partition(|(_, observed)| view.now.since(observed.at) <= RouterReport::AGE_MAX);
     if reporting.is_empty()
         || !reporting
             .iter()
-            .all(|(_, seen)| seen.value.unreachable.contains_key(node))
+            .all(|(_, observed)| observed.value.unreachable.contains_key(node))
     {
         return None;
     }
     let never_reported = match &view.state.routers {
-        Admission::Named(names) => names.iter().find(|name| !view.seen.routers.contains_key(*name)),
+        Admission::Named(names) => names.iter().find(|name| !view.observed.routers.contains_key(*name)),
         Admission::Any => None,
     };
     silent.first().map(|(router, _)| *router).or(never_reported)

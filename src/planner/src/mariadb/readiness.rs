@@ -12,9 +12,9 @@ use super::explain::Obstacle;
 use super::view::View;
 
 /// A node that needs this long is not elected until it has caught up, so the first ready node wins.
-const SOON: Duration = Duration::from_secs(2);
+const READY_WITHIN: Duration = Duration::from_secs(2);
 /// Above this backlog, the replication lag also counts as an estimate of the apply time.
-const QUEUE_MAX: u64 = 1_000;
+const LARGE_BACKLOG: u64 = 1_000;
 
 /// The privileges without which an agent cannot promote its server.
 const REQUIRED_PRIVILEGES: [&str; 8] = [
@@ -31,8 +31,8 @@ const REQUIRED_PRIVILEGES: [&str; 8] = [
 /// How soon a node could open, best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Readiness {
-    /// It has no backlog, or can apply it within `SOON`.
-    Soon,
+    /// It has no backlog, or can apply it within `READY_WITHIN`.
+    Ready,
     /// Ready, but its last promotion failed. The cause may have cleared.
     FailedBefore,
     /// It needs about this long to apply its relay log.
@@ -55,33 +55,33 @@ pub(crate) fn readiness(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> 
                 Readiness::ApplierStopped
             };
         }
-        let needs = apply_time(view, node, facts);
-        if needs >= SOON {
-            return Readiness::Applying(needs);
+        let estimate = apply_time(view, node, facts);
+        if estimate >= READY_WITHIN {
+            return Readiness::Applying(estimate);
         }
     }
     if view.report(node).and_then(missing_privilege).is_some() {
         return Readiness::MissingPrivilege;
     }
-    if view.seen.failures.contains_key(node) {
+    if view.observed.failures.contains_key(node) {
         return Readiness::FailedBefore;
     }
-    Readiness::Soon
+    Readiness::Ready
 }
 
 impl Readiness {
     /// Whether to elect it now. That includes a node that lacks a privilege: its agent retries until the privilege is
     /// granted.
     pub(crate) const fn is_electable(self) -> bool {
-        matches!(self, Self::Soon | Self::FailedBefore | Self::MissingPrivilege)
+        matches!(self, Self::Ready | Self::FailedBefore | Self::MissingPrivilege)
     }
 }
 
 /// Whether the node has no local change and can apply its whole relay log. Such a node is always preferred to one with
 /// a local change.
-pub(crate) fn is_sound(facts: &ServerFacts) -> bool {
-    let can_end = facts.apply_failure.is_none() || facts.applied.covers(&facts.received);
-    facts.local_change.is_none() && can_end
+pub(crate) fn has_intact_data(facts: &ServerFacts) -> bool {
+    let can_apply_relay_log = facts.apply_failure.is_none() || facts.applied.covers(&facts.received);
+    facts.local_change.is_none() && can_apply_relay_log
 }
 
 /// The estimated time to apply the node's backlog.
@@ -91,19 +91,24 @@ pub(crate) fn apply_time(view: &View<'_>, node: &NodeId, facts: &ServerFacts) ->
         return Duration::ZERO;
     }
     let stalled_for = |node: &NodeId| {
-        let since = view.seen.apply_stalled_since.get(node);
+        let since = view.observed.apply_stalled_since.get(node);
         since.map(|since| view.now.since(*since)).unwrap_or_default()
     };
     // A transaction that keeps another node busy will delay this one too, if it has not reached it yet.
     let ahead = view.spec.nodes.keys().filter(|other| {
-        let theirs = view.fresh(other).and_then(super::view::facts);
-        theirs.is_some_and(|theirs| {
-            theirs.applier && theirs.applied.covers(&facts.applied) && !theirs.applied.covers(&facts.received)
+        let other_facts = view.fresh_report(other).and_then(super::view::facts);
+        other_facts.is_some_and(|other_facts| {
+            other_facts.applier
+                && other_facts.applied.covers(&facts.applied)
+                && !other_facts.applied.covers(&facts.received)
         })
     });
     let stalled_for = ahead.map(stalled_for).fold(stalled_for(node), Duration::max);
-    let behind = facts.lag_ms.filter(|_| missing > QUEUE_MAX).map(Duration::from_millis);
-    stalled_for.max(behind.unwrap_or_default())
+    let lag = facts
+        .lag_ms
+        .filter(|_| missing > LARGE_BACKLOG)
+        .map(Duration::from_millis);
+    stalled_for.max(lag.unwrap_or_default())
 }
 
 /// The agent's finding that it lacks a privilege for a promotion.
@@ -117,26 +122,30 @@ pub(crate) fn missing_privilege(report: &AgentReport) -> Option<&Finding> {
 
 /// The agent's finding that a local session's lock blocks the applier of `node`. Waiting does not clear it.
 pub(crate) fn blocking_lock<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a Finding> {
-    view.fresh(node)?.finding(FindingCode::ApplierLocked)
+    view.fresh_report(node)?.finding(FindingCode::ApplierLocked)
 }
 
 /// Whether `MASTER_DELAY` delays the applier of `node`. Waiting does not help: its agent removes the delay once the
 /// node is elected.
 pub(crate) fn is_delayed(view: &View<'_>, node: &NodeId) -> bool {
-    let report = view.fresh(node);
+    let report = view.fresh_report(node);
     report.is_some_and(|report| report.finding(FindingCode::ApplierDelayed).is_some())
 }
 
 /// The condition that `node` must meet before it could open; none if it is ready.
 pub(crate) fn obstacle<'a>(view: &View<'a>, node: &'a NodeId, facts: &'a ServerFacts) -> Option<Obstacle<'a>> {
     match readiness(view, node, facts) {
-        Readiness::Soon | Readiness::FailedBefore => None,
-        Readiness::Applying(needs) => {
+        Readiness::Ready | Readiness::FailedBefore => None,
+        Readiness::Applying(estimate) => {
             let missing = facts.applied.missing(&facts.received);
             Some(match blocking_lock(view, node) {
                 Some(lock) => Obstacle::ApplierLocked { node, missing, lock },
                 None if is_delayed(view, node) => Obstacle::ApplierDelayed { node, missing },
-                None => Obstacle::Applying { node, missing, needs },
+                None => Obstacle::Applying {
+                    node,
+                    missing,
+                    apply_time: estimate,
+                },
             })
         }
         Readiness::MissingPrivilege => Some(Obstacle::MissingPrivilege(node, missing_privilege(view.report(node)?)?)),

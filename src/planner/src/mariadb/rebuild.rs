@@ -19,32 +19,40 @@ use super::forecast::standalone_candidate;
 use super::needs::{RebuildNeed, rebuild_need};
 use super::refused::Refused;
 use super::register::proof_dependency;
-use super::source::choose;
-use super::stream::receives;
+use super::source::choose_source;
+use super::stream::is_receiving_events;
 use super::view::{View, facts};
 use super::{seed, service};
 
 /// A rebuild whose node is silent for longer no longer blocks other rebuilds.
-const AWAY_AFTER: Duration = Duration::from_secs(30);
+const INACTIVE_AFTER: Duration = Duration::from_secs(30);
 
 /// Cancels an obsolete rebuild or begins the next one, and records why the others are deferred.
 pub(crate) fn begin(view: &View<'_>, draft: &mut Draft) {
     if cancel_obsolete(view, draft) {
         return;
     }
-    for node in view.state.rebuilds.keys().filter(|node| view.fresh(node).is_none()) {
-        draft.hold(Action::RebuildOfSilentNode(node), Wait::AgentReport, None);
+    for node in view
+        .state
+        .rebuilds
+        .keys()
+        .filter(|node| view.fresh_report(node).is_none())
+    {
+        draft.wait_for(Action::RebuildOfSilentNode(node), Wait::AgentReport, None);
     }
     let mut begun = false;
-    for node in view.others().filter(|node| !view.state.rebuilds.contains_key(*node)) {
+    for node in view
+        .non_primaries()
+        .filter(|node| !view.state.rebuilds.contains_key(*node))
+    {
         let Some((need, record)) = rebuild_need(view, node).zip(view.state.nodes.get(node)) else {
             continue;
         };
         let what = Action::Rebuild(node, need.why);
         if let Some((waiting, until)) = obstacle(view, node, &need) {
-            draft.hold(what, Wait::Rebuild(waiting), until);
+            draft.wait_for(what, Wait::Rebuild(waiting), until);
         } else if begun {
-            draft.hold(what, Wait::PreviousRebuild, None);
+            draft.wait_for(what, Wait::PreviousRebuild, None);
         } else {
             begun = true;
             draft.because(node, Reason::CannotRecover(need.why));
@@ -69,7 +77,7 @@ fn obstacle<'a>(
     if view.in_maintenance(node) {
         return Some((RebuildWait::MaintenanceOrOperator(node), None));
     }
-    let foreign_seed = seed::held_by(view, node).into_iter().collect();
+    let foreign_seed = seed::seed_of(view, node).into_iter().collect();
     if !view.state.timeline.errant(&foreign_seed).is_empty() {
         return Some((RebuildWait::ForeignSeed(node), None));
     }
@@ -94,18 +102,20 @@ fn obstacle<'a>(
     if let Some(other) = active_rebuilds(view).next() {
         return Some((RebuildWait::OtherRebuild(other), None));
     }
-    if let Err(why) = may_leave(view, node) {
+    if let Err(why) = check_may_leave_ack_set(view, node) {
         return Some((why, None));
     }
-    choose(view, node, None, None)
+    choose_source(view, node, None, None)
         .err()
         .map(|why| (RebuildWait::Source(why), None))
 }
 
 /// The last member that can acknowledge never leaves the ack set.
-fn may_leave<'a>(view: &View<'a>, node: &'a NodeId) -> Result<(), RebuildWait<'a>> {
-    let sound = |other: &&NodeId| *other != node && !view.state.rebuilds.contains_key(*other) && receives(view, other);
-    if !view.state.ack_set.contains_key(node) || view.state.ack_set.keys().any(|other| sound(&other)) {
+fn check_may_leave_ack_set<'a>(view: &View<'a>, node: &'a NodeId) -> Result<(), RebuildWait<'a>> {
+    let can_acknowledge = |other: &&NodeId| {
+        *other != node && !view.state.rebuilds.contains_key(*other) && is_receiving_events(view, other)
+    };
+    if !view.state.ack_set.contains_key(node) || view.state.ack_set.keys().any(|other| can_acknowledge(&other)) {
         return Ok(());
     }
     Err(RebuildWait::AnotherMember(node))
@@ -114,8 +124,8 @@ fn may_leave<'a>(view: &View<'a>, node: &'a NodeId) -> Result<(), RebuildWait<'a
 /// The nodes with a committed rebuild that are reporting and not deferred.
 fn active_rebuilds<'a>(view: &View<'a>) -> impl Iterator<Item = &'a NodeId> {
     let view = *view;
-    let agreed = view.state.rebuilds.keys();
-    agreed.filter(move |node| view.silence(node) <= AWAY_AFTER && !is_deferred(&view, node))
+    let committed = view.state.rebuilds.keys();
+    committed.filter(move |node| view.silence(node) <= INACTIVE_AFTER && !is_deferred(&view, node))
 }
 
 /// An automatic rebuild that has not started copying waits while its node is in maintenance.
@@ -125,7 +135,7 @@ fn is_deferred(view: &View<'_>, node: &NodeId) -> bool {
         .rebuilds
         .get(node)
         .is_some_and(|rebuild| rebuild.by == PLANNER);
-    automatic && view.in_maintenance(node) && view.copying(node).is_none()
+    automatic && view.in_maintenance(node) && view.rebuild_progress(node).is_none()
 }
 
 /// Cancels the rebuild of a node that has become the primary or is no longer declared. Returns whether it did.
@@ -133,7 +143,7 @@ fn cancel_obsolete(view: &View<'_>, draft: &mut Draft) -> bool {
     // A node that was declared lost and is silent is the primary only nominally.
     let is_declared_lost = |node: &NodeId| view.state.rebuilds.get(node).is_some_and(|rebuild| rebuild.accept_loss);
     let is_primary = |node: &NodeId| {
-        view.state.primary.as_ref() == Some(node) && (view.fresh(node).is_some() || !is_declared_lost(node))
+        view.state.primary.as_ref() == Some(node) && (view.fresh_report(node).is_some() || !is_declared_lost(node))
     };
     let obsolete = |node: &&NodeId| is_primary(node) || !view.spec.nodes.contains_key(*node);
     let Some(node) = view
@@ -166,7 +176,7 @@ pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
     };
     let what = Action::CommittedRebuild(node, rebuild);
     if let Some(why) = proof_dependency(view, node) {
-        draft.hold(what, Wait::ProofDependency(why), None);
+        draft.wait_for(what, Wait::ProofDependency(why), None);
         return false;
     }
     if view
@@ -177,7 +187,7 @@ pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
         draft.order(node, task, Reason::AwaitsRegistration);
         return true;
     }
-    let copy = view.copying(node);
+    let copy = view.rebuild_progress(node);
     let waiting = if is_deferred(view, node) {
         Err(RebuildWait::Maintenance)
     } else if let Some(first) = next_in_turn(view).filter(|first| *first != node) {
@@ -187,21 +197,21 @@ pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
     } else {
         let from = copy.map(|copy| &copy.source);
         // If there is no other source, a running copy waits for its current one.
-        let source = choose(view, node, rebuild.source.as_ref(), from);
+        let source = choose_source(view, node, rebuild.source.as_ref(), from);
         source.or_else(|why| {
-            from.filter(|from| waits_for(view, from))
+            from.filter(|from| should_wait_for_source(view, from))
                 .ok_or(RebuildWait::Source(why))
         })
     };
     let source = match waiting {
         Ok(source) => source,
         Err(why) => {
-            draft.hold(what, Wait::Rebuild(why), None);
+            draft.wait_for(what, Wait::Rebuild(why), None);
             return false;
         }
     };
     let Some(address) = view.spec.nodes.get(source).map(|spec| spec.door.clone()) else {
-        draft.hold(what, Wait::NodeDeclaration(source), None);
+        draft.wait_for(what, Wait::NodeDeclaration(source), None);
         return false;
     };
     let task = Task::Rebuild {
@@ -215,9 +225,9 @@ pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
 }
 
 /// Whether an unavailable source is worth waiting for: it is declared and not known to have errant transactions.
-fn waits_for(view: &View<'_>, source: &NodeId) -> bool {
+fn should_wait_for_source(view: &View<'_>, source: &NodeId) -> bool {
     let facts = view.report(source).and_then(facts);
-    view.spec.nodes.contains_key(source) && facts.is_none_or(|facts| view.errant(facts).is_empty())
+    view.spec.nodes.contains_key(source) && facts.is_none_or(|facts| view.errant_gtids(facts).is_empty())
 }
 
 /// The node whose turn it is: one that is already copying, otherwise the oldest rebuild.
@@ -225,8 +235,8 @@ fn next_in_turn<'a>(view: &View<'a>) -> Option<&'a NodeId> {
     let free = active_rebuilds(view).filter(|node| proof_dependency(view, node).is_none());
     free.min_by_key(|node| {
         let rebuild = view.state.rebuilds.get(*node);
-        let copies = view.copying(node).is_some();
-        (!copies, rebuild.map(|rebuild| rebuild.at), *node)
+        let is_copying = view.rebuild_progress(node).is_some();
+        (!is_copying, rebuild.map(|rebuild| rebuild.at), *node)
     })
 }
 
@@ -238,16 +248,16 @@ fn next_in_turn<'a>(view: &View<'a>) -> Option<&'a NodeId> {
 /// The rebuild is not possible now. The error includes the next step.
 pub fn rebuild_precheck(
     state: &State,
-    seen: &Observations,
+    observed: &Observations,
     now: Moment,
     node: &NodeId,
     from: Option<&NodeId>,
     unprotected: bool,
 ) -> Result<NodeId, Refused> {
-    let Some(view) = View::new(state, seen, now).filter(|view| view.state.phase != Phase::Forming) else {
+    let Some(view) = View::new(state, observed, now).filter(|view| view.state.phase != Phase::Forming) else {
         return Err(Refusal::NoPrimaryYet.into());
     };
-    let is_primary = |primary: &NodeId| view.state.phase == Phase::Open && view.fresh(primary).is_some();
+    let is_primary = |primary: &NodeId| view.state.phase == Phase::Open && view.fresh_report(primary).is_some();
     if !state.primary.as_ref().is_some_and(is_primary) {
         let refusal = if unprotected {
             Refusal::CannotOpenAlone
@@ -260,14 +270,16 @@ pub fn rebuild_precheck(
         return Err(Refusal::RebuildOfPrimary(node).into());
     }
     if !unprotected {
-        may_leave(&view, node).map_err(Refusal::LastAcknowledger)?;
+        check_may_leave_ack_set(&view, node).map_err(Refusal::LastAcknowledger)?;
     }
     // With `unprotected`, the node may be absent: it is rebuilt when its machine returns.
-    let is_present = view.fresh(node).is_some_and(|report| view.known_directory(report));
+    let is_present = view.fresh_report(node).is_some_and(|report| view.is_registered(report));
     if !unprotected && !is_present {
         return Err(Refusal::NodeAbsent(node, view.silence(node)).into());
     }
-    let source = choose(&view, node, from, None).cloned().map_err(Refusal::NoSource)?;
+    let source = choose_source(&view, node, from, None)
+        .cloned()
+        .map_err(Refusal::NoSource)?;
     // While writes are blocked, `unprotected` ends the outage, and the copy can wait for space. The disk of an absent
     // node is unknown.
     let ends_outage = unprotected && service::blocked(&view).is_some();
@@ -292,13 +304,13 @@ fn standalone_source<'a>(
     if !unprotected {
         return Err(NoStandaloneSource::NeedsUnprotected(blocked.blocker));
     }
-    let leader = standalone_candidate(view).map_err(NoStandaloneSource::NoCandidate)?;
-    if leader == node {
+    let next_primary = standalone_candidate(view).map_err(NoStandaloneSource::NoCandidate)?;
+    if next_primary == node {
         return Err(NoStandaloneSource::WouldBePrimary(node));
     }
     match from {
-        Some(from) if from != leader => Err(NoStandaloneSource::OnlySource(leader)),
-        _ => Ok(leader.clone()),
+        Some(from) if from != next_primary => Err(NoStandaloneSource::OnlySource(next_primary)),
+        _ => Ok(next_primary.clone()),
     }
 }
 

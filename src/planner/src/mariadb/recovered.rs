@@ -15,35 +15,38 @@ pub(crate) fn check_recovered<'a>(view: &View<'a>) -> Result<Vec<Evidence>, NotR
     let Some(primary) = view.state.primary.as_ref() else {
         return Err(NotRecovered::ElectionInProgress);
     };
-    if view.seen.stopped.contains(primary) {
+    if view.observed.stopped.contains(primary) {
         return Err(NotRecovered::StoppedOnPurpose(primary));
     }
-    let Some(report) = view.fresh(primary) else {
+    let Some(report) = view.fresh_report(primary) else {
         return Err(NotRecovered::Silent(primary, view.silence(primary)));
     };
-    let ours = facts(report)
+    let primary_facts = facts(report)
         .filter(|facts| report.vouch && !facts.semi_sync_armed)
         .ok_or(NotRecovered::NotRestarted(primary))?;
-    if !view.known_directory(report) {
+    if !view.is_registered(report) {
         return Err(NotRecovered::DirectoryReplaced(primary));
     }
-    if let Some(gtid) = view.errant(ours).first() {
+    if let Some(gtid) = view.errant_gtids(primary_facts).first() {
         return Err(NotRecovered::Errant(primary, *gtid));
     }
-    if !ours.received.covers(&view.state.required) {
+    if !primary_facts.received.covers(&view.state.required) {
         return Err(NotRecovered::BelowRequired(primary, &view.state.required));
     }
-    let mut evidence = vec![Evidence::new(primary, EpochFact::RecoveredInPause(&ours.received))];
+    let mut evidence = vec![Evidence::new(
+        primary,
+        EpochFact::RecoveredInPause(&primary_facts.received),
+    )];
     for (member, incarnation) in &view.state.ack_set {
-        let theirs = view
-            .fresh(member)
+        let member_facts = view
+            .fresh_report(member)
             .filter(|report| report.incarnation == *incarnation && report.vouch)
             .and_then(facts)
             .ok_or(NotRecovered::MemberPositionUnknown { member, primary })?;
-        if !ours.received.covers(&theirs.received) {
+        if !primary_facts.received.covers(&member_facts.received) {
             return Err(NotRecovered::MemberAhead { member, primary });
         }
-        evidence.push(Evidence::new(member, EpochFact::ReceivedNoMore(&theirs.received)));
+        evidence.push(Evidence::new(member, EpochFact::ReceivedNoMore(&member_facts.received)));
     }
     Ok(evidence)
 }

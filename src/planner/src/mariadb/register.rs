@@ -11,7 +11,7 @@ use super::view::View;
 /// must not be the primary, the deposed primary or an ack set member.
 pub(crate) fn register(view: &View<'_>, draft: &mut Draft) {
     for node in view.spec.nodes.keys() {
-        let Some(report) = view.fresh(node) else {
+        let Some(report) = view.fresh_report(node) else {
             continue;
         };
         let known = view.state.nodes.get(node);
@@ -20,7 +20,7 @@ pub(crate) fn register(view: &View<'_>, draft: &mut Draft) {
         }
         let what = Action::Registration(&report.incarnation, node);
         if let Some(other) = conflicting_node(view, node, report) {
-            draft.hold(
+            draft.wait_for(
                 what,
                 Wait::UniqueIdentity {
                     other,
@@ -33,7 +33,7 @@ pub(crate) fn register(view: &View<'_>, draft: &mut Draft) {
         if known.is_some_and(|known| known.incarnation != report.incarnation)
             && let Some(why) = proof_dependency(view, node)
         {
-            draft.hold(what, Wait::ProofDependency(why), None);
+            draft.wait_for(what, Wait::ProofDependency(why), None);
             continue;
         }
         draft.because(
@@ -60,8 +60,8 @@ fn conflicting_node<'a>(view: &View<'a>, node: &NodeId, report: &AgentReport) ->
         view.spec.nodes.keys().find(|other| {
             // Of two unregistered duplicates, the node with the lower name is registered.
             *other < node
-                && view.fresh(other).is_some_and(|theirs| {
-                    theirs.incarnation == report.incarnation || theirs.server_id == report.server_id
+                && view.fresh_report(other).is_some_and(|other_report| {
+                    other_report.incarnation == report.incarnation || other_report.server_id == report.server_id
                 })
         })
     };

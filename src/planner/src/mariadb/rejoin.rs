@@ -15,19 +15,19 @@ pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
         return;
     };
     let Some(address) = view.spec.nodes.get(primary).map(|spec| spec.door.clone()) else {
-        draft.hold(Action::ReplicationFrom(primary), Wait::NodeDeclaration(primary), None);
+        draft.wait_for(Action::ReplicationFrom(primary), Wait::NodeDeclaration(primary), None);
         return;
     };
-    for node in view.others() {
+    for node in view.non_primaries() {
         let Some(report) = view.report(node) else {
-            draft.hold(Action::Rejoin(node), Wait::FirstReport, None);
+            draft.wait_for(Action::Rejoin(node), Wait::FirstReport, None);
             continue;
         };
         if rebuild::order(view, node, draft) {
             continue;
         }
         match rejoin_step(view, node, report) {
-            RejoinStep::Gate(why) => draft.order(node, Task::Revoke, why),
+            RejoinStep::RestartBehindBootGate(why) => draft.order(node, Task::Revoke, why),
             RejoinStep::Follow => {
                 let task = Task::Follow {
                     source: primary.clone(),
@@ -42,11 +42,11 @@ pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
                 draft.order(node, task, Reason::Follows(primary, view.epoch()));
             }
             RejoinStep::Outdated(why) => {
-                draft.hold(Action::Rejoin(node), Wait::Upgrade(why), None);
+                draft.wait_for(Action::Rejoin(node), Wait::Upgrade(why), None);
                 draft.order(node, Task::Revoke, Reason::Outdated(why));
             }
             RejoinStep::Diverged(why) => {
-                draft.hold(Action::Rejoin(node), Wait::RebuildOfDiverged(why), None);
+                draft.wait_for(Action::Rejoin(node), Wait::RebuildOfDiverged(why), None);
                 draft.order(node, Task::Revoke, Reason::Diverged(why));
             }
         }

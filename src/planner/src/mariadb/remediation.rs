@@ -8,7 +8,7 @@ use quorate_model::NodeId;
 use quorate_model::mariadb::{AgentReport, GtidSet, PLANNER, Phase, Rebuild, RebuildStep, ServerFacts};
 
 use super::explain::{FreeSpace, Remedy, StartNode, WritesAtRisk};
-use super::view::{View, facts, revoked};
+use super::view::{View, facts, is_revoked_for};
 
 /// The remedy for a failover that is blocked by missing nodes or full disks; none if it has another cause.
 pub(crate) fn remediation<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
@@ -16,7 +16,7 @@ pub(crate) fn remediation<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
     let free_space_first =
         |full, then: Option<Remedy<'a>>| Remedy::FreeSpaceFirst(free_space(view, full), then.map(Box::new));
     let members = || view.state.ack_set.keys();
-    if let Some(full) = members().find(|node| view.bad_disk(node).is_some()) {
+    if let Some(full) = members().find(|node| view.disk_stall(node).is_some()) {
         // If all members answer, they have every acknowledged write, and only a second node to acknowledge may be
         // missing.
         let then = if members().any(|member| is_missing(view, member)) {
@@ -27,7 +27,7 @@ pub(crate) fn remediation<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
         return Some(free_space_first(full, then));
     }
     let restore = restore_nodes(view)?;
-    Some(match needed_full_node(view) {
+    Some(match needed_node_with_full_disk(view) {
         Some(full) => free_space_first(full, Some(restore)),
         None => restore,
     })
@@ -35,8 +35,13 @@ pub(crate) fn remediation<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
 
 /// Which nodes to bring back or give up. The cases are in order of precedence.
 fn restore_nodes<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
-    let lost: Vec<&NodeId> = view.spec.nodes.keys().filter(|node| is_awaited(view, node)).collect();
-    let stopped_for_copy = lost.iter().copied().find(|node| keeps_its_directory(view, node));
+    let lost: Vec<&NodeId> = view
+        .spec
+        .nodes
+        .keys()
+        .filter(|node| is_lost_without_consent(view, node))
+        .collect();
+    let stopped_for_copy = lost.iter().copied().find(|node| has_cancellable_rebuild(view, node));
     let Some(most_advanced) = most_advanced(view) else {
         return (lost.len() == view.spec.nodes.len()).then_some(match stopped_for_copy {
             Some(node) => Remedy::StartAllNodesOrCancelRebuild(lost, node),
@@ -47,28 +52,33 @@ fn restore_nodes<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
         return Some(Remedy::CancelRebuild {
             node,
             risk: WritesAtRisk::MaybeOnMissingNodes(most_advanced),
-            away: lost.into_iter().filter(|node| view.fresh(node).is_none()).collect(),
+            silent: lost
+                .into_iter()
+                .filter(|node| view.fresh_report(node).is_none())
+                .collect(),
         });
     }
-    let (unvouched, away): (Vec<&NodeId>, Vec<&NodeId>) = lost.iter().partition(|node| cannot_vouch(view, node));
-    if !unvouched.is_empty() {
-        return Some(give_up_members(view, most_advanced, unvouched, away));
+    let (unable_to_vouch, silent): (Vec<&NodeId>, Vec<&NodeId>) =
+        lost.iter().partition(|node| cannot_vouch(view, node));
+    if !unable_to_vouch.is_empty() {
+        return Some(accept_loss_of_members(view, most_advanced, unable_to_vouch, silent));
     }
     await_nodes(view, most_advanced, lost)
 }
 
-/// The remedy for `members` that [can never vouch](cannot_vouch). The nodes in `away` may still have their writes.
-fn give_up_members<'a>(
+/// The remedy for `members` that [can never vouch](cannot_vouch). The nodes in `silent` may still have their writes.
+fn accept_loss_of_members<'a>(
     view: &View<'a>,
     most_advanced: &'a NodeId,
     members: Vec<&'a NodeId>,
-    away: Vec<&'a NodeId>,
+    silent: Vec<&'a NodeId>,
 ) -> Remedy<'a> {
-    if !away.is_empty() {
+    if !silent.is_empty() {
         let risk = WritesAtRisk::MaybeOnMissingNodes(most_advanced);
-        return Remedy::RestoreThenAcceptLossOfMembers { members, away, risk };
+        return Remedy::RestoreThenAcceptLossOfMembers { members, silent, risk };
     }
-    let risk = harmless_loss(view, most_advanced, &members).unwrap_or(WritesAtRisk::Unrecoverable(most_advanced));
+    let risk = risk_without_acknowledged_loss(view, most_advanced, &members)
+        .unwrap_or(WritesAtRisk::Unrecoverable(most_advanced));
     Remedy::AcceptLossOfMembers {
         members,
         successor: most_advanced,
@@ -87,7 +97,7 @@ fn await_nodes<'a>(view: &View<'a>, most_advanced: &'a NodeId, lost: Vec<&'a Nod
         return None;
     }
     let others: Vec<&NodeId> = lost.iter().copied().filter(|node| *node != most_advanced).collect();
-    let risk = match harmless_loss(view, most_advanced, &lost) {
+    let risk = match risk_without_acknowledged_loss(view, most_advanced, &lost) {
         Some(risk) => risk,
         None if members.contains(&most_advanced) && !others.is_empty() => {
             WritesAtRisk::MaybeOnOtherNodes(most_advanced, others)
@@ -106,42 +116,54 @@ fn await_nodes<'a>(view: &View<'a>, most_advanced: &'a NodeId, lost: Vec<&'a Nod
 }
 
 /// The remaining risk, if it is known that no acknowledged write exists only on the `lost` nodes.
-fn harmless_loss<'a>(view: &View<'a>, most_advanced: &'a NodeId, lost: &[&'a NodeId]) -> Option<WritesAtRisk<'a>> {
-    let received = |node: &NodeId| view.fresh(node).and_then(facts).map(|facts| &facts.received);
+fn risk_without_acknowledged_loss<'a>(
+    view: &View<'a>,
+    most_advanced: &'a NodeId,
+    lost: &[&'a NodeId],
+) -> Option<WritesAtRisk<'a>> {
+    let received = |node: &NodeId| view.fresh_report(node).and_then(facts).map(|facts| &facts.received);
     let required = &view.state.required;
-    let has =
+    let has_received =
         |wanted: &GtidSet| wanted.covers(required) && received(most_advanced).is_some_and(|own| own.covers(wanted));
     // An epoch that has not opened has acknowledged nothing beyond what its election required.
-    if view.state.phase == Phase::Elected && has(required) {
+    if view.state.phase == Phase::Elected && has_received(required) {
         return Some(WritesAtRisk::NoneBeforeOpening(most_advanced));
     }
     // Crash recovery truncates no acknowledged commit (docs/decisions/mariadb-durability.md).
-    let is_back = |old: &&NodeId| {
-        let is_settled = |report: &AgentReport| view.known_directory(report) && revoked(report, view.epoch());
-        view.state.phase == Phase::Revoking && view.fresh(old).is_some_and(is_settled) && received(old).is_some_and(has)
+    let has_returned = |old: &&NodeId| {
+        let has_final_position =
+            |report: &AgentReport| view.is_registered(report) && is_revoked_for(report, view.epoch());
+        view.state.phase == Phase::Revoking
+            && view.fresh_report(old).is_some_and(has_final_position)
+            && received(old).is_some_and(has_received)
     };
-    view.state.deposed.as_ref().filter(is_back)?;
+    view.state.deposed.as_ref().filter(has_returned)?;
     Some(WritesAtRisk::OnlyUnconfirmed(most_advanced, lost.to_vec()))
 }
 
 /// The remedy if no acknowledged write is missing, but the best reachable node cannot apply one of them.
 pub(crate) fn skip_transaction<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
-    if view.state.ack_set.keys().any(|member| is_awaited(view, member)) {
+    if view
+        .state
+        .ack_set
+        .keys()
+        .any(|member| is_lost_without_consent(view, member))
+    {
         return None;
     }
-    let leader = most_advanced(view)?;
-    let stops = |facts: &&ServerFacts| facts.apply_failure.is_some() && !facts.applied.covers(&facts.received);
-    view.report(leader).and_then(facts).filter(stops)?;
+    let next_primary = most_advanced(view)?;
+    let cannot_apply = |facts: &&ServerFacts| facts.apply_failure.is_some() && !facts.applied.covers(&facts.received);
+    view.report(next_primary).and_then(facts).filter(cannot_apply)?;
     let mut old_primaries = view.state.primary.iter().chain(&view.state.deposed);
-    let away = old_primaries.find(|node| view.fresh(node).is_none())?;
-    Some(Remedy::RestoreOrSkipTransaction { away, leader })
+    let silent = old_primaries.find(|node| view.fresh_report(node).is_none())?;
+    Some(Remedy::RestoreOrSkipTransaction { silent, next_primary })
 }
 
 /// Every disk that accepts no writes, starting with that of `first`.
 pub(crate) fn free_space<'a>(view: &View<'a>, first: &'a NodeId) -> FreeSpace<'a> {
     let nodes = view.spec.nodes.keys();
     let more = nodes
-        .filter(|node| *node != first && view.bad_disk(node).is_some())
+        .filter(|node| *node != first && view.disk_stall(node).is_some())
         .collect();
     FreeSpace { first, more }
 }
@@ -149,16 +171,20 @@ pub(crate) fn free_space<'a>(view: &View<'a>, first: &'a NodeId) -> FreeSpace<'a
 /// The step to start a second node, if only one is available and no replica could acknowledge its writes.
 pub(crate) fn second_node<'a>(view: &View<'a>) -> Option<StartNode<'a>> {
     // A new directory is registered only once an epoch is open.
-    let is_known = |node: &NodeId| view.report(node).is_some_and(|report| view.known_directory(report));
-    let answers = |node: &NodeId| view.fresh(node).and_then(facts).is_some() && view.hangs(node).is_none();
-    let is_available = |node: &&NodeId| is_known(node) && (answers(node) || view.bad_disk(node).is_some());
+    let is_known = |node: &NodeId| view.report(node).is_some_and(|report| view.is_registered(report));
+    let is_responsive =
+        |node: &NodeId| view.fresh_report(node).and_then(facts).is_some() && view.server_hang(node).is_none();
+    let is_available = |node: &&NodeId| is_known(node) && (is_responsive(node) || view.disk_stall(node).is_some());
     let is_alone = view.spec.nodes.keys().filter(is_available).count() < 2 && !view.allows_unprotected();
     is_alone.then(|| start_node(view))
 }
 
 /// The step to start another node, with the running ones that are ineligible because their directory is new.
 pub(crate) fn start_node<'a>(view: &View<'a>) -> StartNode<'a> {
-    let is_new = |node: &&NodeId| view.fresh(node).is_some_and(|report| !view.known_directory(report));
+    let is_new = |node: &&NodeId| {
+        view.fresh_report(node)
+            .is_some_and(|report| !view.is_registered(report))
+    };
     StartNode {
         ineligible: view.spec.nodes.keys().filter(is_new).collect(),
     }
@@ -166,19 +192,19 @@ pub(crate) fn start_node<'a>(view: &View<'a>) -> StartNode<'a> {
 
 /// Whether the election waits for this member: it hangs, or it is lost and no operator has declared that.
 fn is_missing(view: &View<'_>, member: &NodeId) -> bool {
-    is_awaited(view, member) || view.hangs(member).is_some()
+    is_lost_without_consent(view, member) || view.server_hang(member).is_some()
 }
 
 /// Whether the node is lost, and no operator has declared that.
-fn is_awaited(view: &View<'_>, node: &NodeId) -> bool {
+fn is_lost_without_consent(view: &View<'_>, node: &NodeId) -> bool {
     is_lost(view, node) && loss_consent(view, node).is_none()
 }
 
 /// Whether the node has no reliable position: it is silent or down, has an unregistered directory, or does not vouch.
 pub(crate) fn is_lost(view: &View<'_>, node: &NodeId) -> bool {
     let vouching = view
-        .fresh(node)
-        .filter(|report| report.vouch && view.known_directory(report));
+        .fresh_report(node)
+        .filter(|report| report.vouch && view.is_registered(report));
     vouching.and_then(facts).is_none()
 }
 
@@ -190,32 +216,34 @@ pub(crate) fn loss_consent<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a Reb
 /// Whether a reporting ack set member can never vouch for the writes that it acknowledged: its directory was replaced,
 /// or it is revoked and cannot vouch.
 fn cannot_vouch(view: &View<'_>, node: &NodeId) -> bool {
-    let (Some(acknowledged), Some(report)) = (view.state.ack_set.get(node), view.fresh(node)) else {
+    let (Some(acknowledged), Some(report)) = (view.state.ack_set.get(node), view.fresh_report(node)) else {
         return false;
     };
-    let is_settled = facts(report).is_some() && revoked(report, view.epoch());
-    *acknowledged != report.incarnation || (view.state.phase == Phase::Revoking && is_settled && !report.vouch)
+    let has_final_position = facts(report).is_some() && is_revoked_for(report, view.epoch());
+    *acknowledged != report.incarnation || (view.state.phase == Phase::Revoking && has_final_position && !report.vouch)
 }
 
 /// Whether a reporting node still has its old directory, and waits for a rebuild that an operator requested. The
 /// directory may be intact, and counts again once the rebuild is cancelled.
-pub(crate) fn keeps_its_directory(view: &View<'_>, node: &NodeId) -> bool {
-    let (Some(rebuild), Some(report)) = (view.state.rebuilds.get(node), view.fresh(node)) else {
+pub(crate) fn has_cancellable_rebuild(view: &View<'_>, node: &NodeId) -> bool {
+    let (Some(rebuild), Some(report)) = (view.state.rebuilds.get(node), view.fresh_report(node)) else {
         return false;
     };
-    let is_untouched = view.copying(node).is_none_or(|copy| copy.step != RebuildStep::Placing);
+    let is_untouched = view
+        .rebuild_progress(node)
+        .is_none_or(|copy| copy.step != RebuildStep::Placing);
     let is_optional = rebuild.by != PLANNER && !rebuild.accept_loss;
     is_optional && is_untouched && report.incarnation == rebuild.incarnation && !report.pristine
 }
 
 /// A node with a full disk, if the next primary would otherwise have no replica to acknowledge its writes.
-fn needed_full_node<'a>(view: &View<'a>) -> Option<&'a NodeId> {
-    let will_help = |node: &&NodeId| {
-        view.state.ack_set.contains_key(*node) || (view.fresh(node).is_some() && view.bad_disk(node).is_none())
+fn needed_node_with_full_disk<'a>(view: &View<'a>) -> Option<&'a NodeId> {
+    let can_acknowledge = |node: &&NodeId| {
+        view.state.ack_set.contains_key(*node) || (view.fresh_report(node).is_some() && view.disk_stall(node).is_none())
     };
-    let is_alone = view.spec.nodes.keys().filter(will_help).count() < 2 && !view.allows_unprotected();
+    let is_alone = view.spec.nodes.keys().filter(can_acknowledge).count() < 2 && !view.allows_unprotected();
     let mut nodes = view.spec.nodes.keys();
-    nodes.find(|node| is_alone && view.bad_disk(node).is_some())
+    nodes.find(|node| is_alone && view.disk_stall(node).is_some())
 }
 
 /// The reachable candidate with the highest received GTID.
@@ -223,10 +251,10 @@ pub(crate) fn most_advanced<'a>(view: &View<'a>) -> Option<&'a NodeId> {
     let eligible = view.spec.nodes.iter().filter(|(_, spec)| spec.priority > 0);
     let candidates = eligible.filter_map(|(node, _)| {
         let facts: &ServerFacts = view
-            .fresh(node)
-            .filter(|report| view.known_directory(report))
+            .fresh_report(node)
+            .filter(|report| view.is_registered(report))
             .and_then(facts)?;
-        view.errant(facts).is_empty().then_some((node, facts))
+        view.errant_gtids(facts).is_empty().then_some((node, facts))
     });
     let best = candidates.reduce(|best, other| {
         if best.1.received.covers(&other.1.received) {

@@ -12,7 +12,7 @@ use super::draft::Draft;
 use super::explain::{Action, Reason, Wait};
 use super::rebuild;
 use super::switchover::{self, Stage};
-use super::view::{View, revoked};
+use super::view::{View, is_revoked_for};
 
 /// Revokes all nodes, except in a switchover whose old primary cooperates.
 pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
@@ -21,11 +21,11 @@ pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
             if let Some(old) = view.state.deposed.as_ref() {
                 let limit = view.policy().freeze_limit;
                 draft.order(old, Task::Freeze { limit }, Reason::Freezes);
-                draft.hold(Action::AbortOfFreeze(old), Wait::FreezeAndSuccessor, Some(until));
+                draft.wait_for(Action::AbortOfFreeze(old), Wait::FreezeAndSuccessor, Some(until));
             }
         }
         Some(Stage::Aborting { until }) => {
-            draft.hold(Action::AbortWithoutFreeze, Wait::OldPrimaryReplicated, Some(until));
+            draft.wait_for(Action::AbortWithoutFreeze, Wait::OldPrimaryReplicated, Some(until));
         }
         // The old primary is re-elected immediately, so it must be neither frozen again nor killed.
         Some(Stage::Abort { .. }) => {}
@@ -43,14 +43,14 @@ fn revoke_all(view: &View<'_>, draft: &mut Draft) {
         .collect();
     for node in all_nodes {
         let Some(report) = view.report(node) else {
-            draft.hold(Action::Revocation(node), Wait::FirstReport, None);
+            draft.wait_for(Action::Revocation(node), Wait::FirstReport, None);
             continue;
         };
         // No proof depends on a node that is being rebuilt, so its copy continues during the election.
         if rebuild::order(view, node, draft) {
             continue;
         }
-        let why = if revoked(report, view.epoch()) {
+        let why = if is_revoked_for(report, view.epoch()) {
             Reason::IsRevoked(view.epoch())
         } else if view.state.deposed.as_ref() == Some(node) {
             Reason::FencesOldPrimary(view.epoch())

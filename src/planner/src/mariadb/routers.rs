@@ -17,10 +17,10 @@ use super::view::View;
 /// The time since the router last reported, or since this supervisor became the leader.
 fn silence(view: &View<'_>, router: &RouterId) -> Duration {
     let at = view
-        .seen
+        .observed
         .routers
         .get(router)
-        .map_or(view.seen.leader_since, |seen| seen.at);
+        .map_or(view.observed.leader_since, |observed| observed.at);
     view.now.since(at)
 }
 
@@ -29,37 +29,37 @@ fn named_max(view: &View<'_>) -> usize {
 }
 
 /// The reporting routers; none if there are more than `limit`.
-fn present(view: &View<'_>, limit: usize) -> Option<BTreeSet<RouterId>> {
+fn reporting_routers(view: &View<'_>, limit: usize) -> Option<BTreeSet<RouterId>> {
     let timeout = view.policy().router_patience;
-    let known = view.seen.routers.keys();
-    let mut present = known.filter(|router| silence(view, router) <= timeout);
-    let listed: BTreeSet<RouterId> = present.by_ref().take(limit).cloned().collect();
-    present.next().is_none().then_some(listed)
+    let known = view.observed.routers.keys();
+    let mut reporting_routers = known.filter(|router| silence(view, router) <= timeout);
+    let listed: BTreeSet<RouterId> = reporting_routers.by_ref().take(limit).cloned().collect();
+    reporting_routers.next().is_none().then_some(listed)
 }
 
 /// The routers that agents should admit: the committed ones, without those that have been silent for too long.
-pub(crate) fn wanted(view: &View<'_>) -> Admission {
+pub(crate) fn desired_admission(view: &View<'_>) -> Admission {
     let timeout = view.policy().router_patience;
     match &view.state.routers {
-        Admission::Named(agreed) => {
-            let stay = agreed.iter().filter(|router| silence(view, router) <= timeout);
-            Admission::Named(stay.cloned().collect())
+        Admission::Named(committed) => {
+            let retained = committed.iter().filter(|router| silence(view, router) <= timeout);
+            Admission::Named(retained.cloned().collect())
         }
         // A new leader has not received a report from every router yet.
-        Admission::Any if view.now.since(view.seen.leader_since) <= timeout => Admission::Any,
+        Admission::Any if view.now.since(view.observed.leader_since) <= timeout => Admission::Any,
         Admission::Any => {
             // Half the limit, as hysteresis: otherwise each router that comes or goes could cost a commit again.
-            present(view, named_max(view) / 2).map_or(Admission::Any, Admission::Named)
+            reporting_routers(view, named_max(view) / 2).map_or(Admission::Any, Admission::Named)
         }
     }
 }
 
 /// Admits new routers, and removes silent ones once the primary's agent no longer admits them.
 pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
-    let agreed = &view.state.routers;
-    if let Admission::Named(names) = agreed {
+    let committed = &view.state.routers;
+    if let Admission::Named(names) = committed {
         let limit = named_max(view);
-        let all = present(view, limit).map(|present| names | &present);
+        let all = reporting_routers(view, limit).map(|present| names | &present);
         let Some(all) = all.filter(|all| all.len() <= limit) else {
             draft.because("routers", Reason::TooManyRouters(limit));
             draft.change(Change::RoutersAdmitted {
@@ -76,25 +76,25 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
             return;
         }
     }
-    let fewer = wanted(view);
-    if fewer == *agreed {
+    let narrowed = desired_admission(view);
+    if narrowed == *committed {
         return;
     }
-    let what = Action::RouterRemoval(&fewer);
+    let what = Action::RouterRemoval(&narrowed);
     let admitted = view
         .state
         .primary
         .as_ref()
         .filter(|_| view.state.phase == Phase::Open)
-        .and_then(|primary| view.fresh(primary))
+        .and_then(|primary| view.fresh_report(primary))
         .filter(|report| matches!(report.progress, Progress::Serving { epoch } if epoch == view.epoch()))
         .map(|report| &report.admitted);
     match admitted {
-        Some(admitted) if admitted.is_subset_of(&fewer) => {
-            draft.because("routers", Reason::RoutersRemoved(&fewer));
-            draft.change(Change::RoutersAdmitted { routers: fewer });
+        Some(admitted) if admitted.is_subset_of(&narrowed) => {
+            draft.because("routers", Reason::RoutersRemoved(&narrowed));
+            draft.change(Change::RoutersAdmitted { routers: narrowed });
         }
-        Some(_) => draft.hold(what, Wait::RoutersNoLongerAdmitted, None),
-        None => draft.hold(what, Wait::ServingPrimary, None),
+        Some(_) => draft.wait_for(what, Wait::RoutersNoLongerAdmitted, None),
+        None => draft.wait_for(what, Wait::ServingPrimary, None),
     }
 }

@@ -7,7 +7,7 @@ use quorate_model::mariadb::{Admission, Endpoint, IoThread, Phase, Progress, Pro
 use quorate_model::{Cause, NodeId};
 
 use super::draft::Draft;
-use super::view::{View, facts, revoked};
+use super::view::{View, facts, is_revoked_for};
 use super::{begin, suspect};
 
 /// A replica further behind than this serves no reads.
@@ -26,8 +26,8 @@ pub(crate) fn table(view: &View<'_>) -> RouteTable {
         primary.and_then(endpoint)
     };
     let lazy_confirmation = view.state.routers == Admission::Any;
-    let lost = failover_is_held(view);
-    let (readers, mut standby): (Vec<_>, Vec<_>) = view.others().partition(|node| {
+    let lost = is_failover_deferred(view);
+    let (readers, mut standby): (Vec<_>, Vec<_>) = view.non_primaries().partition(|node| {
         !view.in_maintenance(node) && (readable(view, node) || readable_without_primary(view, node, lost))
     });
     // A primary that is also in `standby` is lost. It stays `writable`, because its epoch is open and it may return.
@@ -48,47 +48,47 @@ pub(crate) fn table(view: &View<'_>) -> RouteTable {
 }
 
 fn readable(view: &View<'_>, node: &NodeId) -> bool {
-    let Some(report) = view.fresh(node) else {
+    let Some(report) = view.fresh_report(node) else {
         return false;
     };
-    let follows = matches!(&report.progress, Progress::Following { epoch, source }
+    let is_following = matches!(&report.progress, Progress::Following { epoch, source }
         if *epoch == view.epoch() && Some(source) == view.state.primary.as_ref());
-    follows
+    is_following
         // The last facts of a stuck server still appear healthy.
-        && view.stuck(node).is_none()
+        && view.stall(node).is_none()
         && facts(report).is_some_and(|facts| {
             facts.io == IoThread::Yes && facts.applier && facts.lag_ms.is_none_or(|lag| lag <= READ_LAG_MAX_MS)
         })
 }
 
 /// Whether the primary of the open epoch is down or silent, and no failover begins.
-fn failover_is_held(view: &View<'_>) -> bool {
+fn is_failover_deferred(view: &View<'_>) -> bool {
     let mut draft = Draft::new(view.state);
     view.state.phase == Phase::Open
         && suspect::primary(view, &mut draft).is_some_and(|suspicion| {
-            let gone = matches!(suspicion.cause, Cause::PrimaryDown | Cause::PrimarySilent);
+            let is_down_or_silent = matches!(suspicion.cause, Cause::PrimaryDown | Cause::PrimarySilent);
             begin::begin(view, suspicion, &mut draft);
-            gone && draft.changes.is_empty()
+            is_down_or_silent && draft.changes.is_empty()
         })
 }
 
 /// Whether a replica serves reads without a primary. It must have applied its relay log, so that no reader's lock delays a promotion.
 fn readable_without_primary(view: &View<'_>, node: &NodeId, primary_lost: bool) -> bool {
-    let Some(report) = view.fresh(node) else {
+    let Some(report) = view.fresh_report(node) else {
         return false;
     };
     let epoch = view.epoch();
-    let waits = match view.state.phase {
+    let awaits_primary = match view.state.phase {
         Phase::Open => primary_lost,
-        Phase::Revoking => revoked(report, epoch) && view.state.deposed.as_ref() != Some(node),
+        Phase::Revoking => is_revoked_for(report, epoch) && view.state.deposed.as_ref() != Some(node),
         Phase::Forming | Phase::Elected => false,
     };
-    waits
+    awaits_primary
         && report.door == ProxyState::ReadOnly { epoch }
         && view.state.ack_set.contains_key(node)
-        && view.known_directory(report)
-        && view.stuck(node).is_none()
+        && view.is_registered(report)
+        && view.stall(node).is_none()
         && facts(report).is_some_and(|facts| {
-            facts.applied.covers(&facts.received) && facts.local_change.is_none() && view.errant(facts).is_empty()
+            facts.applied.covers(&facts.received) && facts.local_change.is_none() && view.errant_gtids(facts).is_empty()
         })
 }

@@ -23,7 +23,7 @@ use super::explain::{EpochFact, MissingProof, Unelectable};
 use super::proof::{SafetyProof, SafetyProofs, member_position};
 use super::proof_kind::ProofKind;
 use super::seed;
-use super::view::{View, facts, revoked};
+use super::view::{View, facts, is_revoked_for};
 
 /// The proofs that hold now. There are none outside the revoking phase.
 pub(crate) fn safety_proofs<'a>(view: &View<'a>) -> SafetyProofs<'a> {
@@ -51,7 +51,7 @@ fn ack_set_revoked<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
         safety_proofs.missing.push(MissingProof::AckSetWasEmpty);
         return;
     }
-    let mut floors = Vec::new();
+    let mut min_positions = Vec::new();
     let mut evidence = Vec::new();
     let before = safety_proofs.missing.len();
     for member in view.state.ack_set.keys() {
@@ -64,15 +64,15 @@ fn ack_set_revoked<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
             )),
             Ok(received) => {
                 evidence.push(Evidence::new(member, EpochFact::Revoked(view.epoch(), received)));
-                floors.push((member.clone(), received.clone()));
+                min_positions.push((member.clone(), received.clone()));
             }
             Err(why) => safety_proofs.missing.push(MissingProof::MemberPosition(why)),
         }
     }
     if safety_proofs.missing.len() == before {
-        safety_proofs.holding.push(SafetyProof {
+        safety_proofs.valid.push(SafetyProof {
             kind: ProofKind::Revoked,
-            floors,
+            min_positions,
             evidence,
         });
     }
@@ -87,24 +87,24 @@ fn dead<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
         return;
     };
     let is_fenced = report.promised >= view.epoch()
-        && view.known_directory(report)
-        && (matches!(report.server, ServerState::Down { .. }) || revoked(report, view.epoch()));
+        && view.is_registered(report)
+        && (matches!(report.server, ServerState::Down { .. }) || is_revoked_for(report, view.epoch()));
     // A commit is fully flushed before it is acknowledged (docs/decisions/mariadb-durability.md), so recovery truncates
     // no acknowledged write. This is not used with an ack set: a member may have received more, and clients may have
     // read that.
-    let is_only_copy = view.state.ack_set.is_empty() && revoked(report, view.epoch());
+    let is_only_copy = view.state.ack_set.is_empty() && is_revoked_for(report, view.epoch());
     let recovered = facts(report).filter(|_| is_only_copy).map(|facts| &facts.received);
     // Both ends are valid proofs. Commits that waited for an acknowledgement are in the dead binlog but are truncated
     // at restart, so no node may ever reach the first end.
-    let ends = report.final_binlog.iter().chain(recovered);
-    let ends = ends.filter(|end| is_fenced && end.covers(&view.state.required));
-    let before = safety_proofs.holding.len();
-    safety_proofs.holding.extend(ends.map(|end| SafetyProof {
+    let binlog_ends = report.final_binlog.iter().chain(recovered);
+    let binlog_ends = binlog_ends.filter(|binlog_end| is_fenced && binlog_end.covers(&view.state.required));
+    let before = safety_proofs.valid.len();
+    safety_proofs.valid.extend(binlog_ends.map(|binlog_end| SafetyProof {
         kind: ProofKind::Dead,
-        floors: vec![(old.clone(), end.clone())],
-        evidence: vec![Evidence::new(old, EpochFact::OldPrimaryDead(view.epoch(), end))],
+        min_positions: vec![(old.clone(), binlog_end.clone())],
+        evidence: vec![Evidence::new(old, EpochFact::OldPrimaryDead(view.epoch(), binlog_end))],
     }));
-    if safety_proofs.holding.len() == before {
+    if safety_proofs.valid.len() == before {
         let missing = MissingProof::OldPrimaryBinlogEnd(old);
         safety_proofs.missing.push(missing);
     }
@@ -117,14 +117,14 @@ fn frozen<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
     let Some(old) = view.state.deposed.as_ref() else {
         return;
     };
-    let Some(report) = view.fresh(old).filter(|report| view.known_directory(report)) else {
+    let Some(report) = view.fresh_report(old).filter(|report| view.is_registered(report)) else {
         return;
     };
     match &report.progress {
         Progress::Frozen { epoch, position } if *epoch == view.epoch() && report.promised >= *epoch => {
-            safety_proofs.holding.push(SafetyProof {
+            safety_proofs.valid.push(SafetyProof {
                 kind: ProofKind::Frozen,
-                floors: vec![(old.clone(), position.clone())],
+                min_positions: vec![(old.clone(), position.clone())],
                 evidence: vec![Evidence::new(old, EpochFact::Frozen(position))],
             });
         }
@@ -145,9 +145,9 @@ fn pristine<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
         }
     }
     if safety_proofs.missing.is_empty() {
-        safety_proofs.holding.push(SafetyProof {
+        safety_proofs.valid.push(SafetyProof {
             kind: ProofKind::Pristine,
-            floors: Vec::new(),
+            min_positions: Vec::new(),
             evidence,
         });
     }
@@ -160,9 +160,9 @@ fn seeded<'a>(view: &View<'a>, seed: Gtid, holder: &'a NodeId, safety_proofs: &m
         }
     }
     if safety_proofs.missing.is_empty() {
-        safety_proofs.holding.push(SafetyProof {
+        safety_proofs.valid.push(SafetyProof {
             kind: ProofKind::Seeded,
-            floors: vec![(holder.clone(), [seed].into_iter().collect())],
+            min_positions: vec![(holder.clone(), [seed].into_iter().collect())],
             evidence: vec![Evidence::new(holder, EpochFact::HoldsSeed(seed))],
         });
     }
@@ -182,7 +182,7 @@ pub(crate) fn check_safe<'a>(
     node: &'a NodeId,
     proof: &'a SafetyProof,
 ) -> Result<&'a ServerFacts, Unelectable<'a>> {
-    let Some(report) = view.fresh(node) else {
+    let Some(report) = view.fresh_report(node) else {
         return Err(Unelectable::Silent(node, view.silence(node)));
     };
     let Some(facts) = facts(report) else {
@@ -191,17 +191,17 @@ pub(crate) fn check_safe<'a>(
     if view.spec.nodes.get(node).is_none_or(|spec| spec.priority == 0) {
         return Err(Unelectable::PriorityZero(node));
     }
-    if !view.known_directory(report) {
+    if !view.is_registered(report) {
         return Err(Unelectable::UnregisteredDirectory(node));
     }
-    let is_revoked = revoked(report, view.epoch());
-    let follows = matches!(report.progress, Progress::Following { .. }) && report.vouch;
+    let is_revoked = is_revoked_for(report, view.epoch());
+    let is_following = matches!(report.progress, Progress::Following { .. }) && report.vouch;
     let may_follow = proof.kind == ProofKind::Frozen && Some(node) != view.state.deposed.as_ref();
-    let fits = is_revoked || (may_follow && follows);
-    if !fits {
+    let has_final_position = is_revoked || (may_follow && is_following);
+    if !has_final_position {
         return Err(Unelectable::NotRevoked(node, view.epoch()));
     }
-    if let Some(gtid) = view.errant(facts).first() {
+    if let Some(gtid) = view.errant_gtids(facts).first() {
         return Err(Unelectable::Errant(node, *gtid));
     }
     if let Some(error) = facts
@@ -212,30 +212,34 @@ pub(crate) fn check_safe<'a>(
         return Err(Unelectable::ApplierFailed(node, error));
     }
     if proof.kind != ProofKind::LossAccepted && !facts.received.covers(&view.state.required) {
-        let agreed = &view.state.required;
+        let required = &view.state.required;
         return Err(if facts.received.is_empty() {
             Unelectable::Empty(node)
         } else {
             Unelectable::BelowRequired {
                 node,
                 received: &facts.received,
-                agreed,
+                required,
             }
         });
     }
     if proof.kind == ProofKind::Pristine && !report.pristine {
         return Err(Unelectable::NotPristine(node));
     }
-    for (source, floor) in &proof.floors {
-        if !facts.received.covers(floor) {
-            let has = &facts.received;
+    for (source, min_position) in &proof.min_positions {
+        if !facts.received.covers(min_position) {
+            let received = &facts.received;
             return Err(if source == node {
-                Unelectable::TruncatedAtRestart { node, has, floor }
-            } else {
-                Unelectable::BelowFloor {
+                Unelectable::TruncatedAtRestart {
                     node,
-                    has,
-                    floor,
+                    received,
+                    min_position,
+                }
+            } else {
+                Unelectable::BelowMinPosition {
+                    node,
+                    received,
+                    min_position,
                     source,
                 }
             });

@@ -13,7 +13,7 @@ use super::versions::version_mismatch;
 use super::view::{View, facts};
 
 /// The seed that a node holds, if it holds nothing else.
-pub(crate) fn held_by(view: &View<'_>, node: &NodeId) -> Option<Gtid> {
+pub(crate) fn seed_of(view: &View<'_>, node: &NodeId) -> Option<Gtid> {
     facts(view.report(node)?)?.binlog_state.only_seed()
 }
 
@@ -21,7 +21,7 @@ pub(crate) fn held_by(view: &View<'_>, node: &NodeId) -> Option<Gtid> {
 /// for.
 pub(crate) fn find<'a>(view: &View<'a>) -> Result<Option<(Gtid, &'a NodeId)>, SeedProblem<'a>> {
     let nodes = view.spec.nodes.keys();
-    let mut seeds: BTreeMap<Gtid, &NodeId> = nodes.filter_map(|node| Some((held_by(view, node)?, node))).collect();
+    let mut seeds: BTreeMap<Gtid, &NodeId> = nodes.filter_map(|node| Some((seed_of(view, node)?, node))).collect();
     match (seeds.pop_first(), seeds.pop_first()) {
         (Some((_, one)), Some((_, other))) => Err(SeedProblem::Conflicting { one, other }),
         (None, _) if view.state.seeded => Err(SeedProblem::NoHolder),
@@ -32,19 +32,19 @@ pub(crate) fn find<'a>(view: &View<'a>) -> Result<Option<(Gtid, &'a NodeId)>, Se
 /// Copies `seed` to one empty node at a time, because a source serves only one.
 pub(crate) fn distribute(view: &View<'_>, seed: Gtid, draft: &mut Draft) {
     let nodes = || view.spec.nodes.keys();
-    let agreed = nodes().find_map(|node| view.state.rebuilds.get_key_value(node));
-    if let Some((node, rebuild)) = agreed {
+    let committed = nodes().find_map(|node| view.state.rebuilds.get_key_value(node));
+    if let Some((node, rebuild)) = committed {
         if let Err(waiting) = order(view, node, rebuild, seed, draft) {
-            draft.hold(Action::SeedCopy(node), Wait::Rebuild(waiting), None);
+            draft.wait_for(Action::SeedCopy(node), Wait::Rebuild(waiting), None);
         }
         return;
     }
-    let mut reports = nodes().filter_map(|node| view.fresh(node));
-    let Some(empty) = reports.find(|report| report.pristine && view.known_directory(report)) else {
+    let mut reports = nodes().filter_map(|node| view.fresh_report(node));
+    let Some(empty) = reports.find(|report| report.pristine && view.is_registered(report)) else {
         return;
     };
     if view.state.paused.is_some() {
-        draft.hold(Action::SeedCopies, Wait::Resume, None);
+        draft.wait_for(Action::SeedCopies, Wait::Resume, None);
         return;
     }
     let why = RebuildCause::NeedsSeed;
@@ -72,7 +72,7 @@ fn order<'a>(
     {
         return Err(RebuildWait::RegisteredDirectory);
     }
-    let current = view.copying(node).map(|copy| &copy.source);
+    let current = view.rebuild_progress(node).map(|copy| &copy.source);
     if current.is_none() && view.state.paused.is_some() {
         return Err(RebuildWait::Resume);
     }
@@ -80,9 +80,9 @@ fn order<'a>(
         .spec
         .nodes
         .iter()
-        .filter(|(other, _)| *other != node && held_by(view, other) == Some(seed));
+        .filter(|(other, _)| *other != node && seed_of(view, other) == Some(seed));
     let (source, spec) = holders
-        .min_by_key(|(other, _)| (Some(*other) != current, view.fresh(other).is_none()))
+        .min_by_key(|(other, _)| (Some(*other) != current, view.fresh_report(other).is_none()))
         .ok_or(RebuildWait::SeedHolder)?;
     if let Some(why) = version_mismatch(view, node, source) {
         return Err(RebuildWait::SameVersion(why));

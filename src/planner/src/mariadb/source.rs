@@ -8,10 +8,10 @@ use std::time::Duration;
 use quorate_model::NodeId;
 use quorate_model::mariadb::{Phase, Progress, ServerState};
 
-use super::explain::UnfitSource;
+use super::explain::IneligibleSource;
 use super::forecast;
 use super::needs::rebuild_need;
-use super::stream::streams;
+use super::stream::is_streaming;
 use super::versions::version_mismatch;
 use super::view::{View, facts};
 
@@ -22,12 +22,12 @@ const LOST_AFTER: Duration = Duration::from_secs(10);
 
 /// The node to copy from. `named` is the operator's choice, and is binding. `current` is the source of a running copy,
 /// which is kept if possible. The error has the reason against each node that was considered.
-pub(crate) fn choose<'a>(
+pub(crate) fn choose_source<'a>(
     view: &View<'a>,
     node: &'a NodeId,
     named: Option<&'a NodeId>,
     current: Option<&'a NodeId>,
-) -> Result<&'a NodeId, Vec<UnfitSource<'a>>> {
+) -> Result<&'a NodeId, Vec<IneligibleSource<'a>>> {
     let declared = |node: &NodeId| view.spec.nodes.get_key_value(node).map(|(node, _)| node);
     if let Some(current) = current.filter(|current| named.is_none_or(|named| named == *current))
         && let Some(current) = declared(current)
@@ -36,7 +36,7 @@ pub(crate) fn choose<'a>(
         return Ok(current);
     }
     if let Some(named) = named {
-        let source = declared(named).ok_or_else(|| vec![UnfitSource::NotDeclared(named)])?;
+        let source = declared(named).ok_or_else(|| vec![IneligibleSource::NotDeclared(named)])?;
         return check_source(view, node, source)
             .map(|()| source)
             .map_err(|why| vec![why]);
@@ -71,51 +71,51 @@ pub(crate) fn choose<'a>(
 
 /// Whether a running copy may continue from `source`, even if its role has changed.
 fn can_continue(view: &View<'_>, source: &NodeId) -> bool {
-    let Some(report) = view.report(source).filter(|report| view.known_directory(report)) else {
+    let Some(report) = view.report(source).filter(|report| view.is_registered(report)) else {
         return false;
     };
     let alive = match &report.server {
-        ServerState::Running { facts, .. } => view.errant(facts).is_empty(),
+        ServerState::Running { facts, .. } => view.errant_gtids(facts).is_empty(),
         ServerState::Starting | ServerState::Down { .. } => false,
     };
     alive && view.silence(source) <= LOST_AFTER && !view.state.rebuilds.contains_key(source)
 }
 
 /// Checks that a new copy may start from `source`.
-fn check_source<'a>(view: &View<'a>, node: &'a NodeId, source: &'a NodeId) -> Result<(), UnfitSource<'a>> {
+fn check_source<'a>(view: &View<'a>, node: &'a NodeId, source: &'a NodeId) -> Result<(), IneligibleSource<'a>> {
     if source == node {
-        return Err(UnfitSource::SameNode(node));
+        return Err(IneligibleSource::SameNode(node));
     }
-    let Some(report) = view.fresh(source) else {
-        return Err(UnfitSource::Silent(source, view.silence(source)));
+    let Some(report) = view.fresh_report(source) else {
+        return Err(IneligibleSource::Silent(source, view.silence(source)));
     };
     let Some(facts) = facts(report) else {
-        return Err(UnfitSource::ServerDown(source));
+        return Err(IneligibleSource::ServerDown(source));
     };
-    if !view.known_directory(report) || !view.errant(facts).is_empty() {
-        return Err(UnfitSource::OffHistory(source));
+    if !view.is_registered(report) || !view.errant_gtids(facts).is_empty() {
+        return Err(IneligibleSource::UnregisteredOrErrant(source));
     }
     if let Some(why) = version_mismatch(view, node, source) {
-        return Err(UnfitSource::OtherVersion(why));
+        return Err(IneligibleSource::OtherVersion(why));
     }
     if view.state.phase != Phase::Open {
-        return Err(UnfitSource::EpochNotOpen(view.epoch()));
+        return Err(IneligibleSource::EpochNotOpen(view.epoch()));
     }
     if view.state.primary.as_ref() == Some(source) {
-        let serves = matches!(report.progress, Progress::Serving { epoch } if epoch == view.epoch());
-        return serves.then_some(()).ok_or(UnfitSource::NotServing(source));
+        let is_serving = matches!(report.progress, Progress::Serving { epoch } if epoch == view.epoch());
+        return is_serving.then_some(()).ok_or(IneligibleSource::NotServing(source));
     }
     if view.state.rebuilds.contains_key(source) || rebuild_need(view, source).is_some() {
-        return Err(UnfitSource::NeedsRebuild(source));
+        return Err(IneligibleSource::NeedsRebuild(source));
     }
-    if let Some(why) = view.hangs(source) {
-        return Err(UnfitSource::Hangs(source, why));
+    if let Some(why) = view.server_hang(source) {
+        return Err(IneligibleSource::Hangs(source, why));
     }
-    if !streams(view, source) || !facts.applier {
-        return Err(UnfitSource::NotReplicating(source));
+    if !is_streaming(view, source) || !facts.applier {
+        return Err(IneligibleSource::NotReplicating(source));
     }
     match facts.lag_ms {
-        Some(lag) if lag > LAG_MAX_MS => Err(UnfitSource::Lagging(source, Duration::from_millis(lag))),
+        Some(lag) if lag > LAG_MAX_MS => Err(IneligibleSource::Lagging(source, Duration::from_millis(lag))),
         _ => Ok(()),
     }
 }

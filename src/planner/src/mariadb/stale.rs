@@ -20,21 +20,26 @@ use super::view::{View, facts};
 /// `declared` is used while the log has no declaration. Do not call this on a leader with a quorum, whose log is the
 /// latest.
 #[must_use]
-pub fn plan_if_log_behind(state: &State, declared: &ClusterSpec, seen: &Observations, now: Moment) -> Option<Plan> {
+pub fn plan_if_log_behind(state: &State, declared: &ClusterSpec, observed: &Observations, now: Moment) -> Option<Plan> {
     let spec = state.spec.as_ref().unwrap_or(declared);
-    let view = View { state, seen, now, spec };
+    let view = View {
+        state,
+        observed,
+        now,
+        spec,
+    };
     let reports = spec.nodes.keys().filter_map(|node| view.report(node));
     let ahead = reports
         .filter(|report| is_ahead(state, report))
         .max_by_key(|report| (report.promised, matches!(report.progress, Progress::Serving { .. })))?;
-    let known = match (&state.spec, state.phase) {
+    let log_end = match (&state.spec, state.phase) {
         (None, _) => LogEnd::Empty,
         (_, Phase::Open) => LogEnd::InEpoch(state.epoch),
         _ => LogEnd::BeforeOpening(state.epoch),
     };
     let behind = LogBehind {
-        supervisor: &seen.observer,
-        end: known,
+        supervisor: &observed.observer,
+        end: log_end,
         node: &ahead.node,
         promised: ahead.promised,
     };
@@ -59,20 +64,25 @@ pub fn plan_if_log_behind(state: &State, declared: &ClusterSpec, seen: &Observat
 /// On a supervisor without a quorum, replaces "blocked" with "unknown" if the nodes that do not report to it could be
 /// serving.
 #[must_use]
-pub fn unknown_without_quorum(plan: &Plan, state: &State, seen: &Observations, now: Moment) -> Option<model::Blocked> {
-    let me = &seen.observer;
-    let Some(view) = View::new(state, seen, now) else {
-        let blocked = Blocked::new(Blocker::LogEmpty(me), Remedy::AskAnotherUnlessNew);
-        return seen.agents.is_empty().then(|| blocked.into());
+pub fn unknown_without_quorum(
+    plan: &Plan,
+    state: &State,
+    observed: &Observations,
+    now: Moment,
+) -> Option<model::Blocked> {
+    let me = &observed.observer;
+    let Some(view) = View::new(state, observed, now) else {
+        let blocked = Blocked::new(Blocker::LogEmpty(me), Remedy::QueryOtherSupervisorUnlessNew);
+        return observed.agents.is_empty().then(|| blocked.into());
     };
     let blocked = plan.blocked.as_ref().filter(|blocked| !blocked.unknown)?;
     let nodes = view.spec.nodes.keys();
-    let silent_nodes: Vec<&NodeId> = nodes.filter(|node| view.fresh(node).is_none()).collect();
+    let silent_nodes: Vec<&NodeId> = nodes.filter(|node| view.fresh_report(node).is_none()).collect();
     // Two nodes can commit: a primary and a replica that acknowledges.
     (silent_nodes.len() >= 2).then(|| {
         Blocked::new(
             Blocker::NoQuorum(me, silent_nodes),
-            Remedy::AskAnother(blocked.remedy.as_deref()),
+            Remedy::QueryOtherSupervisor(blocked.remedy.as_deref()),
         )
         .into()
     })
@@ -80,18 +90,18 @@ pub fn unknown_without_quorum(plan: &Plan, state: &State, seen: &Observations, n
 
 /// Whether the report proves that the log is behind. Agents promise and serve only committed epochs.
 fn is_ahead(state: &State, report: &AgentReport) -> bool {
-    let serves = report.progress == Progress::Serving { epoch: state.epoch };
-    report.promised > state.epoch || (serves && state.phase != Phase::Open)
+    let is_serving = report.progress == Progress::Serving { epoch: state.epoch };
+    report.promised > state.epoch || (is_serving && state.phase != Phase::Open)
 }
 
 /// The node's verdict, without the parts that depend on the log.
 fn as_reported(view: &View<'_>, node: &NodeId) -> NodeVerdict {
-    let judged = verdict(view, node);
-    let running = view.fresh(node).filter(|report| facts(report).is_some());
-    let Some(report) = running.filter(|_| view.stuck(node).is_none()) else {
+    let from_log = verdict(view, node);
+    let running = view.fresh_report(node).filter(|report| facts(report).is_some());
+    let Some(report) = running.filter(|_| view.stall(node).is_none()) else {
         return NodeVerdict {
             role: NodeRole::None,
-            ..judged
+            ..from_log
         };
     };
     let (role, note) = match &report.progress {
@@ -104,6 +114,6 @@ fn as_reported(view: &View<'_>, node: &NodeId) -> NodeVerdict {
         state: NodeState::Unknown,
         stuck: None,
         note: note.into(),
-        ..judged
+        ..from_log
     }
 }

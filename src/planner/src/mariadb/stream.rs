@@ -11,17 +11,17 @@ use super::view::{View, facts};
 const FAILING_MIN: Duration = Duration::from_secs(2);
 
 /// Whether a replica receives from the primary of the epoch.
-pub(crate) fn streams(view: &View<'_>, node: &NodeId) -> bool {
-    let follows = |report: &AgentReport| {
+pub(crate) fn is_streaming(view: &View<'_>, node: &NodeId) -> bool {
+    let is_following = |report: &AgentReport| {
         matches!(&report.progress, Progress::Following { epoch, source }
             if *epoch == view.epoch() && Some(source) == view.state.primary.as_ref())
     };
-    view.fresh(node).is_some_and(follows) && receives(view, node)
+    view.fresh_report(node).is_some_and(is_following) && is_receiving_events(view, node)
 }
 
 /// Whether a replica receives and acknowledges, even if it cannot apply. Its relay log is still a second copy.
-pub(crate) fn receives(view: &View<'_>, node: &NodeId) -> bool {
-    let Some(report) = view.fresh(node) else {
+pub(crate) fn is_receiving_events(view: &View<'_>, node: &NodeId) -> bool {
+    let Some(report) = view.fresh_report(node) else {
         return false;
     };
     let attached = match &report.progress {
@@ -32,12 +32,16 @@ pub(crate) fn receives(view: &View<'_>, node: &NodeId) -> bool {
     attached
         && report.source_silence.is_some()
         && facts(report).is_some_and(|facts| facts.io == IoThread::Yes)
-        && view.hangs(node).is_none()
+        && view.server_hang(node).is_none()
 }
 
 /// Why the agent persistently fails to make its node a replica. It would fail with any other primary too.
-pub(crate) fn cannot_attach<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str> {
-    let fault = view.seen.faults.get(node).filter(|_| !receives(view, node))?;
+pub(crate) fn replication_setup_error<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str> {
+    let fault = view
+        .observed
+        .faults
+        .get(node)
+        .filter(|_| !is_receiving_events(view, node))?;
     match &fault.kind {
         FaultKind::Stuck { why } if fault.last.since(fault.since) >= FAILING_MIN => Some(why.text.as_str()),
         FaultKind::Stuck { .. } | FaultKind::Replication { .. } | FaultKind::Starting { .. } => None,
@@ -52,5 +56,5 @@ pub(crate) fn is_only_acknowledger(view: &View<'_>, node: &NodeId) -> bool {
         .state
         .ack_set
         .keys()
-        .any(|other| other != node && (streams(view, other) || (starting && view.fresh(other).is_some())))
+        .any(|other| other != node && (is_streaming(view, other) || (starting && view.fresh_report(other).is_some())))
 }

@@ -62,7 +62,7 @@ impl Suspicion {
 /// Checks the primary of an open epoch for a failure.
 pub(crate) fn primary(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion> {
     let primary = view.state.primary.as_ref()?;
-    if let Some(report) = view.fresh(primary)
+    if let Some(report) = view.fresh_report(primary)
         && let Some(fact) = proof_of_death(view, report)
     {
         return Some(Suspicion::proven(Cause::PrimaryDown, primary, fact, view.now));
@@ -81,7 +81,7 @@ fn proof_of_death<'a>(view: &View<'a>, report: &'a AgentReport) -> Option<Fact<'
         ServerState::Starting => return Some(Fact::ServerRestarted),
         ServerState::Running { .. } => {}
     }
-    if !view.known_directory(report) {
+    if !view.is_registered(report) {
         return Some(Fact::DirectoryReplacedBy(&report.incarnation));
     }
     match &report.progress {
@@ -106,13 +106,22 @@ pub(super) fn exit_fact(exit: Option<&str>) -> Fact<'_> {
 /// Evidence that the agent died, and its server with it: its link was reset, and the replicas or another supervisor
 /// confirm the loss.
 pub(super) fn link_reset_evidence(view: &View<'_>, node: &NodeId) -> Option<Vec<Evidence>> {
-    let link = view.seen.links.get(node).filter(|link| !link.connected && link.reset)?;
+    let link = view
+        .observed
+        .links
+        .get(node)
+        .filter(|link| !link.connected && link.reset)?;
     let mut evidence = vec![Evidence::new(
-        &view.seen.observer,
+        &view.observed.observer,
         Fact::LinkReset(node, view.now.since(link.since)),
     )];
-    let since = |replica: &&NodeId| view.seen.agents.get(*replica).is_some_and(|seen| seen.at >= link.since);
-    let reporting: Vec<&NodeId> = view.others().filter(since).collect();
+    let since = |replica: &&NodeId| {
+        view.observed
+            .agents
+            .get(*replica)
+            .is_some_and(|observed| observed.at >= link.since)
+    };
+    let reporting: Vec<&NodeId> = view.non_primaries().filter(since).collect();
     let without: Vec<&NodeId> = reporting
         .iter()
         .filter(|replica| view.stream_silence(replica).is_none())
@@ -135,28 +144,34 @@ pub(super) fn link_reset_evidence(view: &View<'_>, node: &NodeId) -> Option<Vec<
 /// Evidence that the primary is silent here and at another supervisor, confirmed by the replicas, stuck commits or all
 /// routers.
 fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Evidence>> {
-    let threshold = view.threshold(primary);
+    let threshold = view.silence_threshold(primary);
     if view.silence(primary) <= threshold {
         return None;
     }
     let what = Action::Failover(primary, view.silence(primary));
-    let Some((voter, silence)) = view.second_witness(primary, threshold) else {
-        draft.hold(what, Wait::SecondSupervisor, None);
+    let Some((voter, silence)) = view.voter_confirming_silence(primary, threshold) else {
+        draft.wait_for(what, Wait::SecondSupervisor, None);
         return None;
     };
     let mut evidence = vec![
         local_silence_evidence(view, primary, threshold),
         peer_silence_evidence(&voter.voter, primary, silence),
     ];
-    let replicas: Vec<&NodeId> = view.others().filter(|node| view.fresh(node).is_some()).collect();
-    let streams_silent = threshold * STREAM_SILENT_FRACTION.0 / STREAM_SILENT_FRACTION.1;
-    let cut: Vec<&NodeId> = replicas
+    let replicas: Vec<&NodeId> = view
+        .non_primaries()
+        .filter(|node| view.fresh_report(node).is_some())
+        .collect();
+    let stream_threshold = threshold * STREAM_SILENT_FRACTION.0 / STREAM_SILENT_FRACTION.1;
+    let silent_streams: Vec<&NodeId> = replicas
         .iter()
-        .filter(|node| view.stream_silence(node).is_none_or(|silence| silence > streams_silent))
+        .filter(|node| {
+            view.stream_silence(node)
+                .is_none_or(|silence| silence > stream_threshold)
+        })
         .copied()
         .collect();
-    if cut.len() * 2 > replicas.len() {
-        evidence.extend(cut.into_iter().map(|node| {
+    if silent_streams.len() * 2 > replicas.len() {
+        evidence.extend(silent_streams.into_iter().map(|node| {
             let fact = view.stream_silence(node).map_or(Fact::NoStream(primary), |silence| {
                 Fact::NothingReceived(primary, silence)
             });
@@ -173,11 +188,11 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
         return Some(evidence);
     }
     // Replication may use a separate network. A silent primary cannot switch over, so this needs a failover.
-    let is_another_reached = replicas.iter().any(|node| is_reachable_alternative(view, node));
-    if let Some(since) = unreachable_since(view, primary).filter(|_| is_another_reached) {
+    let has_reachable_alternative = replicas.iter().any(|node| is_reachable_alternative(view, node));
+    if let Some(since) = unreachable_since(view, primary).filter(|_| has_reachable_alternative) {
         let due = since.after(UNREACHABLE_GRACE);
         if view.now < due {
-            draft.hold(what, Wait::RouterPartitionGrace, Some(due));
+            draft.wait_for(what, Wait::RouterPartitionGrace, Some(due));
             return None;
         }
         evidence.push(Evidence::new(primary, Fact::UnreachableForRouters));
@@ -187,19 +202,19 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
         Wait::ReplicaReport
     } else if replicas
         .iter()
-        .any(|node| view.hangs(node).is_some() && !cut.contains(node))
+        .any(|node| view.server_hang(node).is_some() && !silent_streams.contains(node))
     {
         Wait::ConfirmationByHungReplicas
     } else {
         Wait::ConfirmationByConnectedReplicas
     };
-    draft.hold(what, waiting, None);
+    draft.wait_for(what, waiting, None);
     None
 }
 
 pub(super) fn local_silence_evidence(view: &View<'_>, node: &NodeId, threshold: Duration) -> Evidence {
     Evidence::new(
-        &view.seen.observer,
+        &view.observed.observer,
         Fact::SilentBeyondThreshold {
             node,
             silence: view.silence(node),
@@ -222,31 +237,31 @@ pub(super) fn peer_silence_evidence(
 /// The primary reports, but its commits hang and no ack set member has received anything for as long, or an
 /// acknowledgement was lost. While a member still receives, for example a large transaction, the primary is only slow.
 fn replication_cut(view: &View<'_>, primary: &NodeId) -> Option<Suspicion> {
-    let report = view.fresh(primary)?;
+    let report = view.fresh_report(primary)?;
     let stuck = report.probes.commit_stuck;
     if stuck < view.policy().stuck_commit || view.state.ack_set.is_empty() {
         return None;
     }
     // A damaged replica's silence is no evidence against the primary.
     let damaged = |node: &&NodeId| {
-        let facts = view.fresh(node).and_then(facts);
+        let facts = view.fresh_report(node).and_then(facts);
         facts.is_some_and(|facts| facts.apply_failure.is_some() || facts.local_change.is_some())
     };
     let members = || view.state.ack_set.keys().filter(|node| !damaged(node));
     members().next()?;
     let severed: Option<Vec<Evidence>> = members()
-        .map(|node| Some(Evidence::new(node, severed(view, primary, node)?)))
+        .map(|node| Some(Evidence::new(node, no_stream_evidence(view, primary, node)?)))
         .collect();
     let members = severed.or_else(|| {
         if stuck < view.policy().stuck_commit.saturating_mul(LOST_ACK_FACTOR) {
             return None;
         }
-        let end = facts(report).filter(|facts| facts.waiting_commits > 0)?;
+        let primary_facts = facts(report).filter(|facts| facts.waiting_commits > 0)?;
         members()
             .map(|node| {
-                let theirs = view.fresh(node).and_then(facts)?;
-                let holds = theirs.received.covers(&end.binlog_pos);
-                holds.then(|| Evidence::new(node, Fact::AcknowledgementLost))
+                let member_facts = view.fresh_report(node).and_then(facts)?;
+                let has_whole_binlog = member_facts.received.covers(&primary_facts.binlog_pos);
+                has_whole_binlog.then(|| Evidence::new(node, Fact::AcknowledgementLost))
             })
             .collect()
     })?;
@@ -256,15 +271,15 @@ fn replication_cut(view: &View<'_>, primary: &NodeId) -> Option<Suspicion> {
 }
 
 /// Evidence that a member has received nothing from the primary for `stuck_commit`.
-fn severed<'a>(view: &View<'a>, primary: &'a NodeId, node: &'a NodeId) -> Option<Fact<'a>> {
+fn no_stream_evidence<'a>(view: &View<'a>, primary: &'a NodeId, node: &'a NodeId) -> Option<Fact<'a>> {
     let limit = view.policy().stuck_commit;
-    let Some(report) = view.fresh(node) else {
+    let Some(report) = view.fresh_report(node) else {
         let silence = view.silence(node);
         return (silence >= limit).then_some(Fact::Silent(silence));
     };
     if !report.is_stuck()
         && view
-            .seen
+            .observed
             .stuck
             .get(node)
             .is_some_and(|at| view.now.since(*at) < REPLICA_RECOVERY_GRACE)
@@ -278,8 +293,8 @@ fn severed<'a>(view: &View<'a>, primary: &'a NodeId, node: &'a NodeId) -> Option
         None => {
             // The timer restarts when its server runs again.
             let since = match report.server {
-                ServerState::Running { .. } => &view.seen.reconnecting_since,
-                ServerState::Down { .. } | ServerState::Starting => &view.seen.no_stream_since,
+                ServerState::Running { .. } => &view.observed.reconnecting_since,
+                ServerState::Down { .. } | ServerState::Starting => &view.observed.no_stream_since,
             };
             let without = view.now.since(*since.get(node)?);
             (without >= limit).then_some(Fact::NoStreamFor(primary, without))
@@ -288,8 +303,8 @@ fn severed<'a>(view: &View<'a>, primary: &'a NodeId, node: &'a NodeId) -> Option
 }
 
 fn disk_stalled(view: &View<'_>, primary: &NodeId) -> Option<Suspicion> {
-    let why = view.bad_disk(primary)?;
-    let stalled = view.fresh(primary)?.probes.disk_stalled;
+    let why = view.disk_stall(primary)?;
+    let stalled = view.fresh_report(primary)?.probes.disk_stalled;
     Some(Suspicion::new(
         Cause::DiskStalled,
         vec![Evidence::new(primary, why)],

@@ -13,10 +13,10 @@ use quorate_model::mariadb::{
 use quorate_model::{Change, Moment, NodeId};
 
 use super::draft::Draft;
-use super::explain::{AbortCause, EpochFact, Reason, Refusal, UnfitTarget};
+use super::explain::{AbortCause, EpochFact, IneligibleTarget, Reason, Refusal};
 use super::forecast::available_facts;
 use super::rank::rank;
-use super::reachability::unreachable;
+use super::reachability::router_connect_error;
 use super::readiness::{blocking_lock, obstacle};
 use super::refused::Refused;
 use super::safe::is_switchover;
@@ -26,7 +26,7 @@ use super::view::{View, facts};
 /// The allowance for message latency, added to the policy's freeze limit.
 const GRACE: Duration = Duration::from_millis(100);
 /// An old primary that has neither frozen nor can reopen is killed after this additional time.
-const GIVE_UP: Duration = Duration::from_secs(1);
+const KILL_AFTER: Duration = Duration::from_secs(1);
 /// A target that lacks more transactions cannot catch up within a freeze.
 const TARGET_MISSING_MAX: u64 = 1_000;
 
@@ -49,11 +49,11 @@ pub(crate) enum Stage<'a> {
 /// The switchover is not possible now. The error includes the next step.
 pub fn switchover_precheck(
     state: &State,
-    seen: &Observations,
+    observed: &Observations,
     now: Moment,
     target: Option<&NodeId>,
 ) -> Result<NodeId, Refused> {
-    let Some(view) = View::new(state, seen, now) else {
+    let Some(view) = View::new(state, observed, now) else {
         return Err(Refusal::NoCluster.into());
     };
     Ok(precheck(&view, target)?.clone())
@@ -64,7 +64,7 @@ pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&'a NodeId>) -> Resul
     let Some(primary) = view.state.primary.as_ref().filter(|_| view.state.phase == Phase::Open) else {
         return Err(Refusal::EpochNotOpen(view.epoch()));
     };
-    cooperates(view, primary)?;
+    check_serving(view, primary)?;
     if let Some(target) = target {
         let Some((node, spec)) = view.spec.nodes.get_key_value(target) else {
             return Err(Refusal::TargetNotDeclared(target));
@@ -78,30 +78,33 @@ pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&'a NodeId>) -> Resul
         if spec.priority == 0 {
             return Err(Refusal::TargetHasPriorityZero(node));
         }
-        return match caught_up(view, primary, node) {
+        return match check_target(view, primary, node) {
             Ok(_) => Ok(node),
             Err(why) => Err(match blocking_lock(view, node) {
                 Some(lock) => Refusal::TargetLocked(why, lock),
-                None => Refusal::TargetUnfit(why),
+                None => Refusal::TargetIneligible(why),
             }),
         };
     }
     let mut reasons = Vec::new();
-    let mut fit: Vec<(&NodeId, &ServerFacts)> = Vec::new();
-    for node in view.others() {
-        match caught_up(view, primary, node) {
-            _ if view.in_maintenance(node) => reasons.push(UnfitTarget::InMaintenance(node)),
-            Ok(facts) => fit.push((node, facts)),
+    let mut eligible: Vec<(&NodeId, &ServerFacts)> = Vec::new();
+    for node in view.non_primaries() {
+        match check_target(view, primary, node) {
+            _ if view.in_maintenance(node) => reasons.push(IneligibleTarget::InMaintenance(node)),
+            Ok(facts) => eligible.push((node, facts)),
             Err(why) => reasons.push(why),
         }
     }
-    fit.retain(|(node, _)| view.spec.nodes.get(*node).is_some_and(|spec| spec.priority > 0));
-    fit.sort_by_key(|(node, facts)| rank(view, node, facts));
-    fit.first().map(|(node, _)| *node).ok_or(Refusal::NoTarget(reasons))
+    eligible.retain(|(node, _)| view.spec.nodes.get(*node).is_some_and(|spec| spec.priority > 0));
+    eligible.sort_by_key(|(node, facts)| rank(view, node, facts));
+    eligible
+        .first()
+        .map(|(node, _)| *node)
+        .ok_or(Refusal::NoTarget(reasons))
 }
 
-fn cooperates<'a>(view: &View<'a>, primary: &'a NodeId) -> Result<(), Refusal<'a>> {
-    match view.fresh(primary).map(|report| &report.progress) {
+fn check_serving<'a>(view: &View<'a>, primary: &'a NodeId) -> Result<(), Refusal<'a>> {
+    match view.fresh_report(primary).map(|report| &report.progress) {
         Some(Progress::Serving { epoch }) if *epoch == view.epoch() => Ok(()),
         Some(_) => Err(Refusal::PrimaryNotServing(primary)),
         // It may still be serving.
@@ -110,43 +113,47 @@ fn cooperates<'a>(view: &View<'a>, primary: &'a NodeId) -> Result<(), Refusal<'a
 }
 
 /// Whether a replica could take over within a freeze.
-fn caught_up<'a>(view: &View<'a>, primary: &'a NodeId, node: &'a NodeId) -> Result<&'a ServerFacts, UnfitTarget<'a>> {
-    let Some(report) = view.fresh(node) else {
-        return Err(UnfitTarget::Silent(node, view.silence(node)));
+fn check_target<'a>(
+    view: &View<'a>,
+    primary: &'a NodeId,
+    node: &'a NodeId,
+) -> Result<&'a ServerFacts, IneligibleTarget<'a>> {
+    let Some(report) = view.fresh_report(node) else {
+        return Err(IneligibleTarget::Silent(node, view.silence(node)));
     };
     let Some(facts) = facts(report) else {
-        return Err(UnfitTarget::ServerDown(node));
+        return Err(IneligibleTarget::ServerDown(node));
     };
-    if let Some(why) = view.stuck(node) {
-        return Err(UnfitTarget::Stuck(node, why));
+    if let Some(why) = view.stall(node) {
+        return Err(IneligibleTarget::Stuck(node, why));
     }
-    if let Some(why) = unreachable(view, node).filter(|_| unreachable(view, primary).is_none()) {
-        return Err(UnfitTarget::Unreachable(node, why));
+    if let Some(why) = router_connect_error(view, node).filter(|_| router_connect_error(view, primary).is_none()) {
+        return Err(IneligibleTarget::Unreachable(node, why));
     }
-    let follows = matches!(&report.progress, Progress::Following { epoch, source }
+    let is_following = matches!(&report.progress, Progress::Following { epoch, source }
         if *epoch == view.epoch() && source == primary);
-    if follows && facts.io == IoThread::Yes && !facts.applier {
-        return Err(UnfitTarget::ApplierStopped(node));
+    if is_following && facts.io == IoThread::Yes && !facts.applier {
+        return Err(IneligibleTarget::ApplierStopped(node));
     }
-    if !follows || facts.io != IoThread::Yes {
-        return Err(UnfitTarget::NotReplicating { node, primary });
+    if !is_following || facts.io != IoThread::Yes {
+        return Err(IneligibleTarget::NotReplicating { node, primary });
     }
-    if !view.known_directory(report) || !view.errant(facts).is_empty() {
-        return Err(UnfitTarget::Diverged { node, primary });
+    if !view.is_registered(report) || !view.errant_gtids(facts).is_empty() {
+        return Err(IneligibleTarget::Diverged { node, primary });
     }
     if let Some(why) = too_new(view, node) {
-        return Err(UnfitTarget::TooNew(why));
+        return Err(IneligibleTarget::TooNew(why));
     }
     if let Some(lock) = blocking_lock(view, node).filter(|_| !facts.applied.covers(&facts.received)) {
-        return Err(UnfitTarget::ApplierLocked(node, lock));
+        return Err(IneligibleTarget::ApplierLocked(node, lock));
     }
     // If there is no other replica, the old primary must acknowledge its successor's writes.
-    let has_witness = view.allows_unprotected()
+    let has_acknowledger = view.allows_unprotected()
         || view
-            .others()
+            .non_primaries()
             .any(|other| other != node && available_facts(view, other).is_some());
-    if let Some(why) = view.bad_disk(primary).filter(|_| !has_witness) {
-        return Err(UnfitTarget::NoAcknowledger {
+    if let Some(why) = view.disk_stall(primary).filter(|_| !has_acknowledger) {
+        return Err(IneligibleTarget::NoAcknowledger {
             node,
             primary,
             stall: why,
@@ -155,20 +162,20 @@ fn caught_up<'a>(view: &View<'a>, primary: &'a NodeId, node: &'a NodeId) -> Resu
     let position = view.report(primary).and_then(super::view::facts);
     let missing = position.map_or(0, |position| facts.applied.missing(&position.binlog_pos));
     if missing > TARGET_MISSING_MAX {
-        return Err(UnfitTarget::TooFarBehind { node, missing, primary });
+        return Err(IneligibleTarget::TooFarBehind { node, missing, primary });
     }
     if let Some(obstacle) = obstacle(view, node, facts) {
-        return Err(UnfitTarget::NotReady(node, obstacle));
+        return Err(IneligibleTarget::NotReady(node, obstacle));
     }
     Ok(facts)
 }
 
 /// The old primary's report, if it has stayed in its role without a restart and still cooperates.
-fn in_role<'a>(view: &View<'a>, old: &NodeId) -> Option<&'a AgentReport> {
-    let report = view.fresh(old).filter(|report| view.known_directory(report))?;
+fn still_primary<'a>(view: &View<'a>, old: &NodeId) -> Option<&'a AgentReport> {
+    let report = view.fresh_report(old).filter(|report| view.is_registered(report))?;
     let facts = facts(report)?;
     let term = view.state.timeline.terms().last().filter(|term| term.node == *old)?;
-    let in_role = match report.progress {
+    let still_primary = match report.progress {
         Progress::Serving { epoch } | Progress::Ready { epoch, .. } => epoch == term.epoch,
         Progress::Frozen { epoch, .. } => epoch == view.epoch(),
         // A restarted server is behind the boot gate, where semi-sync is off.
@@ -177,7 +184,7 @@ fn in_role<'a>(view: &View<'a>, old: &NodeId) -> Option<&'a AgentReport> {
         }
         Progress::Idle | Progress::Revoked { .. } | Progress::Following { .. } => false,
     };
-    in_role.then_some(report)
+    still_primary.then_some(report)
 }
 
 /// The stage of the switchover. None if this epoch is not a switchover, or if the old primary no longer cooperates,
@@ -187,42 +194,43 @@ pub(crate) fn stage<'a>(view: &View<'a>) -> Option<Stage<'a>> {
     if view.state.phase != Phase::Revoking || !is_switchover(view) {
         return None;
     }
-    let report = in_role(view, old)?;
-    let until = view.seen.phase_since.after(view.policy().freeze_limit).after(GRACE);
-    let give_up = until.after(GIVE_UP);
+    let report = still_primary(view, old)?;
+    let until = view.observed.phase_since.after(view.policy().freeze_limit).after(GRACE);
+    let kill_at = until.after(KILL_AFTER);
     match &report.progress {
         Progress::Frozen { position, .. } if view.now > until => Some(Stage::Abort {
             bound: position.clone(),
-            why: AbortCause::NoSuccessorCaughtUp(view.now.since(view.seen.phase_since)),
+            why: AbortCause::NoSuccessorCaughtUp(view.now.since(view.observed.phase_since)),
         }),
         Progress::Frozen { .. } => Some(Stage::Freezing { until }),
-        _ if view.now > give_up => None,
-        Progress::Stuck { epoch, why } if *epoch == view.epoch() => Some(match unfrozen_bound(view, report) {
+        _ if view.now > kill_at => None,
+        Progress::Stuck { epoch, why } if *epoch == view.epoch() => Some(match unfrozen_position(view, report) {
             Some(bound) => Stage::Abort {
                 bound,
                 why: AbortCause::FreezeFailed(why),
             },
-            None => Stage::Aborting { until: give_up },
+            None => Stage::Aborting { until: kill_at },
         }),
-        _ => Some(Stage::Freezing { until: give_up }),
+        _ => Some(Stage::Freezing { until: kill_at }),
     }
 }
 
 /// A position that covers all acknowledged writes of an unfrozen old primary: the end of its binlog, read after its
 /// clients were disconnected. It is returned once an ack set member has all of it, so that requiring it cannot block a
 /// later election.
-fn unfrozen_bound(view: &View<'_>, report: &AgentReport) -> Option<GtidSet> {
+fn unfrozen_position(view: &View<'_>, report: &AgentReport) -> Option<GtidSet> {
     let ServerState::Running { facts, age } = &report.server else {
         return None;
     };
-    let clients_out = report.promised >= view.epoch() && !matches!(report.door, ProxyState::Open { .. });
-    let read_since = view.time_in_phase() >= view.policy().freeze_limit && *age <= view.policy().freeze_limit / 2;
+    let clients_disconnected = report.promised >= view.epoch() && !matches!(report.door, ProxyState::Open { .. });
+    let is_position_recent =
+        view.time_in_phase() >= view.policy().freeze_limit && *age <= view.policy().freeze_limit / 2;
     let replicated = view.state.ack_set.keys().any(|member| {
         view.report(member)
             .and_then(super::view::facts)
-            .is_some_and(|theirs| theirs.received.covers(&facts.binlog_pos))
+            .is_some_and(|member_facts| member_facts.received.covers(&facts.binlog_pos))
     });
-    (clients_out && read_since && replicated && facts.binlog_pos.covers(&view.state.required))
+    (clients_disconnected && is_position_recent && replicated && facts.binlog_pos.covers(&view.state.required))
         .then(|| facts.binlog_pos.clone())
 }
 

@@ -17,17 +17,17 @@ use super::view::{View, facts};
 
 /// A crashed server waits this long for its successor, because crash recovery competes for shared disks and CPUs. This
 /// is less than its agent waits for an order.
-const AFTER_SUCCESSOR: Duration = Duration::from_millis(250);
+const PROMOTION_DELAY: Duration = Duration::from_millis(250);
 /// It also waits this long after the successor opens, when all clients reconnect at once.
-const AFTER_CLIENTS: Duration = Duration::from_millis(150);
+const RECONNECT_DELAY: Duration = Duration::from_millis(150);
 
 /// The position up to which the crashed server of `node` keeps its binlog; none if it is not known yet, or no tail is
 /// in question.
 pub(crate) fn binlog_to_keep(view: &View<'_>, node: &NodeId) -> Option<GtidSet> {
-    if yields_to_successor(view, node) {
+    if should_delay_restart(view, node) {
         return None;
     }
-    let report = view.report(node).filter(|report| view.known_directory(report))?;
+    let report = view.report(node).filter(|report| view.is_registered(report))?;
     let end = report.final_binlog.as_ref()?;
     if !matches!(report.server, ServerState::Down { .. }) {
         return None;
@@ -41,7 +41,7 @@ pub(crate) fn binlog_to_keep(view: &View<'_>, node: &NodeId) -> Option<GtidSet> 
         Some(last) => last,
         None => match received_of_open_term(view) {
             Some(last) => last,
-            None => return is_last_resort(view).then(|| end.clone()),
+            None => return is_only_copy_of_tail(view).then(|| end.clone()),
         },
     };
     let end = Gtid {
@@ -53,38 +53,38 @@ pub(crate) fn binlog_to_keep(view: &View<'_>, node: &NodeId) -> Option<GtidSet> 
 }
 
 /// Whether to delay the restart for a successor that is being promoted or has just opened, and does not need this node.
-fn yields_to_successor(view: &View<'_>, node: &NodeId) -> bool {
-    let runs = |other: &&NodeId| *other != node && view.fresh(other).and_then(facts).is_some();
+fn should_delay_restart(view: &View<'_>, node: &NodeId) -> bool {
+    let is_running = |other: &&NodeId| *other != node && view.fresh_report(other).and_then(facts).is_some();
     let wait = if view.state.phase < Phase::Open {
-        AFTER_SUCCESSOR
+        PROMOTION_DELAY
     } else {
-        AFTER_CLIENTS
+        RECONNECT_DELAY
     };
-    view.time_in_phase() < wait && view.spec.nodes.keys().filter(runs).count() >= 2
+    view.time_in_phase() < wait && view.spec.nodes.keys().filter(is_running).count() >= 2
 }
 
 /// Whether a vouching ack set member has received the whole binlog.
 fn is_fully_replicated(view: &View<'_>, node: &NodeId, end: &GtidSet) -> bool {
     let mut members = view.state.ack_set.iter().filter(|(member, _)| *member != node);
-    let holds = |received: &GtidSet| received.covers(end);
+    let has_whole_binlog = |received: &GtidSet| received.covers(end);
     view.state.timeline.errant(end).is_empty()
         && members.any(|(member, incarnation)| {
             view.report(member)
                 .filter(|report| report.incarnation == *incarnation && report.vouch)
                 .and_then(facts)
-                .is_some_and(|facts| view.errant(facts).is_empty() && holds(&facts.received))
+                .is_some_and(|facts| view.errant_gtids(facts).is_empty() && has_whole_binlog(&facts.received))
         })
 }
 
 /// Whether the ack set is empty, or every member without a final position has lost its data directory. This binlog is
 /// then the only copy of its tail, and no node can be elected without it. A member that is only silent does not count:
 /// it may return and be elected, and this server would have diverged.
-fn is_last_resort(view: &View<'_>) -> bool {
+fn is_only_copy_of_tail(view: &View<'_>) -> bool {
     let is_lost = |member: &NodeId| {
-        let is_gone = |report: &AgentReport| matches!(&report.server, ServerState::Down { exit: Some(exit) } if exit.code == ExitKind::DataMissing);
-        let is_another = |report: &AgentReport| view.state.ack_set.get(member) != Some(&report.incarnation);
-        view.fresh(member)
-            .is_some_and(|report| is_another(report) || is_gone(report))
+        let is_data_missing = |report: &AgentReport| matches!(&report.server, ServerState::Down { exit: Some(exit) } if exit.code == ExitKind::DataMissing);
+        let is_replaced = |report: &AgentReport| view.state.ack_set.get(member) != Some(&report.incarnation);
+        view.fresh_report(member)
+            .is_some_and(|report| is_replaced(report) || is_data_missing(report))
     };
     let mut missing = view
         .state
@@ -102,10 +102,10 @@ fn received_of_open_term(view: &View<'_>) -> Option<u64> {
     if view.state.phase != Phase::Revoking {
         return None;
     }
-    let grounds = safety_proofs(view).holding;
-    let revoked = grounds.iter().find(|proof| proof.kind == ProofKind::Revoked)?;
-    let floors = revoked.floors.iter().map(|(_, floor)| floor);
-    floors
+    let proofs = safety_proofs(view).valid;
+    let revoked = proofs.iter().find(|proof| proof.kind == ProofKind::Revoked)?;
+    let min_positions = revoked.min_positions.iter().map(|(_, min_position)| min_position);
+    min_positions
         .chain([&view.state.required])
         .filter_map(|position| position.seq(HISTORY_DOMAIN))
         .max()

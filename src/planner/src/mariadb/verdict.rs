@@ -11,7 +11,7 @@ use quorate_model::{CodeGroup, Finding, FindingCode, NodeId};
 
 use super::diverged::diverged;
 use super::explain::NodeNote;
-use super::stream::streams;
+use super::stream::is_streaming;
 use super::versions::outdated;
 use super::view::{View, facts};
 
@@ -20,7 +20,7 @@ const LAG_MAX_MS: u64 = 5_000;
 /// Replication that stops for this long is stuck. A shorter stop is part of every change of primary.
 const STUCK_AFTER: Duration = Duration::from_secs(2);
 /// An older lag reading is stale.
-const LAG_KNOWN_FOR: Duration = Duration::from_secs(2);
+const LAG_READING_AGE_MAX: Duration = Duration::from_secs(2);
 
 /// The verdict for every declared node.
 pub(crate) fn verdicts(view: &View<'_>) -> BTreeMap<NodeId, NodeVerdict> {
@@ -34,9 +34,9 @@ pub(crate) fn verdicts(view: &View<'_>) -> BTreeMap<NodeId, NodeVerdict> {
 /// The verdict for one node.
 pub(crate) fn verdict(view: &View<'_>, node: &NodeId) -> NodeVerdict {
     let Some(report) = view.report(node) else {
-        let leads = view.state.primary.as_ref() == Some(node);
+        let is_primary = view.state.primary.as_ref() == Some(node);
         return NodeVerdict {
-            role: if leads { NodeRole::Primary } else { NodeRole::None },
+            role: if is_primary { NodeRole::Primary } else { NodeRole::None },
             state: NodeState::Unknown,
             stuck: None,
             gtid: GtidSet::new(),
@@ -47,14 +47,14 @@ pub(crate) fn verdict(view: &View<'_>, node: &NodeId) -> NodeVerdict {
     };
     let facts = facts(report);
     let (state, note) = condition(view, node, report);
-    let age = view.answer_age(node);
+    let age = view.response_age(node);
     NodeVerdict {
         role: role(view, node, report),
         state,
         stuck: stuck_code(view, node, report).filter(|_| state == NodeState::Stuck),
         gtid: facts.map(|facts| facts.applied.clone()).unwrap_or_default(),
         lag_ms: facts
-            .filter(|_| age.is_some_and(|age| age < LAG_KNOWN_FOR))
+            .filter(|_| age.is_some_and(|age| age < LAG_READING_AGE_MAX))
             .and_then(|facts| facts.lag_ms),
         age,
         note: note.into(),
@@ -69,7 +69,7 @@ pub(crate) fn note<'a>(view: &View<'a>, node: &'a NodeId) -> NodeNote<'a> {
 
 /// The code for the note of a stuck node. Disk faults, hangs and replaced directories take precedence, and have none.
 fn stuck_code(view: &View<'_>, node: &NodeId, report: &AgentReport) -> Option<StuckCode> {
-    if view.stuck(node).is_some() || holds_up_the_election(view, report) {
+    if view.stall(node).is_some() || blocks_election(view, report) {
         return None;
     }
     if unreachable_source(view, report).is_some() {
@@ -91,15 +91,15 @@ fn stuck_code(view: &View<'_>, node: &NodeId, report: &AgentReport) -> Option<St
 fn unreachable_source<'a>(view: &View<'_>, report: &'a AgentReport) -> Option<(&'a NodeId, &'a String)> {
     let primary = view.state.primary.as_ref()?;
     let failure = report.unreachable.get_key_value(primary)?;
-    (*primary != report.node && !streams(view, &report.node)).then_some(failure)
+    (*primary != report.node && !is_streaming(view, &report.node)).then_some(failure)
 }
 
 fn role(view: &View<'_>, node: &NodeId, report: &AgentReport) -> NodeRole {
     if view.state.primary.as_ref() == Some(node) {
         return NodeRole::Primary;
     }
-    let follows = matches!(report.progress, Progress::Following { .. });
-    if follows || view.state.ack_set.contains_key(node) {
+    let is_following = matches!(report.progress, Progress::Following { .. });
+    if is_following || view.state.ack_set.contains_key(node) {
         NodeRole::Replica
     } else {
         NodeRole::None
@@ -107,10 +107,10 @@ fn role(view: &View<'_>, node: &NodeId, report: &AgentReport) -> NodeRole {
 }
 
 fn condition<'a>(view: &View<'a>, node: &'a NodeId, report: &'a AgentReport) -> (NodeState, NodeNote<'a>) {
-    if view.fresh(node).is_none() {
+    if view.fresh_report(node).is_none() {
         return (NodeState::Silent, NodeNote::Silent(view.silence(node)));
     }
-    if let Some(progress) = view.copying(node) {
+    if let Some(progress) = view.rebuild_progress(node) {
         return (NodeState::Rebuilding, rebuilding(view, progress));
     }
     let facts = match (&report.server, facts(report)) {
@@ -122,20 +122,20 @@ fn condition<'a>(view: &View<'a>, node: &'a NodeId, report: &'a AgentReport) -> 
         }
         (_, None) if report.wants_handover => return (NodeState::Down, NodeNote::AgentStopping),
         (_, None) => {
-            return match view.bad_disk(node) {
+            return match view.disk_stall(node) {
                 Some(why) => (NodeState::Stuck, NodeNote::StartStalled(why)),
                 None => (NodeState::Joining, NodeNote::ServerStarting),
             };
         }
         (_, Some(facts)) => facts,
     };
-    if let Some(why) = view.stuck(node) {
+    if let Some(why) = view.stall(node) {
         return (NodeState::Stuck, NodeNote::Stalled(why));
     }
     if view.state.primary.as_ref() == Some(node) {
         return primary_condition(view, report);
     }
-    if holds_up_the_election(view, report) {
+    if blocks_election(view, report) {
         return (NodeState::Stuck, NodeNote::DirectoryReplaced);
     }
     if let Some(why) = diverged(view, node) {
@@ -148,7 +148,7 @@ fn condition<'a>(view: &View<'a>, node: &'a NodeId, report: &'a AgentReport) -> 
 }
 
 /// Whether an ack set member's directory was replaced, while the election needs the old directory's position.
-fn holds_up_the_election(view: &View<'_>, report: &AgentReport) -> bool {
+fn blocks_election(view: &View<'_>, report: &AgentReport) -> bool {
     let acknowledged = view.state.ack_set.get(&report.node);
     view.state.phase == Phase::Revoking && acknowledged.is_some_and(|directory| *directory != report.incarnation)
 }
@@ -160,8 +160,8 @@ fn replica_condition<'a>(
     report: &'a AgentReport,
     facts: &'a ServerFacts,
 ) -> (NodeState, NodeNote<'a>) {
-    let streams = streams(view, node);
-    if !streams && facts.applier && facts.apply_failure.is_none() && is_leaderless(view) {
+    let streams = is_streaming(view, node);
+    if !streams && facts.applier && facts.apply_failure.is_none() && has_no_working_primary(view) {
         return (NodeState::Joining, NodeNote::AwaitsPrimary);
     }
     // The server's own error names the local relay's port, which misleads.
@@ -185,29 +185,32 @@ fn replica_condition<'a>(
         );
     }
     match facts.lag_ms {
-        Some(lag) if lag > LAG_MAX_MS && has_backlog(view, facts) => (NodeState::Lagging, behind(report, lag)),
+        Some(lag) if lag > LAG_MAX_MS && has_backlog(view, facts) => (NodeState::Lagging, lag_note(report, lag)),
         Some(lag) if lag > LAG_MAX_MS => (NodeState::Healthy, NodeNote::PrimaryIdle(Duration::from_millis(lag))),
         _ => (NodeState::Healthy, NodeNote::Replicating),
     }
 }
 
 /// Whether there is no working primary, so that a missing stream is not the replica's fault.
-fn is_leaderless(view: &View<'_>) -> bool {
+fn has_no_working_primary(view: &View<'_>) -> bool {
     let primary = view.state.primary.as_ref();
-    primary.is_none_or(|primary| view.fresh(primary).and_then(facts).is_none() || view.hangs(primary).is_some())
+    primary.is_none_or(|primary| {
+        view.fresh_report(primary).and_then(facts).is_none() || view.server_hang(primary).is_some()
+    })
 }
 
 /// Whether the replica has a backlog. Its lag alone does not show that: it is the age of the newest heartbeat, and also
 /// grows while the primary writes none.
-fn has_backlog(view: &View<'_>, theirs: &ServerFacts) -> bool {
+fn has_backlog(view: &View<'_>, replica_facts: &ServerFacts) -> bool {
     let primary = view.state.primary.as_ref().and_then(|primary| view.report(primary));
-    let written = primary.and_then(facts).map(|ours| &ours.binlog_pos);
+    let written = primary.and_then(facts).map(|primary_facts| &primary_facts.binlog_pos);
     // Tolerate one transaction, which may be in the binlog while its commit is blocked.
-    !theirs.applied.covers(&theirs.received) || written.is_some_and(|written| theirs.applied.missing(written) > 1)
+    !replica_facts.applied.covers(&replica_facts.received)
+        || written.is_some_and(|written| replica_facts.applied.missing(written) > 1)
 }
 
 /// The lag, with its cause if the agent reports one.
-fn behind(report: &AgentReport, lag_ms: u64) -> NodeNote<'_> {
+fn lag_note(report: &AgentReport, lag_ms: u64) -> NodeNote<'_> {
     let lag = Duration::from_millis(lag_ms);
     let reason = report
         .findings
@@ -221,7 +224,7 @@ fn behind(report: &AgentReport, lag_ms: u64) -> NodeNote<'_> {
 
 /// The replication error that has stopped the replica for at least `STUCK_AFTER`.
 pub(crate) fn persistent_replication_error<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ReplicationError> {
-    let fault = view.seen.faults.get(node)?;
+    let fault = view.observed.faults.get(node)?;
     match &fault.kind {
         FaultKind::Replication { error } if view.now.since(fault.since) >= STUCK_AFTER => Some(error),
         FaultKind::Replication { .. } | FaultKind::Starting { .. } | FaultKind::Stuck { .. } => None,
@@ -231,7 +234,7 @@ pub(crate) fn persistent_replication_error<'a>(view: &View<'a>, node: &NodeId) -
 fn rebuilding<'a>(view: &View<'a>, progress: &'a RebuildProgress) -> NodeNote<'a> {
     let (step, source) = (progress.step, &progress.source);
     // The rate is the mean of the whole copy, so it would predict an end while no data arrives.
-    if step == RebuildStep::Copying && (view.hangs(source).is_some() || view.fresh(source).is_none()) {
+    if step == RebuildStep::Copying && (view.server_hang(source).is_some() || view.fresh_report(source).is_none()) {
         return NodeNote::CopyStalled(progress);
     }
     NodeNote::Rebuilding(progress)

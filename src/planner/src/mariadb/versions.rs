@@ -18,12 +18,12 @@ pub(crate) fn series(view: &View<'_>, node: &NodeId) -> Option<Series> {
 
 /// Why `node` should not replicate from `source`, if its server is older.
 pub(crate) fn older<'a>(view: &View<'a>, node: &'a NodeId, source: &'a NodeId) -> Option<VersionConflict<'a>> {
-    let (own, theirs) = series(view, node).zip(series(view, source))?;
-    (own < theirs).then_some(VersionConflict::OlderThanSource {
+    let (node_series, source_series) = series(view, node).zip(series(view, source))?;
+    (node_series < source_series).then_some(VersionConflict::OlderThanSource {
         node,
-        own,
+        node_series,
         source,
-        theirs,
+        source_series,
     })
 }
 
@@ -38,18 +38,18 @@ pub(crate) fn version_mismatch<'a>(
     node: &'a NodeId,
     source: &'a NodeId,
 ) -> Option<VersionConflict<'a>> {
-    let (own, theirs) = series(view, node).zip(series(view, source))?;
-    (own != theirs).then_some(VersionConflict::CopyNeedsSameSeries {
+    let (node_series, source_series) = series(view, node).zip(series(view, source))?;
+    (node_series != source_series).then_some(VersionConflict::CopyNeedsSameSeries {
         source,
-        theirs,
+        source_series,
         node,
-        own,
+        node_series,
     })
 }
 
 /// Why a switchover to `target` is refused: every other replica has an older major version.
 pub(crate) fn too_new<'a>(view: &View<'a>, target: &'a NodeId) -> Option<Vec<VersionConflict<'a>>> {
-    let mut others = view.others().filter(|node| *node != target).peekable();
+    let mut others = view.non_primaries().filter(|node| *node != target).peekable();
     others.peek()?;
     others.map(|node| older(view, node, target)).collect()
 }

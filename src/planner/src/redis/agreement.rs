@@ -10,40 +10,40 @@ use quorate_model::redis::{Grace, HealthReport, PendingRepairs, RedisFinding, Re
 use quorate_model::{FindingCode, Moment, Severity};
 
 /// An outage is repaired once two consecutive polls have shown it.
-const OUTAGE: Duration = Duration::from_millis(150);
+const OUTAGE_GRACE: Duration = Duration::from_millis(150);
 /// Tools that remove a node reset it within milliseconds after the others have forgotten it.
-const FORGOTTEN: Duration = Duration::from_secs(1);
+const FORGOTTEN_NODE_GRACE: Duration = Duration::from_secs(1);
 /// A restarted replica is usually back within this time, whereas a spare one needs a full synchronization.
-const SPARE: Duration = Duration::from_secs(2);
+const SPARE_REPLICA_GRACE: Duration = Duration::from_secs(2);
 /// Writes with `durability: replicated` wait while the only replica is barred.
-const READMITTED: Duration = Duration::from_millis(500);
+const READMISSION_GRACE: Duration = Duration::from_millis(500);
 /// A master that is restarted with its data is usually back within this time.
-const LOST: Duration = Duration::from_secs(5);
+const LOST_SHARD_GRACE: Duration = Duration::from_secs(5);
 /// Replicas that were just added may still be reassigned to other masters.
-const MISPLACED: Duration = Duration::from_secs(5);
+const MISPLACED_REPLICA_GRACE: Duration = Duration::from_secs(5);
 /// An operator who empties a node on purpose makes the others forget it immediately.
-const REPLACED: Duration = Duration::from_secs(5);
+const REPLACED_NODE_GRACE: Duration = Duration::from_secs(5);
 
 /// The findings that have repair steps and whose grace period has ended.
 pub fn due<'a>(
-    found: &'a HealthReport,
+    report: &'a HealthReport,
     due: &'a PendingRepairs,
     grace: Grace,
     now: Moment,
 ) -> impl Iterator<Item = &'a RedisFinding> {
-    let is_due = move |finding: &&RedisFinding| due_at(found, due, grace, finding).is_some_and(|at| at <= now);
-    found.findings.iter().filter(is_due)
+    let is_due = move |finding: &&RedisFinding| due_at(report, due, grace, finding).is_some_and(|at| at <= now);
+    report.findings.iter().filter(is_due)
 }
 
 /// The end of a finding's grace period; `None` if it has no repair steps.
 #[must_use]
-pub fn due_at(found: &HealthReport, due: &PendingRepairs, grace: Grace, finding: &RedisFinding) -> Option<Moment> {
-    Some(due.since(finding.steps())?.after(grace_period(found, grace, finding)))
+pub fn due_at(report: &HealthReport, due: &PendingRepairs, grace: Grace, finding: &RedisFinding) -> Option<Moment> {
+    Some(due.since(finding.steps())?.after(grace_period(report, grace, finding)))
 }
 
 /// Whether at least `needed` other supervisors vote for the finding's next steps.
 #[must_use]
-pub fn agree(finding: &RedisFinding, others: &[RepairVote], needed: usize) -> bool {
+pub fn has_enough_votes(finding: &RedisFinding, others: &[RepairVote], needed: usize) -> bool {
     let steps = finding.next_steps();
     let agreeing = others
         .iter()
@@ -52,30 +52,30 @@ pub fn agree(finding: &RedisFinding, others: &[RepairVote], needed: usize) -> bo
 }
 
 /// How long a finding must persist before it is repaired.
-fn grace_period(found: &HealthReport, grace: Grace, finding: &RedisFinding) -> Duration {
-    let all_served = found.served == usize::from(SLOTS);
-    let lacks_replica = found.shards.iter().any(|shard| shard.replicas.is_empty());
+fn grace_period(report: &HealthReport, grace: Grace, finding: &RedisFinding) -> Duration {
+    let all_served = report.served == usize::from(SLOTS);
+    let lacks_replica = report.shards.iter().any(|shard| shard.replicas.is_empty());
     match finding.code {
         // A cluster that is being formed receives its slots one master at a time.
         FindingCode::SlotsUnowned => grace.unassigned,
-        FindingCode::NodeReplaced => REPLACED,
+        FindingCode::NodeReplaced => REPLACED_NODE_GRACE,
         // A stale node ID is the evidence for admitting the empty server that replaces it, so it is forgotten early
         // only if no replacement is pending.
         FindingCode::NodeGhost
-            if !lacks_replica && found.findings.iter().all(|it| it.code != FindingCode::NodeReplaced) =>
+            if !lacks_replica && report.findings.iter().all(|it| it.code != FindingCode::NodeReplaced) =>
         {
-            REPLACED
+            REPLACED_NODE_GRACE
         }
         FindingCode::MasterEmpty if all_served && lacks_replica => grace.unassigned,
-        FindingCode::NodeUnknown if all_served => FORGOTTEN,
-        FindingCode::MasterAlone => SPARE,
-        FindingCode::ReplicaBarred => READMITTED,
+        FindingCode::NodeUnknown if all_served => FORGOTTEN_NODE_GRACE,
+        FindingCode::MasterAlone => SPARE_REPLICA_GRACE,
+        FindingCode::ReplicaBarred => READMISSION_GRACE,
         FindingCode::SlotOpen => grace.open_slot,
-        FindingCode::ShardLost => LOST,
-        FindingCode::ShardOneHost => MISPLACED,
+        FindingCode::ShardLost => LOST_SHARD_GRACE,
+        FindingCode::ShardOneHost => MISPLACED_REPLICA_GRACE,
         // Its master has no second copy until the replica learns the new address.
-        FindingCode::ReplicaAstray | FindingCode::MaintenancePending => OUTAGE,
-        _ if finding.severity == Severity::Critical => OUTAGE,
+        FindingCode::ReplicaAstray | FindingCode::MaintenancePending => OUTAGE_GRACE,
+        _ if finding.severity == Severity::Critical => OUTAGE_GRACE,
         _ => grace.harmless,
     }
 }

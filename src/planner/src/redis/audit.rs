@@ -49,7 +49,7 @@ pub fn audit(record: &Record<Redis>, observations: &Observations, step: &Step) -
     match step {
         Step::TakeOver { node, from } => {
             require(member(observations, from).is_none(), Violation::MasterAlive)?;
-            takeover(record, observations, replica(observations, node, from)?, from)
+            check_takeover(record, observations, replica(observations, node, from)?, from)
         }
         Step::TakeOverLossy { from, .. } | Step::Reassign { from, .. } => {
             require(member(observations, from).is_none(), Violation::MasterAlive)?;
@@ -89,7 +89,7 @@ pub fn audit(record: &Record<Redis>, observations: &Observations, step: &Step) -
 
 /// Checks that the candidate has at least the data of a replica that is recent enough, and that no promotable replica
 /// is ahead of it.
-fn takeover(
+fn check_takeover(
     record: &Record<Redis>,
     observations: &Observations,
     candidate: &View,
@@ -102,21 +102,21 @@ fn takeover(
         })
     };
     let is_recent = |view: &View| {
-        let stream = &view.replication;
-        let is_measured = stream.behind_ms.is_some() && stream.excluded.is_none();
-        stream.behind_ms <= Some(LAG_MAX_MS) && (is_measured || !record.state.lagging.contains(&view.id))
+        let replication = &view.replication;
+        let is_measured = replication.behind_ms.is_some() && replication.excluded.is_none();
+        replication.behind_ms <= Some(LAG_MAX_MS) && (is_measured || !record.state.lagging.contains(&view.id))
     };
     require(
         comparable().any(|it| is_recent(it) && it.replication.offset <= own.offset),
         Violation::Stale,
     )?;
-    let could_lead = |view: &&View| {
+    let is_promotable = |view: &&View| {
         !record.maintenance.contains_key(view.id.as_str())
             && view.nodes.get(master).is_some_and(|it| !it.slots.is_empty())
     };
     require(
         comparable()
-            .filter(could_lead)
+            .filter(is_promotable)
             .all(|it| it.replication.offset <= own.offset),
         Violation::NotBest,
     )
@@ -140,14 +140,14 @@ fn replica<'a>(observations: &'a Observations, node: &NodeId, master: &NodeId) -
 
 /// Whether a replica has completed a synchronization since it started and is not in another full one.
 const fn has_copy(replica: &View) -> bool {
-    let stream = &replica.replication;
-    !stream.syncing && (stream.link_up || stream.down_ms.is_some())
+    let replication = &replica.replication;
+    !replication.syncing && (replication.link_up || replication.down_ms.is_some())
 }
 
 fn member<'a>(observations: &'a Observations, node: &NodeId) -> Option<&'a View> {
     reachable_views(observations).find(|view| view.id == *node)
 }
 
-const fn require(holds: bool, otherwise: Violation) -> Result<(), Violation> {
-    if holds { Ok(()) } else { Err(otherwise) }
+const fn require(condition: bool, otherwise: Violation) -> Result<(), Violation> {
+    if condition { Ok(()) } else { Err(otherwise) }
 }

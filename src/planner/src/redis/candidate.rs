@@ -55,11 +55,14 @@ pub(super) fn choose<'a>(cluster: &ClusterView<'a>, master: &NodeId) -> Result<&
         .filter(|(_, other)| !is_in_maintenance(other) && supersedes(other, view, master));
     let ahead = ahead.max_by_key(|(id, other)| (other.replication.offset, Reverse(**id)));
     let (best, view) = ahead.map_or((best, view), |(id, other)| (*id, *other));
-    let mut withheld = cluster
+    let mut ahead_in_maintenance = cluster
         .views
         .values()
         .filter(|other| is_in_maintenance(other) && supersedes(other, view, master));
-    if let Some(other) = withheld.next().filter(|_| view.replication.behind_bytes != Some(0)) {
+    if let Some(other) = ahead_in_maintenance
+        .next()
+        .filter(|_| view.replication.behind_bytes != Some(0))
+    {
         return Err(NoCandidate::BehindReplicaInMaintenance {
             best: best.clone(),
             ahead: other.id.clone(),
@@ -77,17 +80,17 @@ pub(super) fn choose<'a>(cluster: &ClusterView<'a>, master: &NodeId) -> Result<&
 
 /// Whether `other` is a complete replica of `master` with the same replication ID as `eligible` and a higher offset.
 fn supersedes(other: &View, eligible: &View, master: &NodeId) -> bool {
-    let stream = &other.replication;
-    let is_complete = !stream.syncing && (stream.link_up || stream.down_ms.is_some());
-    let is_ahead =
-        stream.replication_id == eligible.replication.replication_id && stream.offset > eligible.replication.offset;
+    let replication = &other.replication;
+    let is_complete = !replication.syncing && (replication.link_up || replication.down_ms.is_some());
+    let is_ahead = replication.replication_id == eligible.replication.replication_id
+        && replication.offset > eligible.replication.offset;
     other.master() == Some(master) && is_complete && is_ahead && knows_slots(other, master)
 }
 
 /// Whether a replica is known to lack writes and is ineligible.
 pub(super) fn is_stale(cluster: &ClusterView<'_>, master: &NodeId, replica: &View) -> bool {
-    let stream = &replica.replication;
-    (stream.behind_bytes > Some(0) || stream.excluded == Some(Exclusion::Lagging))
+    let replication = &replica.replication;
+    (replication.behind_bytes > Some(0) || replication.excluded == Some(Exclusion::Lagging))
         && ineligibility(cluster, master, replica).is_some()
 }
 
@@ -95,14 +98,14 @@ pub(super) fn is_stale(cluster: &ClusterView<'_>, master: &NodeId, replica: &Vie
 pub(super) fn unresponsive_replica<'a>(cluster: &ClusterView<'a>, master: &NodeId) -> Option<&'a NodeId> {
     let follows = |id: &NodeId| cluster.majority_reports(id, |line| line.master() == Some(master));
     cluster
-        .known()
+        .known_nodes()
         .find(|id| cluster.observation(id) == Some(&Observation::Unresponsive) && follows(id))
 }
 
 /// The replica with the most data, however much it lacks.
 pub(super) fn most_advanced<'a>(cluster: &ClusterView<'a>, master: &NodeId) -> Option<&'a NodeId> {
     let replicas = cluster.views.iter().filter(|(_, view)| view.master() == Some(master));
-    let usable = replicas.filter(|(_, view)| knows_slots(view, master) && !is_foreign(cluster, view));
+    let usable = replicas.filter(|(_, view)| knows_slots(view, master) && !has_foreign_data(cluster, view));
     let usable = usable.filter(|(_, view)| !is_in_maintenance(view));
     let best = usable.max_by_key(|(id, view)| (!view.replication.syncing, view.replication.offset, Reverse(**id)));
     best.map(|(id, _)| *id)
@@ -118,19 +121,20 @@ fn knows_slots(replica: &View, master: &NodeId) -> bool {
 
 /// Whether a replica holds another shard's data. A reassigned replica keeps its keys and offset until its first full
 /// synchronization with the new master.
-fn is_foreign(cluster: &ClusterView<'_>, replica: &View) -> bool {
+fn has_foreign_data(cluster: &ClusterView<'_>, replica: &View) -> bool {
     // Its own master was observed with this replication ID. Another master may share the ID, if it is a former replica
     // of this shard.
     if replica.replication.behind_ms.is_some() {
         return false;
     }
-    let history = &replica.replication.replication_id;
-    let shares = |master: &View| {
+    let replication_id = &replica.replication.replication_id;
+    let shares_history = |master: &View| {
         let inherited = master.replication.inherited.as_ref();
-        master.replication.replication_id == *history || inherited.is_some_and(|(former, _)| former == history)
+        master.replication.replication_id == *replication_id
+            || inherited.is_some_and(|(former, _)| former == replication_id)
     };
     let mut others = cluster.views.iter().filter(|(id, _)| Some(**id) != replica.master());
-    others.any(|(id, view)| view.master().is_none() && shares(view) && !cluster.slots_of(Some(id)).is_empty())
+    others.any(|(id, view)| view.master().is_none() && shares_history(view) && !cluster.slots_of(Some(id)).is_empty())
 }
 
 /// The reason that a replica is ineligible, if any: it is in maintenance mode, or may lack more than the last few
@@ -147,7 +151,7 @@ fn ineligibility(cluster: &ClusterView<'_>, master: &NodeId, view: &View) -> Opt
     if replication.offset == 0 && view.keys == 0 {
         return Some(Ineligibility::EmptyAtOffsetZero);
     }
-    if is_foreign(cluster, view) {
+    if has_foreign_data(cluster, view) {
         return Some(Ineligibility::ForeignData);
     }
     if !knows_slots(view, master) {
@@ -194,7 +198,7 @@ fn ineligibility(cluster: &ClusterView<'_>, master: &NodeId, view: &View) -> Opt
         return Some(Ineligibility::NotSyncedSinceStart { keys: view.keys });
     };
     let link_broke_at = view.at_unix_ms.saturating_sub(down);
-    let last_pong = cluster.others(master).map(|(_, line)| line.pong_unix_ms).max();
+    let last_pong = cluster.peer_reports(master).map(|(_, line)| line.pong_unix_ms).max();
     let stale = last_pong.unwrap_or(0).saturating_sub(link_broke_at);
     (stale > STALE_MAX_MS).then_some(Ineligibility::LinkDown { ms: stale })
 }

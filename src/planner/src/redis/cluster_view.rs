@@ -30,7 +30,7 @@ pub(super) struct ClusterView<'a> {
     /// The addresses at which they answered.
     pub(super) addresses: BTreeMap<&'a NodeId, &'a str>,
     /// Reachable non-members by address: they lost their `nodes.conf` or belong to another cluster.
-    pub(super) strays: BTreeMap<&'a str, &'a View>,
+    pub(super) non_members: BTreeMap<&'a str, &'a View>,
     observations: &'a Observations,
     /// For each node, the lines that describe it, each with the reporting node.
     reports: BTreeMap<&'a NodeId, Vec<(&'a NodeId, &'a NodeLine)>>,
@@ -47,21 +47,21 @@ struct OwnedRange<'a> {
 
 impl<'a> ClusterView<'a> {
     pub(super) fn new(observations: &'a Observations) -> Self {
-        let answers = observations
+        let reachable = observations
             .iter()
             .filter_map(|(address, observation)| match observation {
                 Observation::Reachable(view) => Some((address.as_str(), view.as_ref())),
                 _ => None,
             });
         let (mut views, mut addresses) = (BTreeMap::new(), BTreeMap::new());
-        for (address, view) in answers {
+        for (address, view) in reachable {
             views.insert(&view.id, view);
             addresses.insert(&view.id, address);
         }
-        let mut strays = BTreeMap::new();
+        let mut non_members = BTreeMap::new();
         for id in outsiders(&views) {
-            if let (Some(view), Some(place)) = (views.remove(id), addresses.remove(id)) {
-                strays.insert(place, view);
+            if let (Some(view), Some(node_address)) = (views.remove(id), addresses.remove(id)) {
+                non_members.insert(node_address, view);
             }
         }
         let mut reports: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -74,7 +74,7 @@ impl<'a> ClusterView<'a> {
         let mut cluster = Self {
             views,
             addresses,
-            strays,
+            non_members,
             observations,
             reports,
             owned: Vec::new(),
@@ -89,12 +89,12 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Every node that appears in any view.
-    pub(super) fn known(&self) -> impl Iterator<Item = &'a NodeId> + '_ {
+    pub(super) fn known_nodes(&self) -> impl Iterator<Item = &'a NodeId> + '_ {
         self.reports.keys().copied()
     }
 
     /// The lines that other reachable nodes report for `node`, each with the reporting node.
-    pub(super) fn others(&self, node: &NodeId) -> impl Iterator<Item = (&'a NodeId, &'a NodeLine)> + '_ {
+    pub(super) fn peer_reports(&self, node: &NodeId) -> impl Iterator<Item = (&'a NodeId, &'a NodeLine)> + '_ {
         let reports = self.reports.get(node).into_iter().flatten().copied();
         reports.filter(|(_, line)| !line.myself)
     }
@@ -115,10 +115,10 @@ impl<'a> ClusterView<'a> {
 
     /// The address at which a node answered, or else the one that most views list for it.
     pub(super) fn address(&self, node: &NodeId) -> Option<&'a str> {
-        if let Some(place) = self.addresses.get(node) {
-            return Some(place);
+        if let Some(node_address) = self.addresses.get(node) {
+            return Some(node_address);
         }
-        let reported_addresses = self.others(node).filter_map(|(_, line)| line.address.as_deref());
+        let reported_addresses = self.peer_reports(node).filter_map(|(_, line)| line.address.as_deref());
         most_frequent(reported_addresses)
     }
 
@@ -139,7 +139,7 @@ impl<'a> ClusterView<'a> {
 
     fn host(&self, node: &NodeId) -> Option<&'a str> {
         let own = self.views.get(node).and_then(|view| view.own());
-        own.or_else(|| self.others(node).map(|(_, line)| line).next())?
+        own.or_else(|| self.peer_reports(node).map(|(_, line)| line).next())?
             .host
             .as_deref()
     }
@@ -151,9 +151,9 @@ impl<'a> ClusterView<'a> {
 
     /// Whether the predicate holds for the line of `node` in a majority of the other complete views.
     pub(super) fn majority_reports(&self, node: &NodeId, predicate: impl Fn(&NodeLine) -> bool) -> bool {
-        let others = self.complete_views().filter(|view| view.id != *node).count();
-        let agree = self.others(node).filter(|(_, line)| predicate(line)).count();
-        others > 0 && agree * 2 > others
+        let peer_reports = self.complete_views().filter(|view| view.id != *node).count();
+        let agree = self.peer_reports(node).filter(|(_, line)| predicate(line)).count();
+        peer_reports > 0 && agree * 2 > peer_reports
     }
 
     /// Whether a node is dead, rather than only unreachable from this observer.
@@ -184,7 +184,7 @@ impl<'a> ClusterView<'a> {
     /// Whether no other node has received a pong from it for `ms`. Together, the nodes ping each node about once a
     /// second.
     pub(super) fn has_no_pong_for(&self, node: &NodeId, ms: u64) -> bool {
-        let ages = self.others(node).filter_map(|(reporter, line)| {
+        let ages = self.peer_reports(node).filter_map(|(reporter, line)| {
             let now = self.views.get(reporter)?.at_unix_ms;
             Some(now.saturating_sub(line.pong_unix_ms))
         });
@@ -210,7 +210,7 @@ impl<'a> ClusterView<'a> {
     }
 
     fn has_unanswered_ping(&self, node: &NodeId) -> bool {
-        let mut pings = self.others(node).filter(|(_, line)| line.pinged_unix_ms > 0);
+        let mut pings = self.peer_reports(node).filter(|(_, line)| line.pinged_unix_ms > 0);
         pings.any(|(reporter, line)| {
             let now = self.views.get(reporter).map_or(0, |view| view.at_unix_ms);
             now.saturating_sub(line.pinged_unix_ms) > UNANSWERED_MIN_MS
@@ -233,13 +233,13 @@ impl<'a> ClusterView<'a> {
         }
         let of = |master: &NodeId| followers.get(master).into_iter().flatten();
         let replicas = |master| {
-            let place = |view: &&View| (view.id.clone(), self.addresses[&view.id].to_owned());
-            of(master).map(place).collect()
+            let node_address = |view: &&View| (view.id.clone(), self.addresses[&view.id].to_owned());
+            of(master).map(node_address).collect()
         };
         let successor = |master| {
-            let fit = of(master).filter(|view| view.replication.is_in_sync() && !self.is_stalled(view));
-            let fit = fit.filter(|view| view.replication.excluded != Some(Exclusion::Maintenance));
-            let best = fit.max_by_key(|view| (view.replication.offset, std::cmp::Reverse(&view.id)));
+            let eligible = of(master).filter(|view| view.replication.is_in_sync() && !self.is_stalled(view));
+            let eligible = eligible.filter(|view| view.replication.excluded != Some(Exclusion::Maintenance));
+            let best = eligible.max_by_key(|view| (view.replication.offset, std::cmp::Reverse(&view.id)));
             best.map(|view| view.id.clone())
         };
         slots
@@ -292,8 +292,8 @@ impl<'a> ClusterView<'a> {
         let [one, other, ..] = &components(&self.views)[..] else {
             return None;
         };
-        let place = |component: &BTreeSet<&NodeId>| self.addresses.get(component.first()?).copied();
-        Some((place(one)?, place(other)?))
+        let node_address = |component: &BTreeSet<&NodeId>| self.addresses.get(component.first()?).copied();
+        Some((node_address(one)?, node_address(other)?))
     }
 
     /// Node IDs that are reported at two addresses, each with one of those addresses.
@@ -302,8 +302,8 @@ impl<'a> ClusterView<'a> {
             .iter()
             .filter_map(|(address, observation)| match observation {
                 Observation::Reachable(view) => {
-                    let place = self.addresses.get(&view.id)?;
-                    (*place != address.as_str()).then_some((&view.id, address.as_str()))
+                    let node_address = self.addresses.get(&view.id)?;
+                    (*node_address != address.as_str()).then_some((&view.id, address.as_str()))
                 }
                 _ => None,
             })
@@ -322,9 +322,9 @@ impl<'a> ClusterView<'a> {
             line.is_some_and(|line| line.connected || line.address.as_deref() == self.addresses.get(id).copied())
         };
         let related = |(id, other): (&NodeId, &View)| view.nodes.contains_key(id) || other.nodes.contains_key(reporter);
-        let others = self.views.iter().filter(|(id, _)| **id != reporter);
-        let others = others.filter(|(id, other)| related((id, other)) && !reaches(id));
-        others.map(|(id, _)| *id).collect()
+        let peer_reports = self.views.iter().filter(|(id, _)| **id != reporter);
+        let peer_reports = peer_reports.filter(|(id, other)| related((id, other)) && !reaches(id));
+        peer_reports.map(|(id, _)| *id).collect()
     }
 }
 
@@ -357,10 +357,10 @@ fn components<'a>(views: &BTreeMap<&'a NodeId, &'a View>) -> Vec<BTreeSet<&'a No
 /// The nodes outside the component that holds a majority. Empty if no component does, because the cluster is then
 /// ambiguous.
 fn outsiders<'a>(views: &BTreeMap<&'a NodeId, &'a View>) -> Vec<&'a NodeId> {
-    let families = components(views);
-    let all: usize = families.iter().map(BTreeSet::len).sum();
-    match families.split_first() {
-        Some((largest, others)) if largest.len() * 2 > all => others.iter().flatten().copied().collect(),
+    let groups = components(views);
+    let all: usize = groups.iter().map(BTreeSet::len).sum();
+    match groups.split_first() {
+        Some((largest, peer_reports)) if largest.len() * 2 > all => peer_reports.iter().flatten().copied().collect(),
         _ => Vec::new(),
     }
 }

@@ -28,7 +28,7 @@ pub fn create(addresses: &[String], observations: &Observations, masters: usize)
     }
     let mut views: Vec<(&String, &View)> = Vec::new();
     for address in addresses {
-        let view = keyless(address, observations.get(address))?;
+        let view = require_no_keys(address, observations.get(address))?;
         if let Some((other, _)) = views.iter().find(|(_, other)| other.id == view.id) {
             return Err(Refusal::SameNode((*other).clone(), address.clone()));
         }
@@ -41,11 +41,14 @@ pub fn create(addresses: &[String], observations: &Observations, masters: usize)
         let share = shares.next().unwrap_or_default();
         // Accept the assignments and handshakes of an interrupted earlier run.
         let is_named = |line: &NodeLine| line.handshake || views.iter().any(|(_, other)| other.id == line.id);
-        let has = view.own().map(|own| own.slots.clone()).unwrap_or_default();
-        if !view.nodes.values().all(is_named) || view.master().is_some() || !(has.is_empty() || has == share) {
-            return Err(Refusal::FounderInCluster((*address).clone()));
+        let current_slots = view.own().map(|own| own.slots.clone()).unwrap_or_default();
+        if !view.nodes.values().all(is_named)
+            || view.master().is_some()
+            || !(current_slots.is_empty() || current_slots == share)
+        {
+            return Err(Refusal::InitialNodeInCluster((*address).clone()));
         }
-        if has != share {
+        if current_slots != share {
             steps.push(Step::Claim {
                 node: view.id.clone(),
                 slots: share,
@@ -53,20 +56,20 @@ pub fn create(addresses: &[String], observations: &Observations, masters: usize)
         }
     }
     let first: Option<NodeId> = views.first().map(|(_, view)| view.id.clone());
-    let meetings = views.iter().skip(1).filter_map(|(address, view)| {
+    let meet_steps = views.iter().skip(1).filter_map(|(address, view)| {
         Some(Step::Meet {
             on: first.clone()?,
             node: view.id.clone(),
             address: (*address).clone(),
         })
     });
-    steps.extend(meetings);
+    steps.extend(meet_steps);
     Ok(steps)
 }
 
 /// Leaves a cluster that is being formed to [`create`]. The usual repairs would give the remaining slots to the wrong servers, and
 /// make replicas of future masters, which `create` then refuses.
-pub fn await_creation(found: &mut HealthReport, observations: &Observations, committed: Option<&Map>) {
+pub fn await_creation(report: &mut HealthReport, observations: &Observations, committed: Option<&Map>) {
     let is_unfinished = |members: &Members| {
         let owned: usize = members.values().map(|member| member.slots.len()).sum();
         owned < usize::from(SLOTS) && members.values().all(|member| member.role == Role::Master)
@@ -74,11 +77,13 @@ pub fn await_creation(found: &mut HealthReport, observations: &Observations, com
     let has_keys = observations
         .values()
         .any(|observation| matches!(observation, Observation::Reachable(view) if view.keys > 0));
-    if has_keys || !found.members.iter().all(is_unfinished) || !committed.is_some_and(|map| is_unfinished(&map.members))
+    if has_keys
+        || !report.members.iter().all(is_unfinished)
+        || !committed.is_some_and(|map| is_unfinished(&map.members))
     {
         return;
     }
-    for finding in found
+    for finding in report
         .findings
         .iter_mut()
         .filter(|it| it.code == FindingCode::SlotsUnowned || !it.steps().is_empty())
@@ -94,30 +99,30 @@ fn spread_over_machines(views: &mut [(&String, &View)]) {
         announced.unwrap_or_else(|| address.rsplit_once(':').map_or("", |(host, _)| host).to_owned())
     };
     let mut seen: BTreeMap<String, usize> = BTreeMap::new();
-    let turns = views.iter().map(|view| {
-        let turn = seen.entry(machine(view)).or_default();
-        *turn += 1;
-        (view.0.clone(), *turn)
+    let ranks_on_machine = views.iter().map(|view| {
+        let rank = seen.entry(machine(view)).or_default();
+        *rank += 1;
+        (view.0.clone(), *rank)
     });
-    let turns: BTreeMap<String, usize> = turns.collect();
-    views.sort_by_key(|(address, _)| turns.get(*address).copied());
+    let ranks_on_machine: BTreeMap<String, usize> = ranks_on_machine.collect();
+    views.sort_by_key(|(address, _)| ranks_on_machine.get(*address).copied());
 }
 
 /// The view of the node at `address`, provided that it has no keys and belongs to no cluster.
-pub(super) fn empty<'a>(address: &str, observation: Option<&'a Observation>) -> Result<&'a View, Refusal> {
+pub(super) fn require_empty<'a>(address: &str, observation: Option<&'a Observation>) -> Result<&'a View, Refusal> {
     if let Some(Observation::Reachable(view)) = observation
         && is_in_cluster(view)
     {
-        return Err(Refusal::JoinerInCluster(address.to_owned()));
+        return Err(Refusal::JoiningNodeInCluster(address.to_owned()));
     }
-    keyless(address, observation)
+    require_no_keys(address, observation)
 }
 
 fn is_in_cluster(view: &View) -> bool {
     view.nodes.len() > 1 || view.own().is_some_and(|own| !own.slots.is_empty())
 }
 
-fn keyless<'a>(address: &str, observation: Option<&'a Observation>) -> Result<&'a View, Refusal> {
+fn require_no_keys<'a>(address: &str, observation: Option<&'a Observation>) -> Result<&'a View, Refusal> {
     let view = match observation {
         Some(Observation::Reachable(view)) => view,
         Some(other) => {
@@ -129,7 +134,7 @@ fn keyless<'a>(address: &str, observation: Option<&'a Observation>) -> Result<&'
         None => return Err(Refusal::AliasAddress(address.to_owned())),
     };
     if view.keys > 0 && is_in_cluster(view) {
-        return Err(Refusal::FounderInCluster(address.to_owned()));
+        return Err(Refusal::InitialNodeInCluster(address.to_owned()));
     }
     if view.keys > 0 {
         return Err(Refusal::ServerHasKeys {

@@ -46,7 +46,7 @@ pub(super) enum Awaited {
     TargetOrSuccessor(NamedNode),
     MaintenanceEnd(NamedNode),
     /// A master in maintenance mode has a replica to hand over to.
-    FitSuccessor,
+    EligibleSuccessor,
 }
 
 /// The action that an operator should take.
@@ -81,11 +81,11 @@ pub(super) enum Remedy {
     DisableFullCoverage,
 
     /// Keep a non-member server, which may be this unreachable master under a new node ID.
-    PreserveStray {
+    PreserveNonMember {
         master: NodeId,
         slots: SlotSet,
     },
-    EmptyAndAddStray {
+    EmptyAndAddNonMember {
         address: String,
     },
     RestartOrRemoveNode,

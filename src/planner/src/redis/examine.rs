@@ -24,7 +24,7 @@ pub fn examine_declared(observations: &Observations, declared: usize, policy: Po
     let mut shards = cluster.shards();
     shards.sort_by(|one, other| one.slots.cmp(&other.slots));
     let serving = shards.iter().filter(|shard| shard.serves);
-    let held = migrations::held(&cluster);
+    let blocked_slots = migrations::blocked_slots(&cluster);
     // Other nodes may redirect clients to a master for slots that it refuses.
     let refused = |shard: &&Shard| {
         let own = cluster.views.get(&shard.master).and_then(|view| view.own());
@@ -32,16 +32,16 @@ pub fn examine_declared(observations: &Observations, declared: usize, policy: Po
             shard
                 .slots
                 .iter()
-                .filter(|slot| !own.slots.contains(*slot) || held.contains(slot))
+                .filter(|slot| !own.slots.contains(*slot) || blocked_slots.contains(slot))
                 .count()
         })
     };
     let served = serving.map(|shard| shard.slots.len() - refused(&shard)).sum();
     let mut findings = Vec::new();
-    let blind = unreliable_view(&cluster);
-    let members = blind.is_none().then(|| map::members(&cluster)).flatten();
-    if let Some(blind) = blind {
-        findings.push(blind);
+    let unreliable = unreliable_view(&cluster);
+    let members = unreliable.is_none().then(|| map::members(&cluster)).flatten();
+    if let Some(unreliable) = unreliable {
+        findings.push(unreliable);
     } else {
         masters::examine(&cluster, &shards, policy, &mut findings);
         members::examine(&cluster, &shards, declared, &mut findings);
@@ -66,24 +66,24 @@ pub fn examine_declared(observations: &Observations, declared: usize, policy: Po
 /// The finding that forbids all repairs, if any: a duplicate node ID, more than one cluster, or fewer than half of the
 /// nodes reachable, which suggests that the observer is the one partitioned.
 fn unreliable_view(cluster: &ClusterView<'_>) -> Option<Diagnosis> {
-    let found = |problem, remedy| Diagnosis::new(Problem::Poll(problem), Response::Operator(remedy));
+    let diagnose = |problem, remedy| Diagnosis::new(Problem::Poll(problem), Response::Operator(remedy));
     if let Some((node, address)) = cluster.duplicate_ids().next() {
         let (node, address) = (node.clone(), address.to_owned());
-        return Some(found(
+        return Some(diagnose(
             PollProblem::DuplicateNodeId { node, address },
             Remedy::StopCopiedServer,
         ));
     }
     if let Some((one, other)) = cluster.separate_clusters() {
         let (one, other) = (one.to_owned(), other.to_owned());
-        return Some(found(
+        return Some(diagnose(
             PollProblem::SeparateClusters { one, other },
             Remedy::ListOneCluster,
         ));
     }
-    let (reachable, known) = (cluster.views.len(), cluster.known().count());
+    let (reachable, known) = (cluster.views.len(), cluster.known_nodes().count());
     (reachable * 2 < known || reachable == 0).then(|| {
-        found(
+        diagnose(
             PollProblem::TooFewReachable { reachable, known },
             Remedy::RestoreMajority,
         )

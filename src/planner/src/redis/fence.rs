@@ -21,12 +21,12 @@ pub fn may_write_alone(own: &NodeId, observations: &Observations) -> bool {
         let claims = || line.slots.iter().any(|slot| other.slots.contains(slot));
         other.config_epoch > line.config_epoch && claims()
     });
-    let is_given_up = cluster.majority_reports(own, |reported| {
+    let is_considered_failed = cluster.majority_reports(own, |reported| {
         reported.failing != Failing::No || (reported.slots.is_empty() && !line.slots.is_empty())
     });
-    cluster.views.len() * 2 >= cluster.known().count()
+    cluster.views.len() * 2 >= cluster.known_nodes().count()
         && !is_replaced
-        && !is_given_up
+        && !is_considered_failed
         && !may_be_replaced(&cluster, own)
 }
 
@@ -35,7 +35,8 @@ pub fn may_write_alone(own: &NodeId, observations: &Observations) -> bool {
 fn may_be_replaced(cluster: &ClusterView<'_>, own: &NodeId) -> bool {
     cluster.views.get(own).is_some_and(|view| {
         let replicas = view.nodes.values().filter(|it| it.master() == Some(own));
-        let mut silent = replicas.filter(|it| cluster.observation(&it.id) == Some(&Observation::Unresponsive));
-        silent.clone().count() > view.replication.unacknowledged_s.len() && silent.any(|it| it.failing == Failing::No)
+        let mut unresponsive = replicas.filter(|it| cluster.observation(&it.id) == Some(&Observation::Unresponsive));
+        unresponsive.clone().count() > view.replication.unacknowledged_s.len()
+            && unresponsive.any(|it| it.failing == Failing::No)
     })
 }

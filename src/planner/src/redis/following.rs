@@ -15,12 +15,17 @@ pub(super) fn attach(cluster: &ClusterView<'_>, node: &NodeId, master: Option<&N
     });
     let best = shards.into_iter().min_by_key(|shard| {
         let replicas = shard.replicas.iter().filter(|(id, _)| id != node).count();
-        let beside = cluster.share_a_machine(node, &shard.master);
-        let doubled = shard
+        let on_master_machine = cluster.share_a_machine(node, &shard.master);
+        let on_replica_machine = shard
             .replicas
             .iter()
             .any(|(id, _)| id != node && cluster.share_a_machine(node, id));
-        (replicas, beside, doubled, std::cmp::Reverse(shard.slots.len()))
+        (
+            replicas,
+            on_master_machine,
+            on_replica_machine,
+            std::cmp::Reverse(shard.slots.len()),
+        )
     });
     let best = best.ok_or_else(|| match master {
         Some(master) => Refusal::CannotReplicateFrom(master.clone()),

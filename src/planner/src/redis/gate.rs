@@ -19,16 +19,16 @@ use super::ineligibility::NoCandidate;
 
 /// Whether a server may start.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Gate {
+pub enum StartDecision {
     /// Start.
-    Open {
+    Start {
         /// The reason that starting is safe.
         why: SafeToStart,
     },
     /// Start after this step. Supervisors, if there are any, execute it within a second.
-    After(Step),
+    StartAfter(Step),
     /// Do not start yet: only other nodes have the data, and they cannot take over.
-    Closed {
+    Wait {
         /// The reason for waiting.
         why: UnsafeToStart,
     },
@@ -56,29 +56,29 @@ pub enum UnsafeToStart {
     ReplicasMayHaveData(NoCandidate),
 }
 
-/// Whether the server of `own` may start. `data` is whether it has any data. `observations` covers the other nodes.
+/// Whether the server of `own` may start. `has_data` is whether it has any data. `observations` covers the other nodes.
 #[must_use]
-pub fn gate(own: &NodeId, data: bool, observations: &Observations) -> Gate {
+pub fn decide_start(own: &NodeId, has_data: bool, observations: &Observations) -> StartDecision {
     let cluster = ClusterView::new(observations);
-    let open = |why| Gate::Open { why };
+    let start = |why| StartDecision::Start { why };
     if cluster.views.is_empty() {
-        return if data {
-            open(SafeToStart::AloneWithData)
+        return if has_data {
+            start(SafeToStart::AloneWithData)
         } else {
-            Gate::Closed {
+            StartDecision::Wait {
                 why: UnsafeToStart::AloneWithoutData,
             }
         };
     }
     if cluster.slots_of(Some(own)).is_empty() {
-        return open(SafeToStart::OwnsNoSlots);
+        return start(SafeToStart::OwnsNoSlots);
     }
     match candidate::choose(&cluster, own) {
-        Ok(node) => Gate::After(Step::TakeOver {
+        Ok(node) => StartDecision::StartAfter(Step::TakeOver {
             node: node.clone(),
             from: own.clone(),
         }),
-        Err(_) if data => open(SafeToStart::HasDataAndNoCandidate),
+        Err(_) if has_data => start(SafeToStart::HasDataAndNoCandidate),
         Err(why) => {
             // Nodes learn a replica's master from the replica itself. One that hangs may not have announced it to all
             // of them, or to any, and then appears as a master without slots.
@@ -88,16 +88,16 @@ pub fn gate(own: &NodeId, data: bool, observations: &Observations) -> Gate {
                 None => {
                     id != own
                         && cluster
-                            .others(id)
+                            .peer_reports(id)
                             .any(|(_, line)| line.master() == Some(own) || idle(line))
                 }
             };
-            let mut replicas = cluster.known().filter(|id| may_follow(id));
-            let has_none = |id: &NodeId| cluster.views.get(id).is_some_and(|view| view.keys == 0);
-            if replicas.all(has_none) {
-                open(SafeToStart::ShardIsEmpty)
+            let mut replicas = cluster.known_nodes().filter(|id| may_follow(id));
+            let has_no_keys = |id: &NodeId| cluster.views.get(id).is_some_and(|view| view.keys == 0);
+            if replicas.all(has_no_keys) {
+                start(SafeToStart::ShardIsEmpty)
             } else {
-                Gate::Closed {
+                StartDecision::Wait {
                     why: UnsafeToStart::ReplicasMayHaveData(why),
                 }
             }
@@ -110,8 +110,8 @@ pub fn gate(own: &NodeId, data: bool, observations: &Observations) -> Gate {
 #[must_use]
 pub fn clear_fail_flag(own: &NodeId, observations: &Observations) -> Vec<Step> {
     let concerns = |step: &&Step| matches!(step, Step::Forget { node, .. } | Step::Meet { node, .. } if node == own);
-    let found = examine(observations);
-    let findings = found
+    let report = examine(observations);
+    let findings = report
         .findings
         .iter()
         .filter(|finding| finding.code == FindingCode::MasterBack);
@@ -130,41 +130,46 @@ pub fn successor_of(own: &NodeLine, observations: &Observations) -> Option<NodeI
     let mut owners = own.slots.iter().map(|slot| cluster.owner(slot));
     let first = owners.next()??;
     let claims_all = |it: &&NodeLine| own.slots.iter().all(|slot| it.slots.contains(slot));
-    let answering = rivals(&cluster, own).filter(|it| cluster.views.contains_key(&it.id));
-    if let Some(winner) = answering.filter(claims_all).max_by_key(|it| it.config_epoch) {
+    let reachable = newer_claimants(&cluster, own).filter(|it| cluster.views.contains_key(&it.id));
+    if let Some(winner) = reachable.filter(claims_all).max_by_key(|it| it.config_epoch) {
         return Some(winner.id.clone());
     }
-    let leads = *first != own.id && cluster.views.get(first).is_some_and(|view| view.master().is_none());
-    (leads && owners.all(|owner| owner == Some(first))).then(|| first.clone())
+    let is_other_master = *first != own.id && cluster.views.get(first).is_some_and(|view| view.master().is_none());
+    (is_other_master && owners.all(|owner| owner == Some(first))).then(|| first.clone())
 }
 
 /// Whether any slot of a stopped master has a newer owner, even an unreachable one. Starting the master would delete
 /// its keys in those slots.
 #[must_use]
 pub fn is_replaced(own: &NodeLine, observations: &Observations) -> bool {
-    rivals(&ClusterView::new(observations), own).any(|rival| own.slots.iter().any(|slot| rival.slots.contains(slot)))
+    newer_claimants(&ClusterView::new(observations), own)
+        .any(|claimant| own.slots.iter().any(|slot| claimant.slots.contains(slot)))
 }
 
 /// Whether all slots of a stopped server's shard have since moved to other shards. Starting it would delete keys that
-/// may have no other copy. `known` is its `nodes.conf`.
+/// may have no other copy. `known_nodes` is its `nodes.conf`.
 #[must_use]
-pub fn is_given_away(known: &Nodes, observations: &Observations) -> bool {
+pub fn is_shard_reassigned(known: &Nodes, observations: &Observations) -> bool {
     let cluster = ClusterView::new(observations);
     let own = known.values().find(|line| line.myself);
     let Some(master) = own.and_then(|own| known.get(own.master().unwrap_or(&own.id))) else {
         return false;
     };
     let is_of_shard = |id: &NodeId| *id == master.id || known.get(id).and_then(NodeLine::master) == Some(&master.id);
-    let rivals: Vec<&NodeLine> = rivals(&cluster, master).filter(|it| !is_of_shard(&it.id)).collect();
-    let is_taken = |slot: u16| rivals.iter().any(|rival| rival.slots.contains(slot));
+    let rivals: Vec<&NodeLine> = newer_claimants(&cluster, master)
+        .filter(|it| !is_of_shard(&it.id))
+        .collect();
+    let is_taken = |slot: u16| rivals.iter().any(|claimant| claimant.slots.contains(slot));
     !master.slots.is_empty() && master.slots.iter().all(is_taken)
 }
 
 /// Masters whose claims would win against those of `master`. Redis decides by config epoch, however few nodes know of a
 /// claim. Reports from other nodes may be outdated, so they count only for an unreachable node.
-fn rivals<'a>(cluster: &ClusterView<'a>, master: &NodeLine) -> impl Iterator<Item = &'a NodeLine> {
-    let unreachable = cluster.known().filter(|id| !cluster.views.contains_key(id));
-    let second_hand = unreachable.flat_map(|id| cluster.others(id)).map(|(_, line)| line);
+fn newer_claimants<'a>(cluster: &ClusterView<'a>, master: &NodeLine) -> impl Iterator<Item = &'a NodeLine> {
+    let unreachable = cluster.known_nodes().filter(|id| !cluster.views.contains_key(id));
+    let second_hand = unreachable
+        .flat_map(|id| cluster.peer_reports(id))
+        .map(|(_, line)| line);
     let lines = cluster.views.values().filter_map(|view| view.own()).chain(second_hand);
     lines.filter(|it| it.id != master.id && it.role == Role::Master && it.config_epoch > master.config_epoch)
 }
@@ -191,10 +196,10 @@ pub fn is_expendable(own: &NodeLine, observations: &Observations) -> bool {
 pub fn vanished_masters(address: &str, observations: &Observations) -> BTreeSet<NodeId> {
     let cluster = ClusterView::new(observations);
     let is_gone = |id: &&NodeId| {
-        let answers = cluster.views.contains_key(id);
-        !answers && cluster.address(id).is_none_or(|at| at == address) && !cluster.slots_of(Some(id)).is_empty()
+        let is_reachable = cluster.views.contains_key(id);
+        !is_reachable && cluster.address(id).is_none_or(|at| at == address) && !cluster.slots_of(Some(id)).is_empty()
     };
-    cluster.known().filter(is_gone).cloned().collect()
+    cluster.known_nodes().filter(is_gone).cloned().collect()
 }
 
 /// The action for a frozen master, which could resume and acknowledge writes that no other node receives.

@@ -3,32 +3,32 @@
 use quorate_model::redis::{NodeId, Observation, Observations, Role, SlotSet, Step};
 
 use super::cluster_view::ClusterView;
-use super::creation::empty;
+use super::creation::require_empty;
 use super::following::attach;
 use super::layout::healthy_view;
 use super::migrations::{cancel_migration, migrating_to};
 use super::refusal::Refusal;
 
-/// The steps that join an empty server to the cluster. Afterwards [`follow`] makes it a replica, unless it is to be a
+/// The steps that join an empty server to the cluster. Afterwards [`plan_replication`] makes it a replica, unless it is to be a
 /// master.
 ///
 /// # Errors
 /// The server is not empty, or the cluster must be repaired first.
 pub fn plan_join(observations: &Observations, address: &str) -> Result<Vec<Step>, Refusal> {
-    let new = empty(address, observations.get(address))?;
+    let new = require_empty(address, observations.get(address))?;
     let cluster = healthy_view(observations)?;
-    let host = cluster.shards().into_iter().find(|shard| shard.reachable);
-    let host = host.ok_or(Refusal::NoClusterToJoin)?.master;
-    let meeting = Step::Meet {
-        on: host.clone(),
+    let contact = cluster.shards().into_iter().find(|shard| shard.reachable);
+    let contact = contact.ok_or(Refusal::NoClusterToJoin)?.master;
+    let meet = Step::Meet {
+        on: contact.clone(),
         node: new.id.clone(),
         address: address.to_owned(),
     };
     let functions = Step::CopyFunctions {
         node: new.id.clone(),
-        from: host,
+        from: contact,
     };
-    Ok(vec![meeting, functions])
+    Ok(vec![meet, functions])
 }
 
 /// The number of keys on a server that is not a member of the cluster, and can therefore be emptied without harming it.
@@ -41,7 +41,7 @@ pub fn non_member_keys(observations: &Observations, address: &str) -> Result<u64
         return Err(Refusal::AmbiguousCluster(one.to_owned(), other.to_owned()));
     }
     match observations.get(address) {
-        Some(Observation::Reachable(view)) if cluster.others(&view.id).next().is_none() => Ok(view.keys),
+        Some(Observation::Reachable(view)) if cluster.peer_reports(&view.id).next().is_none() => Ok(view.keys),
         Some(Observation::Reachable(_)) => Err(Refusal::EmptyingMember(address.to_owned())),
         Some(other) => Err(Refusal::ServerUnavailable {
             address: address.to_owned(),
@@ -54,7 +54,7 @@ pub fn non_member_keys(observations: &Observations, address: &str) -> Result<u64
 /// The observations as they would be after a reset of the server at `address`, so that later checks can run before any
 /// data is deleted.
 #[must_use]
-pub fn emptied(observations: &Observations, address: &str) -> Observations {
+pub fn simulate_reset(observations: &Observations, address: &str) -> Observations {
     let mut observations = observations.clone();
     if let Some(Observation::Reachable(view)) = observations.get_mut(address) {
         view.keys = 0;
@@ -71,7 +71,7 @@ pub fn emptied(observations: &Observations, address: &str) -> Observations {
 ///
 /// # Errors
 /// The given master has no slots, or there is no master.
-pub fn follow(observations: &Observations, node: &NodeId, master: Option<&NodeId>) -> Result<Step, Refusal> {
+pub fn plan_replication(observations: &Observations, node: &NodeId, master: Option<&NodeId>) -> Result<Step, Refusal> {
     attach(&ClusterView::new(observations), node, master)
 }
 
@@ -119,17 +119,17 @@ pub fn plan_removal(observations: &Observations, node: &NodeId) -> Result<Vec<St
     if cluster.views.contains_key(node) {
         steps.push(Step::Reset { node: node.clone() });
     }
-    let knowing = cluster.others(node).map(|(on, _)| Step::Forget {
+    let forget_steps = cluster.peer_reports(node).map(|(on, _)| Step::Forget {
         on: on.clone(),
         node: node.clone(),
     });
-    steps.extend(knowing);
+    steps.extend(forget_steps);
     Ok(steps)
 }
 
 /// Makes a replica of one server of a new cluster that has no role yet. None unless every master can get equally many.
 #[must_use]
-pub fn further_replica(observations: &Observations) -> Option<Step> {
+pub fn plan_extra_replica(observations: &Observations) -> Option<Step> {
     let cluster = ClusterView::new(observations);
     let node = *super::members::idle_masters(&cluster).first()?;
     let is_even = cluster.views.len().is_multiple_of(cluster.shards().len());

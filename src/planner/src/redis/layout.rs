@@ -20,7 +20,7 @@ const MASTERS_MIN: usize = 3;
 /// The shortest accepted prefix of a node ID. A shorter one is too likely to be a mistake.
 const NAME_MIN: usize = 4;
 /// No rebalancing is done if every master is within 1/n of its share.
-const TOLERANCE: usize = 50;
+const TOLERANCE_DIVISOR: usize = 50;
 
 /// The slots that a master should receive.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,14 +36,14 @@ pub enum SlotSelection {
 ///
 /// # Errors
 /// No node matches, or several do.
-pub fn find(observations: &Observations, name: &str) -> Result<NodeId, Refusal> {
+pub fn find_node(observations: &Observations, name: &str) -> Result<NodeId, Refusal> {
     let cluster = ClusterView::new(observations);
-    let by_address = cluster.known().find(|id| cluster.address(id) == Some(name));
+    let by_address = cluster.known_nodes().find(|id| cluster.address(id) == Some(name));
     if let Some(id) = by_address {
         return Ok(id.clone());
     }
     let mut named = cluster
-        .known()
+        .known_nodes()
         .filter(|id| name.len() >= NAME_MIN && id.as_str().starts_with(name));
     match (named.next(), named.next()) {
         (Some(id), None) => Ok(id.clone()),
@@ -82,11 +82,12 @@ pub fn rebalance(observations: &Observations, weights: &BTreeMap<NodeId, u32>) -
     for id in order.iter().cycle().take(rest) {
         *wanted.entry(*id).or_default() += 1;
     }
-    let near = |(id, slots): (&&NodeId, &SlotSet)| slots.len().abs_diff(wanted[*id]) * TOLERANCE <= wanted[*id];
-    if masters.iter().all(near) {
+    let is_within_tolerance =
+        |(id, slots): (&&NodeId, &SlotSet)| slots.len().abs_diff(wanted[*id]) * TOLERANCE_DIVISOR <= wanted[*id];
+    if masters.iter().all(is_within_tolerance) {
         return Ok(Vec::new());
     }
-    accepted(&cluster, redistribute(masters, &wanted))
+    check_targets(&cluster, redistribute(masters, &wanted))
 }
 
 /// The remainder of a [`rebalance`] that began with these `masters`. A weight passes to the replica that has replaced
@@ -100,12 +101,12 @@ pub fn resume_rebalance(
     masters: &[NodeId],
 ) -> Result<Vec<SlotMigration>, Refusal> {
     let cluster = ClusterView::new(observations);
-    let holder = |(id, weight): (&NodeId, &u32)| match cluster.views.get(id).and_then(|view| view.master()) {
+    let weight_holder = |(id, weight): (&NodeId, &u32)| match cluster.views.get(id).and_then(|view| view.master()) {
         // A master that gives away its last slot becomes a replica of the receiver, which must not inherit its weight.
         Some(master) if masters.contains(master) => None,
         master => Some((master.unwrap_or(id).clone(), *weight)),
     };
-    rebalance(observations, &weights.iter().filter_map(holder).collect())
+    rebalance(observations, &weights.iter().filter_map(weight_holder).collect())
 }
 
 /// The migrations that bring the `wanted` slots to the master `to`.
@@ -131,12 +132,12 @@ pub fn reshard(
     }
     let (number, donors) = match wanted {
         SlotSelection::Slots(slots) => {
-            let planned = masters.into_iter().map(|(from, theirs)| SlotMigration {
+            let planned = masters.into_iter().map(|(from, owned_slots)| SlotMigration {
                 from: from.clone(),
                 to: to.clone(),
-                slots: slots.iter().filter(|slot| theirs.contains(*slot)).collect(),
+                slots: slots.iter().filter(|slot| owned_slots.contains(*slot)).collect(),
             });
-            return accepted(
+            return check_targets(
                 &cluster,
                 planned.filter(|migration| !migration.slots.is_empty()).collect(),
             );
@@ -162,40 +163,40 @@ pub fn reshard(
         slots: split(&slots, left[from]).1,
     };
     let planned = masters.into_iter().map(gives);
-    accepted(
+    check_targets(
         &cluster,
         planned.filter(|migration| !migration.slots.is_empty()).collect(),
     )
 }
 
-/// The remainder of `begun`, the migrations of a [`reshard`] whose target owned the slot `anchor`. If the target has
+/// The remainder of `started`, the migrations of a [`reshard`] whose target owned the slot `anchor_slot`. If the target has
 /// failed over, its successor receives the slots.
 ///
 /// # Errors
 /// The cluster must be repaired first, or the target is no longer a master and has no successor.
-pub fn resume(
+pub fn resume_reshard(
     observations: &Observations,
-    anchor: Option<u16>,
-    begun: &[SlotMigration],
+    anchor_slot: Option<u16>,
+    started: &[SlotMigration],
 ) -> Result<Vec<SlotMigration>, Refusal> {
-    let Some(SlotMigration { to, .. }) = begun.first() else {
+    let Some(SlotMigration { to, .. }) = started.first() else {
         return Ok(Vec::new());
     };
     let cluster = healthy_view(observations)?;
     let masters = masters(&cluster);
-    let coming: SlotSet = begun.iter().flat_map(|migration| migration.slots.iter()).collect();
+    let requested_slots: SlotSet = started.iter().flat_map(|migration| migration.slots.iter()).collect();
     let follows = cluster.views.get(to).and_then(|view| view.master());
-    let is_successor = |(id, slots): &(&&NodeId, &SlotSet)| match anchor {
+    let is_successor = |(id, slots): &(&&NodeId, &SlotSet)| match anchor_slot {
         Some(slot) => slots.contains(slot),
         // A target without slots may have been made a replica of any master.
         None => {
-            let gives = begun.iter().any(|migration| migration.from == ***id);
-            follows == Some(**id) && !gives && slots.iter().all(|slot| coming.contains(slot))
+            let gives = started.iter().any(|migration| migration.from == ***id);
+            follows == Some(**id) && !gives && slots.iter().all(|slot| requested_slots.contains(slot))
         }
     };
     let successor = masters.iter().find(is_successor).filter(|_| !masters.contains_key(to));
     let to = successor.map_or(to, |(id, _)| *id);
-    reshard(observations, to, &SlotSelection::Slots(coming))
+    reshard(observations, to, &SlotSelection::Slots(requested_slots))
 }
 
 /// The migrations that move all of a master's slots to the masters with the fewest.
@@ -219,12 +220,12 @@ pub fn vacate(observations: &Observations, node: &NodeId) -> Result<Vec<SlotMigr
             *fewest += 1;
         }
     }
-    accepted(&cluster, redistribute(masters, &wanted))
+    check_targets(&cluster, redistribute(masters, &wanted))
 }
 
 /// Returns the migrations if every target can accept and keep the keys. A slot would be stuck half migrated at a full
 /// master.
-fn accepted(cluster: &ClusterView<'_>, planned: Vec<SlotMigration>) -> Result<Vec<SlotMigration>, Refusal> {
+fn check_targets(cluster: &ClusterView<'_>, planned: Vec<SlotMigration>) -> Result<Vec<SlotMigration>, Refusal> {
     if let Some(full) = cluster
         .views
         .values()
@@ -248,30 +249,30 @@ fn accepted(cluster: &ClusterView<'_>, planned: Vec<SlotMigration>) -> Result<Ve
 /// its initial synchronization, cannot take over.
 fn lagging_replica<'a>(cluster: &ClusterView<'a>, master: &NodeId) -> Option<&'a NodeId> {
     let follows = |id: &&NodeId| cluster.majority_reports(id, |line| line.master() == Some(master));
-    let replicas: Vec<&NodeId> = cluster.known().filter(follows).collect();
-    let stream = |id: &NodeId| cluster.views.get(id).map(|view| &view.replication);
+    let replicas: Vec<&NodeId> = cluster.known_nodes().filter(follows).collect();
+    let replication_of = |id: &NodeId| cluster.views.get(id).map(|view| &view.replication);
     let is_stalled = |id: &NodeId| cluster.views.get(id).is_some_and(|view| cluster.is_stalled(view));
-    let lags = |id: &&&NodeId| match stream(id) {
-        Some(stream) => (stream.down_ms.is_some() && !stream.syncing) || is_stalled(id),
+    let lags = |id: &&&NodeId| match replication_of(id) {
+        Some(replication_of) => (replication_of.down_ms.is_some() && !replication_of.syncing) || is_stalled(id),
         None => cluster.observation(id) == Some(&Observation::Unresponsive) || !cluster.is_dead(id),
     };
     let is_covered = replicas
         .iter()
         .filter(|id| !is_stalled(id))
-        .filter_map(|id| stream(id))
+        .filter_map(|id| replication_of(id))
         .any(Replication::is_in_sync);
     replicas.iter().find(lags).copied().filter(|_| !is_covered)
 }
 
 /// The cluster view, provided that no finding blocks a migration.
 pub(super) fn healthy_view(observations: &Observations) -> Result<ClusterView<'_>, Refusal> {
-    let found = examine(observations);
+    let report = examine(observations);
     // A master that refuses writes does not block: migrating slots away is the remedy when it is full.
     let is_blocking = |finding: &RedisFinding| {
         (finding.severity == Severity::Critical && finding.code != FindingCode::MasterRefuses)
             || finding.code.is_in(CodeGroup::Slot)
     };
-    match found
+    match report
         .findings
         .into_iter()
         .find(is_blocking)
@@ -290,7 +291,7 @@ fn masters<'a>(cluster: &ClusterView<'a>) -> BTreeMap<&'a NodeId, SlotSet> {
         own.is_some_and(|own| own.role == Role::Master)
     };
     // A node that no other node knows is not a member yet.
-    let known = |id: &NodeId| cluster.others(id).next().is_some();
+    let known = |id: &NodeId| cluster.peer_reports(id).next().is_some();
     let masters = cluster.views.keys().filter(|id| is_master(id) && known(id));
     masters.map(|id| (*id, cluster.slots_of(Some(id)))).collect()
 }
@@ -302,11 +303,11 @@ fn redistribute(masters: BTreeMap<&NodeId, SlotSet>, wanted: &BTreeMap<&NodeId, 
         let lacking = wanted.get(*id)?.checked_sub(slots.len())?;
         (lacking > 0).then(|| ((*id).clone(), lacking))
     };
-    let mut takers: Vec<(NodeId, usize)> = masters.iter().filter_map(lacks).collect();
+    let mut receivers: Vec<(NodeId, usize)> = masters.iter().filter_map(lacks).collect();
     let mut planned = Vec::new();
     for (from, slots) in masters {
         let (_, mut surplus) = split(&slots, wanted.get(from).copied().unwrap_or(0));
-        while let Some((to, lacking)) = takers.last_mut().filter(|_| !surplus.is_empty()) {
+        while let Some((to, lacking)) = receivers.last_mut().filter(|_| !surplus.is_empty()) {
             let (gives, rest) = split(&surplus, *lacking);
             *lacking -= gives.len();
             planned.push(SlotMigration {
@@ -316,7 +317,7 @@ fn redistribute(masters: BTreeMap<&NodeId, SlotSet>, wanted: &BTreeMap<&NodeId, 
             });
             surplus = rest;
             if *lacking == 0 {
-                takers.pop();
+                receivers.pop();
             }
         }
     }

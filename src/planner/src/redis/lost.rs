@@ -15,19 +15,19 @@ use super::problem::{Loss, MasterProblem, Problem, ReplicaProblem};
 
 /// The `shard.lost` finding. `why` is the reason that no replica is eligible.
 pub(super) fn shard(cluster: &ClusterView<'_>, shard: &Shard, policy: Policy, why: NoCandidate) -> Diagnosis {
-    let given_up = match policy {
+    let lossy_recovery = match policy {
         Policy::Store => None,
-        Policy::Cache => give_up(cluster, shard),
+        Policy::Cache => plan_lossy_recovery(cluster, shard),
     };
     let slots = shard.slots.clone();
-    let (problem, response) = match given_up {
+    let (problem, response) = match lossy_recovery {
         Some((step, loss)) => (
             MasterProblem::LostUnderCachePolicy { slots, why, loss },
             Response::Steps(vec![step]),
         ),
         None => (
             MasterProblem::Lost { slots },
-            Response::Operator(recover(cluster, &shard.master, why)),
+            Response::Operator(recovery_remedy(cluster, &shard.master, why)),
         ),
     };
     Diagnosis::new(Problem::Master(cluster.named(&shard.master), problem), response)
@@ -68,17 +68,21 @@ fn bar_if(cluster: &ClusterView<'_>, shard: &Shard, may_lack: impl Fn(&View) -> 
 /// Readmits one barred replica that has caught up with its reachable master.
 pub(super) fn unbar(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Diagnosis> {
     // A link that drops all packets is still reported as up. A healthy one is acknowledged every second.
-    let receives = |view: &View| view.replication.is_in_sync() && cluster.unacknowledged_s(view) <= 1;
+    let is_replicating = |view: &View| view.replication.is_in_sync() && cluster.unacknowledged_s(view) <= 1;
     // An awaited offset beyond the master's own belongs to an earlier replication ID and is ignored.
-    let written = cluster.views.get(&shard.master)?.replication.offset;
-    let awaits =
-        |view: &View| (1..=written.saturating_sub(view.replication.offset)).contains(&view.replication.awaited_bytes);
-    let is_fit = |node: &&NodeId| {
+    let master_offset = cluster.views.get(&shard.master)?.replication.offset;
+    let is_below_awaited_offset = |view: &View| {
+        (1..=master_offset.saturating_sub(view.replication.offset)).contains(&view.replication.awaited_bytes)
+    };
+    let is_readmittable = |node: &&NodeId| {
         cluster.views.get(node).is_some_and(|view| {
-            view.replication.barred && !candidate::is_in_maintenance(view) && receives(view) && !awaits(view)
+            view.replication.barred
+                && !candidate::is_in_maintenance(view)
+                && is_replicating(view)
+                && !is_below_awaited_offset(view)
         })
     };
-    let node = shard.replicas.iter().map(|(node, _)| node).find(is_fit)?;
+    let node = shard.replicas.iter().map(|(node, _)| node).find(is_readmittable)?;
     let problem = Problem::Replica(cluster.named(node), ReplicaProblem::BarredButInSync);
     let step = Step::Bar {
         node: node.clone(),
@@ -97,7 +101,7 @@ pub(super) fn takeover_loss(cluster: &ClusterView<'_>, replica: &NodeId) -> Loss
 }
 
 /// The step that makes the slots available again, and the data that it loses.
-fn give_up(cluster: &ClusterView<'_>, shard: &Shard) -> Option<(Step, Loss)> {
+fn plan_lossy_recovery(cluster: &ClusterView<'_>, shard: &Shard) -> Option<(Step, Loss)> {
     let from = shard.master.clone();
     if let Some(node) = candidate::most_advanced(cluster, &from) {
         let loss = takeover_loss(cluster, node);
@@ -122,7 +126,7 @@ fn new_owner<'a>(cluster: &ClusterView<'a>, shard: &Shard) -> Option<&'a NodeId>
     spare.or_else(|| owners.find(|owner| cluster.views.contains_key(owner)))
 }
 
-fn recover(cluster: &ClusterView<'_>, master: &NodeId, why: NoCandidate) -> Remedy {
+fn recovery_remedy(cluster: &ClusterView<'_>, master: &NodeId, why: NoCandidate) -> Remedy {
     let state = match cluster.observation(master) {
         Some(Observation::Unresponsive) => LostMaster::Frozen,
         None | Some(Observation::Reachable(_)) => LostMaster::Displaced,

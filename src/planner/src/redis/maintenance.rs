@@ -9,58 +9,66 @@ use super::candidate::is_in_maintenance;
 use super::cluster_view::ClusterView;
 use super::diagnosis::{Awaited, Diagnosis, Response};
 use super::problem::{MasterProblem, Problem, ReplicaProblem};
-use super::refusal::{Refusal, Unfitness};
+use super::refusal::{Refusal, SuccessorIneligibility};
 
 /// Adapts a health report to the `nodes` in maintenance mode.
-pub fn respect_maintenance(found: &mut HealthReport, observations: &Observations, nodes: &BTreeSet<NodeId>) {
-    if nodes.is_empty() || found.members.is_none() {
+pub fn respect_maintenance(report: &mut HealthReport, observations: &Observations, nodes: &BTreeSet<NodeId>) {
+    if nodes.is_empty() || report.members.is_none() {
         return;
     }
     let cluster = ClusterView::new(observations);
     for node in nodes {
-        for held in &mut found.findings {
+        for held in &mut report.findings {
             if held
                 .steps()
                 .iter()
-                .any(|step| displaces(&cluster, &held.code, step, node))
+                .any(|step| conflicts_with_maintenance(&cluster, &held.code, step, node))
             {
                 held.repair = Response::Wait(Awaited::MaintenanceEnd(cluster.named(node))).into();
             }
         }
     }
-    let pending: Vec<Diagnosis> = nodes.iter().filter_map(|node| pending(&cluster, found, node)).collect();
-    found.findings.extend(pending.into_iter().map(Into::into));
-    found
+    let pending: Vec<Diagnosis> = nodes
+        .iter()
+        .filter_map(|node| pending(&cluster, report, node))
+        .collect();
+    report.findings.extend(pending.into_iter().map(Into::into));
+    report
         .findings
         .sort_by_key(|finding| std::cmp::Reverse(finding.severity));
 }
 
 /// Whether a step gives `node` another role, makes up for its absence, or gives up data that it has.
-fn displaces(cluster: &ClusterView<'_>, code: &FindingCode, step: &Step, node: &NodeId) -> bool {
-    let is_away = !cluster.views.contains_key(node);
-    let follows = |master: &NodeId| cluster.others(node).any(|(_, line)| line.master() == Some(master));
+fn conflicts_with_maintenance(cluster: &ClusterView<'_>, code: &FindingCode, step: &Step, node: &NodeId) -> bool {
+    let is_unreachable = !cluster.views.contains_key(node);
+    let follows = |master: &NodeId| {
+        cluster
+            .peer_reports(node)
+            .any(|(_, line)| line.master() == Some(master))
+    };
     match step {
-        Step::Forget { node: forgotten, .. } => forgotten == node && is_away,
+        Step::Forget { node: forgotten, .. } => forgotten == node && is_unreachable,
         Step::Replicate { node: moved, master } if moved == node => !follows(master),
-        Step::Replicate { master, .. } => is_away && follows(master) && *code != FindingCode::ReplicaAstray,
-        Step::Meet { .. } => is_away && *code == FindingCode::NodeReplaced,
-        Step::TakeOverLossy { node: heir, from } | Step::Reassign { node: heir, from, .. } => {
-            heir == node || from == node || follows(from)
-        }
+        Step::Replicate { master, .. } => is_unreachable && follows(master) && *code != FindingCode::ReplicaAstray,
+        Step::Meet { .. } => is_unreachable && *code == FindingCode::NodeReplaced,
+        Step::TakeOverLossy { node: successor, from }
+        | Step::Reassign {
+            node: successor, from, ..
+        } => successor == node || from == node || follows(from),
         _ => false,
     }
 }
 
-fn pending(cluster: &ClusterView<'_>, found: &HealthReport, node: &NodeId) -> Option<Diagnosis> {
+fn pending(cluster: &ClusterView<'_>, report: &HealthReport, node: &NodeId) -> Option<Diagnosis> {
     let view = cluster.views.get(node)?;
-    let (problem, response) = match found.shards.iter().find(|shard| shard.master == *node) {
+    let (problem, response) = match report.shards.iter().find(|shard| shard.master == *node) {
         Some(shard) => {
             let response = match &shard.successor {
                 Some(successor) => Response::Steps(vec![Step::HandOver {
                     node: successor.clone(),
                     from: node.clone(),
                 }]),
-                None => Response::Wait(Awaited::FitSuccessor),
+                None => Response::Wait(Awaited::EligibleSuccessor),
             };
             let serves = MasterProblem::ServesDuringMaintenance {
                 slots: shard.slots.clone(),
@@ -96,13 +104,13 @@ pub fn switchover_target(observations: &Observations, master: &NodeId, to: Optio
             .ok_or_else(|| Refusal::NoSuccessor(cluster.named(master)));
     };
     let why = match cluster.views.get(to) {
-        None => Unfitness::Unreachable,
-        Some(view) if view.master() != Some(master) => Unfitness::NotItsReplica,
-        Some(view) if is_in_maintenance(view) => Unfitness::InMaintenance,
-        Some(view) if !view.replication.is_in_sync() || cluster.is_stalled(view) => Unfitness::NotInSync,
+        None => SuccessorIneligibility::Unreachable,
+        Some(view) if view.master() != Some(master) => SuccessorIneligibility::NotItsReplica,
+        Some(view) if is_in_maintenance(view) => SuccessorIneligibility::InMaintenance,
+        Some(view) if !view.replication.is_in_sync() || cluster.is_stalled(view) => SuccessorIneligibility::NotInSync,
         Some(_) => return Ok(to.clone()),
     };
-    Err(Refusal::UnfitSuccessor {
+    Err(Refusal::IneligibleSuccessor {
         master: cluster.named(master),
         successor: cluster.named(to),
         why,

@@ -6,7 +6,7 @@ use super::cluster_view::ClusterView;
 
 /// Every node that the cluster knows, as most see it.
 pub(super) fn members(cluster: &ClusterView<'_>) -> Option<Members> {
-    let members: Members = cluster.known().filter_map(|id| member(cluster, id)).collect();
+    let members: Members = cluster.known_nodes().filter_map(|id| member(cluster, id)).collect();
     // If all servers restarted empty, keep the map of their earlier state.
     let has_slots = members.values().any(|member| !member.slots.is_empty());
     has_slots.then_some(members)
@@ -33,7 +33,7 @@ fn member(cluster: &ClusterView<'_>, id: &NodeId) -> Option<(NodeId, Member)> {
 
 /// The line with the highest config epoch that other nodes report for an unreachable node.
 fn newest<'a>(cluster: &ClusterView<'a>, id: &NodeId) -> Option<&'a NodeLine> {
-    let lines = cluster.others(id).map(|(_, line)| line);
+    let lines = cluster.peer_reports(id).map(|(_, line)| line);
     lines.max_by_key(|line| line.config_epoch)
 }
 

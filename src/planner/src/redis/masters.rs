@@ -18,14 +18,14 @@ const PONG_AGE_MAX_MS: u64 = 2000;
 pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], policy: Policy, findings: &mut Vec<Diagnosis>) {
     for shard in shards {
         if shard.reachable {
-            findings.extend(still_failing(cluster, shard));
-            findings.extend(refusing(cluster, shard));
+            findings.extend(check_fail_flag(cluster, shard));
+            findings.extend(check_write_refusal(cluster, shard));
             findings.extend(lost::unbar(cluster, shard));
         } else if cluster.is_dead(&shard.master) {
-            let found = dead(cluster, shard, policy);
-            let waits = !matches!(found.response, Response::Steps(_));
-            findings.push(found);
-            findings.extend(lost::bar(cluster, shard).filter(|_| waits));
+            let diagnosis = diagnose_dead_master(cluster, shard, policy);
+            let must_wait = !matches!(diagnosis.response, Response::Steps(_));
+            findings.push(diagnosis);
+            findings.extend(lost::bar(cluster, shard).filter(|_| must_wait));
         } else {
             findings.push(unconfirmed_failure(cluster, shard));
             findings.extend(lost::bar_stale(cluster, shard).filter(|_| policy == Policy::Store));
@@ -46,7 +46,7 @@ pub(super) fn reporting_cluster_down(cluster: &ClusterView<'_>, shards: &[Shard]
 }
 
 /// The finding for a master that serves reads but refuses writes.
-fn refusing(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Diagnosis> {
+fn check_write_refusal(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Diagnosis> {
     let view = cluster.views.get(&shard.master)?;
     let error = view.write_refusal.clone()?;
     let problem = Problem::Master(cluster.named(&shard.master), MasterProblem::RefusesWrites { error });
@@ -64,7 +64,7 @@ fn refusing(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Diagnosis> {
     Some(Diagnosis::new(problem, response))
 }
 
-fn dead(cluster: &ClusterView<'_>, shard: &Shard, policy: Policy) -> Diagnosis {
+fn diagnose_dead_master(cluster: &ClusterView<'_>, shard: &Shard, policy: Policy) -> Diagnosis {
     let master = &shard.master;
     match candidate::choose(cluster, master) {
         Ok(node) => {
@@ -96,15 +96,15 @@ fn unconfirmed_failure(cluster: &ClusterView<'_>, shard: &Shard) -> Diagnosis {
 
 /// The finding for a reachable master that other nodes still flag as failed. Redis clears the flag of a master with
 /// slots only after twice the node timeout; forgetting and meeting it again is faster.
-fn still_failing(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Diagnosis> {
+fn check_fail_flag(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Diagnosis> {
     let master = &shard.master;
     // A replica cannot forget its own master.
     let follows = |id: &NodeId| cluster.views.get(id).is_some_and(|view| view.master() == Some(master));
     let flagged = cluster
-        .others(master)
+        .peer_reports(master)
         .filter(|(_, line)| line.failing == Failing::Agreed);
-    let by: Vec<&NodeId> = flagged.map(|(id, _)| id).filter(|id| !follows(id)).collect();
-    if by.is_empty() {
+    let flagged_by: Vec<&NodeId> = flagged.map(|(id, _)| id).filter(|id| !follows(id)).collect();
+    if flagged_by.is_empty() {
         return None;
     }
     // If it were forgotten while its bus is unreachable, it could not be met again, and no master would vote for its
@@ -115,20 +115,20 @@ fn still_failing(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Diagnosis> 
     }
     let problem = Problem::Master(
         cluster.named(master),
-        MasterProblem::StillFlaggedAsFailed { by: by.len() },
+        MasterProblem::StillFlaggedAsFailed { by: flagged_by.len() },
     );
-    let waits = cluster.views.values().any(|view| view.valkey);
+    let must_wait = cluster.views.values().any(|view| view.valkey);
     let response = match cluster.addresses.get(master) {
         // Valkey propagates `CLUSTER FORGET` and would then refuse to meet the node again.
-        Some(place) if !waits => {
-            let forget = by.iter().map(|on| Step::Forget {
+        Some(address) if !must_wait => {
+            let forget = flagged_by.iter().map(|on| Step::Forget {
                 on: (*on).clone(),
                 node: master.clone(),
             });
-            let meet = by.iter().map(|on| Step::Meet {
+            let meet = flagged_by.iter().map(|on| Step::Meet {
                 on: (*on).clone(),
                 node: master.clone(),
-                address: (*place).to_owned(),
+                address: (*address).to_owned(),
             });
             Response::Steps(forget.chain(meet).collect())
         }

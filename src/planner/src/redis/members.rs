@@ -13,19 +13,22 @@ use super::migrations::migrating_to;
 use super::problem::{MasterProblem, NodeProblem, Problem};
 
 pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], declared: usize, findings: &mut Vec<Diagnosis>) {
-    let members = cluster.views.keys().filter(|id| cluster.others(id).next().is_some());
+    let members = cluster
+        .views
+        .keys()
+        .filter(|id| cluster.peer_reports(id).next().is_some());
     let are_all_reachable = members.count() >= declared;
     findings.extend(disconnected_pairs(cluster));
     findings.extend(
         cluster
-            .strays
+            .non_members
             .iter()
-            .map(|(address, view)| stray(address, view, shards)),
+            .map(|(address, view)| non_member(address, view, shards)),
     );
-    findings.extend(replaced(cluster, shards));
+    findings.extend(find_replacement(cluster, shards));
     findings.extend(
         cluster
-            .known()
+            .known_nodes()
             .filter_map(|node| dead_member(cluster, shards, are_all_reachable, node)),
     );
     findings.extend(idle(cluster, shards));
@@ -37,41 +40,41 @@ pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], declared: usi
 /// Every such pair gets a `CLUSTER MEET`. Gossip from one node is not enough, because others ignore a node that they
 /// were recently told to forget.
 fn disconnected_pairs(cluster: &ClusterView<'_>) -> Option<Diagnosis> {
-    let mut meetings = Vec::new();
+    let mut meet_steps = Vec::new();
     for on in cluster.views.keys() {
         for node in cluster.disconnected_from(on) {
             let address = cluster.addresses[node].to_owned();
-            meetings.push(Step::Meet {
+            meet_steps.push(Step::Meet {
                 on: (*on).clone(),
                 node: node.clone(),
                 address,
             });
         }
     }
-    let first = meetings.first()?;
+    let first = meet_steps.first()?;
     let Step::Meet { on, node, .. } = first else {
         return None;
     };
     let problem = Problem::Node(NodeProblem::Disconnected {
         from: cluster.named(on),
         to: cluster.named(node),
-        more_pairs: meetings.len() - 1,
+        more_pairs: meet_steps.len() - 1,
     });
-    Some(Diagnosis::new(problem, Response::Steps(meetings)))
+    Some(Diagnosis::new(problem, Response::Steps(meet_steps)))
 }
 
 /// The finding for a node that lost its `nodes.conf` but kept its data, or that belongs to another cluster.
-fn stray(address: &str, view: &View, shards: &[Shard]) -> Diagnosis {
-    let problem = Problem::Node(NodeProblem::Stray {
+fn non_member(address: &str, view: &View, shards: &[Shard]) -> Diagnosis {
+    let problem = Problem::Node(NodeProblem::NonMember {
         address: address.to_owned(),
         keys: view.keys,
     });
     let remedy = match shards.iter().find(|shard| !shard.reachable && view.keys > 0) {
-        Some(Shard { master, slots, .. }) => Remedy::PreserveStray {
+        Some(Shard { master, slots, .. }) => Remedy::PreserveNonMember {
             master: master.clone(),
             slots: slots.clone(),
         },
-        None => Remedy::EmptyAndAddStray {
+        None => Remedy::EmptyAndAddNonMember {
             address: address.to_owned(),
         },
     };
@@ -81,28 +84,29 @@ fn stray(address: &str, view: &View, shards: &[Shard]) -> Diagnosis {
 /// The finding for an empty server that can replace a lost node, as after a disk replacement. It joins and replicates
 /// the master with the fewest replicas. If its address is new, as a pod's is, it is admitted only when some master has
 /// no replica.
-fn replaced(cluster: &ClusterView<'_>, shards: &[Shard]) -> Option<Diagnosis> {
+fn find_replacement(cluster: &ClusterView<'_>, shards: &[Shard]) -> Option<Diagnosis> {
     let is_needed = shards.iter().any(|shard| shard.reachable && shard.replicas.is_empty());
-    let is_missed = |node: &&NodeId| is_stale_id(cluster, shards, node) || is_needed && is_gone(cluster, shards, node);
-    let gone = cluster.known().find(is_missed)?;
+    let needs_replacement =
+        |node: &&NodeId| is_stale_id(cluster, shards, node) || is_needed && is_gone(cluster, shards, node);
+    let gone = cluster.known_nodes().find(needs_replacement)?;
     let empty = |view: &View| {
         let own = view.own();
         view.keys == 0 && own.is_some_and(|own| own.role == Role::Master && own.slots.is_empty())
     };
     let (new, view) = cluster.views.iter().find(|(_, view)| empty(view))?;
-    let place = *cluster.addresses.get(new)?;
+    let node_address = *cluster.addresses.get(new)?;
     let step = if view.nodes.len() > 1 {
         attach(cluster, new, None).ok()?
     } else {
         Step::Meet {
             on: shards.iter().find(|shard| shard.reachable)?.master.clone(),
             node: (*new).clone(),
-            address: place.to_owned(),
+            address: node_address.to_owned(),
         }
     };
     let problem = Problem::Node(NodeProblem::Replaceable {
         gone: gone.clone(),
-        address: place.to_owned(),
+        address: node_address.to_owned(),
     });
     Some(Diagnosis::new(problem, Response::Steps(vec![step])))
 }
@@ -118,7 +122,8 @@ fn is_gone(cluster: &ClusterView<'_>, shards: &[Shard], node: &NodeId) -> bool {
 /// Whether a node ID is stale: the node is gone, and its address is unknown or used by another node.
 fn is_stale_id(cluster: &ClusterView<'_>, shards: &[Shard], node: &NodeId) -> bool {
     let taken = |address: &str| {
-        cluster.addresses.values().any(|place| *place == address) || cluster.strays.contains_key(address)
+        cluster.addresses.values().any(|node_address| *node_address == address)
+            || cluster.non_members.contains_key(address)
     };
     is_gone(cluster, shards, node) && cluster.address(node).is_none_or(taken)
 }
@@ -134,18 +139,18 @@ fn dead_member(
     if !is_gone(cluster, shards, node) {
         return None;
     }
-    let is_ghost = is_stale_id(cluster, shards, node);
-    if are_all_reachable || is_ghost {
-        let knowing = cluster.others(node).map(|(on, _)| Step::Forget {
+    let has_stale_id = is_stale_id(cluster, shards, node);
+    if are_all_reachable || has_stale_id {
+        let forget_steps = cluster.peer_reports(node).map(|(on, _)| Step::Forget {
             on: on.clone(),
             node: node.clone(),
         });
-        let problem = Problem::Node(if is_ghost {
+        let problem = Problem::Node(if has_stale_id {
             NodeProblem::StaleId(node.clone())
         } else {
             NodeProblem::DownAndSurplus(cluster.named(node))
         });
-        let response = Response::Steps(knowing.collect());
+        let response = Response::Steps(forget_steps.collect());
         return Some(Diagnosis::new(problem, response));
     }
     let problem = Problem::Node(NodeProblem::Down(cluster.named(node)));
@@ -161,7 +166,7 @@ pub(super) fn idle_masters<'a>(cluster: &ClusterView<'a>) -> Vec<&'a NodeId> {
                 .is_some_and(|own| own.role == Role::Master && own.slots.is_empty() && own.importing.is_empty())
     });
     // A node that no other node knows was removed from the cluster.
-    let idle = idle.filter(|(id, _)| cluster.others(id).next().is_some());
+    let idle = idle.filter(|(id, _)| cluster.peer_reports(id).next().is_some());
     let idle = idle.filter(|(id, _)| cluster.slots_of(Some(id)).is_empty());
     idle.map(|(id, _)| *id).collect()
 }
@@ -196,18 +201,18 @@ fn order_by_anti_affinity<'a>(
     mut masters: Vec<&'a NodeId>,
 ) -> Vec<&'a NodeId> {
     // A swap is kept only if it reduces the number of pairs that share a machine.
-    let together = |masters: &[&NodeId], nth: usize| {
+    let shares_machine = |masters: &[&NodeId], nth: usize| {
         let pair = nodes.get(nth).zip(masters.get(nth));
         pair.is_some_and(|(node, master)| cluster.share_a_machine(node, master))
     };
     for one in 0..masters.len().min(nodes.len()) {
         for other in 0..masters.len() {
-            if !together(&masters, one) {
+            if !shares_machine(&masters, one) {
                 break;
             }
-            let before = usize::from(together(&masters, other)) + 1;
+            let before = usize::from(shares_machine(&masters, other)) + 1;
             masters.swap(one, other);
-            if usize::from(together(&masters, one)) + usize::from(together(&masters, other)) >= before {
+            if usize::from(shares_machine(&masters, one)) + usize::from(shares_machine(&masters, other)) >= before {
                 masters.swap(one, other);
             }
         }

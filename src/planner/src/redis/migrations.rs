@@ -29,7 +29,7 @@ pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<Diagnosis>) 
     // Two repairs of one slot would both be executed, and the second would undo the first on only some nodes.
     let is_torn = |slot: &u16| torn.iter().any(|(other, ..)| other == slot);
     let open = open.into_iter().filter(|slot| !is_torn(slot));
-    let mut found: Vec<Diagnosis> = open.filter_map(|slot| of_slot(cluster, slot)).collect();
+    let mut found: Vec<Diagnosis> = open.filter_map(|slot| diagnose_open_slot(cluster, slot)).collect();
     // The open slots of an unreachable target share one problem.
     found.dedup_by(|one, other| one.problem == other.problem);
     findings.extend(found);
@@ -62,7 +62,7 @@ pub fn open_migrations(observations: &Observations) -> Vec<SlotMigration> {
 }
 
 /// The slots for which routers hold requests, because the owner would report migrated keys as missing.
-pub(super) fn held(cluster: &ClusterView<'_>) -> BTreeSet<u16> {
+pub(super) fn blocked_slots(cluster: &ClusterView<'_>) -> BTreeSet<u16> {
     let unaware = torn(cluster)
         .into_iter()
         .filter(|(.., winner)| *winner == Winner::Receiver);
@@ -70,12 +70,12 @@ pub(super) fn held(cluster: &ClusterView<'_>) -> BTreeSet<u16> {
 }
 
 /// A slot, its source, its target, and the side whose copy of a key is kept.
-type Torn<'a> = (u16, &'a NodeId, &'a NodeId, Winner);
+type TornSlot<'a> = (u16, &'a NodeId, &'a NodeId, Winner);
 
 /// Slots whose source or target was replaced during the migration. The successor may not know of the migration, and
 /// then reports keys that are on the other side as missing. The other side still considers the former master the owner;
 /// soon it knows no owner and refuses the slot.
-fn torn<'a>(cluster: &ClusterView<'a>) -> Vec<Torn<'a>> {
+fn torn<'a>(cluster: &ClusterView<'a>) -> Vec<TornSlot<'a>> {
     let masters = || {
         let own = cluster.views.iter().filter_map(|(id, view)| Some((*id, view.own()?)));
         own.filter(|(_, own)| own.role == Role::Master)
@@ -114,7 +114,7 @@ fn torn<'a>(cluster: &ClusterView<'a>) -> Vec<Torn<'a>> {
     torn
 }
 
-fn repair_torn(cluster: &ClusterView<'_>, torn: &[Torn<'_>]) -> Option<Diagnosis> {
+fn repair_torn(cluster: &ClusterView<'_>, torn: &[TornSlot<'_>]) -> Option<Diagnosis> {
     let (slot, from, to, _) = torn.first()?;
     let problem = Problem::Slot(SlotProblem::Torn {
         slot: *slot,
@@ -138,7 +138,7 @@ fn repair_torn(cluster: &ClusterView<'_>, torn: &[Torn<'_>]) -> Option<Diagnosis
     Some(Diagnosis::new(problem, Response::Steps(steps)))
 }
 
-fn of_slot(cluster: &ClusterView<'_>, slot: u16) -> Option<Diagnosis> {
+fn diagnose_open_slot(cluster: &ClusterView<'_>, slot: u16) -> Option<Diagnosis> {
     let owner = cluster.owner(slot)?;
     let target = cluster
         .views
@@ -154,7 +154,7 @@ fn of_slot(cluster: &ClusterView<'_>, slot: u16) -> Option<Diagnosis> {
     });
     let steps = match target {
         Some(to) if !cluster.views.contains_key(to) => {
-            return Some(without_receiver(cluster, slot, owner, to, problem));
+            return Some(diagnose_unreachable_target(cluster, slot, owner, to, problem));
         }
         Some(to) if is_importing(to) => vec![Step::Finish {
             slot,
@@ -194,7 +194,7 @@ fn of_slot(cluster: &ClusterView<'_>, slot: u16) -> Option<Diagnosis> {
     };
     // Whether an unreachable owner redirects clients to the migrated keys is unknown.
     let reports_missing = cluster.views.contains_key(owner) && target.is_none() && !steps.is_empty();
-    if let Some(holder) = holders(cluster, slot, owner).next().filter(|_| reports_missing) {
+    if let Some(holder) = key_holders(cluster, slot, owner).next().filter(|_| reports_missing) {
         let (holder, owner) = (cluster.named(holder), cluster.named(owner));
         let problem = Problem::Slot(SlotProblem::StrandedKeys { slot, holder, owner });
         return Some(Diagnosis::new(problem, Response::Steps(steps)));
@@ -203,7 +203,7 @@ fn of_slot(cluster: &ClusterView<'_>, slot: u16) -> Option<Diagnosis> {
 }
 
 /// Other masters that have keys of a slot.
-fn holders<'a>(cluster: &ClusterView<'a>, slot: u16, owner: &NodeId) -> impl Iterator<Item = &'a NodeId> {
+fn key_holders<'a>(cluster: &ClusterView<'a>, slot: u16, owner: &NodeId) -> impl Iterator<Item = &'a NodeId> {
     let others = cluster.views.iter().filter(move |(id, _)| **id != owner);
     others.filter_map(move |(id, view)| view.orphans.contains(slot).then_some(*id))
 }
@@ -220,26 +220,32 @@ pub(super) fn migrating_to<'a>(cluster: &ClusterView<'a>, to: &NodeId) -> impl I
 
 /// The steps that cancel a migration and return the slot's keys from other masters to the owner.
 pub(super) fn cancel_migration(cluster: &ClusterView<'_>, slot: u16, owner: &NodeId) -> Vec<Step> {
-    let settle = Step::SetStable {
+    let set_stable = Step::SetStable {
         node: owner.clone(),
         slot,
     };
-    let returns = holders(cluster, slot, owner).map(|holder| Step::ReturnKeys {
+    let returns = key_holders(cluster, slot, owner).map(|holder| Step::ReturnKeys {
         slot,
         from: holder.clone(),
         to: owner.clone(),
     });
-    std::iter::once(settle).chain(returns).collect()
+    std::iter::once(set_stable).chain(returns).collect()
 }
 
 /// The finding for an open slot whose target is unreachable. The migrated keys are on `to`, or on a replica that Redis
 /// has elected in its place, which can be identified only by those keys.
-fn without_receiver(cluster: &ClusterView<'_>, slot: u16, owner: &NodeId, to: &NodeId, problem: Problem) -> Diagnosis {
+fn diagnose_unreachable_target(
+    cluster: &ClusterView<'_>,
+    slot: u16,
+    owner: &NodeId,
+    to: &NodeId,
+    problem: Problem,
+) -> Diagnosis {
     let target = cluster.named(to);
     if !cluster.slots_of(Some(to)).is_empty() {
         return Diagnosis::new(problem, Response::Wait(Awaited::TargetOrSuccessor(target)));
     }
-    if migrating_to(cluster, to).any(|(slot, from)| holders(cluster, slot, from).next().is_some()) {
+    if migrating_to(cluster, to).any(|(slot, from)| key_holders(cluster, slot, from).next().is_some()) {
         let steps = cancel_migration(cluster, slot, owner);
         return Diagnosis::new(problem, Response::Steps(steps));
     }

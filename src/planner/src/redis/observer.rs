@@ -1,7 +1,7 @@
 //! The state that one supervisor keeps between polls. It may be lost at any time, because safety depends only on the
 //! replicated record.
 //!
-//! Rule: a replica is recorded as lagging when its lag exceeds `LAGGING`, and readmitted only when it is in sync with a
+//! Rule: a replica is recorded as lagging when its lag exceeds `LAG_THRESHOLD`, and readmitted only when it is in sync with a
 //! reachable master and its measured lag is at most `CAUGHT_UP_MS`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ use super::recovery::RestartGrace;
 use super::stalls::Stalls;
 
 /// A replica is recorded as lagging at half the lag that forbids its promotion, which leaves time for a poll and a commit.
-const LAGGING: Duration = Duration::from_millis(super::candidate::STALE_MAX_MS / 2);
+const LAG_THRESHOLD: Duration = Duration::from_millis(super::candidate::STALE_MAX_MS / 2);
 /// It is readmitted at a much smaller lag, so that the record does not flap.
 const CAUGHT_UP_MS: u64 = 500;
 
@@ -27,7 +27,7 @@ pub struct PollHistory {
     stalls: Stalls,
     restarts: RestartGrace,
     /// The last reported replication state of each node.
-    streams: BTreeMap<NodeId, Replication>,
+    replication_states: BTreeMap<NodeId, Replication>,
     /// For each replica of a reachable master, the time since which its offset has been unknown or under another
     /// replication ID.
     incomparable: BTreeMap<NodeId, Moment>,
@@ -52,9 +52,9 @@ impl PollHistory {
         now: Moment,
     ) -> BTreeSet<NodeId> {
         let views: BTreeMap<&NodeId, &View> = reachable_views(observations).map(|view| (&view.id, view)).collect();
-        self.streams
+        self.replication_states
             .extend(views.values().map(|view| (view.id.clone(), view.replication.clone())));
-        self.streams.retain(|id, _| members.contains_key(id));
+        self.replication_states.retain(|id, _| members.contains_key(id));
         let incomparable = std::mem::take(&mut self.incomparable);
         // A node that was forgotten may return while its master is down.
         let all_masters_reachable = members
@@ -72,9 +72,9 @@ impl PollHistory {
             };
             let is_master_up = views.contains_key(master);
             let lag = match self
-                .streams
+                .replication_states
                 .get(id)
-                .and_then(|stream| self.offsets.lag_ms(master, stream))
+                .and_then(|replication| self.offsets.lag_ms(master, replication))
             {
                 Some(ms) => Duration::from_millis(ms),
                 None if is_master_up => {
@@ -84,13 +84,13 @@ impl PollHistory {
                 }
                 None => Duration::ZERO,
             };
-            let stream = views
+            let replication = views
                 .get(id)
                 .map(|view| &view.replication)
                 .filter(|it| it.is_in_sync() && is_master_up);
-            if lag > LAGGING {
+            if lag > LAG_THRESHOLD {
                 lagging.insert(id.clone());
-            } else if stream
+            } else if replication
                 .and_then(|it| self.offsets.measured_lag_ms(master, it))
                 .is_some_and(|ms| ms <= CAUGHT_UP_MS)
             {

@@ -21,7 +21,7 @@ const UNOBSERVED_MAX: Duration = Duration::from_secs(5);
 pub struct Offsets {
     masters: BTreeMap<NodeId, Vec<Position>>,
     /// The time of the first missed poll of each unreachable master.
-    missed: BTreeMap<NodeId, Moment>,
+    first_missed_at: BTreeMap<NodeId, Moment>,
 }
 
 /// A master's replication position, with the first and last time that it was observed.
@@ -35,18 +35,18 @@ struct Position {
 
 /// The offset at which a new master continued, compared with the former master's last observed offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Gap {
+pub struct OffsetGap {
     /// The former master's offset in the replication stream, in bytes.
-    pub seen: u64,
+    pub observed_offset: u64,
     /// The offset up to which the new master has that stream.
-    pub kept: u64,
+    pub inherited_offset: u64,
 }
 
-impl Gap {
+impl OffsetGap {
     /// The bytes that are certainly lost. Writes after the last poll may be lost as well.
     #[must_use]
     pub const fn bytes(self) -> u64 {
-        self.seen.saturating_sub(self.kept)
+        self.observed_offset.saturating_sub(self.inherited_offset)
     }
 }
 
@@ -54,12 +54,12 @@ impl Offsets {
     /// The offset gap of the takeover by `new`; `None` unless `former` was last observed with the replication ID that
     /// `new` continues.
     #[must_use]
-    pub fn gap(&self, former: &NodeId, new: &View) -> Option<Gap> {
-        let (replication_id, kept) = new.replication.inherited.as_ref()?;
+    pub fn gap(&self, former: &NodeId, new: &View) -> Option<OffsetGap> {
+        let (replication_id, inherited_offset) = new.replication.inherited.as_ref()?;
         let last = self.masters.get(former)?.last()?;
-        (last.replication_id == *replication_id).then_some(Gap {
-            seen: last.offset,
-            kept: *kept,
+        (last.replication_id == *replication_id).then_some(OffsetGap {
+            observed_offset: last.offset,
+            inherited_offset: *inherited_offset,
         })
     }
 
@@ -68,19 +68,25 @@ impl Offsets {
         for view in reachable_views(observations).filter(|view| view.master().is_none()) {
             self.record(view, now);
         }
-        let answering: BTreeSet<NodeId> = reachable_views(observations).map(|view| view.id.clone()).collect();
+        let reachable: BTreeSet<NodeId> = reachable_views(observations).map(|view| view.id.clone()).collect();
         let known = |master: &NodeId| {
-            answering.contains(master) || reachable_views(observations).any(|view| view.nodes.contains_key(master))
+            reachable.contains(master) || reachable_views(observations).any(|view| view.nodes.contains_key(master))
         };
         self.masters.retain(|master, _| known(master));
-        let unreachable = self.masters.iter().filter(|(master, _)| !answering.contains(master));
+        let unreachable = self.masters.iter().filter(|(master, _)| !reachable.contains(master));
         let unreachable: BTreeMap<_, _> = unreachable.collect();
-        let first_missed = |master: &&NodeId| ((*master).clone(), self.missed.get(*master).copied().unwrap_or(now));
-        self.missed = unreachable.keys().map(first_missed).collect();
+        let first_missed = |master: &&NodeId| {
+            (
+                (*master).clone(),
+                self.first_missed_at.get(*master).copied().unwrap_or(now),
+            )
+        };
+        self.first_missed_at = unreachable.keys().map(first_missed).collect();
         for observation in observations.values_mut() {
             if let Observation::Reachable(view) = observation {
                 let positions = view.master().and_then(|master| unreachable.get(master));
-                view.replication.behind_ms = positions.and_then(|positions| behind(positions, &view.replication));
+                view.replication.behind_ms =
+                    positions.and_then(|positions| lag_lower_bound_ms(positions, &view.replication));
                 let last = positions.and_then(|positions| positions.last());
                 let last = last.filter(|last| last.replication_id == view.replication.replication_id);
                 view.replication.behind_bytes = last.map(|last| last.offset.saturating_sub(view.replication.offset));
@@ -110,7 +116,7 @@ impl Offsets {
     /// replication ID.
     #[must_use]
     pub fn lag_ms(&self, master: &NodeId, replica: &Replication) -> Option<u64> {
-        behind(self.masters.get(master)?, replica)
+        lag_lower_bound_ms(self.masters.get(master)?, replica)
     }
 
     /// The lag, if it is a measurement rather than a bound: the master was polled without a long pause from the
@@ -121,12 +127,16 @@ impl Offsets {
             .iter()
             .rposition(|it| it.replication_id == replica.replication_id && it.offset <= replica.offset)?;
         let since = positions.get(reached..)?;
-        let next_polls = since.iter().skip(1).map(|it| &it.since).chain(self.missed.get(master));
+        let next_polls = since
+            .iter()
+            .skip(1)
+            .map(|it| &it.since)
+            .chain(self.first_missed_at.get(master));
         let is_unbroken = since
             .iter()
             .zip(next_polls)
             .all(|(position, next)| next.since(position.until) <= UNOBSERVED_MAX);
-        behind(positions, replica).filter(|_| is_unbroken)
+        lag_lower_bound_ms(positions, replica).filter(|_| is_unbroken)
     }
 
     fn record(&mut self, view: &View, now: Moment) {
@@ -159,16 +169,16 @@ pub fn reachable_views(observations: &Observations) -> impl Iterator<Item = &Vie
 
 /// A lower bound on how long the master had writes that the replica lacks, in milliseconds. `None` if the replication
 /// IDs differ, so that offsets cannot be compared.
-fn behind(positions: &[Position], replica: &Replication) -> Option<u64> {
+fn lag_lower_bound_ms(positions: &[Position], replica: &Replication) -> Option<u64> {
     let last = positions
         .last()
         .filter(|last| last.replication_id == replica.replication_id)?;
     let mut same = positions
         .iter()
         .filter(|position| position.replication_id == replica.replication_id);
-    let lacks = same.find(|position| position.offset > replica.offset);
-    let lasted = lacks.map(|position| last.until.since(position.since));
-    u64::try_from(lasted.unwrap_or_default().as_millis()).ok()
+    let first_missing = same.find(|position| position.offset > replica.offset);
+    let lag = first_missing.map(|position| last.until.since(position.since));
+    u64::try_from(lag.unwrap_or_default().as_millis()).ok()
 }
 
 #[cfg(test)]
@@ -189,10 +199,10 @@ mod tests {
             ..Replication::default()
         };
         // There was no poll for nine seconds, so the missing writes may be very recent.
-        let seen = [at(0, 100), at(9, 200), at(10, 300)];
-        assert_eq!(behind(&seen, &replica(300)), Some(0));
-        assert_eq!(behind(&seen, &replica(199)), Some(1000));
-        assert_eq!(behind(&seen, &replica(99)), Some(10_000));
-        assert_eq!(behind(&seen, &Replication::default()), None);
+        let observed_offset = [at(0, 100), at(9, 200), at(10, 300)];
+        assert_eq!(lag_lower_bound_ms(&observed_offset, &replica(300)), Some(0));
+        assert_eq!(lag_lower_bound_ms(&observed_offset, &replica(199)), Some(1000));
+        assert_eq!(lag_lower_bound_ms(&observed_offset, &replica(99)), Some(10_000));
+        assert_eq!(lag_lower_bound_ms(&observed_offset, &Replication::default()), None);
     }
 }

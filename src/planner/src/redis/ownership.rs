@@ -21,7 +21,7 @@ pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<Diagnosis>) 
     }
     // During a migration the source can give up a slot before the target has claimed it.
     if !cluster.views.values().any(|view| view.moving) {
-        findings.extend(cluster.views.keys().filter_map(|node| given_up(cluster, node)));
+        findings.extend(cluster.views.keys().filter_map(|node| dropped_slots(cluster, node)));
         findings.extend(contested(cluster));
     }
 }
@@ -29,8 +29,8 @@ pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<Diagnosis>) 
 /// Assigns each unassigned slot to the master that has its keys, or else to the owner of the preceding slot. If that is
 /// ambiguous, an operator decides.
 fn assign_owners(cluster: &ClusterView<'_>, slots: &SlotSet) -> Response {
-    if let Some(away) = cluster.known().find(|node| !cluster.views.contains_key(node)) {
-        return Response::Operator(Remedy::StartPossibleKeyHolder(cluster.named(away)));
+    if let Some(unreachable) = cluster.known_nodes().find(|node| !cluster.views.contains_key(node)) {
+        return Response::Operator(Remedy::StartPossibleKeyHolder(cluster.named(unreachable)));
     }
     let is_master = |view: &View| view.own().is_some_and(|own| own.role == Role::Master);
     let masters = || cluster.views.iter().filter(|(_, view)| is_master(view));
@@ -43,10 +43,10 @@ fn assign_owners(cluster: &ClusterView<'_>, slots: &SlotSet) -> Response {
         if !slots.contains(slot) {
             continue;
         }
-        let mut having = masters()
+        let mut key_holders = masters()
             .filter(|(_, view)| view.orphans.contains(slot))
             .map(|(id, _)| *id);
-        let new_owner = match (having.next(), having.next()) {
+        let new_owner = match (key_holders.next(), key_holders.next()) {
             (Some(one), Some(other)) => {
                 let (one, other) = (cluster.named(one), cluster.named(other));
                 return Response::Operator(Remedy::ChooseKeyHolder { slot, one, other });
@@ -67,15 +67,15 @@ fn assign_owners(cluster: &ClusterView<'_>, slots: &SlotSet) -> Response {
 }
 
 /// The finding for slots that their owner no longer claims while the other nodes still redirect clients to it.
-fn given_up(cluster: &ClusterView<'_>, node: &NodeId) -> Option<Diagnosis> {
+fn dropped_slots(cluster: &ClusterView<'_>, node: &NodeId) -> Option<Diagnosis> {
     let view = cluster.views.get(node).filter(|view| !view.brief)?;
     let own = view.own()?;
     // A node that has just become a replica has not dropped any slots.
     if own.role != Role::Master {
         return None;
     }
-    let theirs = cluster.slots_of(Some(node));
-    if theirs == own.slots {
+    let attributed_slots = cluster.slots_of(Some(node));
+    if attributed_slots == own.slots {
         return None;
     }
     // A slot that it handed over belongs to the target, even if the target died before announcing that.
@@ -89,8 +89,8 @@ fn given_up(cluster: &ClusterView<'_>, node: &NodeId) -> Option<Diagnosis> {
             .and_then(|other| other.nodes.get(node))
             .is_some_and(|line| line.slots.contains(slot))
     };
-    let is_given_up = |slot: &u16| receiver(*slot).is_none_or(|to| is_declined(to, *slot));
-    let slots: SlotSet = theirs.iter().filter(is_given_up).collect();
+    let is_dropped = |slot: &u16| receiver(*slot).is_none_or(|to| is_declined(to, *slot));
+    let slots: SlotSet = attributed_slots.iter().filter(is_dropped).collect();
     let mut others = cluster.views.values().filter_map(|view| view.own());
     let claimed = others.any(|own| slots.iter().any(|slot| own.slots.contains(slot)));
     if slots.is_empty() || claimed {
@@ -126,8 +126,8 @@ fn contested(cluster: &ClusterView<'_>) -> Option<Diagnosis> {
             .filter_map(|view| view.own())
             .filter(|own| own.role == Role::Master)
     };
-    let mut doubted = masters().filter(|own| own.slots != cluster.slots_of(Some(&own.id)));
-    let (claimant, owner, slots) = doubted.find_map(|one| {
+    let mut inconsistent = masters().filter(|own| own.slots != cluster.slots_of(Some(&own.id)));
+    let (claimant, owner, slots) = inconsistent.find_map(|one| {
         let mut pairs = masters().flat_map(|other| [(one, other), (other, one)]);
         pairs.find_map(|(claimant, owner)| Some((claimant, owner, wrongly_claimed(claimant, owner)?)))
     })?;

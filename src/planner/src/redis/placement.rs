@@ -29,9 +29,9 @@ pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mu
 
 /// Whether a master and all its replicas share one machine although the cluster has other machines.
 fn is_on_one_machine(cluster: &ClusterView<'_>, shard: &Shard) -> bool {
-    let beside = |node: &NodeId| cluster.share_a_machine(node, &shard.master);
-    let together = !shard.replicas.is_empty() && shard.replicas.iter().all(|(node, _)| beside(node));
-    shard.reachable && together && cluster.views.keys().any(|node| !beside(node))
+    let on_master_machine = |node: &NodeId| cluster.share_a_machine(node, &shard.master);
+    let all_colocated = !shard.replicas.is_empty() && shard.replicas.iter().all(|(node, _)| on_master_machine(node));
+    shard.reachable && all_colocated && cluster.views.keys().any(|node| !on_master_machine(node))
 }
 
 /// The steps that swap one of the shard's replicas with one of another shard, so that neither shares a machine with its
@@ -42,12 +42,12 @@ fn swap(cluster: &ClusterView<'_>, shards: &[Shard], shard: &Shard) -> Option<Ve
         .iter()
         .filter(|other| !cluster.share_a_machine(own, &other.master));
     let mut replicas = others.flat_map(|other| other.replicas.iter().map(move |(node, _)| (node, other)));
-    let (theirs, other) = replicas.find(|(node, _)| !cluster.share_a_machine(node, &shard.master))?;
+    let (other_replica, other) = replicas.find(|(node, _)| !cluster.share_a_machine(node, &shard.master))?;
     let follow = |node: &NodeId, shard: &Shard| Step::Replicate {
         node: node.clone(),
         master: shard.master.clone(),
     };
-    Some(vec![follow(own, other), follow(theirs, shard)])
+    Some(vec![follow(own, other), follow(other_replica, shard)])
 }
 
 /// The finding for servers that were not started by `quorate redis serve`.

@@ -12,7 +12,7 @@ use quorate_model::redis::{
 };
 use quorate_model::{FindingCode, Moment};
 
-use super::agreement::{agree, due_at};
+use super::agreement::{due_at, has_enough_votes};
 use super::candidate::STALE_MAX_MS;
 use super::diagnosis::{Awaited, Response};
 use super::examine::examine_declared;
@@ -21,18 +21,18 @@ use super::offsets::reachable_views;
 
 /// A finding that has a repair.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Planned<'a> {
+pub struct PlannedRepair<'a> {
     /// The finding.
     pub finding: &'a RedisFinding,
     /// The end of its grace period. From then on this supervisor votes for the repair.
     pub due_at: Moment,
     /// None if the leader executes it now.
-    pub hold: Option<Hold>,
+    pub wait_for: Option<WaitReason>,
 }
 
 /// The condition that a repair waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Hold {
+pub enum WaitReason {
     /// The end of the cluster's pause.
     Paused,
     /// An operator, because of `repair: manual`.
@@ -45,7 +45,7 @@ pub enum Hold {
     Commit,
 }
 
-impl Hold {
+impl WaitReason {
     /// Whether the record forbids the automatic repair of `finding`.
     #[must_use]
     pub fn by_record(record: &Record<Redis>, finding: &RedisFinding) -> Option<Self> {
@@ -66,34 +66,38 @@ impl Hold {
 /// Examines a poll under the record's policy. [`Offsets::exclude`](super::Offsets::exclude) must have marked it.
 #[must_use]
 pub fn assess(record: &Record<Redis>, observations: &Observations) -> HealthReport {
-    let mut found = examine_declared(observations, record.spec.nodes, record.policy());
-    for finding in &mut found.findings {
+    let mut report = examine_declared(observations, record.spec.nodes, record.policy());
+    for finding in &mut report.findings {
         if matches!(finding.steps(), [Step::Bar { node, barred: false }] if record.state.lagging.contains(node)) {
             finding.repair = Response::Wait(Awaited::ReplicaCatchUp).into();
         }
     }
-    respect_maintenance(&mut found, observations, &record.eligibility().maintenance);
-    found
+    respect_maintenance(&mut report, observations, &record.eligibility().maintenance);
+    report
 }
 
 /// The repairs for a poll made at `polled`, the most urgent first. Each needs `needed` of the other supervisors' `votes`.
 #[must_use]
 pub fn plan<'a>(
     record: &Record<Redis>,
-    found: &'a HealthReport,
-    due: &PendingRepairs,
+    report: &'a HealthReport,
+    pending: &PendingRepairs,
     votes: &[RepairVote],
     needed: usize,
     polled: Moment,
-) -> Vec<Planned<'a>> {
-    let planned = found.findings.iter().filter_map(|finding| {
-        let due_at = due_at(found, due, record.spec.grace, finding)?;
+) -> Vec<PlannedRepair<'a>> {
+    let planned = report.findings.iter().filter_map(|finding| {
+        let due_at = due_at(report, pending, record.spec.grace, finding)?;
         let is_uncommitted = |step: &Step| step.loses_data() && !record.state.approved.contains(step);
-        let hold = Hold::by_record(record, finding)
-            .or_else(|| (polled < due_at).then_some(Hold::Grace))
-            .or_else(|| (!agree(finding, votes, needed)).then_some(Hold::Votes))
-            .or_else(|| finding.steps().iter().any(is_uncommitted).then_some(Hold::Commit));
-        Some(Planned { finding, due_at, hold })
+        let wait_for = WaitReason::by_record(record, finding)
+            .or_else(|| (polled < due_at).then_some(WaitReason::Grace))
+            .or_else(|| (!has_enough_votes(finding, votes, needed)).then_some(WaitReason::Votes))
+            .or_else(|| finding.steps().iter().any(is_uncommitted).then_some(WaitReason::Commit));
+        Some(PlannedRepair {
+            finding,
+            due_at,
+            wait_for,
+        })
     });
     planned.collect()
 }
@@ -105,16 +109,16 @@ pub fn urgent_bars(record: &Record<Redis>, observations: &Observations) -> Vec<N
     if !record.spec.automatic || record.spec.policy != Policy::Store || record.state.lagging.is_empty() {
         return Vec::new();
     }
-    let answering: BTreeSet<&NodeId> = reachable_views(observations).map(|view| &view.id).collect();
+    let reachable: BTreeSet<&NodeId> = reachable_views(observations).map(|view| &view.id).collect();
     let is_at_risk = |view: &&View| {
-        let stream = &view.replication;
+        let replication = &view.replication;
         match view
             .master()
-            .filter(|_| record.state.lagging.contains(&view.id) && !stream.barred && !stream.syncing)
+            .filter(|_| record.state.lagging.contains(&view.id) && !replication.barred && !replication.syncing)
         {
             None => false,
-            Some(master) if answering.contains(master) => !stream.link_up && stream.down_ms.is_some(),
-            Some(_) => stream.excluded == Some(Exclusion::Lagging) || stream.behind_ms > Some(STALE_MAX_MS),
+            Some(master) if reachable.contains(master) => !replication.link_up && replication.down_ms.is_some(),
+            Some(_) => replication.excluded == Some(Exclusion::Lagging) || replication.behind_ms > Some(STALE_MAX_MS),
         }
     };
     reachable_views(observations)

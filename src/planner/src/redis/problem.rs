@@ -99,7 +99,7 @@ pub(super) enum NodeProblem {
         more_pairs: usize,
     },
     /// A reachable server is no member of this cluster.
-    Stray {
+    NonMember {
         address: String,
         keys: u64,
     },
@@ -241,7 +241,7 @@ impl NodeProblem {
     const fn classify(&self) -> (FindingCode, Severity) {
         match self {
             Self::Disconnected { .. } => (FindingCode::NodeUnknown, Severity::Critical),
-            Self::Stray { .. } => (FindingCode::NodeStray, Severity::Warning),
+            Self::NonMember { .. } => (FindingCode::NodeStray, Severity::Warning),
             Self::Replaceable { .. } => (FindingCode::NodeReplaced, Severity::Warning),
             Self::StaleId(_) | Self::DownAndSurplus(_) => (FindingCode::NodeGhost, Severity::Notice),
             Self::Down(_) => (FindingCode::NodeDown, Severity::Warning),

@@ -27,10 +27,10 @@ pub struct AofExtent {
     /// The replication ID.
     pub replication_id: String,
     /// The master's last observed offset.
-    pub seen: u64,
+    pub observed_offset: u64,
     /// The AOF has every write up to this offset.
-    pub covered: u64,
-    /// Whether it may have writes beyond `seen`.
+    pub covered_offset: u64,
+    /// Whether it may have writes beyond `observed_offset`.
     pub has_unobserved: bool,
 }
 
@@ -43,18 +43,18 @@ impl AofExtent {
             .filter(|it| it.replication_id == self.replication_id)
             .map(|it| it.offset)
             .max()?;
-        let gap = self.covered.checked_sub(best).filter(|gap| *gap > 0)?;
-        (self.seen > best || gap > LAST_BATCH_BYTES).then_some(gap)
+        let gap = self.covered_offset.checked_sub(best).filter(|gap| *gap > 0)?;
+        (self.observed_offset > best || gap > LAST_BATCH_BYTES).then_some(gap)
     }
 
     /// Whether the AOF has writes that `successor` lacks; none if that is unknown.
     #[must_use]
     pub fn is_ahead_of(&self, successor: &NodeId, observations: &Observations) -> Option<bool> {
-        let kept = self.offset_of(successor, observations)?;
-        if self.covered > kept {
+        let successor_offset = self.offset_of(successor, observations)?;
+        if self.covered_offset > successor_offset {
             return Some(true);
         }
-        (self.seen <= kept && !self.has_unobserved).then_some(false)
+        (self.observed_offset <= successor_offset && !self.has_unobserved).then_some(false)
     }
 
     /// The offset up to which `successor` has the AOF's writes, if that is known.
@@ -97,10 +97,11 @@ impl RestartGrace {
     /// Reports such a master as busy during the grace period. A master whose host is unreachable gets none.
     pub fn apply(&mut self, observations: &mut Observations, now: Moment) {
         self.stalled.retain(|_, at| now.since(*at) < STALL_GRACE);
-        let silent = observations
+        let unresponsive = observations
             .iter()
             .filter(|(_, observation)| **observation == Observation::Unresponsive);
-        self.stalled.extend(silent.map(|(address, _)| (address.clone(), now)));
+        self.stalled
+            .extend(unresponsive.map(|(address, _)| (address.clone(), now)));
         self.waiting
             .retain(|address, _| !matches!(observations.get(address), None | Some(Observation::Reachable(_))));
         if !observations
@@ -111,16 +112,18 @@ impl RestartGrace {
         }
         let cluster = ClusterView::new(observations);
         let crashed = cluster
-            .known()
+            .known_nodes()
             .filter(|id| cluster.observation(id) == Some(&Observation::ConnectionRefused));
-        let held: Vec<String> = crashed.filter_map(|master| self.held(&cluster, master, now)).collect();
-        for address in held {
+        let awaiting_restart: Vec<String> = crashed
+            .filter_map(|master| self.awaiting_restart(&cluster, master, now))
+            .collect();
+        for address in awaiting_restart {
             let why = AWAITING_RESTART.to_owned();
             observations.insert(address, Observation::Busy { why });
         }
     }
 
-    fn held(&mut self, cluster: &ClusterView<'_>, master: &NodeId, now: Moment) -> Option<String> {
+    fn awaiting_restart(&mut self, cluster: &ClusterView<'_>, master: &NodeId, now: Moment) -> Option<String> {
         let replica = candidate::choose(cluster, master).ok()?;
         let has_gap = cluster.views.get(replica)?.replication.behind_bytes > Some(0);
         if !has_gap && !self.stalled.contains_key(cluster.address(replica)?) {

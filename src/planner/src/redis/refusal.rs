@@ -47,9 +47,9 @@ pub enum Refusal {
         keys: u64,
     },
     /// The server at this address is to form a new cluster, but belongs to one.
-    FounderInCluster(String),
+    InitialNodeInCluster(String),
     /// The server at this address is to join the cluster, but belongs to one.
-    JoinerInCluster(String),
+    JoiningNodeInCluster(String),
     /// No master with slots is reachable for a new server to meet.
     NoClusterToJoin,
     /// The servers at these addresses belong to two clusters, and neither has a majority.
@@ -123,13 +123,13 @@ pub enum Refusal {
     /// This master has no replica that can take over without loss.
     NoSuccessor(NamedNode),
     /// The requested successor cannot take over without loss.
-    UnfitSuccessor {
+    IneligibleSuccessor {
         /// The master.
         master: NamedNode,
         /// The requested successor.
         successor: NamedNode,
         /// Why it cannot take over.
-        why: Unfitness,
+        why: SuccessorIneligibility,
     },
 }
 
@@ -137,7 +137,7 @@ impl std::error::Error for Refusal {}
 
 /// Why a node cannot be the successor in a switchover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unfitness {
+pub enum SuccessorIneligibility {
     /// It did not answer the poll.
     Unreachable,
     /// It is no replica of that master.

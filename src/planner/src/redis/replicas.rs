@@ -16,32 +16,32 @@ const DOWN_MAX_MS: u64 = 3_000;
 pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mut Vec<Diagnosis>) {
     for (node, view) in &cluster.views {
         if let Some(master) = view.master() {
-            findings.extend(stream(cluster, node, view, master));
+            findings.extend(check_replication(cluster, node, view, master));
         }
     }
     let denial = |id| match cluster.observation(id) {
         Some(Observation::Denied { why }) => Some((id, why.as_str())),
         _ => None,
     };
-    let denying: Vec<(&NodeId, &str)> = cluster.known().filter_map(denial).collect();
+    let denying: Vec<(&NodeId, &str)> = cluster.known_nodes().filter_map(denial).collect();
     for shard in shards.iter().filter(|shard| shard.reachable) {
-        let refuses = refusing(cluster, &denying, shard);
-        if refuses.is_none() {
+        let access_denied = check_access_denied(cluster, &denying, shard);
+        if access_denied.is_none() {
             findings.extend(without_replica(cluster, shards, shard));
         }
-        findings.extend(refuses);
+        findings.extend(access_denied);
     }
 }
 
 /// The finding for a replica that is not receiving its master's stream.
-fn stream(cluster: &ClusterView<'_>, node: &NodeId, view: &View, master: &NodeId) -> Option<Diagnosis> {
+fn check_replication(cluster: &ClusterView<'_>, node: &NodeId, view: &View, master: &NodeId) -> Option<Diagnosis> {
     let replication = &view.replication;
-    let place = cluster.addresses.get(master)?;
+    let master_address = cluster.addresses.get(master)?;
     if (replication.link_up && !cluster.is_stalled(view)) || replication.syncing {
         return None;
     }
     let source = replication.source.as_deref();
-    if !replication.link_up && source != Some(*place) {
+    if !replication.link_up && source != Some(*master_address) {
         let outdated = ReplicaProblem::OutdatedSource {
             master: cluster.named(master),
             source: source.map(str::to_owned),
@@ -63,8 +63,12 @@ fn stream(cluster: &ClusterView<'_>, node: &NodeId, view: &View, master: &NodeId
 
 /// The finding for a replica that rejects this client. Its state is unknown, and after a failover it would reject
 /// applications too.
-fn refusing(cluster: &ClusterView<'_>, denying: &[(&NodeId, &str)], shard: &Shard) -> Option<Diagnosis> {
-    let follows = |id: &NodeId| cluster.others(id).any(|(_, line)| line.master() == Some(&shard.master));
+fn check_access_denied(cluster: &ClusterView<'_>, denying: &[(&NodeId, &str)], shard: &Shard) -> Option<Diagnosis> {
+    let follows = |id: &NodeId| {
+        cluster
+            .peer_reports(id)
+            .any(|(_, line)| line.master() == Some(&shard.master))
+    };
     let (node, why) = denying.iter().find(|(id, _)| follows(id))?;
     let (master, error) = (cluster.named(&shard.master), (*why).to_owned());
     let problem = Problem::Replica(cluster.named(node), ReplicaProblem::DeniesClient { master, error });
@@ -92,12 +96,17 @@ fn without_replica(cluster: &ClusterView<'_>, shards: &[Shard], shard: &Shard) -
 /// A replica in sync whose master has another one in sync, preferably on a different machine than `master`. Such spares
 /// arise when a former master follows the node that took its last slot.
 fn spare<'a>(cluster: &ClusterView<'_>, shards: &'a [Shard], master: &NodeId) -> Option<&'a NodeId> {
-    let receives = |(node, _): &&(NodeId, String)| {
+    let is_replicating = |(node, _): &&(NodeId, String)| {
         let view = cluster.views.get(node);
         view.is_some_and(|view| view.replication.is_in_sync() && !cluster.is_stalled(view) && !is_in_maintenance(view))
     };
     let spares = shards.iter().filter_map(|shard| {
-        let mut replicas: Vec<&NodeId> = shard.replicas.iter().filter(receives).map(|(node, _)| node).collect();
+        let mut replicas: Vec<&NodeId> = shard
+            .replicas
+            .iter()
+            .filter(is_replicating)
+            .map(|(node, _)| node)
+            .collect();
         replicas.sort_by_key(|node| cluster.share_a_machine(node, master));
         replicas.first().copied().filter(|_| replicas.len() > 1)
     });

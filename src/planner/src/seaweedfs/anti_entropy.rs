@@ -17,7 +17,7 @@ use quorate_model::seaweedfs::{
     Step, StorageFinding, Topology, Volume, VolumeId, VolumeMap, VolumeServer, WriteCounters,
 };
 
-use super::problems::{Irregular, VolumeProblem, repairable};
+use super::problems::{Irregular, VolumeProblem, finding_with_steps};
 
 /// How long volume servers cache the locations of copies, plus a margin.
 const LOCATION_CACHE_TTL: Duration = Duration::from_secs(610);
@@ -30,20 +30,20 @@ const MISMATCH_TIMEOUT: Duration = Duration::from_hours(1);
 /// Tracks which servers' copies are known to have the same objects.
 #[derive(Debug, Clone, Default)]
 pub struct AntiEntropyState {
-    groups: VolumeMap<Vec<Group>>,
+    groups: VolumeMap<Vec<SyncGroup>>,
 }
 
 /// Servers that received writes together: each has every object acknowledged during that time. A volume has several
 /// groups after all servers of one went down and others returned with outdated copies.
 #[derive(Debug, Clone)]
-struct Group {
+struct SyncGroup {
     servers: BTreeSet<String>,
     /// Whether they also have everything that was acknowledged earlier.
     is_complete: bool,
     /// When a copy of the volume was last added or removed.
-    moved: Moment,
+    moved_at: Moment,
     /// Whether they were compared after all cached locations from before that move had expired.
-    settled: bool,
+    compared_after_cache_expiry: bool,
     /// Since when their servers have reported different counters.
     mismatch: Option<Moment>,
     /// Their counters at the last comparison. These are differences that no repair removes, such as a deletion that one
@@ -56,7 +56,7 @@ type Counters = (u64, WriteCounters);
 
 impl AntiEntropyState {
     /// Updates the groups from `topology`, and returns comparisons for the copies that are not known to be equal.
-    pub fn due(&mut self, topology: &Topology, now: Moment) -> Vec<Step> {
+    pub fn required_comparisons(&mut self, topology: &Topology, now: Moment) -> Vec<Step> {
         let volumes = topology.volumes();
         let is_down = |server: &String| !topology.servers.contains_key(server);
         // A volume that is gone although one of its servers is up was deleted.
@@ -73,15 +73,15 @@ impl AntiEntropyState {
     /// location caches have expired since they moved.
     #[must_use]
     pub fn routine_comparisons(&self, topology: &Topology, now: Moment) -> Vec<Step> {
-        let needs_comparison = |group: &&Group| {
-            let recent = now.since(group.moved) < LOCATION_CACHE_TTL;
+        let needs_comparison = |group: &&SyncGroup| {
+            let recent = now.since(group.moved_at) < LOCATION_CACHE_TTL;
             let timeout = if recent {
                 MISMATCH_TIMEOUT_AFTER_MOVE
             } else {
                 MISMATCH_TIMEOUT
             };
             let differs = group.mismatch.is_some_and(|since| now.since(since) >= timeout);
-            group.is_complete && (differs || !recent && !group.settled)
+            group.is_complete && (differs || !recent && !group.compared_after_cache_expiry)
         };
         let groups = self.groups.iter();
         let found = groups.filter_map(|(volume, groups)| Some((*volume, groups.iter().find(needs_comparison)?)));
@@ -114,7 +114,7 @@ impl AntiEntropyState {
             Some(group) => {
                 // The servers that left the group miss all further writes.
                 if group.servers != servers {
-                    (group.servers, group.moved, group.settled) = (servers, now, false);
+                    (group.servers, group.moved_at, group.compared_after_cache_expiry) = (servers, now, false);
                 }
                 let is_equal = is_equal || counters(&copies) == group.compared_counters;
                 group.mismatch = (!is_equal).then(|| group.mismatch.unwrap_or(now));
@@ -127,9 +127,9 @@ impl AntiEntropyState {
                 groups
                     .iter_mut()
                     .for_each(|other| other.is_complete &= copies.len() == 1);
-                groups.push(Group {
-                    settled: is_new,
-                    ..Group::new(servers, is_complete, now)
+                groups.push(SyncGroup {
+                    compared_after_cache_expiry: is_new,
+                    ..SyncGroup::new(servers, is_complete, now)
                 });
                 is_complete
             }
@@ -154,15 +154,15 @@ impl AntiEntropyState {
     pub fn record(&mut self, step: &Step, topology: &Topology, now: Moment) {
         let volume = step.volume();
         let groups = self.groups.get_or_insert_with(volume, Vec::new);
-        let has_it = |server: &String| {
+        let has_copy = |server: &String| {
             let server = topology.servers.get(server);
             server.is_some_and(|server| server.volumes.contains_key(&volume))
         };
         let mut join = |from: &String, to: &[String]| {
             for group in groups.iter_mut().filter(|group| group.servers.contains(from)) {
-                group.servers.retain(has_it);
+                group.servers.retain(has_copy);
                 group.servers.extend(to.iter().cloned());
-                (group.moved, group.settled) = (now, false);
+                (group.moved_at, group.compared_after_cache_expiry) = (now, false);
             }
         };
         match step {
@@ -171,13 +171,13 @@ impl AntiEntropyState {
             Step::Reconcile { holders, .. } => {
                 let servers: BTreeSet<String> = holders.iter().cloned().collect();
                 let known = groups.iter().filter(|group| group.servers == servers);
-                let moved = known.map(|group| group.moved).max().unwrap_or(now);
+                let moved_at = known.map(|group| group.moved_at).max().unwrap_or(now);
                 groups.retain(|group| group.servers.is_disjoint(&servers));
                 let compared_counters = topology.copies(volume).collect::<Vec<_>>();
-                let group = Group::new(servers, true, moved);
-                groups.push(Group {
+                let group = SyncGroup::new(servers, true, moved_at);
+                groups.push(SyncGroup {
                     compared_counters: counters(&compared_counters),
-                    settled: now.since(moved) >= LOCATION_CACHE_TTL,
+                    compared_after_cache_expiry: now.since(moved_at) >= LOCATION_CACHE_TTL,
                     ..group
                 });
             }
@@ -190,13 +190,13 @@ impl AntiEntropyState {
     }
 }
 
-impl Group {
-    const fn new(servers: BTreeSet<String>, is_complete: bool, moved: Moment) -> Self {
+impl SyncGroup {
+    const fn new(servers: BTreeSet<String>, is_complete: bool, moved_at: Moment) -> Self {
         Self {
             servers,
             is_complete,
-            moved,
-            settled: false,
+            moved_at,
+            compared_after_cache_expiry: false,
             mismatch: None,
             compared_counters: Vec::new(),
         }
@@ -216,13 +216,13 @@ fn counters_match(copies: &[(&String, &VolumeServer, &Volume)]) -> bool {
 
 /// The finding for volumes whose copies differ. Each step comes with the number of missing objects.
 #[must_use]
-pub fn differ(mismatch: Vec<(Step, usize)>) -> Option<StorageFinding> {
+pub fn copies_differ_finding(mismatch: Vec<(Step, usize)>) -> Option<StorageFinding> {
     let objects: usize = mismatch.iter().map(|(_, objects)| objects).sum();
     let problem = VolumeProblem::CopiesDiffer {
         volumes: mismatch.len(),
         missing_objects: objects,
     };
-    (objects > 0).then(|| repairable(problem, mismatch.into_iter().map(|(step, _)| step).collect()))
+    (objects > 0).then(|| finding_with_steps(problem, mismatch.into_iter().map(|(step, _)| step).collect()))
 }
 
 /// Whether repairs must skip a volume: merging its copies would mix two buckets' objects, or modify a volume that is

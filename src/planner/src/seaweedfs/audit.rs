@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use quorate_model::seaweedfs::{Damage, Policies, PolicyEdit, RuleChanges, Step, Topology, Volume, VolumeId};
 
-use super::Situation;
+use super::PlanInput;
 
 /// A safety rule that a plan would break.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub enum Violation {
     /// A copy would replace a mounted one.
     Overwrite,
     /// The target is in maintenance, is draining, or has no free slot.
-    ClosedTarget,
+    UnavailableTarget,
     /// The target would fall below its minimum free space.
     DiskSpace,
     /// A torn copy would be copied although an intact one exists.
@@ -39,17 +39,17 @@ fn require(condition: bool, otherwise: Violation) -> Result<(), Violation> {
 
 /// The volumes for which one of `steps` is unsafe.
 #[must_use]
-pub fn audit(situation: &Situation<'_>, steps: &[(Step, u64)]) -> BTreeMap<VolumeId, Violation> {
+pub fn audit(input: &PlanInput<'_>, steps: &[(Step, u64)]) -> BTreeMap<VolumeId, Violation> {
     let mut incoming: BTreeMap<&String, u64> = BTreeMap::new();
     let mut violations = BTreeMap::new();
-    let running = situation.running.values().map(|step| (step, false));
+    let running = input.running.values().map(|step| (step, false));
     for (step, is_planned) in running.chain(steps.iter().map(|(step, _)| (step, true))) {
         let (targets, size) = step.new_copies();
-        let mut verdict = check_copies(situation, step);
+        let mut verdict = check_copies(input, step);
         for target in targets {
             let bytes = incoming.entry(target).or_default();
             *bytes = bytes.saturating_add(size);
-            verdict = verdict.and_then(|()| check_target(situation, step.volume(), target, *bytes));
+            verdict = verdict.and_then(|()| check_target(input, step.volume(), target, *bytes));
         }
         if is_planned && let Err(violation) = verdict {
             violations.insert(step.volume(), violation);
@@ -58,13 +58,13 @@ pub fn audit(situation: &Situation<'_>, steps: &[(Step, u64)]) -> BTreeMap<Volum
     violations
 }
 
-fn check_target(situation: &Situation<'_>, id: VolumeId, target: &str, bytes: u64) -> Result<(), Violation> {
-    let server = situation.topology.servers.get(target).ok_or(Violation::StaleTopology)?;
+fn check_target(input: &PlanInput<'_>, id: VolumeId, target: &str, bytes: u64) -> Result<(), Violation> {
+    let server = input.topology.servers.get(target).ok_or(Violation::StaleTopology)?;
     require(!server.volumes.contains_key(&id), Violation::Overwrite)?;
-    let restrictions = situation.restrictions;
-    let is_closed = restrictions.maintenance.contains(target) || restrictions.draining.contains(target);
-    require(server.free > 0 && !is_closed, Violation::ClosedTarget)?;
-    let disk = situation.disks.get(target);
+    let restrictions = input.restrictions;
+    let is_restricted = restrictions.maintenance.contains(target) || restrictions.draining.contains(target);
+    require(server.free > 0 && !is_restricted, Violation::UnavailableTarget)?;
+    let disk = input.disks.get(target);
     require(
         disk.is_none_or(|disk| disk.free.checked_sub(bytes) >= Some(disk.reserve)),
         Violation::DiskSpace,
@@ -79,10 +79,10 @@ fn copy_at<'a>(topology: &'a Topology, id: VolumeId, server: &str) -> Result<&'a
         .ok_or(Violation::StaleTopology)
 }
 
-fn check_copies(situation: &Situation<'_>, step: &Step) -> Result<(), Violation> {
-    let (topology, id) = (situation.topology, step.volume());
+fn check_copies(input: &PlanInput<'_>, step: &Step) -> Result<(), Violation> {
+    let (topology, id) = (input.topology, step.volume());
     let copies: Vec<&Volume> = topology.copies(id).map(|(_, _, copy)| copy).collect();
-    let wanted = copies
+    let required_copies = copies
         .iter()
         .map(|copy| copy.placement.copies())
         .max()
@@ -91,7 +91,7 @@ fn check_copies(situation: &Situation<'_>, step: &Step) -> Result<(), Violation>
     let is_encoded = topology.servers.values().any(|server| server.shards.contains_key(&id));
     require(!is_shared && !is_encoded, Violation::ForeignData)?;
     let all_torn = copies.iter().all(|copy| copy.is_torn());
-    let is_verified = !situation.unverified.contains(&id);
+    let is_verified = !input.unverified.contains(&id);
     let holders = match step {
         Step::Copy { from, .. } => {
             return require(
@@ -100,7 +100,7 @@ fn check_copies(situation: &Situation<'_>, step: &Step) -> Result<(), Violation>
             );
         }
         Step::Raise { placement, holders, .. } => {
-            require(placement.copies() >= wanted, Violation::TooFewCopies)?;
+            require(placement.copies() >= required_copies, Violation::TooFewCopies)?;
             holders
         }
         Step::Quarantine {
@@ -108,7 +108,7 @@ fn check_copies(situation: &Situation<'_>, step: &Step) -> Result<(), Violation>
             candidate_servers,
             ..
         } => {
-            require(copies.len() > wanted, Violation::TooFewCopies)?;
+            require(copies.len() > required_copies, Violation::TooFewCopies)?;
             let all_intact = copies.iter().all(|copy| copy.damage.is_none());
             for server in candidate_servers {
                 let is_expendable = copy_at(topology, id, server)?.damage == Some(Damage::Torn) && !all_torn;

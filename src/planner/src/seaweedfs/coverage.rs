@@ -2,7 +2,7 @@
 //!
 //! Inputs: the topology and the policies. Rule: a bucket needs a writable volume without a copy on that server, or free
 //! slots for one on the others. The masters take up to 20 s to create a volume while they still list a hung server, so
-//! it is created in advance ([`growth`]), or else without the masters ([`allocations`]). Invariant: neither takes the
+//! it is created in advance ([`plan_growth`]), or else without the masters ([`allocations`]). Invariant: neither takes the
 //! slots that are reserved for repairs.
 
 use std::cmp::Reverse;
@@ -12,9 +12,9 @@ use quorate_model::seaweedfs::{
     Allocation, Growth, Placement, Policies, StorageFinding, Topology, VolumeId, VolumeServer,
 };
 
-use super::copies::Slots;
-use super::policy::{has_room, rules};
-use super::problems::{ServerProblem, reported};
+use super::copies::FreeSlots;
+use super::policy::{can_place_volume, rules};
+use super::problems::{ServerProblem, finding_without_steps};
 
 /// A bucket with this many writable volumes gets no more. The masters choose servers at random, and may pick the wrong
 /// one every time.
@@ -59,38 +59,39 @@ fn buckets<'a>(topology: &'a Topology, policies: &Policies) -> BTreeMap<&'a str,
 
 /// The next volume to create in advance. The slots that a repair would need stay free.
 #[must_use]
-pub fn growth(topology: &Topology, policies: &Policies) -> Option<Growth> {
+pub fn plan_growth(topology: &Topology, policies: &Policies) -> Option<Growth> {
     let servers = || topology.servers.values();
     let largest = servers()
         .map(|server| server.free + server.volumes.len() as u64)
         .max()?;
-    let spare = servers().map(|server| server.free).sum::<u64>().saturating_sub(largest);
+    let spare_slots = servers().map(|server| server.free).sum::<u64>().saturating_sub(largest);
     buckets(topology, policies)
         .into_iter()
         .find_map(|(collection, bucket)| {
             let is_in_use = bucket.has_data && (1..WRITABLE_MAX).contains(&bucket.writable.len());
-            if !is_in_use || spare < bucket.placement.copies() as u64 {
+            if !is_in_use || spare_slots < bucket.placement.copies() as u64 {
                 return None;
             }
-            let needed: BTreeSet<&String> = topology.servers.keys().filter(|it| bucket.depends_on(it)).collect();
-            let without = needed
+            let critical_servers: BTreeSet<&String> =
+                topology.servers.keys().filter(|it| bucket.depends_on(it)).collect();
+            let critical_server = critical_servers
                 .iter()
-                .find(|lost| has_room(topology, bucket.placement, |server| server != **lost))?;
+                .find(|lost| can_place_volume(topology, bucket.placement, |server| server != **lost))?;
             let others = topology
                 .servers
                 .iter()
-                .filter(|(address, server)| address != without && server.free > 0);
-            let (at, _) = others.max_by_key(|(address, server)| (!needed.contains(address), server.free))?;
+                .filter(|(address, server)| address != critical_server && server.free > 0);
+            let (at, _) = others.max_by_key(|(address, server)| (!critical_servers.contains(address), server.free))?;
             Some(Growth {
                 collection: collection.to_owned(),
                 placement: bucket.placement,
-                without: (*without).clone(),
+                without: (*critical_server).clone(),
                 at: at.clone(),
             })
         })
 }
 
-/// Plans a volume for each bucket whose writable volumes are all `withheld` or on `silent` servers. That includes
+/// Plans a volume for each bucket whose writable volumes are all `fenced_volumes` or on `silent` servers. That includes
 /// buckets that seem empty, because the masters learn of the first objects only after some seconds.
 ///
 /// `topology` includes the unresponsive servers for as long as the filer rules count them. `reserved` slots stay free
@@ -98,18 +99,18 @@ pub fn growth(topology: &Topology, policies: &Policies) -> Option<Growth> {
 pub(super) fn allocations(
     topology: &Topology,
     policies: &Policies,
-    (silent, withheld): (&BTreeSet<String>, &BTreeSet<VolumeId>),
+    (silent, fenced_volumes): (&BTreeSet<String>, &BTreeSet<VolumeId>),
     reserved: u64,
 ) -> Vec<Allocation> {
-    let answering = topology
+    let responsive = topology
         .servers
         .iter()
         .filter(|(address, _)| !silent.contains(*address));
-    let mut free: Slots<'_> = answering.map(|(address, server)| (address, server.free)).collect();
+    let mut free: FreeSlots<'_> = responsive.map(|(address, server)| (address, server.free)).collect();
     let is_usable = |(id, holders): (&VolumeId, &Vec<String>)| {
-        !withheld.contains(id) && !holders.iter().any(|server| silent.contains(server))
+        !fenced_volumes.contains(id) && !holders.iter().any(|server| silent.contains(server))
     };
-    let needy = buckets(topology, policies)
+    let uncovered = buckets(topology, policies)
         .into_iter()
         .filter(|(_, bucket)| !bucket.writable.iter().any(is_usable));
     let allocate = |(collection, Bucket { placement, .. }): (&str, Bucket)| {
@@ -125,12 +126,12 @@ pub(super) fn allocations(
             servers,
         })
     };
-    needy.filter_map(allocate).collect()
+    uncovered.filter_map(allocate).collect()
 }
 
 /// Chooses a server for each copy, preferring those with the most free slots. Each is tried as the first, since the
 /// first server's rack may have to take several copies.
-fn choose(topology: &Topology, placement: Placement, free: &Slots<'_>) -> Option<Vec<String>> {
+fn choose(topology: &Topology, placement: Placement, free: &FreeSlots<'_>) -> Option<Vec<String>> {
     let mut with_free_slots: Vec<_> = topology
         .servers
         .iter()
@@ -152,13 +153,13 @@ fn choose(topology: &Topology, placement: Placement, free: &Slots<'_>) -> Option
 /// Reports a lack of slots for new volumes, now or after the loss of a server, or else for repairs.
 pub(super) fn examine(topology: &Topology, policies: &Policies) -> Option<StorageFinding> {
     let for_writes = servers_full_finding(topology, policies).or_else(|| write_redundancy_finding(topology, policies));
-    for_writes.or_else(|| slots(topology))
+    for_writes.or_else(|| repair_slots_finding(topology))
 }
 
 /// Reports if the loss of one server could not be repaired for lack of slots. Racks are ignored, so the real shortage
 /// may be greater.
-fn slots(topology: &Topology) -> Option<StorageFinding> {
-    let lacking = |(address, lost): (&String, &VolumeServer)| {
+fn repair_slots_finding(topology: &Topology) -> Option<StorageFinding> {
+    let unrepairable_after_loss = |(address, lost): (&String, &VolumeServer)| {
         let others = || {
             topology
                 .servers
@@ -170,12 +171,12 @@ fn slots(topology: &Topology) -> Option<StorageFinding> {
             .volumes
             .iter()
             .filter(|(_, copy)| copy.size > EMPTY_VOLUME_BYTES && copy.placement.copies() > 1);
-        let has_a_place = |id: &&VolumeId| others().any(|server| !server.volumes.contains_key(id));
-        let needy: Vec<&VolumeId> = with_data.map(|(id, _)| id).filter(has_a_place).collect();
-        let mut left = needy.len();
+        let has_target = |id: &&VolumeId| others().any(|server| !server.volumes.contains_key(id));
+        let uncovered: Vec<&VolumeId> = with_data.map(|(id, _)| id).filter(has_target).collect();
+        let mut left = uncovered.len();
         for server in others() {
-            let takes = needy.iter().filter(|id| !server.volumes.contains_key(id));
-            left -= takes
+            let can_take = uncovered.iter().filter(|id| !server.volumes.contains_key(id));
+            left -= can_take
                 .take(usize::try_from(server.free).unwrap_or(left).min(left))
                 .count();
         }
@@ -184,10 +185,10 @@ fn slots(topology: &Topology) -> Option<StorageFinding> {
     let (count, server) = topology
         .servers
         .iter()
-        .map(lacking)
+        .map(unrepairable_after_loss)
         .max()
         .filter(|(count, _)| *count > 0)?;
-    Some(reported(ServerProblem::NoSlotsForRepair {
+    Some(finding_without_steps(ServerProblem::NoSlotsForRepair {
         server: &server,
         volumes: count,
     }))
@@ -205,16 +206,16 @@ fn servers_full_finding(topology: &Topology, policies: &Policies) -> Option<Stor
             ))
             .or_default() += 1;
     }
-    let ((_, usual), _) = counts
+    let ((_, default_copies), _) = counts
         .into_iter()
         .max_by_key(|((is_default, _), volumes)| (*is_default, *volumes))?;
-    let usual = policies.default.map_or(usual, |policy| policy.minimum);
+    let default_copies = policies.default.map_or(default_copies, |policy| policy.minimum);
     let with_free_slots = topology.servers.values().filter(|server| server.free > 0).count();
-    (with_free_slots < usual).then(|| {
-        reported(ServerProblem::NoSlotsForNewBuckets {
+    (with_free_slots < default_copies).then(|| {
+        finding_without_steps(ServerProblem::NoSlotsForNewBuckets {
             with_free_slots,
             servers: topology.servers.len(),
-            copies: usual,
+            copies: default_copies,
         })
     })
 }
@@ -225,22 +226,22 @@ fn write_redundancy_finding(topology: &Topology, policies: &Policies) -> Option<
         // Under a policy, new volumes may fall back to its minimum.
         let lowest = policies.get(collection).map(|policy| policy.placements(policy.minimum));
         let placements: Vec<Placement> = lowest.into_iter().flatten().chain([bucket.placement]).collect();
-        let grows = |lost: &String| {
+        let can_grow_without = |lost: &String| {
             placements
                 .iter()
-                .any(|it| has_room(topology, *it, |server| server != lost))
+                .any(|it| can_place_volume(topology, *it, |server| server != lost))
         };
         topology
             .servers
             .keys()
-            .find(|lost| bucket.depends_on(lost) && !grows(lost))
+            .find(|lost| bucket.depends_on(lost) && !can_grow_without(lost))
     };
     let at_risk: Vec<_> = buckets(topology, policies)
         .into_iter()
         .filter_map(|(collection, bucket)| Some((collection, fatal_loss(collection, &bucket)?)))
         .collect();
     let (collection, server) = at_risk.first()?;
-    Some(reported(ServerProblem::WritesDependOnServer {
+    Some(finding_without_steps(ServerProblem::WritesDependOnServer {
         buckets: at_risk.len(),
         collection,
         server,

@@ -8,8 +8,8 @@ use quorate_model::seaweedfs::{Damage, Step, StorageFinding, Topology, VolumeId}
 
 use super::AntiEntropyState;
 use super::anti_entropy::is_unrepairable;
-use super::copies::{Slots, copy, source};
-use super::problems::{VolumeProblem, repairable};
+use super::copies::{FreeSlots, copy, source};
+use super::problems::{VolumeProblem, finding_with_steps};
 
 pub(super) fn has_intact_copy(topology: &Topology, id: VolumeId) -> bool {
     topology.copies(id).any(|(_, _, copy)| !copy.is_torn())
@@ -24,22 +24,22 @@ fn torn_copies(topology: &Topology, id: VolumeId) -> Vec<String> {
 pub(super) fn torn<'a>(
     topology: &'a Topology,
     volumes: &[VolumeId],
-    compared: &AntiEntropyState,
-    free: &mut Slots<'a>,
+    anti_entropy_state: &AntiEntropyState,
+    free_slots: &mut FreeSlots<'a>,
 ) -> Option<StorageFinding> {
-    let (replaceable, stuck): (Vec<VolumeId>, Vec<VolumeId>) =
+    let (replaceable, unrepairable): (Vec<VolumeId>, Vec<VolumeId>) =
         volumes.iter().partition(|id| has_intact_copy(topology, **id));
-    let example = *stuck.first().or_else(|| replaceable.first())?;
+    let example = *unrepairable.first().or_else(|| replaceable.first())?;
     let problem = VolumeProblem::TornCopies {
         volumes: volumes.len(),
-        stuck: stuck.len(),
+        unrepairable: unrepairable.len(),
         example,
         at: torn_copies(topology, example),
     };
     let steps = replaceable
         .into_iter()
-        .filter_map(|id| replace(topology, id, compared, free));
-    Some(repairable(problem, steps.collect()))
+        .filter_map(|id| replace(topology, id, anti_entropy_state, free_slots));
+    Some(finding_with_steps(problem, steps.collect()))
 }
 
 /// The next step for a torn copy: first an additional copy, then quarantine of the torn one. If no other server can
@@ -47,8 +47,8 @@ pub(super) fn torn<'a>(
 fn replace<'a>(
     topology: &'a Topology,
     volume: VolumeId,
-    compared: &AntiEntropyState,
-    free: &mut Slots<'a>,
+    anti_entropy_state: &AntiEntropyState,
+    free_slots: &mut FreeSlots<'a>,
 ) -> Option<Step> {
     let (from, intact) = source(topology, volume)?;
     let (holders, torn) = (topology.holders(volume), torn_copies(topology, volume));
@@ -56,7 +56,7 @@ fn replace<'a>(
         return Some(Step::Quarantine {
             volume,
             holders,
-            protected: compared
+            protected: anti_entropy_state
                 .protected_servers(volume)
                 .into_iter()
                 .chain(&torn)
@@ -65,7 +65,7 @@ fn replace<'a>(
             candidate_servers: torn,
         });
     }
-    copy(topology, volume, free).or_else(|| {
+    copy(topology, volume, free_slots).or_else(|| {
         Some(Step::Replace {
             volume,
             at: torn.first()?.clone(),
@@ -77,7 +77,7 @@ fn replace<'a>(
 }
 
 /// The finding and repair steps for objects that do not match their checksums.
-pub(super) fn corrupt(topology: &Topology) -> Option<StorageFinding> {
+pub(super) fn corrupt_objects_finding(topology: &Topology) -> Option<StorageFinding> {
     let copies = topology
         .servers
         .iter()
@@ -102,5 +102,5 @@ pub(super) fn corrupt(topology: &Topology) -> Option<StorageFinding> {
         example: *example,
         at,
     };
-    Some(repairable(problem, steps.collect()))
+    Some(finding_with_steps(problem, steps.collect()))
 }

@@ -31,12 +31,12 @@ pub struct VolumeFacts<'a> {
 struct Batches {
     highest_id: VolumeId,
     deltas: Vec<InventoryDelta>,
-    room: usize,
+    remaining_bytes: usize,
 }
 
 impl Batches {
-    fn with_room(&mut self, bytes: usize) -> Option<&mut InventoryDelta> {
-        if bytes > self.room {
+    fn batch_with_space(&mut self, bytes: usize) -> Option<&mut InventoryDelta> {
+        if bytes > self.remaining_bytes {
             if self.deltas.len() == DELTAS_MAX {
                 return None;
             }
@@ -44,33 +44,33 @@ impl Batches {
                 highest_id: self.highest_id,
                 ..InventoryDelta::default()
             });
-            self.room = DELTA_BYTES_MAX - OBJECT_BYTES;
+            self.remaining_bytes = DELTA_BYTES_MAX - OBJECT_BYTES;
         }
-        self.room = self.room.saturating_sub(bytes);
+        self.remaining_bytes = self.remaining_bytes.saturating_sub(bytes);
         self.deltas.last_mut()
     }
 
     /// Fences go before locations: a new leader fences the volumes whose recorded location is out of date.
     fn fill(&mut self, state: &State, known: &VolumeFacts<'_>) -> Option<()> {
         if known.highest_id > state.highest_id {
-            self.with_room(ENTRY_BYTES)?;
+            self.batch_with_space(ENTRY_BYTES)?;
         }
         for id in known.corrupt.symmetric_difference(&state.corrupt) {
-            self.with_room(ENTRY_BYTES)?
+            self.batch_with_space(ENTRY_BYTES)?
                 .corrupt
                 .push((*id, known.corrupt.contains(id)));
         }
         for (id, until) in changes(&state.fences, known.fences, |old, new| {
             old.0.saturating_add(FENCE_SLACK_MS) >= new.0
         }) {
-            self.with_room(ENTRY_BYTES)?.fences.push((id, until.copied()));
+            self.batch_with_space(ENTRY_BYTES)?.fences.push((id, until.copied()));
         }
         for (id, seen) in changes(&state.volumes, known.volumes, |old, new| old == new) {
             let strings = seen
                 .into_iter()
                 .flat_map(|it| it.holders.iter().chain(&it.absent).chain([&it.collection]));
             let bytes = OBJECT_BYTES + strings.map(|text| text.len() + 3).sum::<usize>();
-            self.with_room(bytes)?.volumes.push((id, seen.cloned()));
+            self.batch_with_space(bytes)?.volumes.push((id, seen.cloned()));
         }
         Some(())
     }
@@ -95,7 +95,7 @@ pub fn deltas(state: &State, known: &VolumeFacts<'_>) -> Vec<InventoryDelta> {
     let mut batches = Batches {
         highest_id: known.highest_id,
         deltas: Vec::new(),
-        room: 0,
+        remaining_bytes: 0,
     };
     batches.fill(state, known);
     batches.deltas

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use quorate_model::seaweedfs::{Place, Step, StorageFinding, Topology, VolumeId};
 
-use super::copies::{Slots, reserve, source};
-use super::problems::{VolumeProblem, repairable};
+use super::copies::{FreeSlots, reserve_slot, source};
+use super::problems::{VolumeProblem, finding_with_steps};
 use super::refusal::{Refusal, Rejection};
 
 /// Volume servers that get no new copies.
@@ -21,15 +21,15 @@ pub struct Restrictions {
 }
 
 impl Restrictions {
-    pub(super) fn slots<'a>(&self, topology: &'a Topology) -> Slots<'a> {
-        let is_open = |server: &String| !self.maintenance.contains(server) && !self.draining.contains(server);
-        let open = topology.servers.iter().filter(|(address, _)| is_open(address));
-        open.map(|(address, server)| (address, server.free)).collect()
+    pub(super) fn slots<'a>(&self, topology: &'a Topology) -> FreeSlots<'a> {
+        let is_unrestricted = |server: &String| !self.maintenance.contains(server) && !self.draining.contains(server);
+        let unrestricted = topology.servers.iter().filter(|(address, _)| is_unrestricted(address));
+        unrestricted.map(|(address, server)| (address, server.free)).collect()
     }
 
     /// A draining server with a copy of this volume.
     #[must_use]
-    pub fn leaving(&self, topology: &Topology, id: VolumeId) -> Option<&String> {
+    pub fn draining_server(&self, topology: &Topology, id: VolumeId) -> Option<&String> {
         self.draining.iter().find(|server| {
             topology
                 .servers
@@ -39,29 +39,36 @@ impl Restrictions {
     }
 }
 
-/// Plans new copies for fully replicated volumes. `leaving` pairs each volume with its draining server.
+/// Plans new copies for fully replicated volumes. `draining_server` pairs each volume with its draining server.
 pub(super) fn examine<'a>(
     topology: &'a Topology,
-    leaving: &[(VolumeId, &String)],
-    free: &mut Slots<'a>,
+    draining_server: &[(VolumeId, &String)],
+    free_slots: &mut FreeSlots<'a>,
 ) -> Option<StorageFinding> {
-    let (_, example) = leaving.first()?;
-    let steps: Vec<Step> = leaving
+    let (_, example) = draining_server.first()?;
+    let steps: Vec<Step> = draining_server
         .iter()
-        .filter_map(|(id, server)| relocate(topology, *id, server, free))
+        .filter_map(|(id, server)| relocate(topology, *id, server, free_slots))
         .collect();
     let problem = VolumeProblem::OnDrainingServer {
-        volumes: leaving.len(),
-        stuck: leaving.len() - steps.len(),
+        volumes: draining_server.len(),
+        unrepairable: draining_server.len() - steps.len(),
         server: example,
     };
-    Some(repairable(problem, steps))
+    Some(finding_with_steps(problem, steps))
 }
 
-fn relocate<'a>(topology: &'a Topology, id: VolumeId, leaving: &str, free: &mut Slots<'a>) -> Option<Step> {
+fn relocate<'a>(
+    topology: &'a Topology,
+    id: VolumeId,
+    draining_server: &str,
+    free_slots: &mut FreeSlots<'a>,
+) -> Option<Step> {
     let (from, volume) = source(topology, id)?;
     let fits = |new: &Place| {
-        let staying = topology.copies(id).filter(|(address, _, _)| *address != leaving);
+        let staying = topology
+            .copies(id)
+            .filter(|(address, _, _)| *address != draining_server);
         volume.placement.allows(
             &staying
                 .map(|(_, server, _)| &server.place)
@@ -73,7 +80,7 @@ fn relocate<'a>(topology: &'a Topology, id: VolumeId, leaving: &str, free: &mut 
         .servers
         .iter()
         .filter(|(_, it)| !it.volumes.contains_key(&id) && fits(&it.place));
-    let to = reserve(free, candidates.map(|(address, _)| address))?;
+    let to = reserve_slot(free_slots, candidates.map(|(address, _)| address))?;
     Some(Step::Copy {
         volume: id,
         from: from.clone(),
@@ -91,13 +98,13 @@ pub fn drain_steps(topology: &Topology, server: &str, restrictions: &Restriction
         let volumes = drained.shards.len();
         return Err(Refusal::ServerHasShards { server, volumes }.into());
     }
-    let (mut free, mut steps) = (restrictions.slots(topology), Vec::new());
+    let (mut free_slots, mut steps) = (restrictions.slots(topology), Vec::new());
     let needed = drained
         .volumes
         .iter()
         .filter(|(id, copy)| topology.copies(**id).count() <= copy.placement.copies());
     for (id, copy) in needed {
-        let Some(step) = relocate(topology, *id, server, &mut free) else {
+        let Some(step) = relocate(topology, *id, server, &mut free_slots) else {
             let (volume, placement) = (*id, copy.placement);
             return Err(Refusal::NoTargetForVolume {
                 server,

@@ -11,12 +11,12 @@ use quorate_model::seaweedfs::{MasterRole, Member};
 /// The number of consecutive missed probes after which a member counts as hung.
 const MISSES_MAX: u32 = 3;
 /// After this many missed probes, normally a day, a member that the masters do not list is forgotten.
-const MISSES_KEPT: u32 = 43_200;
+const FORGET_AFTER_MISSES: u32 = 43_200;
 
 /// The masters from which to disconnect a server: the silent ones, once another master leads. Without another leader a
 /// slow master is still the best choice, and disconnecting would remove the server from its topology.
 #[must_use]
-pub fn abandoned(masters: &BTreeMap<String, MasterRole>) -> BTreeSet<String> {
+pub fn masters_to_disconnect(masters: &BTreeMap<String, MasterRole>) -> BTreeSet<String> {
     let has_leader = masters.values().any(|role| *role == MasterRole::Leader);
     let silent = masters
         .iter()
@@ -36,13 +36,17 @@ impl FailureDetector {
     /// as it is silent.
     #[must_use]
     pub fn targets(&self, listed: &BTreeSet<Member>) -> BTreeSet<Member> {
-        let silent = self.misses.iter().filter(|(_, misses)| **misses < MISSES_KEPT);
+        let silent = self.misses.iter().filter(|(_, misses)| **misses < FORGET_AFTER_MISSES);
         listed.iter().chain(silent.map(|(member, _)| member)).cloned().collect()
     }
 
     /// Records a round of probes, and returns the hung members. If more than half of one kind are silent, none of them
     /// counts: they are more likely all slow, and the rest could not take over their work.
-    pub fn probed(&mut self, targets: &BTreeSet<Member>, is_silent: impl Fn(&Member) -> bool) -> BTreeSet<Member> {
+    pub fn record_probes(
+        &mut self,
+        targets: &BTreeSet<Member>,
+        is_silent: impl Fn(&Member) -> bool,
+    ) -> BTreeSet<Member> {
         let count = |member: &Member| {
             (
                 member.clone(),
@@ -83,7 +87,7 @@ mod tests {
         let mut detector = FailureDetector::default();
         let round = |(listed, silent): &(&str, &str)| {
             let targets = detector.targets(&listed.chars().map(member).collect());
-            let hung = detector.probed(&targets, |it| silent.contains(&it.address));
+            let hung = detector.record_probes(&targets, |it| silent.contains(&it.address));
             hung.into_iter().map(|it| it.address).collect()
         };
         rounds.iter().map(round).collect()
@@ -109,7 +113,7 @@ mod tests {
 
     fn of(roles: [MasterRole; 3]) -> Vec<String> {
         let masters = ["a", "b", "c"].map(str::to_owned).into_iter().zip(roles);
-        abandoned(&masters.collect()).into_iter().collect()
+        masters_to_disconnect(&masters.collect()).into_iter().collect()
     }
 
     #[test]

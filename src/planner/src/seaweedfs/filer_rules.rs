@@ -28,10 +28,10 @@ fn overrides<'a>(config: &'a FilerConfig, policies: &Policies) -> Vec<Override<'
     let classify = |(prefix, rule): (&'a String, &PathRule)| {
         let copies = rule.replication?.copies();
         let Some(inside) = prefix.strip_prefix(&config.buckets_dir) else {
-            let is_own = collection_of(prefix).is_some_and(|it| policies.own.contains_key(&it));
+            let has_policy = collection_of(prefix).is_some_and(|it| policies.own.contains_key(&it));
             let collection =
                 (!config.buckets_dir.starts_with(prefix)).then(|| rule.collection.clone().unwrap_or_default());
-            return (!is_own).then_some(Override {
+            return (!has_policy).then_some(Override {
                 prefix,
                 collection,
                 is_lifecycle: false,
@@ -52,16 +52,21 @@ fn overrides<'a>(config: &'a FilerConfig, policies: &Policies) -> Vec<Override<'
     config.rules.iter().filter_map(classify).collect()
 }
 
-/// The policies in force. `by_default` is the supervisors' `default_policy` setting. The default policy needs the filers' `config`.
+/// The policies in force. `is_default_enabled` is the supervisors' `default_policy` setting. The default policy needs the filers' `config`.
 #[must_use]
-pub fn in_force(file: &PolicyFile, by_default: bool, config: Option<&FilerConfig>, topology: &Topology) -> Policies {
+pub fn effective_policies(
+    file: &PolicyFile,
+    is_default_enabled: bool,
+    config: Option<&FilerConfig>,
+    topology: &Topology,
+) -> Policies {
     let mut policies = Policies {
         own: file.buckets.clone(),
         ..Policies::default()
     };
     let Some(config) = config else { return policies };
     let implicit = DefaultPolicy {
-        enabled: by_default,
+        enabled: is_default_enabled,
         ..DefaultPolicy::default()
     };
     policies.default = file.default.unwrap_or(implicit).resolve(config.configured);
@@ -85,11 +90,11 @@ pub fn in_force(file: &PolicyFile, by_default: bool, config: Option<&FilerConfig
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RuleAdjustment {
     /// Only the rules of edited policies change.
-    Edits,
+    EditsOnly,
     /// Rules may also lose copies, so that writes continue.
-    Down,
+    AllowLowering,
     /// The servers are stable, so rules may also gain copies.
-    Fully,
+    AllowRaising,
 }
 
 /// The changes of `filer.conf` that are due. `edited` has the keys of the policies that were just set or removed.
@@ -99,11 +104,13 @@ pub fn rule_changes(
     policies: &Policies,
     config: &FilerConfig,
     edited: &BTreeSet<String>,
-    follow: RuleAdjustment,
+    adjustment: RuleAdjustment,
 ) -> RuleChanges {
     let is_due = |key: &str, present: Option<Placement>, wanted: Placement| {
         let lowers = present.is_none_or(|present| wanted.copies() < present.copies());
-        edited.contains(key) || follow == RuleAdjustment::Fully || follow == RuleAdjustment::Down && lowers
+        edited.contains(key)
+            || adjustment == RuleAdjustment::AllowRaising
+            || adjustment == RuleAdjustment::AllowLowering && lowers
     };
     let mut changes = RuleChanges::default();
     for (collection, wanted) in rules(topology, policies) {
@@ -128,12 +135,13 @@ pub fn rule_changes(
     }
 
     let is_managed = |bucket: &str| {
-        let may_change = follow != RuleAdjustment::Edits || edited.contains(key);
+        let may_change = adjustment != RuleAdjustment::EditsOnly || edited.contains(key);
         edited.contains(bucket) || may_change && policies.get(bucket).is_some()
     };
-    let pinned = overrides(config, policies).into_iter();
-    let pinned = pinned.filter(|rule| rule.is_lifecycle && rule.collection.as_deref().is_some_and(is_managed));
-    changes.inherit = pinned.map(|rule| rule.prefix.to_owned()).collect();
+    let lifecycle_overrides = overrides(config, policies).into_iter();
+    let lifecycle_overrides =
+        lifecycle_overrides.filter(|rule| rule.is_lifecycle && rule.collection.as_deref().is_some_and(is_managed));
+    changes.inherit = lifecycle_overrides.map(|rule| rule.prefix.to_owned()).collect();
     changes
 }
 
@@ -142,9 +150,9 @@ pub fn rule_changes(
 pub fn policy_gaps(policies: &Policies, config: &FilerConfig) -> Vec<Finding> {
     let mut findings = Vec::new();
     let is_covered = |rule: &Override<'_>| {
-        let has_own = rule.collection.as_ref().is_some_and(|it| policies.own.contains_key(it));
+        let has_policy = rule.collection.as_ref().is_some_and(|it| policies.own.contains_key(it));
         let is_in_buckets = rule.collection.is_none() || rule.prefix.starts_with(&config.buckets_dir);
-        !rule.is_lifecycle && (has_own || policies.default.is_some() && is_in_buckets)
+        !rule.is_lifecycle && (has_policy || policies.default.is_some() && is_in_buckets)
     };
     let overriding = overrides(config, policies).into_iter().filter(is_covered);
     let prefixes: Vec<&str> = overriding.map(|rule| rule.prefix).collect();

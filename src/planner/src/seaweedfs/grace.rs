@@ -18,14 +18,14 @@ const RETENTION: Duration = Duration::from_hours(24);
 
 /// The grace period and rate limit of repairs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Limits {
+pub struct RepairLimits {
     /// How long a server may be down before its volumes are re-replicated.
     pub grace: Duration,
     /// The rate limit of one copy operation; 0: no limit.
     pub bytes_per_second: u64,
 }
 
-impl Limits {
+impl RepairLimits {
     /// Converts from seconds and MiB/s.
     #[must_use]
     pub fn new(grace_s: u32, rate_mib: u32) -> Self {
@@ -52,7 +52,7 @@ impl Limits {
 /// Since when each volume has needed a copy. With one shared timer, a restart during a long repair would get no grace
 /// period.
 #[derive(Debug, Clone, Default)]
-pub struct Grace {
+pub struct GraceTimers {
     since: VolumeMap<Moment>,
     /// Each volume's number of copies when it was last fully replicated, and when that was.
     complete: VolumeMap<(usize, Moment)>,
@@ -60,25 +60,27 @@ pub struct Grace {
     unfinished: VolumeMap<Moment>,
 }
 
-impl Grace {
+impl GraceTimers {
     /// Records a poll. A volume keeps its timer until it is fully replicated, because no copy is planned while its
     /// source hangs briefly.
-    pub fn record(&mut self, found: &HealthReport, responsive: &Topology, now: Moment) {
-        let steps = found.findings.iter().flat_map(|trouble| &trouble.steps);
-        let waiting = steps.filter(|step| waits(step)).map(Step::volume);
+    pub fn record(&mut self, report: &HealthReport, responsive: &Topology, now: Moment) {
+        let steps = report.findings.iter().flat_map(|finding| &finding.steps);
+        let waiting = steps.filter(|step| needs_grace_period(step)).map(Step::volume);
         let lacking = self
             .since
             .iter()
-            .filter(|(id, since)| now.since(**since) < RETENTION && lacks(responsive, **id));
-        self.since = timed(waiting.chain(lacking.map(|(id, _)| *id)), &self.since, now);
+            .filter(|(id, since)| now.since(**since) < RETENTION && is_under_replicated(responsive, **id));
+        self.since = with_start_times(waiting.chain(lacking.map(|(id, _)| *id)), &self.since, now);
         self.record_unfinished(responsive, now);
     }
 
     /// Finds volumes whose creation or raise was interrupted. They lack a copy that no server will bring back.
     fn record_unfinished(&mut self, responsive: &Topology, now: Moment) {
         let copies = |id: VolumeId| responsive.copies(id).count();
-        let (lacking, complete): (Vec<_>, Vec<_>) =
-            responsive.volumes().into_iter().partition(|id| lacks(responsive, *id));
+        let (lacking, complete): (Vec<_>, Vec<_>) = responsive
+            .volumes()
+            .into_iter()
+            .partition(|id| is_under_replicated(responsive, *id));
         self.complete.retain(|_, (_, seen)| now.since(*seen) < RETENTION);
         self.complete
             .extend(complete.into_iter().map(|id| (id, (copies(id), now))));
@@ -94,38 +96,42 @@ impl Grace {
                         .all(|(_, _, copy)| copy.size <= EMPTY_VOLUME_BYTES)
             }
         };
-        self.unfinished = timed(lacking.into_iter().filter(is_unfinished), &self.unfinished, now);
+        self.unfinished = with_start_times(lacking.into_iter().filter(is_unfinished), &self.unfinished, now);
     }
 
     /// The part of the grace period `length` that a step still has to wait.
     #[must_use]
-    pub fn left(&self, step: &Step, length: Duration, now: Moment) -> Duration {
-        if !waits(step) {
+    pub fn remaining(&self, step: &Step, length: Duration, now: Moment) -> Duration {
+        if !needs_grace_period(step) {
             return Duration::ZERO;
         }
         let since = self.since.get(&step.volume()).copied().unwrap_or(now);
-        let left = length.saturating_sub(now.since(since));
+        let remaining = length.saturating_sub(now.since(since));
         match (step, self.unfinished.get(&step.volume())) {
-            (Step::Copy { .. }, Some(since)) => left.min(FINISHED_WITHIN.saturating_sub(now.since(*since))),
-            _ => left,
+            (Step::Copy { .. }, Some(since)) => remaining.min(FINISHED_WITHIN.saturating_sub(now.since(*since))),
+            _ => remaining,
         }
     }
 }
 
-fn lacks(responsive: &Topology, id: VolumeId) -> bool {
+fn is_under_replicated(responsive: &Topology, id: VolumeId) -> bool {
     responsive
         .volume(id)
         .is_none_or(|volume| responsive.copies(id).count() < volume.placement.copies())
 }
 
 /// Maps each volume to its time in `before`, or else to `now`.
-fn timed(volumes: impl Iterator<Item = VolumeId>, before: &VolumeMap<Moment>, now: Moment) -> VolumeMap<Moment> {
+fn with_start_times(
+    volumes: impl Iterator<Item = VolumeId>,
+    before: &VolumeMap<Moment>,
+    now: Moment,
+) -> VolumeMap<Moment> {
     volumes
         .map(|id| (id, before.get(&id).copied().unwrap_or(now)))
         .collect()
 }
 
-fn waits(step: &Step) -> bool {
+fn needs_grace_period(step: &Step) -> bool {
     match step {
         Step::Copy { .. } | Step::Replace { .. } => true,
         // Copies that disagree on their replication may be a change in progress that not every server has reported yet.

@@ -18,7 +18,7 @@ use quorate_model::{Moment, RepairVote, UnixMillis};
 
 use super::coverage::allocations;
 use super::locations::StaleLocations;
-use super::withheld::{is_minority, withheld};
+use super::withheld::{is_minority, volumes_to_fence};
 
 /// A server that hangs for longer counts as lost.
 const LOST_AFTER: Duration = Duration::from_millis(1500);
@@ -29,7 +29,7 @@ const HANGS_AFTER: Duration = Duration::from_secs(4);
 /// Writes that a hung server has delayed resume within this time after it was last listed.
 const DELAYED_WRITES_WINDOW: Duration = Duration::from_secs(30);
 /// A new volume appears in a poll within this time.
-const SHOWN_WITHIN: Duration = Duration::from_secs(10);
+const NEW_VOLUME_LISTED_WITHIN: Duration = Duration::from_secs(10);
 /// The most volumes that are created between two rounds of pings.
 const ALLOCATIONS_MAX: usize = 16;
 
@@ -46,7 +46,7 @@ pub struct HangDetector {
     exhausted: BTreeSet<String>,
     stale: StaleLocations,
     /// When a server was last seen to hang.
-    hung: Option<Moment>,
+    last_hang_at: Option<Moment>,
     /// When each bucket was last allocated a volume with this placement.
     allocated: BTreeMap<(String, Placement), Moment>,
 }
@@ -61,22 +61,24 @@ impl HangDetector {
 
     /// Records a round of pings: the servers that this supervisor has `missed`, and the suspects that most masters have
     /// missed.
-    pub fn pinged(&mut self, missed: BTreeSet<String>, by_masters: &BTreeSet<String>, now: Moment) {
+    pub fn record_pings(&mut self, missed: BTreeSet<String>, missed_by_masters: &BTreeSet<String>, now: Moment) {
         self.silent.retain(|server, _| missed.contains(server));
         self.fenced.retain(|server| missed.contains(server));
-        for server in missed.intersection(by_masters) {
+        for server in missed.intersection(missed_by_masters) {
             self.silent.entry(server.clone()).or_insert(now);
         }
         self.missed = missed;
         if self.silent.values().any(|since| now.since(*since) >= HANGS_AFTER) {
-            self.hung = Some(now);
+            self.last_hang_at = Some(now);
         }
     }
 
     /// Records the current locations of the copies.
     pub fn observe(&mut self, topology: &Topology, now: Moment) {
-        let hangs = self.hung.is_some_and(|then| now.since(then) < DELAYED_WRITES_WINDOW);
-        self.stale.observe(topology, hangs, now);
+        let hung_recently = self
+            .last_hang_at
+            .is_some_and(|then| now.since(then) < DELAYED_WRITES_WINDOW);
+        self.stale.observe(topology, hung_recently, now);
     }
 
     /// Restores the committed fences, and fences the volumes that gained a copy after the last commit.
@@ -101,13 +103,13 @@ impl HangDetector {
         state: &State,
         topology: &Topology,
         now: Moment,
-        counts: impl Fn(VolumeId, &LastSeen) -> bool,
+        should_fence: impl Fn(VolumeId, &LastSeen) -> bool,
     ) {
         for (id, seen) in state.volumes.iter() {
             if topology
                 .copies(*id)
                 .any(|(at, _, _)| !seen.holders.contains(at) && !seen.absent.contains(at))
-                && counts(*id, seen)
+                && should_fence(*id, seen)
             {
                 self.stale.add(*id, now);
             }
@@ -137,9 +139,9 @@ impl HangDetector {
 
     /// Counts the other supervisors' votes, of which `needed` must agree. Returns the newly fenced servers, which stay
     /// fenced until they answer.
-    pub fn agree(&mut self, others: &[RepairVote<Fence>], needed: usize) -> Vec<String> {
-        let names = |other: &RepairVote<Fence>, server: &String| other.steps.iter().any(|it| it.server == *server);
-        let is_agreed = |server: &&String| others.iter().filter(|other| names(other, server)).count() >= needed;
+    pub fn count_votes(&mut self, others: &[RepairVote<Fence>], needed: usize) -> Vec<String> {
+        let votes_for = |other: &RepairVote<Fence>, server: &String| other.steps.iter().any(|it| it.server == *server);
+        let is_agreed = |server: &&String| others.iter().filter(|other| votes_for(other, server)).count() >= needed;
         let agreed = self.silent.keys().filter(is_agreed).cloned();
         agreed.filter(|server| self.fenced.insert(server.clone())).collect()
     }
@@ -163,7 +165,7 @@ impl HangDetector {
     }
 
     /// Records the servers whose own disk reports show them as [`exhausted`](super::exhausted).
-    pub fn measured(&mut self, exhausted: BTreeSet<String>) {
+    pub fn set_exhausted(&mut self, exhausted: BTreeSet<String>) {
         self.exhausted = exhausted;
     }
 
@@ -175,10 +177,10 @@ impl HangDetector {
         }
     }
 
-    /// The volumes to which the masters must currently assign no writes; see [`withheld`].
+    /// The volumes to which the masters must currently assign no writes; see [`volumes_to_fence`].
     #[must_use]
-    pub fn withheld(&self, topology: &Topology, now: Moment) -> BTreeMap<VolumeId, String> {
-        withheld(topology, &(&self.fenced | &self.exhausted), &self.stale.volumes(now))
+    pub fn volumes_to_fence(&self, topology: &Topology, now: Moment) -> BTreeMap<VolumeId, String> {
+        volumes_to_fence(topology, &(&self.fenced | &self.exhausted), &self.stale.volumes(now))
     }
 
     /// Whether the masters still list a fenced server, unless more than half of all servers are fenced.
@@ -190,7 +192,8 @@ impl HangDetector {
     /// The volumes to create now, for buckets that a fence leaves without a writable one
     /// (docs/decisions/seaweedfs-hangs.md). Each is returned once.
     pub fn allocate(&mut self, topology: &Topology, policies: &Policies, now: Moment) -> Vec<Allocation> {
-        self.allocated.retain(|_, then| now.since(*then) < SHOWN_WITHIN);
+        self.allocated
+            .retain(|_, then| now.since(*then) < NEW_VOLUME_LISTED_WITHIN);
         if !self.is_fenced_server_listed(topology) {
             return Vec::new();
         }

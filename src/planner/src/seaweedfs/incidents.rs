@@ -41,7 +41,7 @@ pub enum Change {
         /// Its code.
         code: FindingCode,
         /// The time since the first poll that found it.
-        lasted: Duration,
+        duration: Duration,
     },
 }
 
@@ -64,12 +64,12 @@ impl OpenIncidents {
     /// Records the problem texts of one poll, by code. Only a complete poll (`is_complete`) ends findings, since a partial
     /// one omits some.
     pub fn record(&mut self, found: &BTreeMap<FindingCode, &str>, is_complete: bool, now: Moment) -> Vec<Change> {
-        let over = self
+        let resolved = self
             .0
             .extract_if(.., |code, _| is_complete && !found.contains_key(code));
-        let ended = over.map(|(code, (since, _))| Change::Ended {
+        let ended = resolved.map(|(code, (since, _))| Change::Ended {
             code,
-            lasted: now.since(since),
+            duration: now.since(since),
         });
         let mut changes: Vec<Change> = ended.collect();
         for code in STABLE_TEXT_CODES.into_iter().chain(VARYING_TEXT_CODES) {
@@ -116,12 +116,12 @@ mod tests {
             [began(FindingCode::ServersGone, "a, b")]
         );
         assert_eq!(look(&[], false), [], "an election ends nothing");
-        let lasted = Duration::from_secs(4);
+        let duration = Duration::from_secs(4);
         assert_eq!(
             look(&[], true),
             [Change::Ended {
                 code: FindingCode::ServersGone,
-                lasted
+                duration
             }]
         );
         assert_eq!(look(&[(FindingCode::ServersDisk, "9 MiB")], true).len(), 1);

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 use quorate_model::seaweedfs::{Place, Step, StorageFinding, Topology, VolumeId};
 
-use super::copies::{Slots, reserve, source};
-use super::problems::{Irregular, VolumeProblem, repairable};
+use super::copies::{FreeSlots, reserve_slot, source};
+use super::problems::{Irregular, VolumeProblem, finding_with_steps};
 
 impl Irregular {
     pub(super) fn of(topology: &Topology, id: VolumeId) -> Option<Self> {
@@ -39,7 +39,7 @@ impl Irregular {
         self,
         topology: &'a Topology,
         volumes: &[VolumeId],
-        free: &mut Slots<'a>,
+        free: &mut FreeSlots<'a>,
     ) -> StorageFinding {
         let step = |id: &VolumeId| match self {
             Self::Duplicate | Self::Encoded => None,
@@ -51,11 +51,11 @@ impl Irregular {
         let problem = VolumeProblem::Irregular {
             kind: self,
             volumes: volumes.len(),
-            stuck: volumes.len() - steps.len(),
+            unrepairable: volumes.len() - steps.len(),
             example,
             at: topology.holders(example),
         };
-        repairable(problem, steps)
+        finding_with_steps(problem, steps)
     }
 }
 
@@ -64,7 +64,7 @@ impl Irregular {
 fn unify_replication(topology: &Topology, id: VolumeId) -> Option<Step> {
     let placements = topology.copies(id).map(|(_, _, copy)| copy.placement);
     let placement = placements.max_by_key(|it| (it.copies(), it.digits()))?;
-    super::policy::has_room(topology, placement, |_| true).then(|| Step::Raise {
+    super::policy::can_place_volume(topology, placement, |_| true).then(|| Step::Raise {
         volume: id,
         placement,
         holders: topology.holders(id),
@@ -74,7 +74,7 @@ fn unify_replication(topology: &Topology, id: VolumeId) -> Option<Step> {
 }
 
 /// Plans an additional copy that makes a misplaced one surplus. The next poll quarantines that one.
-fn spread<'a>(topology: &'a Topology, id: VolumeId, free: &mut Slots<'a>) -> Option<Step> {
+fn spread<'a>(topology: &'a Topology, id: VolumeId, free: &mut FreeSlots<'a>) -> Option<Step> {
     let (from, volume) = source(topology, id)?;
     let fixes_placement = |new: &Place| {
         topology.copies(id).any(|(without, _, _)| {
@@ -87,7 +87,7 @@ fn spread<'a>(topology: &'a Topology, id: VolumeId, free: &mut Slots<'a>) -> Opt
         .servers
         .iter()
         .filter(|(_, it)| !it.volumes.contains_key(&id) && fixes_placement(&it.place));
-    let to = reserve(free, fit.map(|(address, _)| address))?;
+    let to = reserve_slot(free, fit.map(|(address, _)| address))?;
     Some(Step::Copy {
         volume: id,
         from: from.clone(),

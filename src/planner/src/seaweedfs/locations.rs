@@ -19,34 +19,36 @@ const LOCATION_CACHE_TTL: Duration = Duration::from_secs(610);
 #[derive(Debug, Clone, Default)]
 pub(super) struct StaleLocations {
     /// When the masters last listed each volume.
-    listed: VolumeMap<Moment>,
+    last_listed_at: VolumeMap<Moment>,
     /// The holders of each volume when it last took writes.
     holders: VolumeMap<Vec<String>>,
     /// Volumes that lacked a copy while a server hung, and have taken no writes since.
-    exposed: BTreeSet<VolumeId>,
+    incomplete_during_hang: BTreeSet<VolumeId>,
     until: VolumeMap<Moment>,
 }
 
 impl StaleLocations {
     /// Records the masters' current topology.
-    pub(super) fn observe(&mut self, topology: &Topology, a_server_hangs: bool, now: Moment) {
+    pub(super) fn observe(&mut self, topology: &Topology, is_any_server_hung: bool, now: Moment) {
         let volumes = topology.volumes();
         self.until.retain(|_, until| now < *until);
         // A newly elected master lacks some volumes for a while.
-        self.listed.extend(volumes.iter().map(|id| (*id, now)));
-        self.listed.retain(|_, then| now.since(*then) < LOCATION_CACHE_TTL);
-        self.holders.retain(|id, _| self.listed.contains_key(id));
-        self.exposed.retain(|id| self.listed.contains_key(id));
+        self.last_listed_at.extend(volumes.iter().map(|id| (*id, now)));
+        self.last_listed_at
+            .retain(|_, then| now.since(*then) < LOCATION_CACHE_TTL);
+        self.holders.retain(|id, _| self.last_listed_at.contains_key(id));
+        self.incomplete_during_hang
+            .retain(|id| self.last_listed_at.contains_key(id));
         for id in volumes {
             let holders = topology.holders(id);
             let differs = self.holders.get(&id).is_some_and(|before| *before != holders);
             if topology.takes_writes(id) {
-                if self.exposed.remove(&id) || differs {
+                if self.incomplete_during_hang.remove(&id) || differs {
                     self.add(id, now);
                 }
                 self.holders.insert(id, holders);
-            } else if differs && a_server_hangs {
-                self.exposed.insert(id);
+            } else if differs && is_any_server_hung {
+                self.incomplete_during_hang.insert(id);
             }
         }
     }

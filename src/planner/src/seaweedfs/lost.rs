@@ -10,7 +10,7 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{LastSeen, StorageFinding, Topology, VolumeId, VolumeMap};
 
-use super::problems::{VolumeProblem, reported};
+use super::problems::{VolumeProblem, finding_without_steps};
 
 /// How long a lost volume is reported.
 const REPORT_DURATION: Duration = Duration::from_hours(24);
@@ -22,7 +22,7 @@ const ID_MARGIN: VolumeId = 1000;
 /// The id from which the masters must continue if their highest `known` id is below one already `used`. They would
 /// otherwise reuse it.
 #[must_use]
-pub fn safe_id(used: VolumeId, known: VolumeId) -> Option<VolumeId> {
+pub fn resume_id(used: VolumeId, known: VolumeId) -> Option<VolumeId> {
     (known < used).then(|| used.saturating_add(ID_MARGIN))
 }
 
@@ -30,7 +30,7 @@ pub fn safe_id(used: VolumeId, known: VolumeId) -> Option<VolumeId> {
 /// until they learn of it, and a deposed supervisor may create one too: hence the margin and the random number
 /// `random`.
 #[must_use]
-pub const fn spare_id(highest: VolumeId, random: u32) -> Option<VolumeId> {
+pub const fn direct_allocation_id(highest: VolumeId, random: u32) -> Option<VolumeId> {
     highest.checked_add(ID_MARGIN + random % ID_MARGIN)
 }
 
@@ -59,7 +59,7 @@ impl VolumeInventory {
     }
 
     /// Whether a server has a copy, or had one that has not been replaced.
-    pub(super) fn had(&self, id: VolumeId, server: &str) -> bool {
+    pub(super) fn has_held(&self, id: VolumeId, server: &str) -> bool {
         self.last
             .get(&id)
             .is_some_and(|last| last.holders.contains(server) || last.absent.contains(server))
@@ -67,7 +67,7 @@ impl VolumeInventory {
 
     /// The servers whose copies are missing.
     #[must_use]
-    pub fn missed_servers(&self) -> BTreeSet<&String> {
+    pub fn servers_with_missing_copies(&self) -> BTreeSet<&String> {
         let mut servers = BTreeSet::new();
         for last in self.last.values() {
             servers.extend(last.absent.iter().chain(last.holders.iter().filter(|_| last.is_lost)));
@@ -83,7 +83,7 @@ impl VolumeInventory {
             return None;
         }
         for id in topology.volumes() {
-            self.locate(topology, id);
+            self.update_location(topology, id);
         }
         let before = std::mem::take(&mut self.lost);
         self.last.retain(|id, last| {
@@ -111,7 +111,7 @@ impl VolumeInventory {
         self.finding(topology)
     }
 
-    fn locate(&mut self, topology: &Topology, id: VolumeId) {
+    fn update_location(&mut self, topology: &Topology, id: VolumeId) {
         let Some(volume) = topology.volume(id) else { return };
         let (last, holders) = (self.last.get(&id), || {
             topology.copies(id).map(|(address, _, _)| address)
@@ -169,7 +169,7 @@ impl VolumeInventory {
             .flat_map(|(_, last)| last.holders.iter().map(String::as_str))
             .collect();
         (!lost.is_empty()).then(|| {
-            reported(VolumeProblem::NoCopyLeft {
+            finding_without_steps(VolumeProblem::NoCopyLeft {
                 volumes: lost.iter().map(|(id, _)| **id).collect(),
                 collections: lost.iter().map(|(_, last)| last.collection.as_str()).collect(),
                 are_holders_up: holders.iter().all(|holder| topology.servers.contains_key(*holder)),

@@ -8,10 +8,10 @@ use quorate_model::seaweedfs::{
 };
 
 use super::forecast::Forecast;
-use super::policy::{WritableLayouts, default_rule, has_room, rules};
+use super::policy::{WritableLayouts, can_place_volume, default_rule, rules};
 use super::refusal::{Caveat, Refusal, Rejection};
 use super::text::{DEFAULT_NAME, warning};
-use super::{AntiEntropyState, Limits, estimate, examine};
+use super::{AntiEntropyState, RepairLimits, estimate, examine};
 
 /// The edit that gives a bucket, a directory, or else the default policy these settings. Disabled settings remove the policy.
 ///
@@ -49,7 +49,10 @@ fn collection(name: &str) -> Result<String, Rejection> {
 
 fn check_numbers(policy: &Policy) -> Result<(), Rejection> {
     let Policy {
-        copies, minimum, apart, ..
+        copies,
+        minimum,
+        apart: failure_domain,
+        ..
     } = *policy;
     if policy.is_valid() {
         return Ok(());
@@ -57,8 +60,17 @@ fn check_numbers(policy: &Policy) -> Result<(), Rejection> {
     if copies > 0 && !(1..=copies).contains(&minimum) {
         return Err(Refusal::MinimumOutOfRange { minimum, copies }.into());
     }
-    let most = if apart == FailureDomain::Centers { 3 } else { COPIES_MAX };
-    Err(Refusal::CopiesOutOfRange { copies, apart, most }.into())
+    let max_copies = if failure_domain == FailureDomain::Centers {
+        3
+    } else {
+        COPIES_MAX
+    };
+    Err(Refusal::CopiesOutOfRange {
+        copies,
+        failure_domain,
+        max_copies,
+    }
+    .into())
 }
 
 /// Checks an edit against the cluster. `before` and `after` are the policies in force without and with it.
@@ -97,17 +109,17 @@ pub fn forecast(
             collection == key
         }
     };
-    let found = examine(topology, after, &AntiEntropyState::default());
+    let report = examine(topology, after, &AntiEntropyState::default());
     let is_raise = |step: &&Step| {
         matches!(step, Step::Raise { .. })
             && topology
                 .volume(step.volume())
                 .is_some_and(|it| is_affected(&it.collection))
     };
-    let raises: Vec<&Step> = found
+    let raises: Vec<&Step> = report
         .findings
         .iter()
-        .flat_map(|trouble| &trouble.steps)
+        .flat_map(|finding| &finding.steps)
         .filter(is_raise)
         .collect();
     let volumes = topology.volumes().into_iter().filter_map(|id| topology.volume(id));
@@ -133,7 +145,7 @@ pub fn forecast(
         volumes: raises.len(),
         waiting: below(policy.map_or(0, |it| it.copies)).saturating_sub(raises.len()),
         estimate: estimate(&raises, |step| {
-            Limits::new(0, 0).of(step, topology, after).bytes_per_second
+            RepairLimits::new(0, 0).of(step, topology, after).bytes_per_second
         }),
         warnings,
     })
@@ -150,8 +162,17 @@ fn check_placement(
     check_path(key, config)?;
     let is_unchanged = key == PolicyEdit::DEFAULT_KEY && rule == config.configured;
     if !is_unchanged && !WritableLayouts::of(topology).accepts(key, rule) {
-        let Policy { minimum, apart, .. } = *policy;
-        return Err(Refusal::WouldStopWrites { name, minimum, apart }.into());
+        let Policy {
+            minimum,
+            apart: failure_domain,
+            ..
+        } = *policy;
+        return Err(Refusal::WouldStopWrites {
+            name,
+            minimum,
+            failure_domain,
+        }
+        .into());
     }
     Ok(())
 }
@@ -213,7 +234,7 @@ pub fn compliance(topology: &Topology, policies: &Policies, config: &FilerConfig
         is_default: true,
         policy,
         rule: Some(rule),
-        is_writable: has_room(topology, rule, |_| true),
+        is_writable: can_place_volume(topology, rule, |_| true),
         copies: copies.remove(PolicyEdit::DEFAULT_KEY).unwrap_or_default(),
     });
     let own = policies.own.iter().map(|(collection, policy)| Compliance {

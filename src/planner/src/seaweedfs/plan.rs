@@ -1,7 +1,7 @@
 //! One planning round: decides which repairs are due, and why the others wait.
 //!
-//! Inputs: a [`Situation`] and the [`History`] of earlier rounds. Rule: required comparisons go first, then repairs by
-//! severity, then routine comparisons. A step is due unless a [`Wait`] reason applies. Invariant: no step is due for a
+//! Inputs: a [`PlanInput`] and the [`PlannerState`] of earlier rounds. Rule: required comparisons go first, then repairs by
+//! severity, then routine comparisons. A step is due unless a [`WaitReason`] reason applies. Invariant: no step is due for a
 //! volume that has a running one, no copy of an unverified volume is removed, and the due copies fit on their targets'
 //! disks.
 
@@ -11,7 +11,7 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{Disk, HealthReport, Policies, Removal, Step, Topology, VolumeId};
 
-use super::{AntiEntropyState, Grace, Limits, Restrictions, VolumeInventory, examine_with};
+use super::{AntiEntropyState, GraceTimers, RepairLimits, Restrictions, VolumeInventory, examine_with};
 
 /// The delay after a failed repair.
 pub const RETRY_AFTER: Duration = Duration::from_secs(10);
@@ -20,7 +20,7 @@ const RETRY_MAX: Duration = Duration::from_mins(10);
 
 /// The inputs of a round.
 #[derive(Debug, Clone, Copy)]
-pub struct Situation<'a> {
+pub struct PlanInput<'a> {
     /// The responsive servers, with known damage and full disks marked.
     pub topology: &'a Topology,
     /// Their disks.
@@ -28,7 +28,7 @@ pub struct Situation<'a> {
     /// The policies in force.
     pub policies: &'a Policies,
     /// The cluster's grace period and rate.
-    pub limits: Limits,
+    pub limits: RepairLimits,
     /// Servers that get no copies.
     pub restrictions: &'a Restrictions,
     /// Steps whose result the topology may not show yet.
@@ -45,12 +45,12 @@ pub struct Situation<'a> {
 
 /// The state that is carried from one round to the next.
 #[derive(Debug, Clone, Default)]
-pub struct History {
+pub struct PlannerState {
     /// Which copies are known to be equal.
-    pub compared: AntiEntropyState,
+    pub anti_entropy: AntiEntropyState,
     /// The last known location of each volume.
     pub inventory: VolumeInventory,
-    grace: Grace,
+    grace: GraceTimers,
     retries: BTreeMap<RetryKey, Retry>,
 }
 
@@ -75,7 +75,7 @@ struct Retry {
 
 /// Why a step is not due.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Wait {
+pub enum WaitReason {
     /// Its server may only be restarting.
     Grace,
     /// Servers have just joined or left.
@@ -99,66 +99,66 @@ pub enum Wait {
 #[derive(Debug, Clone, Default)]
 pub struct Plan {
     /// The findings.
-    pub found: HealthReport,
+    pub report: HealthReport,
     /// The steps that may start, most urgent first, each with its limit in bytes a second.
     pub due: Vec<(Step, u64)>,
     /// Volumes whose only step is a routine comparison. These never end while clients write.
     pub routine: BTreeSet<VolumeId>,
     /// The other steps, with the remaining delay if it is known.
-    pub waiting: Vec<(Step, Wait, Option<Duration>)>,
+    pub waiting: Vec<(Step, WaitReason, Option<Duration>)>,
 }
 
 /// Plans the repairs. The cost is linear in the number of volumes.
-pub fn plan(history: &mut History, situation: &Situation<'_>) -> Plan {
-    let Situation {
+pub fn plan(planner_state: &mut PlannerState, input: &PlanInput<'_>) -> Plan {
+    let PlanInput {
         topology,
         policies,
         now,
         ..
-    } = *situation;
+    } = *input;
     // Copies that may differ go first, because objects can be unreadable until they are compared.
-    let mut steps = history.compared.due(topology, now);
-    let found = examine_with(topology, policies, &history.compared, situation.restrictions);
-    steps.extend(found.findings.iter().flat_map(|finding| &finding.steps).cloned());
-    let routine_steps = history.compared.routine_comparisons(topology, now);
+    let mut steps = planner_state.anti_entropy.required_comparisons(topology, now);
+    let report = examine_with(topology, policies, &planner_state.anti_entropy, input.restrictions);
+    steps.extend(report.findings.iter().flat_map(|finding| &finding.steps).cloned());
+    let routine_steps = planner_state.anti_entropy.routine_comparisons(topology, now);
     let mut routine: BTreeSet<VolumeId> = routine_steps.iter().map(Step::volume).collect();
     for step in &steps {
         routine.remove(&step.volume());
     }
-    history.grace.record(&found, topology, now);
-    history.retries.retain(|_, retry| now < retry.at.after(RETRY_MAX));
+    planner_state.grace.record(&report, topology, now);
+    planner_state.retries.retain(|_, retry| now < retry.at.after(RETRY_MAX));
 
-    let mut space = SpaceBudget::of(situation.disks);
-    situation.running.values().for_each(|step| space.take(step));
+    let mut space = SpaceBudget::of(input.disks);
+    input.running.values().for_each(|step| space.take(step));
     let mut plan = Plan {
-        found,
+        report,
         routine,
         ..Plan::default()
     };
     for step in steps
         .into_iter()
         .chain(routine_steps)
-        .filter(|step| !situation.running.contains_key(&step.volume()))
+        .filter(|step| !input.running.contains_key(&step.volume()))
     {
-        let limits = situation.limits.of(&step, topology, policies);
-        match history.obstacle(&step, limits.grace, situation) {
+        let limits = input.limits.of(&step, topology, policies);
+        match planner_state.wait_reason(&step, limits.grace, input) {
             Some((wait, left)) => plan.waiting.push((step, wait, left)),
             None if space.admit(&step) => plan.due.push((step, limits.bytes_per_second)),
-            None => plan.waiting.push((step, Wait::Space, None)),
+            None => plan.waiting.push((step, WaitReason::Space, None)),
         }
     }
     plan
 }
 
-impl History {
+impl PlannerState {
     /// Records a completed step, with the topology on which it was planned.
-    pub fn succeeded(&mut self, step: &Step, topology: &Topology, now: Moment) {
+    pub fn record_success(&mut self, step: &Step, topology: &Topology, now: Moment) {
         self.retries.remove(&retry_key(step));
-        self.compared.record(step, topology, now);
+        self.anti_entropy.record(step, topology, now);
     }
 
     /// Delays the next attempt of a step.
-    pub fn failed(&mut self, step: &Step, why: String, now: Moment) {
+    pub fn record_failure(&mut self, step: &Step, why: String, now: Moment) {
         let delay = self
             .retries
             .get(&retry_key(step))
@@ -176,49 +176,55 @@ impl History {
     /// Makes failed steps and postponed comparisons due.
     pub fn expedite(&mut self) {
         self.retries.clear();
-        self.compared.expedite();
+        self.anti_entropy.expedite();
     }
 
-    fn obstacle(&self, step: &Step, grace: Duration, situation: &Situation<'_>) -> Option<(Wait, Option<Duration>)> {
+    fn wait_reason(
+        &self,
+        step: &Step,
+        grace: Duration,
+        input: &PlanInput<'_>,
+    ) -> Option<(WaitReason, Option<Duration>)> {
         let (
             id,
-            Situation {
+            PlanInput {
                 topology,
                 restrictions,
                 now,
                 ..
             },
-        ) = (step.volume(), *situation);
+        ) = (step.volume(), *input);
         if let Some(retry) = self.retries.get(&retry_key(step)).filter(|retry| now < retry.at) {
-            let wait = Wait::Failed {
+            let wait = WaitReason::Failed {
                 why: retry.why.clone(),
                 is_repeated: retry.delay > RETRY_AFTER,
             };
             return Some((wait, Some(now.until(retry.at))));
         }
-        if situation.unverified.contains(&id) && Removal::of(step).is_some() {
-            return Some((Wait::Verification, None));
+        if input.unverified.contains(&id) && Removal::of(step).is_some() {
+            return Some((WaitReason::Verification, None));
         }
         let lacking = topology
             .volume(id)?
             .placement
             .copies()
             .saturating_sub(topology.copies(id).count());
-        let is_expected =
-            |server: &&String| self.inventory.had(id, server) && topology.copies(id).all(|(at, _, _)| at != *server);
+        let is_absent_holder = |server: &&String| {
+            self.inventory.has_held(id, server) && topology.copies(id).all(|(at, _, _)| at != *server)
+        };
         if matches!(step, Step::Copy { .. })
-            && (1..=restrictions.maintenance.iter().filter(is_expected).count()).contains(&lacking)
+            && (1..=restrictions.maintenance.iter().filter(is_absent_holder).count()).contains(&lacking)
         {
-            return Some((Wait::Maintenance, None));
+            return Some((WaitReason::Maintenance, None));
         }
-        if situation.is_forced || restrictions.leaving(topology, id).is_some() {
+        if input.is_forced || restrictions.draining_server(topology, id).is_some() {
             return None;
         }
-        let left = self.grace.left(step, grace, now);
+        let left = self.grace.remaining(step, grace, now);
         if !left.is_zero() {
-            return Some((Wait::Grace, Some(left)));
+            return Some((WaitReason::Grace, Some(left)));
         }
-        (matches!(step, Step::Raise { .. }) && !situation.is_stable).then_some((Wait::Stability, None))
+        (matches!(step, Step::Raise { .. }) && !input.is_stable).then_some((WaitReason::Stability, None))
     }
 }
 

@@ -11,8 +11,8 @@ use quorate_model::seaweedfs::{
     Place, Placement, Policies, Policy, Step, StorageFinding, Topology, VolumeId, VolumeServer,
 };
 
-use super::copies::{Slots, reserve};
-use super::problems::{Irregular, PolicyProblem, Shortfall, VolumeProblem, repairable, reported};
+use super::copies::{FreeSlots, reserve_slot};
+use super::problems::{Irregular, PolicyProblem, Shortfall, VolumeProblem, finding_with_steps, finding_without_steps};
 
 /// The placements in which each collection has a writable volume.
 pub(super) struct WritableLayouts<'a> {
@@ -38,7 +38,7 @@ impl<'a> WritableLayouts<'a> {
         self.collections
             .get(collection)
             .is_some_and(|it| it.contains(&placement))
-            || has_room(self.topology, placement, |_| true)
+            || can_place_volume(self.topology, placement, |_| true)
     }
 
     fn rules(&self, policies: &Policies) -> BTreeMap<String, Placement> {
@@ -64,8 +64,8 @@ impl<'a> WritableLayouts<'a> {
             .iter()
             .filter(|(name, _)| policies.inherits(name))
             .collect();
-        let unserved = |placement: &Placement| {
-            if has_room(self.topology, *placement, |_| true) {
+        let unwritable_count = |placement: &Placement| {
+            if can_place_volume(self.topology, *placement, |_| true) {
                 return 0;
             }
             inheriting
@@ -74,8 +74,8 @@ impl<'a> WritableLayouts<'a> {
                 .count()
                 + usize::from(inheriting.is_empty())
         };
-        let best = candidates.iter().copied().min_by_key(unserved)?;
-        if unserved(&best) < inheriting.len().max(1) {
+        let best = candidates.iter().copied().min_by_key(unwritable_count)?;
+        if unwritable_count(&best) < inheriting.len().max(1) {
             return Some(best);
         }
         // Nothing can be written. With the minimum, writes resume as soon as enough servers are back.
@@ -112,7 +112,11 @@ fn rule(layouts: &WritableLayouts<'_>, bucket: &str, policy: &Policy) -> Placeme
 }
 
 /// Whether a new volume with this placement fits on the servers that pass the filter `is_available`.
-pub(super) fn has_room(topology: &Topology, placement: Placement, is_available: impl Fn(&String) -> bool) -> bool {
+pub(super) fn can_place_volume(
+    topology: &Topology,
+    placement: Placement,
+    is_available: impl Fn(&String) -> bool,
+) -> bool {
     let (centers, racks, servers) = placement.digits();
     let mut free: BTreeMap<&str, BTreeMap<&str, usize>> = BTreeMap::new();
     for (_, server) in topology
@@ -123,13 +127,17 @@ pub(super) fn has_room(topology: &Topology, placement: Placement, is_available: 
         let Place { center, rack } = &server.place;
         *free.entry(center).or_default().entry(rack).or_default() += 1;
     }
-    let main = |of: &BTreeMap<&str, usize>| of.len() > racks && of.values().any(|count| *count > servers);
-    free.len() > centers && free.values().any(main)
+    let can_be_main_center = |of: &BTreeMap<&str, usize>| of.len() > racks && of.values().any(|count| *count > servers);
+    free.len() > centers && free.values().any(can_be_main_center)
 }
 
 /// Reports buckets whose new data gets fewer copies than the target, and volumes below the target although there are
 /// enough servers.
-pub(super) fn examine<'a>(topology: &'a Topology, policies: &Policies, free: &mut Slots<'a>) -> Vec<StorageFinding> {
+pub(super) fn examine<'a>(
+    topology: &'a Topology,
+    policies: &Policies,
+    free: &mut FreeSlots<'a>,
+) -> Vec<StorageFinding> {
     let layouts = WritableLayouts::of(topology);
     let rules = layouts.rules(policies);
     let mut findings = degraded(&layouts, &rules, policies);
@@ -155,10 +163,10 @@ fn degraded(
     let unwritable: Vec<&str> = unwritable.map(|(bucket, _)| bucket.as_str()).collect();
     let mut findings = Vec::new();
     if !unwritable.is_empty() {
-        findings.push(reported(PolicyProblem::Unwritable(unwritable)));
+        findings.push(finding_without_steps(PolicyProblem::Unwritable(unwritable)));
     }
     if !lowered.is_empty() {
-        findings.push(reported(PolicyProblem::NewDataBelowTarget(lowered)));
+        findings.push(finding_without_steps(PolicyProblem::NewDataBelowTarget(lowered)));
     }
     findings
 }
@@ -167,7 +175,7 @@ fn below_policy<'a>(
     topology: &'a Topology,
     rules: &BTreeMap<String, Placement>,
     policies: &Policies,
-    free: &mut Slots<'a>,
+    free: &mut FreeSlots<'a>,
 ) -> Option<StorageFinding> {
     let mut lacking: Vec<(usize, VolumeId, Placement)> = Vec::new();
     for id in topology.volumes() {
@@ -193,12 +201,12 @@ fn below_policy<'a>(
         .iter()
         .filter_map(|(_, id, rule)| raise(topology, *id, *rule, free))
         .collect();
-    let (volumes, stuck) = (lacking.len(), lacking.len() - steps.len());
-    (volumes > 0).then(|| repairable(VolumeProblem::BelowPolicy { volumes, stuck }, steps))
+    let (volumes, unrepairable) = (lacking.len(), lacking.len() - steps.len());
+    (volumes > 0).then(|| finding_with_steps(VolumeProblem::BelowPolicy { volumes, unrepairable }, steps))
 }
 
 /// Plans all additional copies in one step, because the volume takes no writes from its start until all of them exist.
-fn raise<'a>(topology: &'a Topology, id: VolumeId, placement: Placement, free: &mut Slots<'a>) -> Option<Step> {
+fn raise<'a>(topology: &'a Topology, id: VolumeId, placement: Placement, free: &mut FreeSlots<'a>) -> Option<Step> {
     let holders: Vec<_> = topology.copies(id).collect();
     let size = holders.iter().map(|(_, _, volume)| volume.size).max()?;
     let mut places: Vec<&Place> = holders.iter().map(|(_, server, _)| &server.place).collect();
@@ -209,7 +217,7 @@ fn raise<'a>(topology: &'a Topology, id: VolumeId, placement: Placement, free: &
             let with: Vec<&Place> = places.iter().copied().chain([&server.place]).collect();
             !taken.contains(*address) && placement.allows(&with)
         };
-        let address = reserve(
+        let address = reserve_slot(
             &mut left,
             topology.servers.iter().filter(fits).map(|(address, _)| address),
         )?;

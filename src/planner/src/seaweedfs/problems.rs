@@ -8,7 +8,7 @@ use quorate_model::seaweedfs::{Disk, Placement, Step, StorageFinding, VolumeId};
 use quorate_model::{Finding, FindingCode, Severity};
 
 /// The finding for a problem, with the steps that repair it.
-pub(super) fn repairable(problem: impl Into<Finding>, steps: Vec<Step>) -> StorageFinding {
+pub(super) fn finding_with_steps(problem: impl Into<Finding>, steps: Vec<Step>) -> StorageFinding {
     StorageFinding {
         finding: problem.into(),
         steps,
@@ -16,8 +16,8 @@ pub(super) fn repairable(problem: impl Into<Finding>, steps: Vec<Step>) -> Stora
 }
 
 /// The finding for a problem that no step repairs.
-pub(super) fn reported(problem: impl Into<Finding>) -> StorageFinding {
-    repairable(problem, Vec::new())
+pub(super) fn finding_without_steps(problem: impl Into<Finding>) -> StorageFinding {
+    finding_with_steps(problem, Vec::new())
 }
 
 /// A problem of a volume other than its number of copies.
@@ -34,14 +34,14 @@ pub(super) enum Irregular {
     Misplaced,
 }
 
-/// A problem of volumes. `volumes` counts the affected ones, and `stuck` those for which no step can be planned.
+/// A problem of volumes. `volumes` counts the affected ones, and `unrepairable` those for which no step can be planned.
 #[derive(Debug)]
 pub(super) enum VolumeProblem<'a> {
     /// The volume with the fewest copies has `fewest`.
     TooFewCopies {
         volumes: usize,
         fewest: usize,
-        stuck: Vec<(VolumeId, Placement)>,
+        unrepairable: Vec<(VolumeId, Placement)>,
     },
     TooManyCopies {
         volumes: usize,
@@ -59,7 +59,7 @@ pub(super) enum VolumeProblem<'a> {
     },
     TornCopies {
         volumes: usize,
-        stuck: usize,
+        unrepairable: usize,
         example: VolumeId,
         at: Vec<String>,
     },
@@ -71,17 +71,17 @@ pub(super) enum VolumeProblem<'a> {
     Irregular {
         kind: Irregular,
         volumes: usize,
-        stuck: usize,
+        unrepairable: usize,
         example: VolumeId,
         at: Vec<String>,
     },
     BelowPolicy {
         volumes: usize,
-        stuck: usize,
+        unrepairable: usize,
     },
     OnDrainingServer {
         volumes: usize,
-        stuck: usize,
+        unrepairable: usize,
         server: &'a str,
     },
     /// Erasure-coded volumes that cannot be read.
@@ -116,7 +116,7 @@ impl VolumeProblem<'_> {
                 Irregular::Misplaced => (FindingCode::VolumesMisplaced, Severity::Warning),
             },
             Self::BelowPolicy { .. } => (FindingCode::VolumesBelowPolicy, Severity::Warning),
-            Self::OnDrainingServer { stuck: 0, .. } => (FindingCode::ServersDraining, Severity::Notice),
+            Self::OnDrainingServer { unrepairable: 0, .. } => (FindingCode::ServersDraining, Severity::Notice),
             Self::OnDrainingServer { .. } => (FindingCode::ServersDraining, Severity::Warning),
             Self::TooFewShards { .. } => (FindingCode::ShardsLost, Severity::Critical),
             Self::ShardsDependOnServer { .. } => (FindingCode::ShardsRisk, Severity::Warning),

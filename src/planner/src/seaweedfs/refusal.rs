@@ -24,11 +24,11 @@ pub(super) enum Refusal<'a> {
         minimum: usize,
         copies: usize,
     },
-    /// SeaweedFS can place at most `most` copies in separate failure domains of this kind.
+    /// SeaweedFS can place at most `max_copies` copies in separate failure domains of this kind.
     CopiesOutOfRange {
         copies: usize,
-        apart: FailureDomain,
-        most: usize,
+        failure_domain: FailureDomain,
+        max_copies: usize,
     },
     NoPolicyToRemove {
         name: &'a str,
@@ -36,7 +36,7 @@ pub(super) enum Refusal<'a> {
     WouldStopWrites {
         name: &'a str,
         minimum: usize,
-        apart: FailureDomain,
+        failure_domain: FailureDomain,
     },
     DirectoryOverlapsBuckets {
         path: &'a str,

@@ -19,7 +19,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(10);
 
 /// The thoroughness of a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Depth {
+pub enum CheckDepth {
     /// Checks that the data and index files exist and end at the same object.
     Tail,
     /// Checks that every object matches its checksum.
@@ -34,7 +34,7 @@ pub struct Check {
     /// `host:port` of its server.
     pub at: String,
     /// The kind of check.
-    pub depth: Depth,
+    pub depth: CheckDepth,
     /// Another copy, possibly the only intact one, was quarantined.
     pub is_urgent: bool,
     size: u64,
@@ -43,30 +43,30 @@ pub struct Check {
 
 /// The check results for each copy.
 #[derive(Debug, Clone, Default)]
-pub struct Scrub {
-    checked: BTreeMap<(VolumeId, String, Depth), Checked>,
+pub struct ScrubState {
+    checked: BTreeMap<(VolumeId, String, CheckDepth), CheckResult>,
     /// Copies that remained when another was quarantined, until their objects have been read.
     urgent: BTreeSet<(VolumeId, String)>,
 }
 
 #[derive(Debug, Clone)]
-struct Checked {
+struct CheckResult {
     size: u64,
     read_only: bool,
     next_due: Moment,
     damage: Option<Damage>,
 }
 
-impl Scrub {
+impl ScrubState {
     /// Marks the known damage in a new topology, and forgets results that are out of date.
-    pub fn mark(&mut self, topology: &mut Topology) {
+    pub fn mark_damage(&mut self, topology: &mut Topology) {
         self.checked.retain(|(volume, at, depth), checked| {
             let Some(volumes) = topology.servers.get_mut(at).map(|server| &mut server.volumes) else {
                 return false;
             };
             if volumes
                 .get(volume)
-                .is_none_or(|copy| copy.read_only != checked.read_only && *depth == Depth::Tail)
+                .is_none_or(|copy| copy.read_only != checked.read_only && *depth == CheckDepth::Tail)
             {
                 return false;
             }
@@ -87,7 +87,7 @@ impl Scrub {
 
     /// The checks that are due.
     #[must_use]
-    pub fn due(&self, topology: &Topology, depth: Depth, now: Moment) -> Vec<Check> {
+    pub fn due(&self, topology: &Topology, depth: CheckDepth, now: Moment) -> Vec<Check> {
         let check = |at: &String, volume: VolumeId, copy: &Volume| {
             let last = self.checked.get(&(volume, at.clone(), depth));
             let is_due = last.is_none_or(|last| now >= last.next_due || copy.size > last.size.saturating_mul(2));
@@ -108,16 +108,16 @@ impl Scrub {
     pub fn verification(&self, topology: &Topology, volume: VolumeId) -> Vec<Check> {
         topology
             .copies(volume)
-            .map(|(at, _, copy)| self.check(volume, at, copy, Depth::Objects))
+            .map(|(at, _, copy)| self.check(volume, at, copy, CheckDepth::Objects))
             .collect()
     }
 
-    fn check(&self, volume: VolumeId, at: &str, copy: &Volume, depth: Depth) -> Check {
+    fn check(&self, volume: VolumeId, at: &str, copy: &Volume, depth: CheckDepth) -> Check {
         Check {
             volume,
             at: at.to_owned(),
             depth,
-            is_urgent: depth == Depth::Objects && self.urgent.contains(&(volume, at.to_owned())),
+            is_urgent: depth == CheckDepth::Objects && self.urgent.contains(&(volume, at.to_owned())),
             size: copy.size,
             read_only: copy.read_only,
         }
@@ -128,7 +128,7 @@ impl Scrub {
         for (_, checked) in self
             .checked
             .iter_mut()
-            .filter(|((_, _, depth), _)| *depth == Depth::Tail)
+            .filter(|((_, _, depth), _)| *depth == CheckDepth::Tail)
         {
             checked.next_due = Moment::ZERO;
         }
@@ -148,8 +148,8 @@ impl Scrub {
     /// due at once.
     pub fn record(&mut self, check: Check, damage: Option<Damage>, now: Moment) {
         let before = self.checked.get(&(check.volume, check.at.clone(), check.depth));
-        if damage.is_some() && check.depth == Depth::Objects && before.is_none_or(|it| it.damage.is_none()) {
-            let first = |volume| (volume, String::new(), Depth::Tail);
+        if damage.is_some() && check.depth == CheckDepth::Objects && before.is_none_or(|it| it.damage.is_none()) {
+            let first = |volume| (volume, String::new(), CheckDepth::Tail);
             let copies = first(check.volume)..first(check.volume.saturating_add(1));
             self.checked
                 .extract_if(copies, |_, other| other.damage.is_none())
@@ -159,34 +159,34 @@ impl Scrub {
             self.urgent.remove(&(check.volume, check.at.clone()));
         }
         let next_due = now.after(if damage.is_some() { DAMAGED_EVERY } else { READ_EVERY });
-        self.keep(check, damage, next_due);
+        self.store_result(check, damage, next_due);
     }
 
     /// Records a failed check and schedules a retry. The previous result is kept.
     pub fn postpone(&mut self, check: Check, now: Moment) {
         let before = self.checked.remove(&(check.volume, check.at.clone(), check.depth));
-        self.keep(check, before.and_then(|before| before.damage), now.after(RETRY_AFTER));
+        self.store_result(check, before.and_then(|before| before.damage), now.after(RETRY_AFTER));
     }
 
     /// Schedules a new check of the copy that `step` has repaired. After a quarantine the remaining copies are checked,
     /// since only their indexes were compared. Reading their objects beforehand would block writes to the volume for
     /// that long.
-    pub fn repaired(&mut self, step: &Step) {
+    pub fn record_repair(&mut self, step: &Step) {
         if let Step::Restore { volume, at, .. } | Step::Replace { volume, at, .. } = step {
-            for depth in [Depth::Tail, Depth::Objects] {
+            for depth in [CheckDepth::Tail, CheckDepth::Objects] {
                 self.checked.remove(&(*volume, at.clone(), depth));
             }
         }
         if let Step::Quarantine {
             volume,
             holders,
-            candidate_servers: gone,
+            candidate_servers: quarantined,
             ..
         } = step
-            && !gone.is_empty()
+            && !quarantined.is_empty()
         {
-            for at in holders.iter().filter(|at| !gone.contains(at)) {
-                if let Some(checked) = self.checked.get_mut(&(*volume, at.clone(), Depth::Objects)) {
+            for at in holders.iter().filter(|at| !quarantined.contains(at)) {
+                if let Some(checked) = self.checked.get_mut(&(*volume, at.clone(), CheckDepth::Objects)) {
                     checked.next_due = Moment::default();
                 }
                 self.urgent.insert((*volume, at.clone()));
@@ -194,8 +194,8 @@ impl Scrub {
         }
     }
 
-    fn keep(&mut self, check: Check, damage: Option<Damage>, next_due: Moment) {
-        let checked = Checked {
+    fn store_result(&mut self, check: Check, damage: Option<Damage>, next_due: Moment) {
+        let checked = CheckResult {
             size: check.size,
             read_only: check.read_only,
             next_due,

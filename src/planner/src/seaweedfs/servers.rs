@@ -5,18 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::seaweedfs::{Disk, StorageFinding, Topology};
 
-use super::problems::{ServerProblem, ServiceProblem, reported};
+use super::problems::{ServerProblem, ServiceProblem, finding_without_steps};
 
 /// The finding for hung volume servers, which count as lost.
 #[must_use]
-pub fn hangs(silent: &BTreeSet<String>) -> Option<StorageFinding> {
-    (!silent.is_empty()).then(|| reported(ServerProblem::Hung(silent)))
+pub fn hung_servers_finding(silent: &BTreeSet<String>) -> Option<StorageFinding> {
+    (!silent.is_empty()).then(|| finding_without_steps(ServerProblem::Hung(silent)))
 }
 
 /// The finding for unresponsive masters. `all` is the number of masters.
 #[must_use]
-pub fn masters(silent: &BTreeSet<String>, all: usize) -> Option<StorageFinding> {
-    (!silent.is_empty()).then(|| reported(ServiceProblem::MastersHung { hung: silent, all }))
+pub fn masters_finding(silent: &BTreeSet<String>, all: usize) -> Option<StorageFinding> {
+    (!silent.is_empty()).then(|| finding_without_steps(ServiceProblem::MastersHung { hung: silent, all }))
 }
 
 /// Commands of `weed shell` that copy, move or delete copies independently of Quorate.
@@ -30,54 +30,54 @@ const COMPETING: [&str; 4] = [
 /// The finding for harmful commands in the masters' periodic maintenance scripts. `text` has one command per line, and
 /// `servers` is the number of volume servers.
 #[must_use]
-pub fn scripts(text: &str, servers: usize) -> Option<StorageFinding> {
+pub fn scripts_finding(text: &str, servers: usize) -> Option<StorageFinding> {
     let commands = text
         .split(['\n', ';'])
         .filter_map(|line| line.split_whitespace().next());
     // With three servers, one holds five of the 14 shards, but only four may be lost.
-    let harms = |command: &&str| COMPETING.contains(command) || *command == "ec.encode" && servers < 4;
-    let found: Vec<&str> = commands.filter(harms).collect();
-    (!found.is_empty()).then(|| reported(ServiceProblem::HarmfulScripts(found)))
+    let is_harmful = |command: &&str| COMPETING.contains(command) || *command == "ec.encode" && servers < 4;
+    let found: Vec<&str> = commands.filter(is_harmful).collect();
+    (!found.is_empty()).then(|| finding_without_steps(ServiceProblem::HarmfulScripts(found)))
 }
 
 /// The finding for known volume servers that have disappeared. Their volumes are re-replicated after `grace_s` seconds.
 #[must_use]
-pub fn gone_servers(gone: &BTreeSet<String>, grace_s: u32) -> Option<StorageFinding> {
-    (!gone.is_empty()).then(|| reported(ServerProblem::Gone { servers: gone, grace_s }))
+pub fn gone_servers_finding(gone: &BTreeSet<String>, grace_s: u32) -> Option<StorageFinding> {
+    (!gone.is_empty()).then(|| finding_without_steps(ServerProblem::Gone { servers: gone, grace_s }))
 }
 
 /// The finding for running volume servers that have not registered with the leading master. After an election they
 /// register one by one.
 #[must_use]
 pub fn unregistered_finding(running: &BTreeSet<String>) -> StorageFinding {
-    reported(ServerProblem::Unregistered(running))
+    finding_without_steps(ServerProblem::Unregistered(running))
 }
 
 /// The equivalent for a one-off check, which cannot know which servers are running.
 #[must_use]
-pub fn new_leader() -> StorageFinding {
-    reported(ServiceProblem::LeaderJustElected)
+pub fn new_leader_finding() -> StorageFinding {
+    finding_without_steps(ServiceProblem::LeaderJustElected)
 }
 
 /// Volume servers with less than their minimum free space. SeaweedFS stops writing there too, but checks only once a
 /// minute.
 #[must_use]
-pub fn exhausted(disks_by_server: &BTreeMap<String, Disk>) -> BTreeSet<String> {
+pub fn out_of_space(disks_by_server: &BTreeMap<String, Disk>) -> BTreeSet<String> {
     let full = disks_by_server.iter().filter(|(_, disk)| disk.free < disk.reserve);
     full.map(|(server, _)| server.clone()).collect()
 }
 
 /// Reports the volume servers without disk space for another copy. In `topology`, it clears their free slots and marks
-/// the copies of [`exhausted`] ones as read-only.
+/// the copies of [`out_of_space`] ones as read-only.
 #[must_use]
-pub fn disks(topology: &mut Topology, disks_by_server: &BTreeMap<String, Disk>) -> Option<StorageFinding> {
+pub fn mark_full_disks(topology: &mut Topology, disks_by_server: &BTreeMap<String, Disk>) -> Option<StorageFinding> {
     let volumes = topology.servers.values().flat_map(|server| server.volumes.values());
     let largest = volumes.map(|volume| volume.size).max().unwrap_or_default();
     let full: Vec<_> = disks_by_server
         .iter()
         .filter(|(_, disk)| disk.usable() < largest.max(1))
         .collect();
-    let exhausted = exhausted(disks_by_server);
+    let exhausted = out_of_space(disks_by_server);
     for &(server, _) in &full {
         if let Some(known) = topology.servers.get_mut(server) {
             known.free = 0;
@@ -88,39 +88,42 @@ pub fn disks(topology: &mut Topology, disks_by_server: &BTreeMap<String, Disk>) 
                 .for_each(|copy| copy.read_only |= is_exhausted);
         }
     }
-    (!full.is_empty()).then(|| reported(ServerProblem::DisksFull(full)))
+    (!full.is_empty()).then(|| finding_without_steps(ServerProblem::DisksFull(full)))
 }
 
 /// A failed read from the filers, with its error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FilerReadError {
     /// Object names: the metadata store is unavailable.
-    Names(String),
+    MetadataStore(String),
     /// A file with replication settings.
-    Rules(String),
+    SettingsFile(String),
 }
 
 /// The finding for the filers, which hold all object names. `responsive`: whether each filer that the masters list
 /// responds. `read_error`: a failed read from one that does.
 #[must_use]
-pub fn filers(responsive: &BTreeMap<String, bool>, read_error: Option<&FilerReadError>) -> Option<StorageFinding> {
+pub fn filers_finding(
+    responsive: &BTreeMap<String, bool>,
+    read_error: Option<&FilerReadError>,
+) -> Option<StorageFinding> {
     let silent = responsive.iter().filter(|(_, responds)| !**responds);
     let silent: Vec<&str> = silent.map(|(address, _)| address.as_str()).collect();
     let problem = match read_error {
         _ if responsive.is_empty() => ServiceProblem::NoFiler,
         _ if silent.len() == responsive.len() => ServiceProblem::AllFilersHung(silent),
-        Some(FilerReadError::Names(error)) => ServiceProblem::MetadataStoreUnavailable { error },
-        Some(FilerReadError::Rules(error)) => ServiceProblem::SettingsUnreadable { error },
+        Some(FilerReadError::MetadataStore(error)) => ServiceProblem::MetadataStoreUnavailable { error },
+        Some(FilerReadError::SettingsFile(error)) => ServiceProblem::SettingsUnreadable { error },
         None if silent.is_empty() => return None,
         None => ServiceProblem::SomeFilersHung(silent),
     };
-    Some(reported(problem))
+    Some(finding_without_steps(problem))
 }
 
 /// The finding for the S3 gateways. `responsive`: whether each gateway that the masters list responds. Having none is a
 /// problem only if there were some before.
 #[must_use]
-pub fn gateways(responsive: &BTreeMap<String, bool>, existed_before: bool) -> Option<StorageFinding> {
+pub fn gateways_finding(responsive: &BTreeMap<String, bool>, existed_before: bool) -> Option<StorageFinding> {
     let silent = responsive.iter().filter(|(_, responds)| !**responds);
     let silent: Vec<&str> = silent.map(|(address, _)| address.as_str()).collect();
     let problem = match (responsive.len(), silent.len()) {
@@ -129,7 +132,7 @@ pub fn gateways(responsive: &BTreeMap<String, bool>, existed_before: bool) -> Op
         (all, hung) if all == hung => ServiceProblem::AllGatewaysHung(silent),
         _ => ServiceProblem::SomeGatewaysHung(silent),
     };
-    Some(reported(problem))
+    Some(finding_without_steps(problem))
 }
 
 /// A kind of stateless server, of which any one can do the work of all.
@@ -144,8 +147,8 @@ pub enum FrontendKind {
 /// The finding for a single remaining filer or gateway. The masters forget a dead server, so it is missed only by
 /// comparison with `largest_set`, the largest set that responded at the same time.
 #[must_use]
-pub fn single_frontend(
-    front: FrontendKind,
+pub fn single_frontend_finding(
+    kind: FrontendKind,
     responsive: &BTreeMap<String, bool>,
     largest_set: &BTreeSet<String>,
 ) -> Option<StorageFinding> {
@@ -157,7 +160,7 @@ pub fn single_frontend(
         .filter(|it| *it != left)
         .map(String::as_str)
         .collect();
-    Some(reported(match front {
+    Some(finding_without_steps(match kind {
         FrontendKind::Filers => ServiceProblem::OneFilerLeft { left, gone },
         FrontendKind::Gateways => ServiceProblem::OneGatewayLeft { left, gone },
     }))

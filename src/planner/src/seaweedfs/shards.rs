@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use quorate_model::seaweedfs::{StorageFinding, Topology, VolumeId};
 
-use super::problems::{VolumeProblem, reported};
+use super::problems::{VolumeProblem, finding_without_steps};
 
 /// Of its 14 shards a volume needs any 10.
 const NEEDED: u32 = 10;
@@ -19,29 +19,31 @@ pub(super) fn examine(topology: &Topology) -> Option<StorageFinding> {
     }
     // A volume that is still being encoded also has its ordinary copies.
     volumes.retain(|id, _| topology.volume(*id).is_none());
-    let left = |holders: &[(&String, u32)], lost: Option<&String>| {
+    let remaining_shards = |holders: &[(&String, u32)], lost: Option<&String>| {
         let others = holders.iter().filter(|(address, _)| Some(*address) != lost);
         others.fold(0, |all, (_, shards)| all | shards).count_ones()
     };
     let unreadable: Vec<_> = volumes
         .iter()
-        .filter(|(_, holders)| left(holders, None) < NEEDED)
+        .filter(|(_, holders)| remaining_shards(holders, None) < NEEDED)
         .collect();
     if let Some((example, holders)) = unreadable.first() {
-        return Some(reported(VolumeProblem::TooFewShards {
+        return Some(finding_without_steps(VolumeProblem::TooFewShards {
             volumes: unreadable.len(),
             example: **example,
-            shards: left(holders, None),
+            shards: remaining_shards(holders, None),
             needed: NEEDED,
         }));
     }
     let at_risk = volumes.iter().filter_map(|(id, holders)| {
-        let (lost, _) = holders.iter().find(|(lost, _)| left(holders, Some(lost)) < NEEDED)?;
+        let (lost, _) = holders
+            .iter()
+            .find(|(lost, _)| remaining_shards(holders, Some(lost)) < NEEDED)?;
         Some((id, lost))
     });
     let at_risk: Vec<_> = at_risk.collect();
     let (example, lost) = at_risk.first()?;
-    Some(reported(VolumeProblem::ShardsDependOnServer {
+    Some(finding_without_steps(VolumeProblem::ShardsDependOnServer {
         volumes: at_risk.len(),
         example: **example,
         server: lost,

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::seaweedfs::{Topology, VolumeId};
 
-use super::policy::has_room;
+use super::policy::can_place_volume;
 
 /// The volumes to fence, each with a server that has it. `silent` are unreachable servers, and `repaired` are volumes
 /// whose copies have moved recently.
@@ -18,14 +18,14 @@ use super::policy::has_room;
 /// If that would leave a bucket unwritable, its repaired volumes stay open, and if necessary the others too: slow
 /// writes are better than none.
 #[must_use]
-pub fn withheld(
+pub fn volumes_to_fence(
     topology: &Topology,
     silent: &BTreeSet<String>,
     repaired: &BTreeSet<VolumeId>,
 ) -> BTreeMap<VolumeId, String> {
-    let mut withheld = fence_where_writable(topology, silent, &BTreeSet::new());
-    withheld.extend(fence_where_writable(topology, silent, repaired));
-    withheld
+    let mut volumes_to_fence = fence_where_writable(topology, silent, &BTreeSet::new());
+    volumes_to_fence.extend(fence_where_writable(topology, silent, repaired));
+    volumes_to_fence
 }
 
 /// Whether at most half of the servers are silent. If more are, the supervisors' own network is the likelier cause.
@@ -42,23 +42,24 @@ fn fence_where_writable(
     if silent.is_empty() && repaired.is_empty() {
         return BTreeMap::new();
     }
-    let few = is_minority(topology, silent);
-    let is_silent = |server: &String| few && silent.contains(server);
-    let held = |id: VolumeId| {
+    let is_minority_silent = is_minority(topology, silent);
+    let is_silent = |server: &String| is_minority_silent && silent.contains(server);
+    let copy_to_fence = |id: VolumeId| {
         let mut copies = topology.copies(id);
         copies.find(|(server, _, _)| is_silent(server) || repaired.contains(&id))
     };
-    let (mut writable_buckets, mut room, mut candidates) = (BTreeSet::new(), BTreeMap::new(), Vec::new());
+    let (mut writable_buckets, mut can_grow_by_placement, mut candidates) =
+        (BTreeSet::new(), BTreeMap::new(), Vec::new());
     for id in topology.volumes() {
         let Some(volume) = topology.volume(id) else { continue };
-        let can_grow = *room
+        let can_grow = *can_grow_by_placement
             .entry(volume.placement)
-            .or_insert_with(|| has_room(topology, volume.placement, |it| !is_silent(it)));
-        let held = held(id);
-        if can_grow || held.is_none() && topology.takes_writes(id) {
+            .or_insert_with(|| can_place_volume(topology, volume.placement, |it| !is_silent(it)));
+        let copy_to_fence = copy_to_fence(id);
+        if can_grow || copy_to_fence.is_none() && topology.takes_writes(id) {
             writable_buckets.insert(&volume.collection);
         }
-        candidates.extend(held.map(|(server, _, copy)| (id, server, &copy.collection)));
+        candidates.extend(copy_to_fence.map(|(server, _, copy)| (id, server, &copy.collection)));
     }
     candidates.retain(|(_, _, collection)| writable_buckets.contains(collection));
     candidates
@@ -70,12 +71,13 @@ fn fence_where_writable(
 /// The volumes whose read-only mark is to be lifted, out of those that may be `marked`. A volume with a read-only copy
 /// keeps its mark, or the masters would assign writes to it.
 #[must_use]
-pub fn released(
+pub fn volumes_to_unfence(
     topology: &Topology,
     marked: &BTreeSet<VolumeId>,
-    withheld: &BTreeMap<VolumeId, String>,
+    volumes_to_fence: &BTreeMap<VolumeId, String>,
 ) -> BTreeSet<VolumeId> {
-    let is_free =
-        |id: &&VolumeId| !withheld.contains_key(id) && topology.copies(**id).all(|(_, _, copy)| !copy.read_only);
-    marked.iter().filter(is_free).copied().collect()
+    let can_unfence = |id: &&VolumeId| {
+        !volumes_to_fence.contains_key(id) && topology.copies(**id).all(|(_, _, copy)| !copy.read_only)
+    };
+    marked.iter().filter(can_unfence).copied().collect()
 }

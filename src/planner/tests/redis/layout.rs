@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use quorate_model::redis::{NodeId, Observation, Role, SLOTS, SlotMigration, SlotSet, Step};
 use quorate_planner::redis::{
-    SlotSelection, find, follow, plan_join, plan_removal, rebalance, replaced_by, reshard, resume, vacate,
+    SlotSelection, find_node, plan_join, plan_removal, plan_replication, rebalance, replaced_by, reshard,
+    resume_reshard, vacate,
 };
 
 use super::scene::{Scene, address, id};
@@ -114,7 +115,7 @@ fn who_takes_over_from_the_receiver_gets_the_rest() {
     let mut scene = Scene::whole();
     let before = scene.observations.clone();
     let begun = reshard(&before, &id(1), &SlotSelection::Number(10, vec![id(2)])).unwrap();
-    assert_eq!(resume(&before, Some(0), &begun).unwrap(), begun);
+    assert_eq!(resume_reshard(&before, Some(0), &begun).unwrap(), begun);
     assert_eq!(replaced_by(&[id(4)], &before), None);
     scene.follows(1, 4);
     scene.each(|view| {
@@ -123,7 +124,7 @@ fn who_takes_over_from_the_receiver_gets_the_rest() {
         (next.slots, next.role) = (slots, Role::Master);
     });
     assert_eq!(replaced_by(&[id(4)], &scene.observations), Some(id(4)));
-    let rest = resume(&scene.observations, Some(0), &begun).unwrap();
+    let rest = resume_reshard(&scene.observations, Some(0), &begun).unwrap();
     assert_eq!((&rest[0].to, &rest[0].slots), (&id(4), &begun[0].slots));
 }
 
@@ -131,7 +132,7 @@ fn who_takes_over_from_the_receiver_gets_the_rest() {
 fn the_master_that_an_empty_receiver_follows_now_gets_nothing() {
     let before = with_an_empty_master().observations;
     let begun = reshard(&before, &id(4), &SlotSelection::Number(10, vec![id(2)])).unwrap();
-    let refusal = resume(&Scene::whole().observations, None, &begun)
+    let refusal = resume_reshard(&Scene::whole().observations, None, &begun)
         .unwrap_err()
         .to_string();
     assert!(refusal.contains("is not a master"), "{refusal}");
@@ -150,10 +151,10 @@ fn nothing_moves_while_a_master_is_dead() {
 #[test]
 fn nodes_are_found_by_address_and_by_the_beginning_of_their_name() {
     let scene = Scene::whole();
-    assert_eq!(find(&scene.observations, &address(2)), Ok(id(2)));
-    assert_eq!(find(&scene.observations, "00000003"), Ok(id(3)));
+    assert_eq!(find_node(&scene.observations, &address(2)), Ok(id(2)));
+    assert_eq!(find_node(&scene.observations, "00000003"), Ok(id(3)));
     for name in ["0000", "", "10.9.9.9:1"] {
-        assert!(find(&scene.observations, name).is_err(), "{name}");
+        assert!(find_node(&scene.observations, name).is_err(), "{name}");
     }
 }
 
@@ -187,10 +188,10 @@ fn an_empty_server_is_invited_and_follows_who_needs_it_most() {
     );
     // Master 2 has lost its replica.
     scene.observations.insert(address(5), Observation::ConnectionRefused);
-    let step = follow(&scene.observations, &id(7), None).unwrap();
+    let step = plan_replication(&scene.observations, &id(7), None).unwrap();
     assert_eq!(step.to_string(), format!("{} follows {}", id(7), id(2)));
     assert!(
-        follow(&scene.observations, &id(7), Some(&id(4))).is_err(),
+        plan_replication(&scene.observations, &id(7), Some(&id(4))).is_err(),
         "a replica cannot be followed"
     );
 }

@@ -1,7 +1,7 @@
 //! Where data could be lost: the policies, rival claims, and the write fence.
 
 use quorate_model::redis::{Failing, Nodes, Observation, Policy, Role, SlotSet};
-use quorate_planner::redis::{examine_declared, is_given_away, may_write_alone, successor_of};
+use quorate_planner::redis::{examine_declared, is_shard_reassigned, may_write_alone, successor_of};
 
 use super::scene::{Scene, address, id};
 use super::{codes, steps};
@@ -113,7 +113,7 @@ fn a_claim_counts_before_most_have_heard_of_it() {
         claims(&mut scene, heir, slots);
         scene.observations
     };
-    assert!(is_given_away(&known(1), &after(2, "0-10922")));
+    assert!(is_shard_reassigned(&known(1), &after(2, "0-10922")));
     assert_eq!(successor_of(&known(1)[&id(1)], &after(4, "0-5460")), Some(id(4)));
 }
 
@@ -126,7 +126,7 @@ fn a_claim_counts_while_its_master_does_not_answer() {
     scene.others_report(2, |line| {
         (line.slots, line.config_epoch) = ("0-10922".parse().unwrap(), 9);
     });
-    assert!(is_given_away(&known(1), &scene.observations));
+    assert!(is_shard_reassigned(&known(1), &scene.observations));
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn data_is_put_aside_only_if_another_shard_has_all_its_slots() {
         if is_claimed {
             claims(&mut scene, heir, slots);
         }
-        [1, 4].map(|nth| is_given_away(&known(nth), &scene.observations))
+        [1, 4].map(|nth| is_shard_reassigned(&known(nth), &scene.observations))
     };
     assert_eq!(after(2, "0-10922", true), [true, true]);
     assert_eq!(after(2, "0-10922", false), [false, false], "hearsay");

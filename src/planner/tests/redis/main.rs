@@ -19,7 +19,9 @@ use quorate_model::Moment;
 use quorate_model::redis::{
     Failing, Observation, PendingRepairs, Policy, Repair, RepairVote, Role, SlotSet, Step, Winner,
 };
-use quorate_planner::redis::{FrozenAction, Gate, Grace, frozen_action, gate, successor, vanished_masters};
+use quorate_planner::redis::{
+    FrozenAction, Grace, StartDecision, decide_start, frozen_action, successor, vanished_masters,
+};
 
 use scene::{Scene, id};
 
@@ -406,9 +408,17 @@ fn nobody_mends_what_only_one_supervisor_sees() {
         steps,
     };
     let same = opinion(found.steps().cloned().collect());
-    assert!(!quorate_planner::redis::agree(finding, &[], 1));
-    assert!(!quorate_planner::redis::agree(finding, &[opinion(Vec::new())], 1));
-    assert!(quorate_planner::redis::agree(finding, &[opinion(Vec::new()), same], 1));
+    assert!(!quorate_planner::redis::has_enough_votes(finding, &[], 1));
+    assert!(!quorate_planner::redis::has_enough_votes(
+        finding,
+        &[opinion(Vec::new())],
+        1
+    ));
+    assert!(quorate_planner::redis::has_enough_votes(
+        finding,
+        &[opinion(Vec::new()), same],
+        1
+    ));
 }
 
 /// As a server is after its first start.
@@ -505,7 +515,10 @@ fn a_master_that_starts_again_lets_its_replica_lead_first() {
         from: id(1),
     };
     for data in [true, false] {
-        assert_eq!(gate(&id(1), data, &scene.observations), Gate::After(step.clone()));
+        assert_eq!(
+            decide_start(&id(1), data, &scene.observations),
+            StartDecision::StartAfter(step.clone())
+        );
     }
     let mut replaced = without(1);
     replaced.each(|view| {
@@ -513,7 +526,10 @@ fn a_master_that_starts_again_lets_its_replica_lead_first() {
         let new = view.nodes.get_mut(&id(4)).unwrap();
         (new.role, new.slots, new.config_epoch) = (Role::Master, slots, 9);
     });
-    assert!(matches!(gate(&id(1), false, &replaced.observations), Gate::Open { .. }));
+    assert!(matches!(
+        decide_start(&id(1), false, &replaced.observations),
+        StartDecision::Start { .. }
+    ));
 }
 
 #[test]
@@ -522,19 +538,34 @@ fn a_master_without_data_never_starts_before_those_who_may_have_it() {
     scene
         .observations
         .insert(scene::address(4), Observation::ConnectionRefused);
-    assert!(matches!(gate(&id(1), false, &scene.observations), Gate::Closed { .. }));
-    assert!(matches!(gate(&id(1), true, &scene.observations), Gate::Open { .. }));
+    assert!(matches!(
+        decide_start(&id(1), false, &scene.observations),
+        StartDecision::Wait { .. }
+    ));
+    assert!(matches!(
+        decide_start(&id(1), true, &scene.observations),
+        StartDecision::Start { .. }
+    ));
     let nobody = scene
         .observations
         .keys()
         .map(|address| (address.clone(), Observation::ConnectionRefused))
         .collect();
-    assert!(matches!(gate(&id(1), false, &nobody), Gate::Closed { .. }));
-    assert!(matches!(gate(&id(1), true, &nobody), Gate::Open { .. }));
+    assert!(matches!(
+        decide_start(&id(1), false, &nobody),
+        StartDecision::Wait { .. }
+    ));
+    assert!(matches!(
+        decide_start(&id(1), true, &nobody),
+        StartDecision::Start { .. }
+    ));
     // Nothing was ever written.
     let mut empty = without(1);
     empty.view(4, |view| (view.keys, view.replication.offset) = (0, 0));
-    assert!(matches!(gate(&id(1), false, &empty.observations), Gate::Open { .. }));
+    assert!(matches!(
+        decide_start(&id(1), false, &empty.observations),
+        StartDecision::Start { .. }
+    ));
 }
 
 /// A hung replica requests no synchronization until it resumes.
@@ -551,7 +582,10 @@ fn a_new_server_at_a_masters_address_is_told_whose_data_it_would_delete() {
         assert_eq!(vanished_masters(&at, &scene.observations), BTreeSet::from([id(1)]));
         scene.observations.insert(scene::address(4), Observation::Unresponsive);
         assert_eq!(vanished_masters(&at, &scene.observations), BTreeSet::from([id(1)]));
-        assert!(matches!(gate(&id(1), false, &scene.observations), Gate::Closed { .. }));
+        assert!(matches!(
+            decide_start(&id(1), false, &scene.observations),
+            StartDecision::Wait { .. }
+        ));
     }
     // The replica hung before it could announce its master.
     let mut scene = Scene::whole();
@@ -560,7 +594,10 @@ fn a_new_server_at_a_masters_address_is_told_whose_data_it_would_delete() {
         scene.view(who, |view| view.nodes.get_mut(&id(4)).unwrap().role = Role::Master);
     }
     scene.observations.insert(scene::address(4), Observation::Unresponsive);
-    assert!(matches!(gate(&id(1), false, &scene.observations), Gate::Closed { .. }));
+    assert!(matches!(
+        decide_start(&id(1), false, &scene.observations),
+        StartDecision::Wait { .. }
+    ));
     // A master that is down at another address does not delay this server.
     assert_eq!(vanished_masters(&at, &without(2).observations), BTreeSet::new());
 }

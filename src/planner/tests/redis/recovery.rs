@@ -6,12 +6,12 @@ use quorate_planner::redis::{AofExtent, RestartGrace, examine};
 
 use crate::scene::{Scene, address, id};
 
-fn extent(seen: u64, covered: u64) -> AofExtent {
+fn extent(observed_offset: u64, covered_offset: u64) -> AofExtent {
     AofExtent {
         replication_id: "history 0".to_owned(),
-        seen,
-        covered,
-        has_unobserved: covered > seen,
+        observed_offset,
+        covered_offset,
+        has_unobserved: covered_offset > observed_offset,
     }
 }
 

@@ -180,7 +180,7 @@ fn one_that_lacks_what_was_agreed_leads_if_nobody_else_is_left() {
     scene.receive(revoked("m1", 3, "0-1-90"));
     scene.pass(12_000);
     scene.refresh_except(&["m2", "m3"]);
-    assert_eq!(ask(&scene, "m3").map(|loss| loss.leader), Ok(node("m1")));
+    assert_eq!(ask(&scene, "m3").map(|loss| loss.next_primary), Ok(node("m1")));
     give_up(&mut scene, "m3");
     give_up(&mut scene, "m2");
     assert_eq!(scene.step().elects(), Some(&node("m1")));

@@ -4,8 +4,8 @@ use quorate_model::UnixMillis;
 use quorate_model::cluster::Engine as _;
 use quorate_model::seaweedfs::{Change, Damage, Disk, RuleChanges, Seaweedfs, State};
 use quorate_planner::seaweedfs::{
-    DELTA_BYTES_MAX, History, Limits, Restrictions, Situation, Violation, VolumeFacts, VolumeInventory, Wait, audit,
-    audit_rules, deltas, drain_steps, plan,
+    DELTA_BYTES_MAX, PlanInput, PlannerState, RepairLimits, Restrictions, Violation, VolumeFacts, VolumeInventory,
+    WaitReason, audit, audit_rules, deltas, drain_steps, plan,
 };
 
 use super::*;
@@ -28,12 +28,12 @@ impl Inputs {
         }
     }
 
-    fn situation(&self) -> Situation<'_> {
-        Situation {
+    fn situation(&self) -> PlanInput<'_> {
+        PlanInput {
             topology: &self.topology,
             disks: &self.disks,
             policies: &self.policies,
-            limits: Limits::new(0, 0),
+            limits: RepairLimits::new(0, 0),
             restrictions: &self.restrictions,
             running: &self.running,
             unverified: &self.unverified,
@@ -89,7 +89,7 @@ fn the_audit_refuses_each_kind_of_unsafe_step() {
         (copy(1, "1", "2"), Some(Violation::Overwrite)),
         (replace, Some(Violation::Overwrite)),
         (copy(1, "4", "3"), Some(Violation::StaleTopology)),
-        (copy(1, "1", "4"), Some(Violation::ClosedTarget)),
+        (copy(1, "1", "4"), Some(Violation::UnavailableTarget)),
         (copy(1, "1", "5"), Some(Violation::DiskSpace)),
         (copy(2, "1", "3"), Some(Violation::TornSource)),
         (unmount(1), Some(Violation::TooFewCopies)),
@@ -120,7 +120,7 @@ proptest! {
         }
         inputs.restrictions = Restrictions { draining: ["2".to_owned()].into(), maintenance: ["4".to_owned()].into() };
         inputs.disks.insert("3".to_owned(), Disk::new(6500, 10_000, 50));
-        let due = plan(&mut History::default(), &inputs.situation()).due;
+        let due = plan(&mut PlannerState::default(), &inputs.situation()).due;
         prop_assert_eq!(audit(&inputs.situation(), &due), BTreeMap::new());
     }
 }
@@ -131,9 +131,9 @@ fn planned_and_running_copies_together_stay_above_the_minimum_free_space() {
     (1..=3).for_each(|id| put(&mut inputs.topology, id, 10, &["1"]));
     inputs.disks.insert("2".to_owned(), Disk::new(4500, 10_000, 20));
     inputs.running.insert(3, copy(3, "1", "2"));
-    let plan = plan(&mut History::default(), &inputs.situation());
+    let plan = plan(&mut PlannerState::default(), &inputs.situation());
     assert_eq!(plan.due, [(copy(1, "1", "2"), 0)]);
-    assert_eq!(plan.waiting, [(copy(2, "1", "2"), Wait::Space, None)]);
+    assert_eq!(plan.waiting, [(copy(2, "1", "2"), WaitReason::Space, None)]);
 }
 
 #[test]

@@ -1,7 +1,9 @@
 //! The default policy, and the rules in `filer.conf` that override a policy.
 
 use quorate_model::seaweedfs::{DefaultPolicy, FilerConfig, PathRule, PolicyFile, RuleChanges};
-use quorate_planner::seaweedfs::{RuleAdjustment, audit_rules, default_rule, in_force, policy_gaps, rule_changes};
+use quorate_planner::seaweedfs::{
+    RuleAdjustment, audit_rules, default_rule, effective_policies, policy_gaps, rule_changes,
+};
 
 use super::*;
 
@@ -27,7 +29,7 @@ fn default_policy(config: &FilerConfig, minimum: Option<usize>) -> Policies {
         minimum,
         ..DefaultPolicy::default()
     });
-    in_force(
+    effective_policies(
         &PolicyFile {
             default,
             ..PolicyFile::default()
@@ -68,13 +70,13 @@ fn it_targets_the_configured_replication_and_keeps_two_copies_without_consent() 
 fn the_root_rule_goes_down_at_once_and_away_when_the_servers_are_stable() {
     let mut config = config(2, &[]);
     let (policies, three, two) = (default_policy(&config, None), servers(&[1; 3], 5), servers(&[1; 2], 5));
-    assert!(changes(&three, &policies, &config, RuleAdjustment::Fully).is_empty());
-    assert!(changes(&two, &policies, &config, RuleAdjustment::Edits).is_empty());
-    config.default_rule = changes(&two, &policies, &config, RuleAdjustment::Down).set["/"];
+    assert!(changes(&three, &policies, &config, RuleAdjustment::AllowRaising).is_empty());
+    assert!(changes(&two, &policies, &config, RuleAdjustment::EditsOnly).is_empty());
+    config.default_rule = changes(&two, &policies, &config, RuleAdjustment::AllowLowering).set["/"];
     assert_eq!(config.default_rule, Some(Placement::from_number(1)));
-    assert!(changes(&three, &policies, &config, RuleAdjustment::Down).is_empty());
+    assert!(changes(&three, &policies, &config, RuleAdjustment::AllowLowering).is_empty());
     assert_eq!(
-        changes(&three, &policies, &config, RuleAdjustment::Fully).set["/"],
+        changes(&three, &policies, &config, RuleAdjustment::AllowRaising).set["/"],
         None
     );
 }
@@ -90,7 +92,7 @@ fn a_lack_of_free_slots_does_not_lower_buckets_that_are_writable() {
                 &topology,
                 &default_policy(&config, None),
                 &config,
-                RuleAdjustment::Fully
+                RuleAdjustment::AllowRaising
             )
             .is_empty()
         );
@@ -125,7 +127,7 @@ fn lifecycle_rules_inherit_and_other_overrides_are_findings() {
         own: policy(4, 2).own,
         ..default_policy(&config, None)
     };
-    let inherit = changes(&servers(&[1; 4], 5), &policies, &config, RuleAdjustment::Down).inherit;
+    let inherit = changes(&servers(&[1; 4], 5), &policies, &config, RuleAdjustment::AllowLowering).inherit;
     assert_eq!(Vec::from_iter(inherit), ["/buckets/b/tmp/", "/buckets/c/"]);
     let gaps = policy_gaps(&policies, &config);
     assert_eq!(

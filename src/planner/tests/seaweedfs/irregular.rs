@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_planner::seaweedfs::{Grace, duration, growth};
+use quorate_planner::seaweedfs::{GraceTimers, duration, plan_growth};
 
 use super::*;
 
@@ -23,7 +23,7 @@ fn two_buckets_volumes_of_one_number_are_neither_mixed_nor_put_aside_nor_copied(
         );
         assert_eq!(steps(&topology), [""; 0]);
         let (mut compared, later) = (AntiEntropyState::default(), Moment::ZERO.after(Duration::from_hours(2)));
-        assert_eq!(compared.due(&topology, Moment::ZERO), []);
+        assert_eq!(compared.required_comparisons(&topology, Moment::ZERO), []);
         assert_eq!(compared.routine_comparisons(&topology, later), []);
     }
 }
@@ -83,14 +83,14 @@ fn of_two_copies_in_one_rack_one_goes_after_a_third_is_there() {
 /// Returns a function that records a poll at a given second, and returns the volumes whose one-minute grace period has
 /// ended.
 fn poller() -> impl FnMut(&Topology, u64) -> Vec<VolumeId> {
-    let (mut grace, length) = (Grace::default(), Duration::from_secs(60));
+    let (mut grace, length) = (GraceTimers::default(), Duration::from_secs(60));
     move |topology, seconds| {
         let found = look(topology, &Policies::new());
         let now = Moment::ZERO.after(Duration::from_secs(seconds));
         grace.record(&found, topology, now);
         let steps = found.findings.iter().flat_map(|trouble| &trouble.steps);
         steps
-            .filter(|step| grace.left(step, length, now).is_zero())
+            .filter(|step| grace.remaining(step, length, now).is_zero())
             .map(Step::volume)
             .collect()
     }
@@ -171,11 +171,11 @@ fn a_bucket_gets_a_volume_for_each_loss_while_slots_for_repairs_stay_free() {
     put(&mut topology, 1, 10, &["1", "2"]);
     put(&mut topology, 2, 10, &["1", "3"]);
     put(&mut topology, 3, 10, &["2", "3"]);
-    assert_eq!(growth(&topology, &Policies::new()), None);
+    assert_eq!(plan_growth(&topology, &Policies::new()), None);
     copy(&mut topology, 3, "2").size = topology.size_limit;
-    assert_eq!(growth(&topology, &Policies::new()).unwrap().without, "1");
+    assert_eq!(plan_growth(&topology, &Policies::new()).unwrap().without, "1");
     topology.servers.values_mut().for_each(|server| server.free = 1);
-    assert_eq!(growth(&topology, &Policies::new()), None);
+    assert_eq!(plan_growth(&topology, &Policies::new()), None);
 }
 
 /// A supervisor that had not made the new copy took the old pair for whole, and what was written meanwhile stayed on one server.
@@ -185,7 +185,7 @@ fn an_old_copy_that_returns_is_compared_by_any_supervisor() {
     let mut due = |holders: &[&str]| {
         let mut topology = servers(&[1, 2, 3], 5);
         put(&mut topology, 1, 10, holders);
-        compared.due(&topology, Moment::ZERO).len()
+        compared.required_comparisons(&topology, Moment::ZERO).len()
     };
     assert_eq!([due(&["1", "2"]), due(&["2", "3"]), due(&["1", "2"])], [0, 1, 1]);
 }

@@ -18,7 +18,9 @@ use quorate_model::seaweedfs::{
     VolumeMap, VolumeServer,
 };
 use quorate_model::{Moment, Severity};
-use quorate_planner::seaweedfs::{AntiEntropyState, FilerReadError, examine, filers, gateways, rules, withheld};
+use quorate_planner::seaweedfs::{
+    AntiEntropyState, FilerReadError, examine, filers_finding, gateways_finding, rules, volumes_to_fence,
+};
 
 /// Servers `1` to `racks.len()`, each in the rack of that number.
 fn servers(racks: &[u8], free: u64) -> Topology {
@@ -150,7 +152,7 @@ fn a_loss_that_would_stop_writes_is_told_before() {
 fn filers_that_hang_are_told_and_without_any_there_is_no_s3() {
     let found = |answer: &[(&str, bool)], unread: Option<FilerReadError>| {
         let answer = answer.iter().map(|(name, answers)| ((*name).to_owned(), *answers));
-        filers(&answer.collect(), unread.as_ref()).map(|trouble| (trouble.code.to_string(), trouble.severity))
+        filers_finding(&answer.collect(), unread.as_ref()).map(|trouble| (trouble.code.to_string(), trouble.severity))
     };
     assert_eq!(found(&[("f1", true), ("f2", true)], None), None);
     assert_eq!(found(&[], None), Some(("filers.none".to_owned(), Severity::Critical)));
@@ -158,7 +160,7 @@ fn filers_that_hang_are_told_and_without_any_there_is_no_s3() {
         found(&[("f1", true), ("f2", false)], None),
         Some(("filers.hang".to_owned(), Severity::Warning))
     );
-    let names = || Some(FilerReadError::Names("no database".to_owned()));
+    let names = || Some(FilerReadError::MetadataStore("no database".to_owned()));
     assert_eq!(
         found(&[("f1", false)], names()),
         Some(("filers.hang".to_owned(), Severity::Critical))
@@ -173,7 +175,7 @@ fn filers_that_hang_are_told_and_without_any_there_is_no_s3() {
 fn gateways_that_hang_or_are_gone_are_told() {
     let found = |answer: &[(&str, bool)], were| {
         let answer = answer.iter().map(|(name, answers)| ((*name).to_owned(), *answers));
-        gateways(&answer.collect(), were).map(|trouble| (trouble.code.to_string(), trouble.severity))
+        gateways_finding(&answer.collect(), were).map(|trouble| (trouble.code.to_string(), trouble.severity))
     };
     assert_eq!(found(&[], false), None, "there are clusters without S3");
     assert_eq!(found(&[], true), Some(("gateways.none".to_owned(), Severity::Critical)));
@@ -265,7 +267,7 @@ fn what_was_written_with_fewer_copies_is_completed_when_servers_are_back() {
 
 fn held(topology: &Topology, silent: &[&str], repaired: &[VolumeId]) -> Vec<VolumeId> {
     let silent: BTreeSet<String> = silent.iter().map(ToString::to_string).collect();
-    let held = withheld(topology, &silent, &repaired.iter().copied().collect());
+    let held = volumes_to_fence(topology, &silent, &repaired.iter().copied().collect());
     held.into_keys().collect()
 }
 

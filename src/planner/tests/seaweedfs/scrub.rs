@@ -1,6 +1,6 @@
 //! Which copies are read before all others.
 
-use quorate_planner::seaweedfs::{Depth, Scrub};
+use quorate_planner::seaweedfs::{CheckDepth, ScrubState};
 
 use super::*;
 
@@ -9,9 +9,9 @@ fn copies_that_stay_when_another_is_put_aside_are_read_first_and_once() {
     let mut topology = servers(&[1, 2, 3], 5);
     put(&mut topology, 1, 10, &["1", "2", "3"]);
     put(&mut topology, 2, 10, &["1", "2"]);
-    let mut scrub = Scrub::default();
-    let read = |scrub: &mut Scrub| {
-        let due = scrub.due(&topology, Depth::Objects, Moment::ZERO);
+    let mut scrub = ScrubState::default();
+    let read = |scrub: &mut ScrubState| {
+        let due = scrub.due(&topology, CheckDepth::Objects, Moment::ZERO);
         let urgent = due.iter().filter(|check| check.is_urgent);
         let urgent: Vec<_> = urgent
             .map(|check| format!("{} at {}", check.volume, check.at))
@@ -27,9 +27,9 @@ fn copies_that_stay_when_another_is_put_aside_are_read_first_and_once() {
         protected: Vec::new(),
     };
     assert!(read(&mut scrub).is_empty());
-    scrub.repaired(&put_aside(&[]));
+    scrub.record_repair(&put_aside(&[]));
     assert!(read(&mut scrub).is_empty());
-    scrub.repaired(&put_aside(&["2"]));
+    scrub.record_repair(&put_aside(&["2"]));
     assert_eq!(read(&mut scrub), ["1 at 1", "1 at 3"]);
-    assert!(scrub.due(&topology, Depth::Objects, Moment::ZERO).is_empty());
+    assert!(scrub.due(&topology, CheckDepth::Objects, Moment::ZERO).is_empty());
 }

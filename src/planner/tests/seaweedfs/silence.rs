@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_model::RepairVote;
 use quorate_model::seaweedfs::{Disk, Fence};
-use quorate_planner::seaweedfs::{HangDetector, disks, exhausted, released};
+use quorate_planner::seaweedfs::{HangDetector, mark_full_disks, out_of_space, volumes_to_unfence};
 
 use super::*;
 
@@ -35,22 +35,27 @@ fn a_fence_needs_two_pings_the_masters_and_another_supervisor() {
         BTreeSet::from(["1".to_owned()]),
         BTreeSet::new(),
     );
-    let fenced = |silence: &HangDetector| silence.withheld(&cluster(), at(1)).into_keys().collect::<Vec<_>>();
+    let fenced = |silence: &HangDetector| {
+        silence
+            .volumes_to_fence(&cluster(), at(1))
+            .into_keys()
+            .collect::<Vec<_>>()
+    };
     assert!(silence.suspects().is_empty());
-    silence.pinged(first.clone(), &nobody, at(0));
+    silence.record_pings(first.clone(), &nobody, at(0));
     assert_eq!(silence.suspects(), ["1"]);
-    silence.pinged(first.clone(), &nobody, at(0));
-    assert!(silence.agree(&misses("1"), 1).is_empty(), "the masters reach it");
-    silence.pinged(first.clone(), &first, at(0));
-    assert!(silence.agree(&[], 1).is_empty() && silence.agree(&misses("2"), 1).is_empty());
+    silence.record_pings(first.clone(), &nobody, at(0));
+    assert!(silence.count_votes(&misses("1"), 1).is_empty(), "the masters reach it");
+    silence.record_pings(first.clone(), &first, at(0));
+    assert!(silence.count_votes(&[], 1).is_empty() && silence.count_votes(&misses("2"), 1).is_empty());
     assert!(fenced(&silence).is_empty());
-    assert_eq!(silence.agree(&misses("1"), 1), ["1"]);
+    assert_eq!(silence.count_votes(&misses("1"), 1), ["1"]);
     // The other supervisor may die now.
-    silence.pinged(first.clone(), &nobody, at(1));
-    assert!(silence.agree(&[], 1).is_empty());
+    silence.record_pings(first.clone(), &nobody, at(1));
+    assert!(silence.count_votes(&[], 1).is_empty());
     assert_eq!(fenced(&silence), [1]);
     assert_eq!((silence.lost(at(1)), silence.lost(at(2))), (nobody.clone(), first));
-    silence.pinged(nobody.clone(), &nobody, at(3));
+    silence.record_pings(nobody.clone(), &nobody, at(3));
     assert!(fenced(&silence).is_empty() && silence.lost(at(3)).is_empty());
 }
 
@@ -64,7 +69,7 @@ fn a_repaired_volume_is_released_after_ten_minutes() {
         size: 1,
     };
     silence.step_attempted(&copy, at(0));
-    let released = |seconds| released(&topology, &marked, &silence.withheld(&topology, at(seconds)));
+    let released = |seconds| volumes_to_unfence(&topology, &marked, &silence.volumes_to_fence(&topology, at(seconds)));
     assert!(released(600).is_empty());
     assert_eq!(released(611), marked);
 }
@@ -77,9 +82,15 @@ fn a_server_with_a_full_disk_is_fenced_and_rules_do_without_it() {
         ("2".to_owned(), Disk::new(15 << 20, 1 << 30, 1)),
     ]);
     let (mut silence, mut topology) = (HangDetector::default(), cluster());
-    silence.measured(exhausted(&room));
-    assert_eq!(silence.withheld(&topology, at(0)).into_keys().collect::<Vec<_>>(), [1]);
-    assert!(disks(&mut topology, &room).is_some());
+    silence.set_exhausted(out_of_space(&room));
+    assert_eq!(
+        silence
+            .volumes_to_fence(&topology, at(0))
+            .into_keys()
+            .collect::<Vec<_>>(),
+        [1]
+    );
+    assert!(mark_full_disks(&mut topology, &room).is_some());
     assert!(!topology.takes_writes(1) && topology.takes_writes(2));
 }
 
@@ -93,16 +104,16 @@ fn is_withheld_after(silent_s: u64, then: &[&str]) -> bool {
     };
     let (mut silence, first) = (HangDetector::default(), BTreeSet::from(["1".to_owned()]));
     silence.observe(&held_by(&["1", "2"]), second(0));
-    silence.pinged(first.clone(), &first, second(0));
-    silence.pinged(first.clone(), &first, second(silent_s));
-    silence.pinged(BTreeSet::new(), &BTreeSet::new(), second(9));
+    silence.record_pings(first.clone(), &first, second(0));
+    silence.record_pings(first.clone(), &first, second(silent_s));
+    silence.record_pings(BTreeSet::new(), &BTreeSet::new(), second(9));
     silence.observe(&held_by(&["2"]), second(9));
     // An election of the masters.
     silence.observe(&held_by(&[]), second(20));
     silence.observe(&held_by(then), second(1000));
     silence.observe(&held_by(then), second(1500));
-    assert!(silence.withheld(&held_by(then), second(1700)).is_empty());
-    silence.withheld(&held_by(then), second(1600)).contains_key(&1)
+    assert!(silence.volumes_to_fence(&held_by(then), second(1700)).is_empty());
+    silence.volumes_to_fence(&held_by(then), second(1600)).contains_key(&1)
 }
 
 #[test]
@@ -115,8 +126,8 @@ fn a_volume_is_withheld_after_a_hang_or_anybodys_repair_but_not_after_a_restart(
 /// Server 1 is fenced at second 0.
 fn fenced() -> HangDetector {
     let (mut silence, first) = (HangDetector::default(), BTreeSet::from(["1".to_owned()]));
-    silence.pinged(first.clone(), &first, at(0));
-    silence.agree(&misses("1"), 1);
+    silence.record_pings(first.clone(), &first, at(0));
+    silence.count_votes(&misses("1"), 1);
     silence
 }
 

@@ -20,7 +20,7 @@ use quorate_model::cluster::{Note, RecordChange};
 use quorate_model::redis::{
     AgentOrder, AgentReport, Change, HealthReport, Map, Members, NodeId, Observations, Redis, Step, name_of,
 };
-use quorate_planner::redis::{PollHistory, assess, await_creation, find, switchover_target};
+use quorate_planner::redis::{PollHistory, assess, await_creation, find_node, switchover_target};
 
 use self::jobs::Jobs;
 use self::journal::{Journal, has_room, report_outage};
@@ -147,7 +147,7 @@ impl Controller for RedisController {
             name: node.to_owned(),
         };
         let latest = self.latest.as_ref().ok_or_else(unknown)?;
-        let id = (find(&latest.observations, node).ok())
+        let id = (find_node(&latest.observations, node).ok())
             .or_else(|| {
                 latest
                     .members

@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 use quorate_api::chain;
 use quorate_model::seaweedfs::{Damage, Topology};
 use quorate_model::{Finding, FindingCode, Severity};
-use quorate_planner::seaweedfs::{Check, Depth};
+use quorate_planner::seaweedfs::{Check, CheckDepth};
 use quorate_seaweedfs::{Client, Error};
 
 pub(super) async fn run_checks(
@@ -23,8 +23,8 @@ pub(super) async fn run_checks(
             }
             starting(check);
             let result = match check.depth {
-                Depth::Tail => client.check_tail(topology, check.volume, server).await,
-                Depth::Objects => client.check_objects(topology, check.volume, server, rate).await,
+                CheckDepth::Tail => client.check_tail(topology, check.volume, server).await,
+                CheckDepth::Objects => client.check_objects(topology, check.volume, server, rate).await,
             };
             if let Err(error @ (Error::Timeout { .. } | Error::Unreachable { .. })) = &result {
                 server_error = Some(chain(error));

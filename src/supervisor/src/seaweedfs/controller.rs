@@ -6,7 +6,7 @@
 
 use quorate_api::rest::SeaweedfsStatus;
 use quorate_model::seaweedfs::{AgentOrder, AgentReport, Change, Fence, Seaweedfs};
-use quorate_planner::seaweedfs::{History, Limits, Situation, gone_servers, in_force};
+use quorate_planner::seaweedfs::{PlanInput, PlannerState, RepairLimits, effective_policies, gone_servers_finding};
 
 use super::effects::{Effects, Purpose, is_pending};
 use super::fencing::Fencing;
@@ -36,7 +36,7 @@ pub struct SeaweedfsController {
     /// The current order for the agents.
     order: Option<AgentOrder>,
     view: Option<ClusterView>,
-    history: History,
+    history: PlannerState,
     members: Members,
     frontends: FrontendHealth,
     inventory: Inventory,
@@ -127,7 +127,7 @@ impl SeaweedfsController {
         );
         self.fencing.measured(&disks);
         self.policies.track_servers(&view.usable, cx.now, &mut self.effects);
-        view.policies = in_force(
+        view.policies = effective_policies(
             self.policies.file(cx),
             cx.record.spec.default_policy,
             self.policies.config(),
@@ -142,11 +142,11 @@ impl SeaweedfsController {
             }
             self.history.inventory.record(&view.all, cx.now);
             view.is_forced = self.jobs.forces_repair(cx);
-            let situation = Situation {
+            let situation = PlanInput {
                 topology: &view.usable,
                 disks: &disks,
                 policies: &view.policies,
-                limits: Limits::new(cx.record.spec.grace_s, active_jobs::rate_mib(cx)),
+                limits: RepairLimits::new(cx.record.spec.grace_s, active_jobs::rate_mib(cx)),
                 restrictions: &view.restrictions,
                 running: &running,
                 unverified: &self.scrubber.unverified,
@@ -159,7 +159,7 @@ impl SeaweedfsController {
             view.carry_over(self.view.as_ref(), &missing.running);
         }
         view.findings
-            .extend(gone_servers(&missing.gone, cx.record.spec.grace_s));
+            .extend(gone_servers_finding(&missing.gone, cx.record.spec.grace_s));
         self.adopt_view(cx, view);
     }
 
@@ -239,7 +239,7 @@ impl SeaweedfsController {
                 if let Outcome::Repaired(step, result) = &outcome {
                     self.fencing.repaired(step, result, cx.now);
                     if result.is_ok() {
-                        self.scrubber.scrub.repaired(step);
+                        self.scrubber.scrub.record_repair(step);
                     }
                 }
                 self.repairs.finish(volume, outcome, &mut self.history, cx.now);
@@ -282,7 +282,7 @@ impl SeaweedfsController {
 
     /// Starts all actions that have become possible.
     fn act(&mut self, cx: &Context<'_>) {
-        for server in self.fencing.detector.agree(cx.votes, cx.others_needed) {
+        for server in self.fencing.detector.count_votes(cx.votes, cx.others_needed) {
             self.fencing.expedite();
             self.journal.fenced(cx, &server, &mut self.effects);
         }

@@ -10,9 +10,10 @@ use quorate_api::clock::Clock;
 use quorate_model::seaweedfs::{Disk, FilerUpdate, HealthReport, Policies, PolicyEdit, Step, Topology, VolumeId};
 use quorate_model::{Finding, FindingCode, Severity};
 use quorate_planner::seaweedfs::{
-    AntiEntropyState, Check, Depth, Estimate, Forecast, Limits, Rejection, Restrictions, RuleAdjustment, Scrub,
-    Situation, SpaceBudget, audit, differ, disks, estimate, examine_with, forecast, hangs, in_force, masters,
-    new_leader, rule_changes, scripts,
+    AntiEntropyState, Check, CheckDepth, Estimate, Forecast, PlanInput, Rejection, RepairLimits, Restrictions,
+    RuleAdjustment, ScrubState, SpaceBudget, audit, copies_differ_finding, effective_policies, estimate, examine_with,
+    forecast, hung_servers_finding, mark_full_disks, masters_finding, new_leader_finding, rule_changes,
+    scripts_finding,
 };
 use quorate_seaweedfs::{Client, Error, Lock};
 use tokio::time::{sleep, timeout};
@@ -83,7 +84,7 @@ pub struct Inspection {
 pub struct Direct<F> {
     client: Client,
     options: DirectOptions,
-    scrub: Scrub,
+    scrub: ScrubState,
     /// The findings that a repair does not change, after the first check.
     cached_findings: Option<Vec<Finding>>,
     progress: F,
@@ -95,7 +96,7 @@ impl<F: Fn(String)> Direct<F> {
         Self {
             client,
             options,
-            scrub: Scrub::default(),
+            scrub: ScrubState::default(),
             cached_findings: None,
             progress,
         }
@@ -110,7 +111,7 @@ impl<F: Fn(String)> Direct<F> {
         let (servers, hung) = (topology.servers.len(), self.hung(&topology).await);
         topology.servers.retain(|server, _| !hung.contains(server));
         let unchecked = self.check_copies(&topology).await;
-        self.scrub.mark(&mut topology);
+        self.scrub.mark_damage(&mut topology);
         let (client, mut compared) = (&self.client, AntiEntropyState::default());
         let (config, disk_space, text) = tokio::join!(
             Box::pin(client.filer_config()),
@@ -121,11 +122,13 @@ impl<F: Fn(String)> Direct<F> {
             .into_iter()
             .map(|(server, (free, total))| (server, Disk::new(free, total, self.options.min_free_percent)))
             .collect();
-        let full = disks(&mut topology, &disk_space);
-        let differing = client.differing(&topology, compared.due(&topology, Clock.now())).await;
+        let full = mark_full_disks(&mut topology, &disk_space);
+        let differing = client
+            .differing(&topology, compared.required_comparisons(&topology, Clock.now()))
+            .await;
         let (policies, read_error) = match config {
             Ok(config) => (
-                in_force(
+                effective_policies(
                     &config.file.clone().unwrap_or_default(),
                     false,
                     Some(&config),
@@ -141,12 +144,12 @@ impl<F: Fn(String)> Direct<F> {
         };
         let mut found = examine_with(&topology, &policies, &compared, &restrictions);
         let others = [
-            differ(differing),
-            hangs(&hung),
-            client.is_warming_up().await.then(new_leader),
+            copies_differ_finding(differing),
+            hung_servers_finding(&hung),
+            client.is_warming_up().await.then(new_leader_finding),
             full,
-            masters(&client.masters_silent().await, client.masters()),
-            text.ok().and_then(|text| scripts(&text, servers)),
+            masters_finding(&client.masters_silent().await, client.masters()),
+            text.ok().and_then(|text| scripts_finding(&text, servers)),
             unchecked.map(Into::into),
             read_error.map(|why| policies_unread(&why).into()),
         ];
@@ -154,11 +157,11 @@ impl<F: Fn(String)> Direct<F> {
         let cached_findings = Box::pin(self.lasting_findings(&topology)).await;
         found.findings.extend(cached_findings.into_iter().map(Into::into));
         found.findings.sort_by_key(|finding| Reverse(finding.severity));
-        let situation = Situation {
+        let situation = PlanInput {
             topology: &topology,
             disks: &disk_space,
             policies: &policies,
-            limits: Limits::new(0, self.options.rate_mib),
+            limits: RepairLimits::new(0, self.options.rate_mib),
             restrictions: &restrictions,
             running: &BTreeMap::new(),
             unverified: &BTreeSet::new(),
@@ -188,7 +191,7 @@ impl<F: Fn(String)> Direct<F> {
         self.cached_findings.insert(findings).clone()
     }
 
-    fn admit(&self, found: &HealthReport, situation: &Situation<'_>) -> (Vec<(Step, u64)>, Estimate) {
+    fn admit(&self, found: &HealthReport, situation: &PlanInput<'_>) -> (Vec<(Step, u64)>, Estimate) {
         let rate = |step: &Step| {
             situation
                 .limits
@@ -199,7 +202,7 @@ impl<F: Fn(String)> Direct<F> {
             self.options.drain.is_none()
                 || situation
                     .restrictions
-                    .leaving(situation.topology, step.volume())
+                    .draining_server(situation.topology, step.volume())
                     .is_some()
         };
         let steps: Vec<&Step> = found
@@ -234,15 +237,15 @@ impl<F: Fn(String)> Direct<F> {
     }
 
     async fn check_copies(&mut self, topology: &Topology) -> Option<Finding> {
-        let mut due = self.scrub.due(topology, Depth::Tail, Clock.now());
+        let mut due = self.scrub.due(topology, CheckDepth::Tail, Clock.now());
         due.extend(
             self.scrub
-                .due(topology, Depth::Objects, Clock.now())
+                .due(topology, CheckDepth::Objects, Clock.now())
                 .into_iter()
                 .filter(|check| self.options.scrub || check.is_urgent),
         );
         let starting = |check: &Check| {
-            if check.depth == Depth::Objects {
+            if check.depth == CheckDepth::Objects {
                 (self.progress)(format!("reading volume {} at {}", check.volume, check.at));
             }
         };
@@ -302,7 +305,7 @@ impl<F: Fn(String)> Direct<F> {
                             "{step}: {}",
                             if has_changed { "done" } else { "nothing was missing" }
                         ));
-                        self.scrub.repaired(&step);
+                        self.scrub.record_repair(&step);
                         done.push(step);
                     }
                     Err(error) => {
@@ -361,16 +364,16 @@ impl<F: Fn(String)> Direct<F> {
             return Err(DirectError::PolicyFile(why));
         }
         let mut file = config.file.clone().unwrap_or_default();
-        let before = in_force(&file, false, Some(&config), &topology);
+        let before = effective_policies(&file, false, Some(&config), &topology);
         file.apply(edit);
-        let after = in_force(&file, false, Some(&config), &topology);
+        let after = effective_policies(&file, false, Some(&config), &topology);
         let effect = forecast(edit, &before, &after, &config, &topology).map_err(DirectError::Rejected)?;
         let rules = rule_changes(
             &topology,
             &after,
             &config,
             &[edit.key().to_owned()].into(),
-            RuleAdjustment::Edits,
+            RuleAdjustment::EditsOnly,
         );
         Ok((
             effect,

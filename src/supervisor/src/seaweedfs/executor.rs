@@ -9,7 +9,7 @@ use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::rest::SeaweedfsStatus;
 use quorate_model::seaweedfs::{Allocation, FilerUpdate, Spec, Step, Topology, VolumeId, label};
-use quorate_planner::seaweedfs::{describe_rules, safe_id, spare_id};
+use quorate_planner::seaweedfs::{describe_rules, direct_allocation_id, resume_id};
 use quorate_seaweedfs::{Client, Error};
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
@@ -135,7 +135,7 @@ impl SeaweedfsDriver {
             }
             Action::SkipIds(used, server, topology) => {
                 let known = client.highest_id().await.ok()?;
-                let next = safe_id(used, known)?;
+                let next = resume_id(used, known)?;
                 let result = as_leader(execution, Box::pin(client.skip_ids(&topology, &server, next))).await?;
                 let problem = format!("the masters knew volume ids up to {known} only, and {used} was used");
                 vec![self.report(problem, format!("new volumes get ids above {next}"), result)]
@@ -191,7 +191,7 @@ impl SeaweedfsDriver {
             let result = async {
                 let highest = self.client.highest_id().await?.max(highest).max(self.allocated.get());
                 self.allocated
-                    .set(spare_id(highest, rand::random()).ok_or(Error::NoVolumeId)?);
+                    .set(direct_allocation_id(highest, rand::random()).ok_or(Error::NoVolumeId)?);
                 self.client.allocate(allocation, self.allocated.get(), topology).await
             }
             .await;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{Disk, Policies, Step, Topology, VolumeId};
-use quorate_planner::seaweedfs::{HangDetector, exhausted, released};
+use quorate_planner::seaweedfs::{HangDetector, out_of_space, volumes_to_unfence};
 
 use super::effects::{Effects, Purpose, is_automatic};
 use super::{Action, Context, RepairError};
@@ -56,7 +56,7 @@ impl Fencing {
         effects: &mut Effects,
     ) {
         self.pings = self.pings.saturating_add(u8::from(!self.topology.servers.is_empty()));
-        self.detector.pinged(missed, by_masters, cx.now);
+        self.detector.record_pings(missed, by_masters, cx.now);
         effects.push(Effect::Vote(self.detector.vote()));
     }
 
@@ -77,7 +77,7 @@ impl Fencing {
     }
 
     pub(super) fn measured(&mut self, disks: &BTreeMap<String, Disk>) {
-        self.detector.measured(exhausted(disks));
+        self.detector.set_exhausted(out_of_space(disks));
     }
 
     /// Fences a volume as soon as its new copy is listed, so that the fence is committed no later than the location.
@@ -136,12 +136,12 @@ impl Fencing {
         let marked = self
             .marked
             .get_or_insert_with(|| topology.volumes().into_iter().filter(may_be_marked).collect());
-        let mut withheld = self.detector.withheld(topology, cx.now);
+        let mut withheld = self.detector.volumes_to_fence(topology, cx.now);
         // Without automation no server is fenced. Volumes that a repair has moved still are, and marks are still cleared.
         if !is_automatic(cx) {
             withheld.retain(|id, _| marked.contains(id) || cx.record.state.fences.contains_key(id));
         }
-        self.releasing = released(topology, marked, &withheld);
+        self.releasing = volumes_to_unfence(topology, marked, &withheld);
         // A new leader has not yet collected the votes against a hung server.
         self.releasing.retain(|id| {
             self.pings >= PINGS_MIN && !topology.copies(*id).any(|(at, _, _)| self.detector.is_undecided(at))

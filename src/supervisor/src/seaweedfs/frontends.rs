@@ -6,7 +6,10 @@ use std::time::Duration;
 
 use quorate_model::UnixMillis;
 use quorate_model::seaweedfs::{Roster, StorageFinding};
-use quorate_planner::seaweedfs::{FilerReadError, FrontendKind, filers, gateways, masters, scripts, single_frontend};
+use quorate_planner::seaweedfs::{
+    FilerReadError, FrontendKind, filers_finding, gateways_finding, masters_finding, scripts_finding,
+    single_frontend_finding,
+};
 
 use super::Frontends;
 use super::members::{KNOWN_FOR, age, rounded};
@@ -103,20 +106,23 @@ impl FrontendHealth {
         view: &ClusterView,
     ) -> Vec<StorageFinding> {
         let last = |front, answers: &ProbeResults, known: &BTreeMap<String, UnixMillis>| {
-            single_frontend(front, answers, &known.keys().cloned().collect()).filter(|_| !view.is_partial)
+            single_frontend_finding(front, answers, &known.keys().cloned().collect()).filter(|_| !view.is_partial)
         };
         // Filers and gateways have not registered with a new master yet either.
         let is_conclusive = |answers: &&ProbeResults| !view.is_partial || !answers.is_empty();
         let mut found = Vec::new();
         if let Some(answers) = self.filers.answers.as_ref().filter(is_conclusive) {
-            found.extend(filers(answers, read_error).or_else(|| last(FrontendKind::Filers, answers, &roster.filers)));
+            found.extend(
+                filers_finding(answers, read_error).or_else(|| last(FrontendKind::Filers, answers, &roster.filers)),
+            );
         }
         if let Some(answers) = self.gateways.answers.as_ref().filter(is_conclusive) {
             let (known, mut reachable) = (self.known_gateways(roster), answers.clone());
             reachable.retain(|gateway, _| known.contains(gateway));
             let all_gone = answers.is_empty() && !known.is_empty();
             found.extend(
-                gateways(&reachable, all_gone).or_else(|| last(FrontendKind::Gateways, answers, &roster.gateways)),
+                gateways_finding(&reachable, all_gone)
+                    .or_else(|| last(FrontendKind::Gateways, answers, &roster.gateways)),
             );
         }
         if let Some(answers) = &self.masters.answers {
@@ -124,10 +130,10 @@ impl FrontendHealth {
                 .iter()
                 .filter(|(_, answers)| !**answers)
                 .map(|(master, _)| master.clone());
-            found.extend(masters(&silent.collect(), answers.len()));
+            found.extend(masters_finding(&silent.collect(), answers.len()));
         }
         let text = self.scripts.as_ref().filter(|_| !view.is_partial);
-        found.extend(text.and_then(|text| scripts(text, view.all.servers.len())));
+        found.extend(text.and_then(|text| scripts_finding(text, view.all.servers.len())));
         found
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_model::seaweedfs::{Change, InventoryDelta, Roster, Topology, VolumeId, VolumeMap};
 use quorate_model::{Moment, UnixMillis};
-use quorate_planner::seaweedfs::{VolumeFacts, VolumeInventory, deltas, growth};
+use quorate_planner::seaweedfs::{VolumeFacts, VolumeInventory, deltas, plan_growth};
 
 use super::effects::{Effects, Purpose, is_automatic, is_pending};
 use super::survey::ClusterView;
@@ -133,7 +133,7 @@ impl Inventory {
             && is_healthy
             && is_open
             && view.started >= self.next_growth
-            && let Some(growth) = growth(usable, &view.policies)
+            && let Some(growth) = plan_growth(usable, &view.policies)
         {
             effects.execute(Purpose::Grow, Action::Grow(growth, usable.clone()));
         }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::cluster::{Job, JobId, JobState, RecordChange};
 use quorate_model::seaweedfs::{BrokenObjects, Change, Goal, Step, Task, VolumeId};
-use quorate_planner::seaweedfs::Wait;
+use quorate_planner::seaweedfs::WaitReason;
 
 use super::active_jobs::running;
 use super::effects::{Effects, Purpose, is_pending};
@@ -306,7 +306,7 @@ fn repair_progress(view: &ClusterView, repairs: &Repairs, scrubber: &Scrubber) -
         return Progress::Left(0, "checking copies".to_owned());
     }
     let mut failed = plan.waiting.iter().filter_map(|(step, wait, _)| match wait {
-        Wait::Failed { why, .. } => Some(format!("{step}: {why}")),
+        WaitReason::Failed { why, .. } => Some(format!("{step}: {why}")),
         _ => None,
     });
     match failed.next() {
@@ -318,7 +318,7 @@ fn repair_progress(view: &ClusterView, repairs: &Repairs, scrubber: &Scrubber) -
             JobState::Succeeded,
             format!(
                 "{} of {} volumes have all their copies",
-                plan.found.complete, plan.found.volumes
+                plan.report.complete, plan.report.volumes
             ),
         ),
     }

@@ -74,10 +74,10 @@ impl Journal {
         for change in changes {
             let (kind, problem, step) = match change {
                 Incident::Began { code, problem } => ("incident", problem, format!("reported as {code}")),
-                Incident::Ended { code, lasted } => (
+                Incident::Ended { code, duration } => (
                     "incident_ended",
                     format!("{code} is over"),
-                    format!("it lasted {} s", lasted.as_secs()),
+                    format!("it lasted {} s", duration.as_secs()),
                 ),
             };
             append(

@@ -213,9 +213,9 @@ impl<'a> Observer<'a> {
                 Ok(Ok(config)) => Some(Ok(config)),
                 // The survey reports this.
                 Ok(Err(Error::NoLeader(_))) => None,
-                Ok(Err(error)) if error.is_settings_error() => Some(Err(FilerReadError::Rules(chain(&error)))),
-                Ok(Err(error)) => Some(Err(FilerReadError::Names(chain(&error)))),
-                Err(_) => Some(Err(FilerReadError::Names(format!(
+                Ok(Err(error)) if error.is_settings_error() => Some(Err(FilerReadError::SettingsFile(chain(&error)))),
+                Ok(Err(error)) => Some(Err(FilerReadError::MetadataStore(chain(&error)))),
+                Err(_) => Some(Err(FilerReadError::MetadataStore(format!(
                     "no answer within {} s",
                     FILER_TIMEOUT.as_secs()
                 )))),

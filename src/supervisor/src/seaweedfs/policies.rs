@@ -11,7 +11,9 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::cluster::Note;
 use quorate_model::seaweedfs::{Change, FilerConfig, FilerUpdate, Policies, PolicyFile, Topology};
-use quorate_planner::seaweedfs::{FilerReadError, RuleAdjustment, audit_rules, describe_rules, in_force, rule_changes};
+use quorate_planner::seaweedfs::{
+    FilerReadError, RuleAdjustment, audit_rules, describe_rules, effective_policies, rule_changes,
+};
 
 use super::effects::{Effects, Purpose, is_automatic, is_pending};
 use super::journal::{STEPS_MAX, summarize_steps};
@@ -81,7 +83,7 @@ impl PolicySync {
     /// Why the settings cannot be read.
     pub(super) fn read_error(&self) -> Option<FilerReadError> {
         let lasting = self.failure.clone().filter(|_| self.failures >= FAILURES_MIN);
-        lasting.or_else(|| self.config()?.file_error.clone().map(FilerReadError::Rules))
+        lasting.or_else(|| self.config()?.file_error.clone().map(FilerReadError::SettingsFile))
     }
 
     pub(super) fn track_servers(&mut self, usable: &Topology, now: Moment, effects: &mut Effects) {
@@ -159,13 +161,13 @@ impl PolicySync {
                 (!edited.is_empty() || !state.is_imported).then_some((Change::Projected { index, imported }, event));
             file = (merged != self.file).then(|| merged.clone());
         }
-        let policies = in_force(&merged, cx.record.spec.default_policy, Some(config), &view.usable);
+        let policies = effective_policies(&merged, cx.record.spec.default_policy, Some(config), &view.usable);
         let follow = if !is_automatic(cx) || cx.now.since(self.master.1) < WARM_UP {
-            RuleAdjustment::Edits
+            RuleAdjustment::EditsOnly
         } else if self.is_stable(&policies, cx.now) {
-            RuleAdjustment::Fully
+            RuleAdjustment::AllowRaising
         } else {
-            RuleAdjustment::Down
+            RuleAdjustment::AllowLowering
         };
         let rules = rule_changes(&view.usable, &policies, config, &edited, follow);
         audit_rules(&policies, &rules).ok()?;

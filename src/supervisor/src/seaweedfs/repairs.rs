@@ -13,7 +13,7 @@ use quorate_api::rest::RunningView;
 use quorate_model::cluster::Note;
 use quorate_model::seaweedfs::{Change, Goal, Removal, RepairSlots, Step, Topology, VolumeId};
 use quorate_model::{FindingCode, Moment};
-use quorate_planner::seaweedfs::{History, RETRY_AFTER};
+use quorate_planner::seaweedfs::{PlannerState, RETRY_AFTER};
 
 use super::active_jobs::{drained_by, running};
 use super::effects::{Effects, Purpose, is_automatic, is_pending};
@@ -150,7 +150,7 @@ impl Repairs {
         for (step, rate) in self.slots.begin_all(&mut due) {
             let finding = view
                 .plan
-                .found
+                .report
                 .findings
                 .iter()
                 .find(|candidate| candidate.steps.contains(&step));
@@ -190,7 +190,7 @@ impl Repairs {
         }
     }
 
-    pub(super) fn finish(&mut self, volume: VolumeId, outcome: Outcome, history: &mut History, now: Moment) {
+    pub(super) fn finish(&mut self, volume: VolumeId, outcome: Outcome, history: &mut PlannerState, now: Moment) {
         let Some(started) = self.started.get_mut(&volume) else {
             return;
         };
@@ -203,7 +203,7 @@ impl Repairs {
         let (code, problem) = started.problem.clone();
         let (problem, why) = match &result {
             Ok(has_changed) => {
-                history.succeeded(&step, &started.topology, now);
+                history.record_success(&step, &started.topology, now);
                 self.lock_error = None;
                 if *has_changed {
                     self.problems.entry(code).or_insert(problem);
@@ -213,7 +213,7 @@ impl Repairs {
                 return;
             }
             Err(RepairError::Failed(why)) => {
-                history.failed(&step, why.clone(), now);
+                history.record_failure(&step, why.clone(), now);
                 self.lock_error = None;
                 (problem, why)
             }

@@ -7,7 +7,7 @@ use quorate_model::Bytes;
 use quorate_model::cluster::{Note, RecordChange};
 use quorate_model::seaweedfs::{Change, DefaultPolicy, FailureDomain, Goal, PolicyEdit, Roster, Seaweedfs, Step, Task};
 use quorate_planner::seaweedfs::{
-    Compliance, Limits, Rejection, Wait, drain_steps, estimate, forecast, in_force, policy_edit,
+    Compliance, Rejection, RepairLimits, WaitReason, drain_steps, effective_policies, estimate, forecast, policy_edit,
 };
 use serde_json::json;
 
@@ -99,7 +99,7 @@ fn policy(
         ));
     }
     let (mut file, by_default) = (sync.file(cx).clone(), cx.record.spec.default_policy);
-    let before = in_force(&file, by_default, Some(config), &view.usable);
+    let before = effective_policies(&file, by_default, Some(config), &view.usable);
     file.apply(edit);
     if file.buckets.len() > POLICIES_MAX.max(before.own.len()) {
         return Err(unfit(
@@ -107,7 +107,7 @@ fn policy(
             "use the default policy for most buckets",
         ));
     }
-    let after = in_force(&file, by_default, Some(config), &view.usable);
+    let after = effective_policies(&file, by_default, Some(config), &view.usable);
     let effect = forecast(edit, &before, &after, config, &view.usable).map_err(invalid)?;
     let event = Some(Note::new("policy_changed", edit.to_string()));
     Ok(Prepared {
@@ -148,7 +148,7 @@ fn job(cx: &Context<'_>, task: Task, view: &ClusterView) -> Result<Prepared<Seaw
                 .plan
                 .waiting
                 .iter()
-                .filter(|(_, wait, _)| *wait != Wait::Maintenance);
+                .filter(|(_, wait, _)| *wait != WaitReason::Maintenance);
             (
                 "repair",
                 view.plan
@@ -170,10 +170,10 @@ fn job(cx: &Context<'_>, task: Task, view: &ClusterView) -> Result<Prepared<Seaw
             .flat_map(|it| it.volumes.values())
             .map(|copy| copy.size)
             .sum();
-        total = view.plan.found.volumes;
+        total = view.plan.report.volumes;
         plan.push(format!("verify all copies of {total} volumes ({})", Bytes(bytes)));
     }
-    let limits = Limits::new(0, task.rate_mib.unwrap_or(cx.record.spec.rate_mib));
+    let limits = RepairLimits::new(0, task.rate_mib.unwrap_or(cx.record.spec.rate_mib));
     let rate = |step: &Step| limits.of(step, &view.usable, &view.policies).bytes_per_second;
     let cost = estimate(&steps.iter().collect::<Vec<_>>(), rate);
     plan.extend(summarize_steps(&steps, STEPS_MAX));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_model::seaweedfs::{Damage, VolumeId};
 use quorate_model::{Moment, UnixMillis};
-use quorate_planner::seaweedfs::{Check, Depth, Scrub, VolumeInventory};
+use quorate_planner::seaweedfs::{Check, CheckDepth, ScrubState, VolumeInventory};
 
 use super::effects::{Effects, Purpose};
 use super::members::age;
@@ -25,7 +25,7 @@ const RESTART_DELAY: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub(super) struct Scrubber {
-    pub(super) scrub: Scrub,
+    pub(super) scrub: ScrubState,
     /// Volumes in which an earlier leader found a corrupt copy.
     pub(super) unverified: BTreeSet<VolumeId>,
     tails: Vec<Check>,
@@ -83,11 +83,11 @@ impl Scrubber {
             due
         };
         let is_paused = cx.record.paused.is_some();
-        self.tails = due(Depth::Tail);
+        self.tails = due(CheckDepth::Tail);
         self.objects = if rate(cx) == 0 || is_paused {
             Vec::new()
         } else {
-            due(Depth::Objects)
+            due(CheckDepth::Objects)
         };
         self.plan_search(cx, view, effects);
         self.unverified.retain(|id| inventory.volumes().contains_key(id));
@@ -155,7 +155,7 @@ impl Scrubber {
             self.unverified.remove(&id);
         }
         for (check, result) in results {
-            let queue = if check.depth == Depth::Tail {
+            let queue = if check.depth == CheckDepth::Tail {
                 &mut self.tails
             } else {
                 &mut self.objects

@@ -36,7 +36,7 @@ pub(super) fn list(
     } else {
         NodeStateView::Unknown
     };
-    let mut volume_servers = inventory.missed_servers();
+    let mut volume_servers = inventory.servers_with_missing_copies();
     volume_servers.extend(roster.volume_servers.keys());
     for address in volume_servers {
         let mut shown = server(roster, ServerRole::Volume, address, unlisted);

@@ -8,7 +8,7 @@ use quorate_api::rest::{HeldBackView, SeaweedfsStatus, ServerView, SeverityView,
 use quorate_model::seaweedfs::{FilerConfig, Roster, Step, StorageFinding};
 use quorate_model::{Finding, FindingCode};
 use quorate_model::{Moment, Severity};
-use quorate_planner::seaweedfs::{Wait, compliance, policy_gaps};
+use quorate_planner::seaweedfs::{WaitReason, compliance, policy_gaps};
 
 use super::frontends::FrontendHealth;
 use super::journal::{Journal, summarize_steps};
@@ -33,7 +33,7 @@ const BLOCKING: [FindingCode; 8] = [
     FindingCode::BucketUnwritable,
 ];
 
-type Waiting = (Step, Wait, Option<Duration>);
+type Waiting = (Step, WaitReason, Option<Duration>);
 
 #[derive(Debug, Default)]
 pub(super) struct StatusCache {
@@ -113,7 +113,7 @@ impl StatusCache {
             .map(StorageFinding::from)
             .partition(|it| it.severity == Severity::Notice);
         let mut findings: Vec<&StorageFinding> =
-            plan.found.findings.iter().chain(&view.findings).chain(&gaps).collect();
+            plan.report.findings.iter().chain(&view.findings).chain(&gaps).collect();
         findings.sort_by_key(|finding| Reverse(finding.severity));
         // A new leader knows the buckets' policies before it has read a filer, but neither their rules nor the default policy's target.
         let empty_config = FilerConfig::default();
@@ -123,7 +123,10 @@ impl StatusCache {
         let applied = first_pending.map_or(cx.record.index, |index| index.saturating_sub(1));
         let status = SeaweedfsStatus {
             servers: saturating_u32(view.usable.servers.len()),
-            volumes: Some([saturating_u32(plan.found.volumes), saturating_u32(plan.found.complete)]),
+            volumes: Some([
+                saturating_u32(plan.report.volumes),
+                saturating_u32(plan.report.complete),
+            ]),
             volume_servers: servers(view),
             troubles: findings
                 .into_iter()
@@ -208,7 +211,7 @@ fn servers(view: &ClusterView) -> Vec<VolumeServerView> {
 
 /// Describes the waiting steps, one line per reason.
 fn held_back(waiting: &[Waiting]) -> Vec<HeldBackView> {
-    let mut reasons: BTreeMap<&Wait, (Vec<&Step>, Option<Duration>)> = BTreeMap::new();
+    let mut reasons: BTreeMap<&WaitReason, (Vec<&Step>, Option<Duration>)> = BTreeMap::new();
     for (step, wait, left) in waiting {
         let (steps, longest) = reasons.entry(wait).or_default();
         steps.push(step);
@@ -232,7 +235,7 @@ fn held(steps: &[&Step], waiting_for: String, left: Option<Duration>) -> Option<
 /// The finding for repairs that fail repeatedly. A single failure is normal while servers join or leave.
 fn failing(waiting: &[Waiting]) -> Option<TroubleView> {
     let mut repeated = waiting.iter().filter_map(|(step, wait, _)| match wait {
-        Wait::Failed { why, is_repeated: true } => Some((step, why)),
+        WaitReason::Failed { why, is_repeated: true } => Some((step, why)),
         _ => None,
     });
     let (step, why) = repeated.next()?;

@@ -11,7 +11,8 @@ use quorate_model::cluster::Shared;
 use quorate_model::seaweedfs::{Disk, Policies, PolicyFile, StorageFinding, Topology};
 use quorate_model::{Finding, FindingCode, Moment, Severity};
 use quorate_planner::seaweedfs::{
-    History, Plan, Restrictions, Scrub, Situation, audit, disks, hangs, plan, unregistered_finding,
+    Plan, PlanInput, PlannerState, Restrictions, ScrubState, audit, hung_servers_finding, mark_full_disks, plan,
+    unregistered_finding,
 };
 
 use super::{Context, Survey, active_jobs};
@@ -46,19 +47,19 @@ impl ClusterView {
         survey: &Survey,
         hung: &BTreeSet<String>,
         disk_space: &BTreeMap<String, Disk>,
-        scrub: &mut Scrub,
+        scrub: &mut ScrubState,
     ) -> Self {
         let mut usable = Topology::clone(&survey.topology);
-        scrub.mark(&mut usable);
+        scrub.mark_damage(&mut usable);
         usable.servers.retain(|server, _| !hung.contains(server));
-        let full = disks(&mut usable, disk_space);
+        let full = mark_full_disks(&mut usable, disk_space);
         Self {
             started: survey.started,
             all: survey.topology.clone(),
             usable: Arc::new(usable),
             committed_policies: cx.record.state.policies.clone(),
             restrictions: active_jobs::restrictions(cx),
-            findings: hangs(hung).into_iter().chain(full).collect(),
+            findings: hung_servers_finding(hung).into_iter().chain(full).collect(),
             ..Self::default()
         }
     }
@@ -78,12 +79,12 @@ impl ClusterView {
     pub(super) fn carry_over(&mut self, previous: Option<&Self>, unregistered: &BTreeSet<String>) {
         self.is_partial = true;
         self.findings = vec![unregistered_finding(unregistered)];
-        let Some(before) = previous.map(|it| &it.plan.found) else {
+        let Some(before) = previous.map(|it| &it.plan.report) else {
             return;
         };
         let remedy = "wait: this is checked again once all volume servers have registered";
         let critical = before.findings.iter().filter(|it| it.severity == Severity::Critical);
-        let found = &mut self.plan.found;
+        let found = &mut self.plan.report;
         (found.volumes, found.complete) = (before.volumes, before.complete);
         found.findings = critical
             .map(|it| Finding::new(it.code.clone(), it.severity, it.problem.clone(), remedy.to_owned()).into())
@@ -92,7 +93,7 @@ impl ClusterView {
 }
 
 /// Plans, and drops the steps of every volume that fails the audit.
-pub(super) fn audited_plan(history: &mut History, situation: &Situation<'_>) -> Plan {
+pub(super) fn audited_plan(history: &mut PlannerState, situation: &PlanInput<'_>) -> Plan {
     let mut plan = plan(history, situation);
     let violations = audit(situation, &plan.due);
     if let Some((volume, violation)) = violations.first_key_value() {
@@ -102,7 +103,7 @@ pub(super) fn audited_plan(history: &mut History, situation: &Situation<'_>) -> 
             violations.len()
         );
         let remedy = "this is a defect in Quorate; report it with the output of `quorate explain`".to_owned();
-        plan.found
+        plan.report
             .findings
             .push(Finding::new(FindingCode::RepairsRefused, Severity::Warning, problem, remedy).into());
     }

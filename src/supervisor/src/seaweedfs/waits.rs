@@ -1,6 +1,6 @@
 //! Describes what a repair step waits for, for the status and for jobs.
 
-use quorate_planner::seaweedfs::Wait;
+use quorate_planner::seaweedfs::WaitReason;
 
 use super::RepairError;
 
@@ -15,14 +15,14 @@ pub(super) fn describe_lock_error(error: &RepairError) -> String {
     }
 }
 
-pub(super) fn describe_wait(wait: &Wait) -> String {
+pub(super) fn describe_wait(wait: &WaitReason) -> String {
     match wait {
-        Wait::Grace => "the end of the grace period, in case the server is only restarting",
-        Wait::Stability => "ten seconds in which no volume server comes or goes, and readable policies",
-        Wait::Maintenance => "the end of a server's maintenance",
-        Wait::Space => "disk space above the target server's minimum",
-        Wait::Verification => "a scrub of the volume, which had a corrupt copy",
-        Wait::Failed { why, .. } => return format!("the next attempt; the last one failed ({why})"),
+        WaitReason::Grace => "the end of the grace period, in case the server is only restarting",
+        WaitReason::Stability => "ten seconds in which no volume server comes or goes, and readable policies",
+        WaitReason::Maintenance => "the end of a server's maintenance",
+        WaitReason::Space => "disk space above the target server's minimum",
+        WaitReason::Verification => "a scrub of the volume, which had a corrupt copy",
+        WaitReason::Failed { why, .. } => return format!("the next attempt; the last one failed ({why})"),
     }
     .to_owned()
 }

@@ -10,13 +10,13 @@ use quorate_model::UnixMillis;
 use quorate_model::agent::Hold;
 use quorate_model::redis::{AgentOrder, Eligibility, NodeId, NodeLine, Observations, Policy, Role, Step, View};
 use quorate_planner::redis::{
-    AofExtent, FrozenAction, Gate, Offsets, frozen_action, gate, has_stalled_replica, is_replaced, replicas_of,
-    successor,
+    AofExtent, FrozenAction, Offsets, StartDecision, decide_start, frozen_action, has_stalled_replica, is_replaced,
+    replicas_of, successor,
 };
 
 use super::types::{AfterExit, Exit, Files, Restart, Start, WhileFrozen};
 
-/// By how much [`AofExtent::covered`] may understate an intact AOF.
+/// By how much [`AofExtent::covered_offset`] may understate an intact AOF.
 const COVERED_ERROR_BYTES: u64 = 4096;
 
 /// The inputs common to all decisions. For an exit or a freeze, `observations` must have passed through [`Offsets::compare`].
@@ -40,10 +40,10 @@ impl Rules<'_> {
     /// Decides after the exit of the master `own`. `observations` are those of the other nodes.
     #[must_use]
     pub fn after_exit(self, own: &NodeId, exit: Exit, files: &Files, observations: &Observations) -> AfterExit {
-        let why = match gate(own, false, &self.with_exclusions(observations)) {
-            Gate::Open { .. } => return AfterExit::Nothing,
-            Gate::Closed { why } => why.to_string(),
-            Gate::After(step) => match (self.restart(&step, files, observations), self.hold()) {
+        let why = match decide_start(own, false, &self.with_exclusions(observations)) {
+            StartDecision::Start { .. } => return AfterExit::Nothing,
+            StartDecision::Wait { why } => why.to_string(),
+            StartDecision::StartAfter(step) => match (self.restart(&step, files, observations), self.hold()) {
                 (Some(restart), _) if exit == Exit::Crashed => return AfterExit::Restart(restart),
                 (Some(Restart { gap, .. }), _) => format!("its replicas lack {gap} bytes of its AOF"),
                 (None, Some(hold)) if exit == Exit::Saved => hold.to_string(),
@@ -85,11 +85,13 @@ impl Rules<'_> {
     pub fn start(self, own: &NodeId, has_replicas: bool, files: &Files, observations: &Observations) -> Start {
         let observations = &self.with_exclusions(observations);
         // Without replicas there is no copy to protect, and empty masters would wait for each other.
-        let why = match gate(own, files.has_all_data || !has_replicas, observations) {
-            Gate::Closed { why } => return Start::Blocked { why: why.to_string() },
-            Gate::Open { why } => why.as_str(),
-            Gate::After(_) if files.keeps_role && files.has_all_data => "no replica could replace it when it exited",
-            Gate::After(step) => match (self.restart(&step, files, observations), self.hold()) {
+        let why = match decide_start(own, files.has_all_data || !has_replicas, observations) {
+            StartDecision::Wait { why } => return Start::Blocked { why: why.to_string() },
+            StartDecision::Start { why } => why.as_str(),
+            StartDecision::StartAfter(_) if files.keeps_role && files.has_all_data => {
+                "no replica could replace it when it exited"
+            }
+            StartDecision::StartAfter(step) => match (self.restart(&step, files, observations), self.hold()) {
                 (Some(restart), _) => return Start::Restart(restart),
                 (None, None) => return Start::AfterTakeover(step),
                 (None, Some(_)) if replicas_of(own, observations).all(|it| covers(files, it) == Some(true)) => {
@@ -106,7 +108,7 @@ impl Rules<'_> {
     fn protect_replicas(self, own: &NodeId, files: &Files, observations: &Observations) -> Option<Start> {
         if self.order.policy == Policy::Cache
             || files.is_complete
-            || matches!(gate(own, false, observations), Gate::Open { .. })
+            || matches!(decide_start(own, false, observations), StartDecision::Start { .. })
         {
             return None;
         }
@@ -117,7 +119,10 @@ impl Rules<'_> {
             !it.replication.syncing && covers(files, it).map_or_else(is_newer, |covers| !covers)
         });
         let Some(best) = ahead.max_by_key(|it| (it.replication.offset, !is_in_maintenance(it))) else {
-            let lost = files.aof.as_ref().map_or(0, |aof| aof.seen.saturating_sub(aof.covered));
+            let lost = files
+                .aof
+                .as_ref()
+                .map_or(0, |aof| aof.observed_offset.saturating_sub(aof.covered_offset));
             return (lost > COVERED_ERROR_BYTES && has_stalled_replica(own, observations)).then(|| Start::Blocked {
                 why: format!("a replica that may have the last {lost} bytes is unresponsive"),
             });
@@ -225,5 +230,5 @@ fn covers(files: &Files, replica: &View) -> Option<bool> {
         .aof
         .as_ref()
         .filter(|aof| files.has_all_data && aof.replication_id == replica.replication.replication_id)?;
-    Some(aof.covered >= replica.replication.offset)
+    Some(aof.covered_offset >= replica.replication.offset)
 }

@@ -99,8 +99,8 @@ impl Scene {
     fn new(replica_offset: u64) -> Self {
         let aof = AofExtent {
             replication_id: "h".to_owned(),
-            seen: OFFSET,
-            covered: OFFSET,
+            observed_offset: OFFSET,
+            covered_offset: OFFSET,
             has_unobserved: false,
         };
         Self {

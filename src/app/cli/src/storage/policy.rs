@@ -6,7 +6,7 @@ use clap::{ArgGroup, Args};
 use quorate_api::rest::{OperationReply, PolicyView, StoragePolicyRequest};
 use quorate_model::seaweedfs::Placement;
 use quorate_output::{Console, Exit, Problem, Tone, table};
-use quorate_planner::seaweedfs::{Forecast, compliance, in_force};
+use quorate_planner::seaweedfs::{Forecast, compliance, effective_policies};
 use quorate_supervisor::seaweedfs::{DirectError, DirectOptions, policy_view, requested_edit};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
@@ -125,7 +125,7 @@ async fn read(target: &Target, by_default: bool) -> anyhow::Result<Vec<PolicyVie
     if let Some(why) = config.file_error {
         return Err(failure(DirectError::PolicyFile(why)));
     }
-    let policies = in_force(
+    let policies = effective_policies(
         &config.file.clone().unwrap_or_default(),
         by_default,
         Some(&config),

@@ -9,8 +9,8 @@ use quorate_model::mariadb::{AgentReport, Evidence};
 use quorate_model::{Change, Incarnation, NodeId};
 
 use crate::mariadb::draft::Draft;
-use crate::mariadb::explain::{AckSetChange, JoinWait, Joiner, Reason};
-use crate::mariadb::stream::{is_only_acknowledger, streams};
+use crate::mariadb::explain::{AckSetChange, JoinWait, JoiningReplica, Reason};
+use crate::mariadb::stream::{is_only_acknowledger, is_streaming};
 use crate::mariadb::versions::outdated;
 use crate::mariadb::view::{View, facts};
 
@@ -22,36 +22,36 @@ pub(crate) fn check_join<'a>(
     view: &View<'a>,
     primary: &'a NodeId,
     report: &'a AgentReport,
-) -> Result<Joiner<'a>, JoinWait<'a>> {
+) -> Result<JoiningReplica<'a>, JoinWait<'a>> {
     let node = &report.node;
     if view.state.rebuilds.contains_key(node) {
         return Err(JoinWait::RebuildEnd);
     }
-    if let Some(why) = view.bad_disk(node) {
+    if let Some(why) = view.disk_stall(node) {
         return Err(JoinWait::WritableDisk(why));
     }
-    if let Some(why) = view.hangs(node) {
+    if let Some(why) = view.server_hang(node) {
         return Err(JoinWait::ServerResponse(why));
     }
-    if !view.known_directory(report) {
+    if !view.is_registered(report) {
         return Err(JoinWait::Registration(node));
     }
-    if !streams(view, node) {
+    if !is_streaming(view, node) {
         return Err(JoinWait::Stream(primary));
     }
     // Joining is stricter than staying, so that a member does not flap. The check is skipped if commits wait and no
     // member is streaming.
-    let is_urgent = !view.state.unprotected && !view.state.ack_set.keys().any(|member| streams(view, member));
+    let is_urgent = !view.state.unprotected && !view.state.ack_set.keys().any(|member| is_streaming(view, member));
     if !is_urgent && !is_stream_steady(view, node) {
         return Err(JoinWait::SteadyStream(primary));
     }
     if !report.vouch {
         return Err(JoinWait::Vouching);
     }
-    let Some(theirs) = facts(report).filter(|facts| view.errant(facts).is_empty()) else {
+    let Some(replica_facts) = facts(report).filter(|facts| view.errant_gtids(facts).is_empty()) else {
         return Err(JoinWait::NoErrantTransactions);
     };
-    if let Some(local_change) = theirs
+    if let Some(local_change) = replica_facts
         .local_change
         .as_ref()
         .filter(|_| !is_only_acknowledger(view, node))
@@ -61,12 +61,14 @@ pub(crate) fn check_join<'a>(
     if let Some(why) = outdated(view, node) {
         return Err(JoinWait::Upgrade(why));
     }
-    let ours = view.report(primary).and_then(facts);
-    let missing = ours.map_or(0, |ours| theirs.received.missing(&ours.binlog_pos));
+    let primary_facts = view.report(primary).and_then(facts);
+    let missing = primary_facts.map_or(0, |primary_facts| {
+        replica_facts.received.missing(&primary_facts.binlog_pos)
+    });
     if missing > JOIN_MISSING_MAX {
         return Err(JoinWait::CatchUp(missing));
     }
-    Ok(Joiner { primary, missing })
+    Ok(JoiningReplica { primary, missing })
 }
 
 pub(crate) fn propose(
@@ -86,7 +88,7 @@ pub(crate) fn propose(
 
 /// Whether the replica's stream is active, and has not been idle within the last `replica_patience`.
 fn is_stream_steady(view: &View<'_>, node: &NodeId) -> bool {
-    let last_idle_at = view.seen.last_idle_at.get(node);
+    let last_idle_at = view.observed.last_idle_at.get(node);
     let was_recently_idle = last_idle_at.is_some_and(|at| view.now.since(*at) <= view.policy().replica_patience);
-    !was_recently_idle && !view.seen.idle_since.contains_key(node)
+    !was_recently_idle && !view.observed.idle_since.contains_key(node)
 }

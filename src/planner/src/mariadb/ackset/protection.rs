@@ -15,31 +15,33 @@ use crate::mariadb::view::{View, facts};
 /// Takes the next step towards a non-empty ack set, or lets commits continue unprotected again if no replica is ready.
 pub(super) fn restore(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
     let mut ready = None;
-    for report in view.others().filter_map(|node| view.fresh(node)) {
+    for report in view.non_primaries().filter_map(|node| view.fresh_report(node)) {
         match check_join(view, primary, report) {
             Ok(why) => ready = ready.or(Some((report, why))),
-            Err(waiting) => draft.hold(Action::Join(&report.node), Wait::Join(waiting), None),
+            Err(waiting) => draft.wait_for(Action::Join(&report.node), Wait::Join(waiting), None),
         }
     }
     let Some((replica, why)) = ready else {
         if !view.state.unprotected && view.allows_unprotected() {
-            protect(view, primary, false, AckSetChange::ProtectionEnds, draft);
+            propose_protection(view, primary, false, AckSetChange::ProtectionEnds, draft);
         }
         return;
     };
     let node = &replica.node;
     if view.state.unprotected {
-        protect(view, node, true, AckSetChange::ProtectionResumes(why), draft);
+        propose_protection(view, node, true, AckSetChange::ProtectionResumes(why), draft);
         return;
     }
-    let armed_primary = view
-        .fresh(primary)
+    let semi_sync_primary = view
+        .fresh_report(primary)
         .filter(|report| report.order_index >= view.state.protected_from)
         .and_then(facts)
         .filter(|facts| facts.semi_sync_armed);
-    match armed_primary {
-        Some(end) if facts(replica).is_some_and(|theirs| theirs.received.covers(&end.binlog_pos)) => {
-            let why = AckSetChange::JoinsAsFirstMember(&end.binlog_pos);
+    match semi_sync_primary {
+        Some(primary_facts)
+            if facts(replica).is_some_and(|replica_facts| replica_facts.received.covers(&primary_facts.binlog_pos)) =>
+        {
+            let why = AckSetChange::JoinsAsFirstMember(&primary_facts.binlog_pos);
             propose(
                 view,
                 [(node.clone(), replica.incarnation.clone())].into(),
@@ -48,12 +50,12 @@ pub(super) fn restore(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
                 draft,
             );
         }
-        Some(end) => draft.hold(Action::Join(node), Wait::WholeBinlog(&end.binlog_pos), None),
-        None => draft.hold(Action::Join(node), Wait::SemiSyncArmed(primary), None),
+        Some(primary_facts) => draft.wait_for(Action::Join(node), Wait::WholeBinlog(&primary_facts.binlog_pos), None),
+        None => draft.wait_for(Action::Join(node), Wait::SemiSyncEnabled(primary), None),
     }
 }
 
-fn protect(view: &View<'_>, about: &NodeId, on: bool, why: AckSetChange<'_>, draft: &mut Draft) {
+fn propose_protection(view: &View<'_>, about: &NodeId, on: bool, why: AckSetChange<'_>, draft: &mut Draft) {
     draft.because(about, Reason::AckSet(why));
     draft.change(Change::Protection {
         epoch: view.epoch(),

@@ -103,7 +103,7 @@ pub enum Defect {
     /// The member leaves the ack set while it may still acknowledge.
     LeavesWhileAcknowledging(NodeId),
     /// The member leaves the ack set while the primary reports no position.
-    LeavesWithoutBarrier(NodeId),
+    LeavesWithoutPrimaryPosition(NodeId),
     /// The member leaves the ack set before another has all acknowledged writes.
     LeavesWithOnlyCopy(NodeId),
     /// The node's data directory is replaced while a safety proof depends on it.
@@ -155,7 +155,7 @@ pub enum Defect {
     /// The node's rebuild begins although it replicates without an error.
     RebuildOfHealthyReplica(NodeId),
     /// The planner cancels a rebuild that only an operator may cancel.
-    RebuildCancelledUnasked(NodeId),
+    RebuildCancelledWithoutRequest(NodeId),
     /// The node is ordered to rebuild, and is the primary or its own source.
     CopyOntoPrimaryOrSource(NodeId),
     /// The node is ordered to rebuild, and may have the only copy of acknowledged writes.

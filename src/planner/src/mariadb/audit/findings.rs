@@ -20,7 +20,7 @@ pub struct Violation {
 pub(super) struct AuditInput<'a> {
     pub(super) plan: &'a Plan,
     pub(super) state: &'a State,
-    pub(super) seen: &'a Observations,
+    pub(super) observed: &'a Observations,
     pub(super) now: Moment,
 }
 
@@ -39,6 +39,6 @@ impl Violations {
     }
 }
 
-pub(super) fn report<'a>(case: &AuditInput<'a>, node: &NodeId) -> Option<&'a AgentReport> {
-    case.seen.agents.get(node).map(|seen| &seen.value)
+pub(super) fn report<'a>(input: &AuditInput<'a>, node: &NodeId) -> Option<&'a AgentReport> {
+    input.observed.agents.get(node).map(|observed| &observed.value)
 }

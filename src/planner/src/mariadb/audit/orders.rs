@@ -9,125 +9,125 @@ use super::findings::{AuditInput, Violations};
 use super::invariant::Invariant;
 use super::rebuilds;
 
-pub(super) fn check(case: &AuditInput<'_>, findings: &mut Violations) {
-    for (node, order) in &case.plan.orders {
-        findings.require(
-            order.epoch == case.state.epoch && order.index == case.state.index,
+pub(super) fn check(input: &AuditInput<'_>, violations: &mut Violations) {
+    for (node, order) in &input.plan.orders {
+        violations.require(
+            order.epoch == input.state.epoch && order.index == input.state.index,
             Invariant::I16,
             || Defect::StaleOrder(node.clone()),
         );
-        let promised = case.seen.agents.get(node).map(|seen| seen.value.promised);
-        findings.require(
+        let promised = input.observed.agents.get(node).map(|observed| observed.value.promised);
+        violations.require(
             promised.is_none_or(|promised| promised <= order.epoch),
             Invariant::I2,
             || Defect::OrderBelowPromise(node.clone(), order.epoch),
         );
-        findings.require(!order.unprotected || case.state.unprotected, Invariant::I6, || {
+        violations.require(!order.unprotected || input.state.unprotected, Invariant::I6, || {
             Defect::UnprotectedWithoutCommit(node.clone())
         });
-        task(case, node, &order.task, findings);
+        task(input, node, &order.task, violations);
     }
-    lease_and_routes(case, findings);
+    lease_and_routes(input, violations);
 }
 
-fn task(case: &AuditInput<'_>, node: &NodeId, task: &Task, findings: &mut Violations) {
-    let state = case.state;
+fn task(input: &AuditInput<'_>, node: &NodeId, task: &Task, violations: &mut Violations) {
+    let state = input.state;
     let is_primary = state.primary.as_ref() == Some(node);
     match task {
-        Task::Revoke => findings.require(!is_primary, Invariant::I8, || {
+        Task::Revoke => violations.require(!is_primary, Invariant::I8, || {
             Defect::PrimaryOrderedToRevoke(node.clone())
         }),
-        Task::Freeze { .. } => findings.require(
+        Task::Freeze { .. } => violations.require(
             state.phase == Phase::Revoking && state.deposed.as_ref() == Some(node),
             Invariant::I13,
             || Defect::FreezeWithoutHandover(node.clone()),
         ),
         Task::Follow { source, .. } => {
-            findings.require(
+            violations.require(
                 !is_primary && state.primary.as_ref() == Some(source) && source != node,
                 Invariant::I8,
                 || Defect::FollowsUnelectedSource(node.clone(), source.clone()),
             );
-            follow(case, node, findings);
+            follow(input, node, violations);
         }
         Task::Promote { ack_set, required, .. } => {
-            findings.require(is_primary && state.phase == Phase::Elected, Invariant::I8, || {
+            violations.require(is_primary && state.phase == Phase::Elected, Invariant::I8, || {
                 Defect::PromotedWithoutElection(node.clone())
             });
-            findings.require(
+            violations.require(
                 ack_set.iter().all(|member| state.ack_set.contains_key(member)),
                 Invariant::I3,
                 || Defect::CountsForeignAcks(node.clone()),
             );
-            findings.require(required == &state.required, Invariant::I14, || {
+            violations.require(required == &state.required, Invariant::I14, || {
                 Defect::PromotedAtWrongPosition(node.clone())
             });
         }
         Task::Serve { ack_set, routers } => {
-            findings.require(is_primary && state.phase == Phase::Open, Invariant::I8, || {
+            violations.require(is_primary && state.phase == Phase::Open, Invariant::I8, || {
                 Defect::ServesUnopenedEpoch(node.clone(), state.epoch)
             });
-            findings.require(
+            violations.require(
                 ack_set.iter().all(|member| state.ack_set.contains_key(member)),
                 Invariant::I3,
                 || Defect::CountsForeignAcks(node.clone()),
             );
-            findings.require(routers.is_subset_of(&state.routers), Invariant::I9, || {
+            violations.require(routers.is_subset_of(&state.routers), Invariant::I9, || {
                 Defect::AdmitsUnknownRouter(node.clone())
             });
-            findings.require(
-                !ack_set.is_empty() || state.allows_unprotected() || all_replaced(case),
+            violations.require(
+                !ack_set.is_empty() || state.allows_unprotected() || all_replaced(input),
                 Invariant::I6,
                 || Defect::ServesWithEmptyAckSet(node.clone()),
             );
         }
-        Task::Rebuild { operation, source, .. } => rebuilds::ordered(case, node, operation, source, findings),
+        Task::Rebuild { operation, source, .. } => rebuilds::check_order(input, node, operation, source, violations),
     }
 }
 
 /// Following must not discard the only copy of a write. The node must have no errant transaction, and be fenced or
 /// already a replica.
-fn follow(case: &AuditInput<'_>, node: &NodeId, findings: &mut Violations) {
-    let Some(report) = case.seen.agents.get(node).map(|seen| &seen.value) else {
+fn follow(input: &AuditInput<'_>, node: &NodeId, violations: &mut Violations) {
+    let Some(report) = input.observed.agents.get(node).map(|observed| &observed.value) else {
         return;
     };
     let quorate_model::mariadb::ServerState::Running { facts, .. } = &report.server else {
-        findings.require(false, Invariant::I12, || {
+        violations.require(false, Invariant::I12, || {
             Defect::FollowsWithUnknownPosition(node.clone())
         });
         return;
     };
-    findings.require(
-        case.state.timeline.errant(&facts.binlog_state).is_empty(),
+    violations.require(
+        input.state.timeline.errant(&facts.binlog_state).is_empty(),
         Invariant::I12,
         || Defect::FollowsWhileDiverged(node.clone()),
     );
-    let is_fenced = report.fenced >= case.state.epoch || matches!(report.progress, Progress::Following { .. });
-    findings.require(is_fenced, Invariant::I11, || Defect::FollowsUnfenced(node.clone()));
+    let is_fenced = report.fenced >= input.state.epoch || matches!(report.progress, Progress::Following { .. });
+    violations.require(is_fenced, Invariant::I11, || Defect::FollowsUnfenced(node.clone()));
 }
 
-fn lease_and_routes(case: &AuditInput<'_>, findings: &mut Violations) {
-    let state = case.state;
-    if let Some((node, epoch)) = &case.plan.lease {
-        findings.require(
+fn lease_and_routes(input: &AuditInput<'_>, violations: &mut Violations) {
+    let state = input.state;
+    if let Some((node, epoch)) = &input.plan.lease {
+        violations.require(
             state.phase == Phase::Open && state.primary.as_ref() == Some(node) && *epoch == state.epoch,
             Invariant::I10,
             || Defect::LeaseForUnopenedEpoch(node.clone(), *epoch),
         );
     }
-    if let Some(table) = &case.plan.routes {
-        findings.require(
+    if let Some(table) = &input.plan.routes {
+        violations.require(
             table.epoch == state.epoch && table.index == state.index,
             Invariant::I9,
             || Defect::StaleRoutes,
         );
         for reader in &table.readable {
-            findings.require(!state.maintenance.contains_key(&reader.node), Invariant::I19, || {
+            violations.require(!state.maintenance.contains_key(&reader.node), Invariant::I19, || {
                 Defect::ReaderInMaintenance(reader.node.clone())
             });
         }
         let named = table.writable.as_ref().map(|endpoint| &endpoint.node);
-        findings.require(
+        violations.require(
             named.is_none() || (state.phase == Phase::Open && named == state.primary.as_ref()),
             Invariant::I9,
             || Defect::RoutesToUnopenedEpoch,

@@ -9,53 +9,53 @@ use super::defect::Defect;
 use super::findings::{AuditInput, Violations, report};
 use super::invariant::Invariant;
 
-pub(super) fn held_by(case: &AuditInput<'_>, node: &NodeId) -> Option<Gtid> {
-    match &report(case, node)?.server {
+pub(super) fn seed_of(input: &AuditInput<'_>, node: &NodeId) -> Option<Gtid> {
+    match &report(input, node)?.server {
         ServerState::Running { facts, .. } => facts.binlog_state.only_seed(),
         ServerState::Down { .. } | ServerState::Starting => None,
     }
 }
 
-fn declared<'a>(case: &'a AuditInput<'_>) -> impl Iterator<Item = &'a NodeId> {
-    case.state.spec.iter().flat_map(|spec| spec.nodes.keys())
+fn declared<'a>(input: &'a AuditInput<'_>) -> impl Iterator<Item = &'a NodeId> {
+    input.state.spec.iter().flat_map(|spec| spec.nodes.keys())
 }
 
-fn count(case: &AuditInput<'_>) -> usize {
-    declared(case)
-        .filter_map(|node| held_by(case, node))
+fn distinct_seeds(input: &AuditInput<'_>) -> usize {
+    declared(input)
+        .filter_map(|node| seed_of(input, node))
         .collect::<BTreeSet<_>>()
         .len()
 }
 
 /// The first epoch needs equal data on all nodes: none, or one seed.
-pub(super) fn bootstrap(case: &AuditInput<'_>, findings: &mut Violations) {
-    for node in declared(case) {
-        let unused = report(case, node).filter(|report| report.promised == Epoch::ZERO);
-        let is_ready = unused.is_some_and(|report| match count(case) {
-            0 => report.pristine && !case.state.seeded,
-            1 => held_by(case, node).is_some(),
+pub(super) fn bootstrap(input: &AuditInput<'_>, violations: &mut Violations) {
+    for node in declared(input) {
+        let never_promised = report(input, node).filter(|report| report.promised == Epoch::ZERO);
+        let is_ready = never_promised.is_some_and(|report| match distinct_seeds(input) {
+            0 => report.pristine && !input.state.seeded,
+            1 => seed_of(input, node).is_some(),
             _ => false,
         });
-        findings.require(is_ready, Invariant::I4, || {
+        violations.require(is_ready, Invariant::I4, || {
             Defect::BootstrapWithUnknownData(node.clone())
         });
     }
 }
 
 /// Before the first epoch, only an empty directory is replaced.
-pub(super) fn copy(case: &AuditInput<'_>, node: &NodeId, findings: &mut Violations) {
-    let is_empty = report(case, node).is_some_and(|report| report.pristine);
-    findings.require(is_empty && count(case) == 1, Invariant::I12, || {
+pub(super) fn copy(input: &AuditInput<'_>, node: &NodeId, violations: &mut Violations) {
+    let is_empty = report(input, node).is_some_and(|report| report.pristine);
+    violations.require(is_empty && distinct_seeds(input) == 1, Invariant::I12, || {
         Defect::SeedCopyUnsafe(node.clone())
     });
 }
 
 /// Whether this is the first election, and no running node holds anything but the candidate's seed.
-pub(super) fn justifies_election(case: &AuditInput<'_>, candidate: &NodeId) -> bool {
-    let seed = held_by(case, candidate);
-    let mut with_data = declared(case).filter(|node| {
-        report(case, node)
+pub(super) fn justifies_election(input: &AuditInput<'_>, candidate: &NodeId) -> bool {
+    let seed = seed_of(input, candidate);
+    let mut with_data = declared(input).filter(|node| {
+        report(input, node)
             .is_some_and(|report| matches!(report.server, ServerState::Running { .. }) && !report.pristine)
     });
-    case.state.timeline.terms().is_empty() && seed.is_some() && with_data.all(|node| held_by(case, node) == seed)
+    input.state.timeline.terms().is_empty() && seed.is_some() && with_data.all(|node| seed_of(input, node) == seed)
 }

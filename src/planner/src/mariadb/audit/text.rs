@@ -99,7 +99,7 @@ impl fmt::Display for Defect {
             Self::LeavesWhileAcknowledging(node) => {
                 write!(f, "{node} would leave the ack set while it may still acknowledge")
             }
-            Self::LeavesWithoutBarrier(node) => write!(f, "{node} would leave the ack set without a barrier"),
+            Self::LeavesWithoutPrimaryPosition(node) => write!(f, "{node} would leave the ack set without a barrier"),
             Self::LeavesWithOnlyCopy(node) => write!(
                 f,
                 "{node} would leave the ack set though it may hold the only copy of an acknowledged write"
@@ -162,7 +162,7 @@ impl fmt::Display for Defect {
                 f,
                 "{node} replicates without an error, and its directory would be discarded"
             ),
-            Self::RebuildCancelledUnasked(node) => write!(
+            Self::RebuildCancelledWithoutRequest(node) => write!(
                 f,
                 "the rebuild of {node} would be cancelled without an operator's request"
             ),

@@ -45,22 +45,22 @@ pub(crate) enum JoinWait<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AckSetChange<'a> {
     OpensUnprotected(RemovalCause<'a>),
-    Joins(Joiner<'a>),
+    Joins(JoiningReplica<'a>),
     ContinuesUnprotected(RemovalCause<'a>),
     LeavesReplaced(RemovalCause<'a>),
     Leaves {
         cause: RemovalCause<'a>,
-        holder: &'a NodeId,
-        end: &'a GtidSet,
+        caught_up_member: &'a NodeId,
+        binlog_end: &'a GtidSet,
     },
     ProtectionEnds,
-    ProtectionResumes(Joiner<'a>),
+    ProtectionResumes(JoiningReplica<'a>),
     JoinsAsFirstMember(&'a GtidSet),
 }
 
 /// A replica that may join the ack set, and how many transactions it lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Joiner<'a> {
+pub(crate) struct JoiningReplica<'a> {
     pub(crate) primary: &'a NodeId,
     pub(crate) missing: u64,
 }

@@ -82,18 +82,18 @@ pub(crate) enum Unelectable<'a> {
     BelowRequired {
         node: &'a NodeId,
         received: &'a GtidSet,
-        agreed: &'a GtidSet,
+        required: &'a GtidSet,
     },
     NotPristine(&'a NodeId),
     TruncatedAtRestart {
         node: &'a NodeId,
-        has: &'a GtidSet,
-        floor: &'a GtidSet,
+        received: &'a GtidSet,
+        min_position: &'a GtidSet,
     },
-    BelowFloor {
+    BelowMinPosition {
         node: &'a NodeId,
-        has: &'a GtidSet,
-        floor: &'a GtidSet,
+        received: &'a GtidSet,
+        min_position: &'a GtidSet,
         source: &'a NodeId,
     },
     LocalChange(&'a NodeId, &'a str),

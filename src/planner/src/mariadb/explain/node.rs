@@ -18,15 +18,15 @@ pub(crate) enum Stall<'a> {
 pub(crate) enum VersionConflict<'a> {
     OlderThanSource {
         node: &'a NodeId,
-        own: Series,
+        node_series: Series,
         source: &'a NodeId,
-        theirs: Series,
+        source_series: Series,
     },
     CopyNeedsSameSeries {
         source: &'a NodeId,
-        theirs: Series,
+        source_series: Series,
         node: &'a NodeId,
-        own: Series,
+        node_series: Series,
     },
 }
 
@@ -44,7 +44,7 @@ pub(crate) enum Obstacle<'a> {
     Applying {
         node: &'a NodeId,
         missing: u64,
-        needs: Duration,
+        apply_time: Duration,
     },
     ApplierLocked {
         node: &'a NodeId,

@@ -44,7 +44,7 @@ pub(crate) enum RebuildWait<'a> {
     Backoff(&'a NodeId),
     GracePeriod,
     OtherRebuild(&'a NodeId),
-    Source(Vec<UnfitSource<'a>>),
+    Source(Vec<IneligibleSource<'a>>),
     AnotherMember(&'a NodeId),
     Maintenance,
 }
@@ -59,12 +59,12 @@ pub(crate) enum ProofDependency<'a> {
 
 /// Why a node cannot be the source of a copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum UnfitSource<'a> {
+pub(crate) enum IneligibleSource<'a> {
     NotDeclared(&'a NodeId),
     SameNode(&'a NodeId),
     Silent(&'a NodeId, Duration),
     ServerDown(&'a NodeId),
-    OffHistory(&'a NodeId),
+    UnregisteredOrErrant(&'a NodeId),
     OtherVersion(VersionConflict<'a>),
     EpochNotOpen(Epoch),
     NotServing(&'a NodeId),

@@ -15,11 +15,11 @@ pub(crate) enum Remedy<'a> {
     StartAllNodes(Vec<&'a NodeId>),
     /// Every node is lost, and the named one was only stopped for an optional rebuild.
     StartAllNodesOrCancelRebuild(Vec<&'a NodeId>, &'a NodeId),
-    /// Cancel the optional rebuild of `node`, so that its directory counts again, and bring back the nodes in `away`.
+    /// Cancel the optional rebuild of `node`, so that its directory counts again, and bring back the nodes in `silent`.
     CancelRebuild {
         node: &'a NodeId,
         risk: WritesAtRisk<'a>,
-        away: Vec<&'a NodeId>,
+        silent: Vec<&'a NodeId>,
     },
     /// The election waits only for members that hang.
     RestartHungMembers(Vec<&'a NodeId>),
@@ -35,31 +35,31 @@ pub(crate) enum Remedy<'a> {
         successor: &'a NodeId,
         risk: WritesAtRisk<'a>,
     },
-    /// Bring back the nodes in `away`, then give up `members`, which can never vouch.
+    /// Bring back the nodes in `silent`, then give up `members`, which can never vouch.
     RestoreThenAcceptLossOfMembers {
         members: Vec<&'a NodeId>,
-        away: Vec<&'a NodeId>,
+        silent: Vec<&'a NodeId>,
         risk: WritesAtRisk<'a>,
     },
-    /// Bring back the old primary. As the last resort, let `leader` skip the transaction that it cannot apply.
+    /// Bring back the old primary. As the last resort, let `next_primary` skip the transaction that it cannot apply.
     RestoreOrSkipTransaction {
-        away: &'a NodeId,
-        leader: &'a NodeId,
+        silent: &'a NodeId,
+        next_primary: &'a NodeId,
     },
     /// The node that could become primary has a disk that accepts no writes.
     RepairCandidateDisk(&'a NodeId, DiskRemedy<'a>),
     CheckHungCandidate {
-        leader: &'a NodeId,
+        next_primary: &'a NodeId,
         failover: Failover,
         hung: Option<&'a NodeId>,
     },
-    /// `leader` could become primary, but no replica could acknowledge its writes.
+    /// `next_primary` could become primary, but no replica could acknowledge its writes.
     ProvideAcknowledger {
-        leader: &'a NodeId,
+        next_primary: &'a NodeId,
         full_disk: Option<&'a NodeId>,
         repair: Option<ReplicaRepair<'a>>,
         start: StartNode<'a>,
-        shortcuts: Box<Shortcuts<'a>>,
+        quick_fixes: Box<QuickFixes<'a>>,
     },
     RepairRouterNetwork(&'a NodeId, Failover),
     RepairSupervisorNetwork(&'a NodeId),
@@ -85,14 +85,14 @@ pub(crate) enum Remedy<'a> {
     },
     /// The primary works, and its commits wait for any replica.
     RestoreReplica {
-        how: ReplicaReturn<'a>,
+        how: ReplicaRecovery<'a>,
         paused: bool,
-        shortcuts: Shortcuts<'a>,
+        quick_fixes: QuickFixes<'a>,
     },
     AwaitLogCatchUp,
-    AskAnotherUnlessNew,
+    QueryOtherSupervisorUnlessNew,
     /// This supervisor has no quorum. The text is the remedy of its plan, which applies if the silent nodes are down.
-    AskAnother(Option<&'a str>),
+    QueryOtherSupervisor(Option<&'a str>),
 }
 
 /// The writes that are lost if the missing nodes are given up.
@@ -139,16 +139,16 @@ pub(crate) enum ReplicaRepair<'a> {
 
 /// Faster ways to restore writes than waiting for a missing replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Shortcuts<'a> {
+pub(crate) struct QuickFixes<'a> {
     pub(crate) hung: Option<&'a NodeId>,
     pub(crate) cancel_rebuild: Option<&'a NodeId>,
     pub(crate) unprotected: Option<RunUnprotected<'a>>,
 }
 
-/// Let `leader` continue without a replica, by rebuilding `replica` with `--unprotected`.
+/// Let `next_primary` continue without a replica, by rebuilding `replica` with `--unprotected`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RunUnprotected<'a> {
-    pub(crate) leader: &'a NodeId,
+    pub(crate) next_primary: &'a NodeId,
     pub(crate) replica: &'a NodeId,
     pub(crate) paused: bool,
 }
@@ -162,7 +162,7 @@ pub(crate) enum Failover {
 
 /// How to bring back a replica of a working primary.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum ReplicaReturn<'a> {
+pub(crate) enum ReplicaRecovery<'a> {
     FreeDisk(FreeSpace<'a>),
     CheckConnectionTo(&'a NodeId),
     CheckMachine,

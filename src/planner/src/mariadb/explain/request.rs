@@ -7,7 +7,7 @@ use quorate_model::{Epoch, Finding, NodeId};
 use super::blocked::Blocker;
 use super::forecast::NoSuccessor;
 use super::node::{Obstacle, Stall, VersionConflict};
-use super::rebuild::{RebuildWait, UnfitSource};
+use super::rebuild::{IneligibleSource, RebuildWait};
 
 /// Why a request cannot be executed now.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,9 +18,9 @@ pub(crate) enum Refusal<'a> {
     TargetIsPrimary(&'a NodeId),
     TargetInMaintenance(&'a NodeId),
     TargetHasPriorityZero(&'a NodeId),
-    TargetUnfit(UnfitTarget<'a>),
-    TargetLocked(UnfitTarget<'a>, &'a Finding),
-    NoTarget(Vec<UnfitTarget<'a>>),
+    TargetIneligible(IneligibleTarget<'a>),
+    TargetLocked(IneligibleTarget<'a>, &'a Finding),
+    NoTarget(Vec<IneligibleTarget<'a>>),
     PrimaryNotServing(&'a NodeId),
     PrimarySilent(&'a NodeId, Duration),
     NodeNotDeclared(&'a NodeId),
@@ -35,7 +35,7 @@ pub(crate) enum Refusal<'a> {
     },
     Paused,
     TargetStopping(&'a NodeId),
-    NothingToGiveUp,
+    NoLossToAccept,
     PrimaryHasAllWrites(&'a NodeId),
     NodeNotLost(&'a NodeId),
     OldDirectoryIntact(&'a NodeId),
@@ -46,7 +46,7 @@ pub(crate) enum Refusal<'a> {
     RebuildOfPrimary(&'a NodeId),
     LastAcknowledger(RebuildWait<'a>),
     NodeAbsent(&'a NodeId, Duration),
-    NoSource(Vec<UnfitSource<'a>>),
+    NoSource(Vec<IneligibleSource<'a>>),
     NoSpace {
         node: &'a NodeId,
         needed_mib: u64,
@@ -56,7 +56,7 @@ pub(crate) enum Refusal<'a> {
 
 /// Why a replica could not take over within a freeze.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum UnfitTarget<'a> {
+pub(crate) enum IneligibleTarget<'a> {
     InMaintenance(&'a NodeId),
     Silent(&'a NodeId, Duration),
     ServerDown(&'a NodeId),

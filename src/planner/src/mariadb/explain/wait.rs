@@ -66,7 +66,7 @@ pub(crate) enum Wait<'a> {
     ProofDependency(ProofDependency<'a>),
     RoutersNoLongerAdmitted,
     ServingPrimary,
-    SuccessorThatStays,
+    SuccessorNotStopping,
     SwitchoverPrecheck(Refusal<'a>),
     SilentRouter(&'a RouterId, Duration),
     ReachableReplica,
@@ -86,5 +86,5 @@ pub(crate) enum Wait<'a> {
     },
     RemainingMemberCatchUp(&'a GtidSet, &'a NodeId),
     WholeBinlog(&'a GtidSet),
-    SemiSyncArmed(&'a NodeId),
+    SemiSyncEnabled(&'a NodeId),
 }

@@ -3,7 +3,7 @@
 use std::fmt::{self, Display, Formatter};
 
 use super::ms;
-use crate::mariadb::explain::{AckSetChange, JoinWait, Joiner, RemovalCause};
+use crate::mariadb::explain::{AckSetChange, JoinWait, JoiningReplica, RemovalCause};
 
 impl Display for RemovalCause<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -58,19 +58,25 @@ impl Display for AckSetChange<'_> {
                 "{cause}: no replica can acknowledge, and commits continue without protection"
             ),
             Self::LeavesReplaced(cause) => write!(f, "leaves the ack set: {cause}"),
-            Self::Leaves { cause, holder, end } => write!(
+            Self::Leaves {
+                cause,
+                caught_up_member,
+                binlog_end,
+            } => write!(
                 f,
-                "leaves the ack set ({cause}): it can no longer acknowledge, and {holder} has received \
-                 everything up to {end}"
+                "leaves the ack set ({cause}): it can no longer acknowledge, and {caught_up_member} has received \
+                 everything up to {binlog_end}"
             ),
             Self::ProtectionEnds => f.write_str("no replica can acknowledge any more"),
             Self::ProtectionResumes(joiner) => write!(f, "can acknowledge soon: {joiner}"),
-            Self::JoinsAsFirstMember(end) => write!(f, "joins the ack set: it has received everything up to {end}"),
+            Self::JoinsAsFirstMember(binlog_end) => {
+                write!(f, "joins the ack set: it has received everything up to {binlog_end}")
+            }
         }
     }
 }
 
-impl Display for Joiner<'_> {
+impl Display for JoiningReplica<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Self { primary, missing } = self;
         write!(f, "follows {primary}, {missing} transactions behind")

@@ -118,19 +118,30 @@ impl Display for Unelectable<'_> {
             Self::Errant(node, gtid) => write!(f, "{node} holds {gtid}, an errant transaction"),
             Self::ApplierFailed(node, error) => write!(f, "{node} can never apply its relay log: {error}"),
             Self::Empty(node) => write!(f, "{node} is empty"),
-            Self::BelowRequired { node, received, agreed } => {
-                write!(f, "{node} has {received}, less than the agreed {agreed}")
+            Self::BelowRequired {
+                node,
+                received,
+                required: committed,
+            } => {
+                write!(f, "{node} has {received}, less than the agreed {committed}")
             }
             Self::NotPristine(node) => write!(f, "{node} has been written to"),
-            Self::TruncatedAtRestart { node, has, floor } => {
-                write!(f, "{node} has {has} since its restart, and had logged up to {floor}")
-            }
-            Self::BelowFloor {
+            Self::TruncatedAtRestart {
                 node,
-                has,
-                floor,
+                received: has,
+                min_position,
+            } => {
+                write!(
+                    f,
+                    "{node} has {has} since its restart, and had logged up to {min_position}"
+                )
+            }
+            Self::BelowMinPosition {
+                node,
+                received: has,
+                min_position,
                 source,
-            } => write!(f, "{node} has {has}, less than {floor} of {source}"),
+            } => write!(f, "{node} has {has}, less than {min_position} of {source}"),
             Self::LocalChange(node, local_change) => write!(f, "{node} alone {local_change}"),
         }
     }

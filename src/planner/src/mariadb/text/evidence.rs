@@ -84,7 +84,7 @@ impl Display for EpochFact<'_> {
             Self::StartedWithSeed => f.write_str("running read-only, holds the adopted data"),
             Self::RecoveredInPause(received) => write!(f, "recovered during a pause, with everything up to {received}"),
             Self::ReceivedNoMore(received) => write!(f, "has received no more than {received}"),
-            Self::EpochRowAcknowledged(barrier) => write!(f, "epoch row {barrier} is acknowledged"),
+            Self::EpochRowAcknowledged(epoch_row) => write!(f, "epoch row {epoch_row} is acknowledged"),
             Self::NoOldPrimary => f.write_str("there was no previous primary"),
             Self::SamePrimary => f.write_str("it remains primary: there is no other old primary"),
             Self::BoundedReadFence => f.write_str("the policy does not wait for readers of the old primary"),

@@ -38,9 +38,9 @@ impl Display for Caveat<'_> {
                 ", after a few seconds: the server of {hung} hangs, and must be restarted to acknowledge"
             ),
             Self::NotReady(obstacle) => write!(f, ", but not at once: that waits for {obstacle}"),
-            Self::AcknowledgerStopped(witness, error) => write!(
+            Self::AcknowledgerStopped(acknowledger, error) => write!(
                 f,
-                ", but may not open until the old primary is back: only {witness} could acknowledge, and it has \
+                ", but may not open until the old primary is back: only {acknowledger} could acknowledge, and it has \
                  stopped receiving ({error})"
             ),
             Self::OwnTableAltered(finding) => write!(f, ", but {}", finding.problem),
@@ -57,7 +57,7 @@ impl Display for Isolation<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Partitioned(partition) => write!(f, "{partition}; check the firewalls between them"),
-            Self::CannotAttach(witness, error) => write!(f, "{witness} is stuck: {error}"),
+            Self::CannotAttach(acknowledger, error) => write!(f, "{acknowledger} is stuck: {error}"),
         }
     }
 }

@@ -23,21 +23,21 @@ impl Display for VersionConflict<'_> {
         match self {
             Self::OlderThanSource {
                 node,
-                own,
+                node_series,
                 source,
-                theirs,
+                source_series,
             } => write!(
                 f,
-                "{node} runs MariaDB {own} and does not replicate from {source}, which runs {theirs}: upgrade {node}"
+                "{node} runs MariaDB {node_series} and does not replicate from {source}, which runs {source_series}: upgrade {node}"
             ),
             Self::CopyNeedsSameSeries {
                 source,
-                theirs,
+                source_series,
                 node,
-                own,
+                node_series,
             } => write!(
                 f,
-                "{source} runs MariaDB {theirs} and {node} {own}: a copy needs the same major version, so \
+                "{source} runs MariaDB {source_series} and {node} {node_series}: a copy needs the same major version, so \
                  upgrade the older one"
             ),
         }
@@ -60,11 +60,15 @@ impl Display for Divergence<'_> {
 impl Display for Obstacle<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Applying { node, missing, needs } => write!(
+            Self::Applying {
+                node,
+                missing,
+                apply_time,
+            } => write!(
                 f,
                 "{node} to apply what it has received ({missing} transactions, busy for {}: expect about as long \
                  again)",
-                ms(*needs)
+                ms(*apply_time)
             ),
             Self::ApplierLocked { node, missing, lock } => write!(
                 f,

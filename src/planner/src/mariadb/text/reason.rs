@@ -28,9 +28,9 @@ impl Display for Reason<'_> {
                 f,
                 "elected for epoch {epoch}: it is unreachable, and gets this order when it reconnects"
             ),
-            Self::Opens(barrier, fence) => write!(
+            Self::Opens(epoch_row, fence) => write!(
                 f,
-                "ready: epoch row {barrier} is acknowledged; reads are fenced: {}",
+                "ready: epoch row {epoch_row} is acknowledged; reads are fenced: {}",
                 fence.fact
             ),
             Self::Freezes => f.write_str("handover: commits stop until the successor has caught up"),

@@ -5,7 +5,7 @@ use std::fmt::{self, Display, Formatter};
 use quorate_model::legacy::brief_reason;
 
 use super::{join, ms};
-use crate::mariadb::explain::{CancelCause, ProofDependency, RebuildCause, RebuildWait, SeedProblem, UnfitSource};
+use crate::mariadb::explain::{CancelCause, IneligibleSource, ProofDependency, RebuildCause, RebuildWait, SeedProblem};
 
 impl Display for RebuildCause<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -85,14 +85,14 @@ impl Display for ProofDependency<'_> {
     }
 }
 
-impl Display for UnfitSource<'_> {
+impl Display for IneligibleSource<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotDeclared(named) => write!(f, "{named}, which is not declared"),
             Self::SameNode(node) => write!(f, "{node} cannot be copied from itself"),
             Self::Silent(source, silence) => write!(f, "{source} is silent for {}", ms(*silence)),
             Self::ServerDown(source) => write!(f, "the server of {source} does not run"),
-            Self::OffHistory(source) => write!(f, "{source} is not on the agreed history"),
+            Self::UnregisteredOrErrant(source) => write!(f, "{source} is not on the agreed history"),
             Self::OtherVersion(conflict) => conflict.fmt(f),
             Self::EpochNotOpen(epoch) => write!(f, "epoch {epoch} to open, which decides the authoritative history"),
             Self::NotServing(source) => write!(f, "{source} does not serve yet"),

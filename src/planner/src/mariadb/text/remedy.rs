@@ -6,7 +6,7 @@ use quorate_model::NodeId;
 
 use super::{names, optional};
 use crate::mariadb::explain::{
-    DiskRemedy, Failover, FreeSpace, Remedy, ReplicaRepair, ReplicaReturn, RunUnprotected, Shortcuts, StartNode,
+    DiskRemedy, Failover, FreeSpace, QuickFixes, Remedy, ReplicaRecovery, ReplicaRepair, RunUnprotected, StartNode,
     WritesAtRisk,
 };
 
@@ -22,11 +22,15 @@ impl Display for Remedy<'_> {
                 "{}. That of {node} was stopped for a copy: `quorate rebuild {node} --cancel` starts it",
                 restore(nodes)
             ),
-            Self::CancelRebuild { node, risk, away } => write!(
+            Self::CancelRebuild {
+                node,
+                risk,
+                silent: silent_nodes,
+            } => write!(
                 f,
                 "first `quorate rebuild {node} --cancel`: {node} is reachable with its old data directory, and \
                  {risk}{}",
-                also_bring_back(away)
+                also_bring_back(silent_nodes)
             ),
             Self::RestartHungMembers(members) => write!(
                 f,
@@ -47,35 +51,46 @@ impl Display for Remedy<'_> {
                 names(members),
                 accept_loss(members)
             ),
-            Self::RestoreThenAcceptLossOfMembers { members, away, risk } => write!(
+            Self::RestoreThenAcceptLossOfMembers {
+                members,
+                silent: silent_nodes,
+                risk,
+            } => write!(
                 f,
                 "do not wait for {}: acknowledged writes may be gone from its disk. First {}: {risk}. Then {} \
                  promotes the most advanced node. {}",
                 names(members),
-                restore(away),
+                restore(silent_nodes),
                 accept_loss(members),
-                last_resort(away)
+                last_resort(silent_nodes)
             ),
-            Self::RestoreOrSkipTransaction { away, leader } => write!(
+            Self::RestoreOrSkipTransaction {
+                silent: silent_nodes,
+                next_primary,
+            } => write!(
                 f,
-                "start the machine or the agent of {away}. If it does not come back: {leader} has received \
+                "start the machine or the agent of {silent_nodes}. If it does not come back: {next_primary} has received \
                  everything, and stops at one transaction that it cannot apply. Let it skip that one, which is \
                  then lost although it was acknowledged; on its machine as `admin`: `STOP SLAVE SQL_THREAD; SET \
                  GLOBAL sql_slave_skip_counter = 1; START SLAVE SQL_THREAD`; see docs/runbooks/blocked-failover.md"
             ),
-            Self::RepairCandidateDisk(leader, disk) => write!(f, "{leader} has everything: {disk}"),
-            Self::CheckHungCandidate { leader, failover, hung } => {
-                write!(f, "see the server of {leader}; {failover}{}", kill_hung(*hung))
+            Self::RepairCandidateDisk(next_primary, disk) => write!(f, "{next_primary} has everything: {disk}"),
+            Self::CheckHungCandidate {
+                next_primary,
+                failover,
+                hung,
+            } => {
+                write!(f, "see the server of {next_primary}; {failover}{}", kill_hung(*hung))
             }
             Self::ProvideAcknowledger {
-                leader,
+                next_primary,
                 full_disk,
                 repair,
                 start,
-                shortcuts,
+                quick_fixes,
             } => write!(
                 f,
-                "{leader} has everything and could become primary: {}{}{start}{shortcuts}",
+                "{next_primary} has everything and could become primary: {}{}{start}{quick_fixes}",
                 optional("free space on the disk of ", *full_disk, ", or "),
                 optional("", repair.as_ref(), ", or ")
             ),
@@ -114,17 +129,23 @@ impl Display for Remedy<'_> {
                 failover,
                 unprotected,
             } => write!(f, "{disk}; {failover}{}", optional(". ", unprotected.as_ref(), "")),
-            Self::RestoreReplica { how, paused, shortcuts } => write!(
+            Self::RestoreReplica {
+                how,
+                paused,
+                quick_fixes,
+            } => write!(
                 f,
-                "writes wait, and continue as soon as one is back: {how}{}{shortcuts}",
+                "writes wait, and continue as soon as one is back: {how}{}{quick_fixes}",
                 pause_warning(*paused)
             ),
             Self::AwaitLogCatchUp => f.write_str(
                 "ask another supervisor (`--api`). This one catches up by itself once it reaches a leader: do \
                  nothing to its log or to the nodes",
             ),
-            Self::AskAnotherUnlessNew => f.write_str("ask another supervisor (`--api`), unless the cluster is new"),
-            Self::AskAnother(if_down) => write!(
+            Self::QueryOtherSupervisorUnlessNew => {
+                f.write_str("ask another supervisor (`--api`), unless the cluster is new")
+            }
+            Self::QueryOtherSupervisor(if_down) => write!(
                 f,
                 "ask another supervisor (`--api`){}",
                 optional(". If they are down: ", if_down.as_ref(), "")
@@ -208,7 +229,7 @@ impl Display for ReplicaRepair<'_> {
     }
 }
 
-impl Display for Shortcuts<'_> {
+impl Display for QuickFixes<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Self {
             hung,
@@ -230,14 +251,14 @@ impl Display for Shortcuts<'_> {
 impl Display for RunUnprotected<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Self {
-            leader,
+            next_primary,
             replica,
             paused,
         } = self;
         let resume = if *paused { "after `quorate resume` " } else { "" };
         write!(
             f,
-            "If none comes back, {resume}`quorate rebuild {replica} --unprotected` lets {leader} continue alone"
+            "If none comes back, {resume}`quorate rebuild {replica} --unprotected` lets {next_primary} continue alone"
         )
     }
 }
@@ -253,7 +274,7 @@ impl Display for Failover {
     }
 }
 
-impl Display for ReplicaReturn<'_> {
+impl Display for ReplicaRecovery<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::FreeDisk(disks) => disks.fmt(f),

@@ -3,7 +3,7 @@
 use std::fmt::{self, Display, Formatter};
 
 use super::{join, ms};
-use crate::mariadb::explain::{MaintenanceEffect, NoStandaloneSource, Refusal, UnfitTarget};
+use crate::mariadb::explain::{IneligibleTarget, MaintenanceEffect, NoStandaloneSource, Refusal};
 use crate::mariadb::refused::Refused;
 
 impl Display for Refusal<'_> {
@@ -15,7 +15,7 @@ impl Display for Refusal<'_> {
             Self::TargetIsPrimary(node) => write!(f, "{node} is the primary already"),
             Self::TargetInMaintenance(node) => write!(f, "{node} is in maintenance"),
             Self::TargetHasPriorityZero(node) => write!(f, "{node} has priority 0: it is never promoted"),
-            Self::TargetUnfit(why) | Self::TargetLocked(why, _) => why.fmt(f),
+            Self::TargetIneligible(why) | Self::TargetLocked(why, _) => why.fmt(f),
             Self::NoTarget(reasons) => write!(f, "no replica could take over: {}", join(reasons, "; ")),
             Self::PrimaryNotServing(primary) => write!(
                 f,
@@ -39,7 +39,7 @@ impl Display for Refusal<'_> {
             ),
             Self::Paused => f.write_str("the cluster is paused, so the primary cannot switch over"),
             Self::TargetStopping(target) => write!(f, "the best replica, {target}, is shutting down"),
-            Self::NothingToGiveUp => {
+            Self::NoLossToAccept => {
                 f.write_str("writes continue, or a failover is in progress: no data needs to be given up")
             }
             Self::PrimaryHasAllWrites(primary) => write!(f, "{primary} is the primary and has all writes"),
@@ -78,7 +78,7 @@ pub(super) fn hint(refusal: &Refusal<'_>) -> String {
         Refusal::TargetIsPrimary(..) => "name another node".to_owned(),
         Refusal::TargetInMaintenance(..) => "end its maintenance or name another node".to_owned(),
         Refusal::TargetHasPriorityZero(..) => "raise its priority in the configuration or name another node".to_owned(),
-        Refusal::TargetUnfit(..) => {
+        Refusal::TargetIneligible(..) => {
             "fix that, or wait until it has caught up and can be reached, or name another node".to_owned()
         }
         Refusal::TargetLocked(_, lock) => format!("{}, or name another node", lock.remedy),
@@ -101,7 +101,7 @@ pub(super) fn hint(refusal: &Refusal<'_>) -> String {
         }
         Refusal::Paused => "run `quorate resume`".to_owned(),
         Refusal::TargetStopping(..) => "retry when it has stopped or restarted".to_owned(),
-        Refusal::NothingToGiveUp => "omit `--accept-loss`, or wait: `quorate explain` shows what for".to_owned(),
+        Refusal::NoLossToAccept => "omit `--accept-loss`, or wait: `quorate explain` shows what for".to_owned(),
         Refusal::PrimaryHasAllWrites(..) => {
             "`--unprotected` in place of `--accept-loss` lets it continue without replicas".to_owned()
         }
@@ -139,7 +139,7 @@ pub(super) fn hint(refusal: &Refusal<'_>) -> String {
     }
 }
 
-impl Display for UnfitTarget<'_> {
+impl Display for IneligibleTarget<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::InMaintenance(node) => write!(f, "{node} is in maintenance"),
@@ -178,7 +178,7 @@ impl Display for NoStandaloneSource<'_> {
             Self::NeedsUnprotected(blocker) => blocker.fmt(f),
             Self::NoCandidate(why) => why.fmt(f),
             Self::WouldBePrimary(node) => write!(f, "{node} would become the primary"),
-            Self::OnlySource(leader) => write!(f, "{leader} is the only source until it is promoted"),
+            Self::OnlySource(next_primary) => write!(f, "{next_primary} is the only source until it is promoted"),
         }
     }
 }

@@ -74,7 +74,9 @@ impl Display for Wait<'_> {
                 write!(f, "the acknowledged epoch row of {primary}, which is stuck: {error}")
             }
             Self::CurrentEpochRow(epoch) => write!(f, "the epoch row of epoch {epoch}"),
-            Self::EpochRowReplicated(barrier) => write!(f, "a member of the ack set to hold the epoch row {barrier}"),
+            Self::EpochRowReplicated(epoch_row) => {
+                write!(f, "a member of the ack set to hold the epoch row {epoch_row}")
+            }
             Self::ReadFence(old, routers) => write!(
                 f,
                 "confirmation from {old} that it serves no client{}, or the end of the lease",
@@ -96,7 +98,7 @@ impl Display for Wait<'_> {
             Self::ProofDependency(dependency) => dependency.fmt(f),
             Self::RoutersNoLongerAdmitted => f.write_str("the primary's agent to stop admitting them"),
             Self::ServingPrimary => f.write_str("a serving primary"),
-            Self::SuccessorThatStays => f.write_str("a successor that is not shutting down itself"),
+            Self::SuccessorNotStopping => f.write_str("a successor that is not shutting down itself"),
             Self::SwitchoverPrecheck(refusal) => write!(f, "this to be fixed: {refusal}"),
             Self::SilentRouter(router, grace_period) => write!(
                 f,
@@ -123,7 +125,7 @@ impl Display for Wait<'_> {
                 "a remaining member to receive everything up to {end}: {node} may hold the only copy"
             ),
             Self::WholeBinlog(end) => write!(f, "it to receive everything up to {end}"),
-            Self::SemiSyncArmed(primary) => write!(f, "{primary} to wait for acknowledgements again"),
+            Self::SemiSyncEnabled(primary) => write!(f, "{primary} to wait for acknowledgements again"),
         }
     }
 }

@@ -98,7 +98,7 @@ fn of_node(f: &mut Formatter<'_>, problem: &NodeProblem) -> fmt::Result {
             }
             Ok(())
         }
-        NodeProblem::Stray { address, keys } => write!(
+        NodeProblem::NonMember { address, keys } => write!(
             f,
             "{address} does not know this cluster, and has {keys} keys: it lost its `nodes.conf`, or belongs to \
              another cluster"

@@ -5,7 +5,7 @@ use std::fmt::{self, Display, Formatter};
 use crate::redis::audit::Violation;
 use crate::redis::gate::{SafeToKill, SafeToStart, UnsafeToStart};
 use crate::redis::ineligibility::{Ineligibility, NoCandidate};
-use crate::redis::offsets::Gap;
+use crate::redis::offsets::OffsetGap;
 
 impl Display for NoCandidate {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -114,12 +114,18 @@ impl Display for Violation {
     }
 }
 
-impl Display for Gap {
+impl Display for OffsetGap {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let (bytes, Self { seen, kept }) = (self.bytes(), self);
+        let (
+            bytes,
+            Self {
+                observed_offset,
+                inherited_offset,
+            },
+        ) = (self.bytes(), self);
         write!(
             f,
-            "offset gap: {bytes} bytes (its offset is {kept}, the former master was last seen at {seen})"
+            "offset gap: {bytes} bytes (its offset is {inherited_offset}, the former master was last seen at {observed_offset})"
         )
     }
 }

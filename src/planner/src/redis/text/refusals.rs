@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use crate::redis::refusal::{Refusal, Unfitness};
+use crate::redis::refusal::{Refusal, SuccessorIneligibility};
 
 impl Display for Refusal {
     #[expect(clippy::too_many_lines, reason = "one message for each variant")]
@@ -26,8 +26,8 @@ impl Display for Refusal {
             Self::ServerHasKeys { address, keys } => {
                 write!(f, "{address} holds {keys} keys, which a new cluster would delete")
             }
-            Self::FounderInCluster(address) => write!(f, "{address} belongs to a cluster already"),
-            Self::JoinerInCluster(address) => write!(
+            Self::InitialNodeInCluster(address) => write!(f, "{address} belongs to a cluster already"),
+            Self::JoiningNodeInCluster(address) => write!(
                 f,
                 "{address} belongs to a cluster already. If it is this one, resume with `quorate redis rebalance` or \
                  `fix`; otherwise `--delete-its-data` empties the node"
@@ -88,7 +88,7 @@ impl Display for Refusal {
 
             Self::NothingToHandOver(node) => write!(f, "{node} is not a reachable master with slots"),
             Self::NoSuccessor(master) => write!(f, "{master} has no replica that is in sync and not in maintenance"),
-            Self::UnfitSuccessor { master, successor, why } => {
+            Self::IneligibleSuccessor { master, successor, why } => {
                 write!(f, "{master} cannot hand over to {successor}, which {why}")
             }
         }
@@ -96,7 +96,7 @@ impl Display for Refusal {
 }
 
 /// Follows the node's name.
-impl Display for Unfitness {
+impl Display for SuccessorIneligibility {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Unreachable => "does not answer",

@@ -17,7 +17,7 @@ impl Display for Awaited {
             Self::ReplicaCatchUp => "it to catch up with its master",
             Self::AllShardsReplicated => "every master to have a replica in sync; then two replicas swap their masters",
             Self::MigrationEnd => "the command or supervisor that runs the migration",
-            Self::FitSuccessor => "a replica that is in sync and not in maintenance; do not stop the master yet",
+            Self::EligibleSuccessor => "a replica that is in sync and not in maintenance; do not stop the master yet",
             Self::TargetOrSuccessor(target) => {
                 return write!(f, "{target} or its successor: some of the keys are there");
             }
@@ -83,12 +83,12 @@ impl Display for Remedy {
             Self::DisableFullCoverage => {
                 f.write_str("set it to `no` with `CONFIG SET`, and in each server's configuration")
             }
-            Self::PreserveStray { master, slots } => write!(
+            Self::PreserveNonMember { master, slots } => write!(
                 f,
                 "delete nothing: it may have the only copy of slots {slots}. If it was {master}, it can get that name \
                  back: see \"A master that has lost its name\" in docs/redis.md"
             ),
-            Self::EmptyAndAddStray { address } => write!(
+            Self::EmptyAndAddNonMember { address } => write!(
                 f,
                 "if it was a member, the cluster has its data except for unreplicated writes: run `quorate redis add \
                  --delete-its-data {address} NODE`, with any other node as NODE. If it belongs to another cluster, \

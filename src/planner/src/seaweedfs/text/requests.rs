@@ -22,12 +22,20 @@ fn why(refusal: Refusal<'_>) -> String {
         Refusal::MinimumOutOfRange { minimum, copies } => {
             format!("--minimum {minimum} is not valid with --copies {copies}")
         }
-        Refusal::CopiesOutOfRange { copies, apart, .. } => {
-            format!("SeaweedFS cannot have {copies} copies on different {apart}")
+        Refusal::CopiesOutOfRange {
+            copies, failure_domain, ..
+        } => {
+            format!("SeaweedFS cannot have {copies} copies on different {failure_domain}")
         }
         Refusal::NoPolicyToRemove { name } => format!("{name} has no policy"),
-        Refusal::WouldStopWrites { name, minimum, apart } => {
-            format!("nothing could be written to {name}: there is no room for {minimum} copies on different {apart}")
+        Refusal::WouldStopWrites {
+            name,
+            minimum,
+            failure_domain,
+        } => {
+            format!(
+                "nothing could be written to {name}: there is no room for {minimum} copies on different {failure_domain}"
+            )
         }
         Refusal::DirectoryOverlapsBuckets { path, buckets } => format!(
             "{path} cannot have a policy: buckets are in {buckets}, and multipart uploads follow only the rule of a \
@@ -58,7 +66,7 @@ fn hint(refusal: Refusal<'_>) -> String {
         ),
         Refusal::CopiesNotGiven { .. } => "give --copies, or --remove".to_owned(),
         Refusal::MinimumOutOfRange { copies, .. } => format!("use a minimum from 1 to {copies}"),
-        Refusal::CopiesOutOfRange { most, .. } => format!("use 1 to {most} copies"),
+        Refusal::CopiesOutOfRange { max_copies, .. } => format!("use 1 to {max_copies} copies"),
         Refusal::NoPolicyToRemove { .. } => "`quorate storage policy` lists the policies".to_owned(),
         Refusal::WouldStopWrites { .. } => String::from(
             "start more volume servers, raise `-max` of those without free slots, or relax --minimum or --apart",

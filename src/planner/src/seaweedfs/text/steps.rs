@@ -28,7 +28,7 @@ impl fmt::Display for Violation {
             Self::StaleTopology => "the step does not match the volume's copies",
             Self::ForeignData => "the volume id is shared or being erasure-coded",
             Self::Overwrite => "the target already has an intact copy",
-            Self::ClosedTarget => "the target takes no new copies",
+            Self::UnavailableTarget => "the target takes no new copies",
             Self::DiskSpace => "the target would fall below its minimum free space",
             Self::TornSource => "the source is torn",
             Self::TooFewCopies => "too few copies would remain",

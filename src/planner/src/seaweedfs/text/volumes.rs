@@ -96,17 +96,19 @@ fn remedy(found: &VolumeProblem<'_>) -> String {
     match found {
         VolumeProblem::TooManyCopies { .. }
         | VolumeProblem::CopiesDiffer { .. }
-        | VolumeProblem::TornCopies { stuck: 0, .. }
-        | VolumeProblem::Irregular { stuck: 0, .. }
-        | VolumeProblem::BelowPolicy { stuck: 0, .. }
-        | VolumeProblem::OnDrainingServer { stuck: 0, .. } => String::new(),
-        VolumeProblem::TooFewCopies { stuck, .. } => stuck.first().map_or_else(String::new, |(id, placement)| {
-            format!(
-                "for {} of them no server has room in the right place, for example for {id} with the replication \
+        | VolumeProblem::TornCopies { unrepairable: 0, .. }
+        | VolumeProblem::Irregular { unrepairable: 0, .. }
+        | VolumeProblem::BelowPolicy { unrepairable: 0, .. }
+        | VolumeProblem::OnDrainingServer { unrepairable: 0, .. } => String::new(),
+        VolumeProblem::TooFewCopies { unrepairable, .. } => {
+            unrepairable.first().map_or_else(String::new, |(id, placement)| {
+                format!(
+                    "for {} of them no server has room in the right place, for example for {id} with the replication \
                  {placement}: start the lost one, add another, free space where a disk is nearly full, or raise `-max`",
-                stuck.len()
-            )
-        }),
+                    unrepairable.len()
+                )
+            })
+        }
         VolumeProblem::NoCopyLeft {
             holders,
             are_holders_up: true,
@@ -118,8 +120,10 @@ fn remedy(found: &VolumeProblem<'_>) -> String {
             first_few(holders)
         ),
         VolumeProblem::NoCopyLeft { holders, .. } => format!("restart {} with its data", first_few(holders)),
-        VolumeProblem::TornCopies { stuck, example, .. } => format!(
-            "{stuck} of them have no intact copy, so nothing is changed; they can be read. Start servers that are \
+        VolumeProblem::TornCopies {
+            unrepairable, example, ..
+        } => format!(
+            "{unrepairable} of them have no intact copy, so nothing is changed; they can be read. Start servers that are \
              down, or drop the unfinished writes in `weed shell`: `volume.mark -writable -volumeId {example} -node \
              ADDRESS` for each copy, then `volume.vacuum -garbageThreshold 0 -volumeId {example}`"
         ),
@@ -132,8 +136,8 @@ fn remedy(found: &VolumeProblem<'_>) -> String {
             "for some there is no server with room in the right place: add one, free space where a disk is nearly \
              full, or raise `-max`",
         ),
-        VolumeProblem::OnDrainingServer { stuck, .. } => {
-            format!("{stuck} of them fit on no other server: add one, or raise `-max`")
+        VolumeProblem::OnDrainingServer { unrepairable, .. } => {
+            format!("{unrepairable} of them fit on no other server: add one, or raise `-max`")
         }
         VolumeProblem::TooFewShards { .. } => "start the volume servers that are down, with their data".to_owned(),
         VolumeProblem::ShardsDependOnServer { .. } => String::from(

@@ -75,8 +75,8 @@ impl Machine {
         Ok(RebuildPreview {
             epoch: self.state.epoch,
             node: node.clone(),
-            bytes: self.data_bytes(&loss.leader),
-            from: loss.leader,
+            bytes: self.data_bytes(&loss.next_primary),
+            from: loss.next_primary,
             lost: Some(loss.known_lost),
         })
     }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use quorate_model::UnixMillis;
 use quorate_model::cluster::Note;
 use quorate_model::redis::{Incident, Incidents, Map, MapUpdate, Members, NodeId, Role, TakeoverId, masters, name_of};
-use quorate_planner::redis::Gap;
+use quorate_planner::redis::OffsetGap;
 
 /// The most steps kept for one incident. The log has all of them.
 const STEPS_MAX: usize = 64;
@@ -143,7 +143,7 @@ impl History {
         &mut self,
         members: &Members,
         now: UnixMillis,
-        gap: impl Fn(&NodeId, &NodeId) -> Option<Gap>,
+        gap: impl Fn(&NodeId, &NodeId) -> Option<OffsetGap>,
     ) -> Vec<u64> {
         let before = std::mem::replace(&mut self.members, members.clone());
         let (old_masters, new_masters) = (masters(&before), masters(members));
@@ -169,7 +169,7 @@ impl History {
                 continue;
             };
             let gap = gap(former, new);
-            lost.push(gap.map_or(0, Gap::bytes));
+            lost.push(gap.map_or(0, OffsetGap::bytes));
             let was_replica = followed(&former);
             let cost = gap.map_or_else(|| unknown_gap(was_replica), |gap| gap.to_string());
             let (slots, taken) = (&before[*former].slots, &members[*new]);
@@ -288,7 +288,12 @@ mod tests {
             },
             Some(&NodeId::new("d")),
         );
-        let gap = |_: &NodeId, _: &NodeId| Some(Gap { seen: 90, kept: 60 });
+        let gap = |_: &NodeId, _: &NodeId| {
+            Some(OffsetGap {
+                observed_offset: 90,
+                inherited_offset: 60,
+            })
+        };
         assert_eq!(
             history.record_members(&led_by([("d", "0-5"), ("b", "6-19")]), NOW, gap),
             [30]

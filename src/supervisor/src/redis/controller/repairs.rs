@@ -10,7 +10,7 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::cluster::Note;
 use quorate_model::redis::{Change, NodeId, PendingRepairs, RedisFinding, Step};
-use quorate_planner::redis::{Hold, Violation, audit, due, plan, reachable_views, urgent_bars};
+use quorate_planner::redis::{Violation, WaitReason, audit, due, plan, reachable_views, urgent_bars};
 
 use super::history::History;
 use super::{Cx, Effects, Polled};
@@ -34,7 +34,7 @@ const SEARCH_TRIES: u8 = 20;
 pub(super) struct Held {
     pub(super) what: String,
     pub(super) due_at: Moment,
-    pub(super) hold: Option<Hold>,
+    pub(super) hold: Option<WaitReason>,
     pub(super) violation: Option<Violation>,
 }
 
@@ -123,7 +123,7 @@ impl Repairs {
                     .iter()
                     .flat_map(RedisFinding::steps)
                     .any(|step| is_urgent(step) && steps().all(|it| it != step));
-            let is_forbidden = batch.iter().any(|it| Hold::by_record(cx.record, it).is_some());
+            let is_forbidden = batch.iter().any(|it| WaitReason::by_record(cx.record, it).is_some());
             if (is_outranked || is_forbidden) && !batch.iter().any(is_atomic) && !self.is_cancelled {
                 self.is_cancelled = true;
                 out.push(Effect::Cancel(*id));
@@ -157,7 +157,7 @@ impl Repairs {
             cx.others_needed,
             polled.at,
         ) {
-            let (finding, hold) = (planned.finding, planned.hold);
+            let (finding, hold) = (planned.finding, planned.wait_for);
             let mut audited = finding.next_steps().iter().filter(|_| hold.is_none());
             let violation = audited.find_map(|step| audit(cx.record, &polled.observations, step).err());
             if may_act && hold.is_none() && violation.is_none() {
@@ -168,7 +168,7 @@ impl Repairs {
             for step in finding
                 .steps()
                 .iter()
-                .filter(|step| may_act && hold == Some(Hold::Commit) && step.loses_data())
+                .filter(|step| may_act && hold == Some(WaitReason::Commit) && step.loses_data())
             {
                 let event = Note::new("loss_approved", format!("{}: {what}", finding.problem));
                 out.record(cx, Change::LossApproved(step.clone()), Some(event));

@@ -12,7 +12,7 @@ use quorate_model::redis::{
     Shard, View, name_of,
 };
 use quorate_model::{FindingCode, Moment};
-use quorate_planner::redis::{Hold, reachable_views};
+use quorate_planner::redis::{WaitReason, reachable_views};
 
 use super::history::History;
 use super::repairs::{Held, Repairs};
@@ -212,19 +212,19 @@ fn server(cx: &Cx<'_>, polled: &Polled, views: &Views<'_>, id: &NodeId, member: 
 
 fn held_back(held: &Held, now: Moment) -> HeldBackView {
     let waiting_for = match held.hold {
-        Some(Hold::Paused) => "`quorate resume` or `quorate redis fix`, since the cluster is paused",
-        Some(Hold::Manual) => "`quorate redis fix`, since `repair` is `manual`",
-        Some(Hold::Grace) => "the grace period: the fault may be transient or a manual change",
-        Some(Hold::Commit) => "the commit that must precede a loss of data",
+        Some(WaitReason::Paused) => "`quorate resume` or `quorate redis fix`, since the cluster is paused",
+        Some(WaitReason::Manual) => "`quorate redis fix`, since `repair` is `manual`",
+        Some(WaitReason::Grace) => "the grace period: the fault may be transient or a manual change",
+        Some(WaitReason::Commit) => "the commit that must precede a loss of data",
         None if held.violation.is_some() => "a plan that passes the safety audit",
-        Some(Hold::Votes) | None => "a leader, and the votes of a majority of the supervisors",
+        Some(WaitReason::Votes) | None => "a leader, and the votes of a majority of the supervisors",
     };
     HeldBackView {
         what: held.what.clone(),
         waiting_for: waiting_for.to_owned(),
         until_ms: u64::try_from(held.due_at.since(now).as_millis())
             .ok()
-            .filter(|ms| held.hold == Some(Hold::Grace) && *ms > 0),
+            .filter(|ms| held.hold == Some(WaitReason::Grace) && *ms > 0),
     }
 }
 

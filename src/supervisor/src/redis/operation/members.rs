@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use quorate_model::redis::{Admission, HealthReport, NodeId, Observation, Observations, Policy, Step, View};
 use quorate_planner::redis::{
-    follow, is_at_address, non_member_keys, plan_join, plan_removal, reachable_views, rebalance, replaced_by, vacate,
+    is_at_address, non_member_keys, plan_join, plan_removal, plan_replication, reachable_views, rebalance, replaced_by,
+    vacate,
 };
 use quorate_redis::NodeQueryError;
 
@@ -56,7 +57,7 @@ pub(super) async fn add(session: &mut Session<'_>, new: &Admission) -> Result<He
         return migrate(session, &|observations| rebalance(observations, &BTreeMap::new())).await;
     }
     if server.master().is_none() {
-        let step = follow(&joined, &server.id, new.replica_of.as_ref()).map_err(OperationError::refused)?;
+        let step = plan_replication(&joined, &server.id, new.replica_of.as_ref()).map_err(OperationError::refused)?;
         session.execute(&[step], &joined).await?;
     }
     await_initial_sync(session, &server.id).await?;

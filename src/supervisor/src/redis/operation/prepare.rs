@@ -225,11 +225,13 @@ impl Snapshot<'_> {
             loss = Some(format!(
                 "{address} loses its {keys} keys, and then joins as an empty server does"
             ));
-            observations = planner::emptied(&observations, &address);
+            observations = planner::simulate_reset(&observations, &address);
         }
         let mut steps = planner::plan_join(&observations, &address).map_err(OperationError::refused)?;
         if !request.master {
-            steps.push(planner::follow(&observations, node, replica_of.as_ref()).map_err(OperationError::refused)?);
+            steps.push(
+                planner::plan_replication(&observations, node, replica_of.as_ref()).map_err(OperationError::refused)?,
+            );
         }
         let erase = request.delete_its_data.then(|| node.clone());
         let mut preview = self.steps(
@@ -355,7 +357,7 @@ impl Snapshot<'_> {
     }
 
     async fn node(&self, name: &str) -> Result<NodeId, OperationError> {
-        planner::find(&self.observations, &self.address(name).await).map_err(OperationError::refused)
+        planner::find_node(&self.observations, &self.address(name).await).map_err(OperationError::refused)
     }
 
     async fn nodes(&self, names: &[String]) -> Result<Vec<NodeId>, OperationError> {
@@ -375,7 +377,7 @@ impl Snapshot<'_> {
             .iter()
             .map(|address| format!("{}:{}", address.ip(), address.port()));
         addresses
-            .find(|address| planner::find(&self.observations, address).is_ok())
+            .find(|address| planner::find_node(&self.observations, address).is_ok())
             .unwrap_or_else(|| name.to_owned())
     }
 }

@@ -2,7 +2,7 @@
 
 use quorate_api::chain;
 use quorate_model::redis::{HealthReport, NodeId, Observations, Policy, SlotMigration, Step, Task};
-use quorate_planner::redis::{open_migrations, resume, resume_rebalance, switchover_target};
+use quorate_planner::redis::{open_migrations, resume_rebalance, resume_reshard, switchover_target};
 use quorate_redis::{Client, StepError};
 
 use super::migration::migrate;
@@ -29,7 +29,10 @@ pub async fn run(session: &mut Session<'_>, task: &Task) -> Result<HealthReport,
             repaired.and_then(|(found, is_done)| is_done.then_some(found).ok_or_else(not_converging))
         }
         Task::Reshard { migrations, anchor } => {
-            migrate(session, &|observations| resume(observations, *anchor, migrations)).await
+            migrate(session, &|observations| {
+                resume_reshard(observations, *anchor, migrations)
+            })
+            .await
         }
         Task::Rebalance { weights, masters } => {
             migrate(session, &|observations| {

@@ -10,7 +10,7 @@ use quorate_model::seaweedfs::{
     Volume, VolumeId, VolumeServer,
 };
 use quorate_model::{Moment, SupervisorId, Tier, UnixMillis};
-use quorate_planner::seaweedfs::{Check, Depth};
+use quorate_planner::seaweedfs::{Check, CheckDepth};
 use quorate_supervisor::runner::{ActionId, Agent, Context, Controller as _, Effect, Input};
 use quorate_supervisor::seaweedfs::{
     Action, Frontends, Observation, Outcome, Poll, Request, SeaweedfsController, Survey,
@@ -91,7 +91,7 @@ impl Cluster {
     }
 
     fn check(&mut self, check: Check) -> Option<Damage> {
-        (check.depth == Depth::Objects).then(|| self.scrubbed.push(check.volume))?;
+        (check.depth == CheckDepth::Objects).then(|| self.scrubbed.push(check.volume))?;
         self.corrupt
             .contains(&(check.volume, check.at))
             .then(|| Damage::Corrupt(vec![1]))
