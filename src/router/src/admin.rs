@@ -27,7 +27,7 @@ pub(crate) struct Admin {
     pub(crate) routes: watch::Receiver<Route>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) inference: Option<Arc<quorate_router_inference::Route>>,
-    pub(crate) dials: Arc<DialFailures>,
+    pub(crate) dial_failures: Arc<DialFailures>,
     pub(crate) refusals: Arc<DialFailures>,
     pub(crate) closed: Arc<DialFailures>,
     pub(crate) accounts: Option<Accounts>,
@@ -57,7 +57,7 @@ impl Admin {
         let Some(primary) = route.writable() else {
             return Some(route.why_closed(self.clock.now()));
         };
-        let why = why_unreachable([&self.dials, &self.closed], &primary.node)?;
+        let why = why_unreachable([&self.dial_failures, &self.closed], &primary.node)?;
         Some(format!("cannot connect to {} at {why}", primary.node))
     }
 

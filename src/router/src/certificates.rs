@@ -10,7 +10,7 @@ use quorate_router_core::metrics::Metrics;
 use tokio_util::sync::CancellationToken;
 
 /// Runs until `stop`.
-pub(crate) async fn keep_fresh(tls: Arc<Tls>, metrics: Arc<Metrics>, stop: CancellationToken) {
+pub(crate) async fn reload_certificates(tls: Arc<Tls>, metrics: Arc<Metrics>, stop: CancellationToken) {
     tokio::select! {
         () = tls::keep_fresh(tls.clone(), stop) => {}
         never = export_expiry(&tls, &metrics) => match never {},

@@ -8,7 +8,7 @@ use futures_util::future::LocalBoxFuture;
 use quorate_api::BuildInfo;
 use quorate_api::open_port::OpenPort;
 use quorate_api::tls::Tls;
-use quorate_router_core::config::Live;
+use quorate_router_core::config::LiveConfig;
 use quorate_router_core::links::Links;
 use quorate_router_core::listener::Listener;
 use quorate_router_core::metrics::Metrics;
@@ -24,8 +24,8 @@ use crate::sockets::{Sockets, raise_file_limit};
 use crate::{Config, Error, certificates};
 
 /// The resources that the inference route gets from its router.
-pub(crate) struct Host {
-    pub(crate) config: Live,
+pub(crate) struct InferenceResources {
+    pub(crate) config: LiveConfig,
     pub(crate) workers: Arc<WorkerPool>,
     pub(crate) tasks: TaskTracker,
     pub(crate) clients: TaskTracker,
@@ -35,7 +35,7 @@ pub(crate) struct Host {
     pub(crate) stopped: CancellationToken,
 }
 
-impl Host {
+impl InferenceResources {
     pub(crate) fn start(&self, route: &Arc<Route>, sockets: Vec<(Protocol, TcpListener)>) {
         self.tasks.spawn(watch_servers(Arc::clone(route), self.stopped.clone()));
         let connection_limit = Arc::default();
@@ -84,7 +84,7 @@ pub async fn route_inference(
     let route = Route::new(&config.inference.clone().unwrap_or_default())?;
     let metrics = Arc::new(crate::admin::new_metrics()?);
     let sockets = Sockets::open(&config, None).await?;
-    let host = Host {
+    let resources = InferenceResources {
         workers: Arc::new(WorkerPool::start(config.threads).map_err(Error::Threads)?),
         config: Arc::new(ArcSwap::from_pointee(config)),
         tasks: TaskTracker::new(),
@@ -92,7 +92,7 @@ pub async fn route_inference(
         stopping: shutdown.clone(),
         stopped: CancellationToken::new(),
     };
-    host.start(&route, sockets.inference);
+    resources.start(&route, sockets.inference);
     if let Some(socket) = sockets.admin {
         let (route, metrics) = (Arc::clone(&route), Arc::clone(&metrics));
         let probes = axum::Router::new()
@@ -102,15 +102,16 @@ pub async fn route_inference(
                 "/metrics",
                 get(|| async move { metrics.render() + &route.render_metrics() }),
             );
-        host.tasks.spawn(
-            host.stopped
+        resources.tasks.spawn(
+            resources
+                .stopped
                 .clone()
                 .run_until_cancelled_owned(axum::serve(OpenPort::new(socket), probes).into_future()),
         );
     }
     if let Some(config) = shutdown.run_until_cancelled(enrolled).await {
-        host.config.store(Arc::new(config));
-        if let Err(error) = report(&host, &route, metrics, build).await {
+        resources.config.store(Arc::new(config));
+        if let Err(error) = report(&resources, &route, metrics, build).await {
             tracing::error!(
                 error = quorate_api::chain(&error),
                 "the route does not report to the supervisors"
@@ -118,33 +119,38 @@ pub async fn route_inference(
         }
     }
     shutdown.cancelled().await;
-    host.clients.close();
-    let _elapsed = timeout(host.config.load().limits.drain(), host.clients.wait()).await;
-    host.stopped.cancel();
+    resources.clients.close();
+    let _elapsed = timeout(resources.config.load().limits.drain(), resources.clients.wait()).await;
+    resources.stopped.cancel();
     Ok(())
 }
 
-async fn report(host: &Host, route: &Route, metrics: Arc<Metrics>, build: BuildInfo) -> Result<(), Error> {
-    let identity = Tls::load(&host.config.load().tls).map_err(Error::Tls)?;
-    host.tasks.spawn(certificates::keep_fresh(
+async fn report(
+    resources: &InferenceResources,
+    route: &Route,
+    metrics: Arc<Metrics>,
+    build: BuildInfo,
+) -> Result<(), Error> {
+    let identity = Tls::load(&resources.config.load().tls).map_err(Error::Tls)?;
+    resources.tasks.spawn(certificates::reload_certificates(
         Arc::clone(&identity),
         Arc::clone(&metrics),
-        host.stopping.clone(),
+        resources.stopping.clone(),
     ));
     let ((tables, mut unused), (_no_reports, reports)) = (mpsc::channel(1), watch::channel(None));
     let links = Links {
-        config: Arc::clone(&host.config),
+        config: Arc::clone(&resources.config),
         tables,
         redis_maps: watch::Sender::default(),
         reports,
         inference: route.reports(),
         metrics,
-        dials: Arc::default(),
+        dial_failures: Arc::default(),
         identity,
         build,
         connected: watch::Sender::default(),
     };
-    host.tasks.spawn(links.run(host.stopping.clone()));
+    resources.tasks.spawn(links.run(resources.stopping.clone()));
     while unused.recv().await.is_some() {}
     Ok(())
 }

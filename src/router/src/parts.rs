@@ -12,28 +12,28 @@ use quorate_model::Epoch;
 use quorate_model::mariadb::RouteTable;
 use quorate_model::redis::PublishedMaps;
 use quorate_router_core::balance::Balance;
-use quorate_router_core::config::{Live, LiveRedis};
+use quorate_router_core::config::{LiveConfig, LiveRedisConfig};
 use quorate_router_core::connection_limit::ConnectionLimit;
 use quorate_router_core::connections::Connections;
 use quorate_router_core::driver::{Driver, Inputs, Writer};
-use quorate_router_core::handover::{Predecessor, Successor, follow_successor, lower_of};
-use quorate_router_core::hold::Hold;
+use quorate_router_core::handover::{Predecessor, Successor, follow_successor, publish_min_epoch};
+use quorate_router_core::hold::HoldQueue;
 use quorate_router_core::links::Links;
 use quorate_router_core::listener::{Listener, Port};
-use quorate_router_core::machine::Machine;
+use quorate_router_core::machine::EpochMachine;
 use quorate_router_core::metrics::Metrics;
-use quorate_router_core::route::{Route, Routes};
+use quorate_router_core::route::{Route, RoutePublisher};
 use quorate_router_core::state_file::StateFile;
 use quorate_router_core::workers::WorkerPool;
 use quorate_router_mysql::agent_proxy::RouterIdentity;
 use quorate_router_mysql::auth::accounts::Accounts;
-use quorate_router_mysql::auth::proxy_protocol::Proxies;
+use quorate_router_mysql::auth::proxy_protocol::TrustedProxies;
 use quorate_router_mysql::fleet::monitor::Monitor;
 use quorate_router_mysql::fleet::positions::Fleet;
 use quorate_router_mysql::fleet::processlist::SESSION_IDS;
 use quorate_router_mysql::fleet::registry::Registry;
 use quorate_router_mysql::reach::probe_alternatives;
-use quorate_router_mysql::split::Split;
+use quorate_router_mysql::split::ReadWriteListener;
 use quorate_router_mysql::split::start::{ClientFiles, Dependencies, start};
 use quorate_router_mysql::stranded::watch_proxies;
 use quorate_router_mysql::tunnel::{Tunnel, dials};
@@ -50,11 +50,11 @@ use crate::{Config, certificates, reload};
 const TABLES_MAX: usize = 16;
 
 /// The state that the router's tasks share.
-pub(crate) struct Parts {
+pub(crate) struct Components {
     clock: Clock,
     metrics: Arc<Metrics>,
     connections: Arc<Connections>,
-    hold: Arc<Hold>,
+    hold: Arc<HoldQueue>,
     route: watch::Receiver<Route>,
     /// The router's certificate, which may be replaced or renewed.
     identity: Arc<Tls>,
@@ -83,9 +83,9 @@ pub(crate) struct Parts {
     router_identity: Arc<RouterIdentity>,
     fleet: Arc<Fleet>,
     registry: Arc<Registry>,
-    config: Live,
+    config: LiveConfig,
     /// One for each entry of `redis`.
-    redis: Vec<LiveRedis>,
+    redis: Vec<LiveRedisConfig>,
     inference: Option<Arc<quorate_router_inference::Route>>,
     /// Set if the router authenticates clients itself.
     accounts: OnceLock<Accounts>,
@@ -93,19 +93,19 @@ pub(crate) struct Parts {
 }
 
 /// The initial state of the driver.
-pub(crate) struct Start {
-    pub(crate) routes: Routes,
+pub(crate) struct DriverInit {
+    pub(crate) routes: RoutePublisher,
     pub(crate) tables: mpsc::Receiver<RouteTable>,
     pub(crate) file: StateFile,
     /// The table stored by an earlier run.
     pub(crate) on_disk: Option<RouteTable>,
     /// The table received from the predecessor.
-    pub(crate) handed: Option<RouteTable>,
+    pub(crate) predecessor_table: Option<RouteTable>,
     pub(crate) predecessor: Option<Predecessor>,
     pub(crate) build: BuildInfo,
 }
 
-impl Parts {
+impl Components {
     /// Creates the shared state, the publisher of route snapshots and the driver's table queue. No task is started.
     pub(crate) fn new(
         config: &Config,
@@ -113,23 +113,23 @@ impl Parts {
         metrics: Metrics,
         workers: WorkerPool,
         inference: Option<Arc<quorate_router_inference::Route>>,
-    ) -> (Self, Routes, mpsc::Receiver<RouteTable>) {
+    ) -> (Self, RoutePublisher, mpsc::Receiver<RouteTable>) {
         let (stop, stopping) = (CancellationToken::new(), CancellationToken::new());
         let (tables, for_driver) = mpsc::channel(TABLES_MAX);
-        let routes = Routes::new(Clock.now());
-        let live: Live = Arc::new(ArcSwap::from_pointee(config.clone()));
-        let parts = Self {
+        let routes = RoutePublisher::new(Clock.now());
+        let live: LiveConfig = Arc::new(ArcSwap::from_pointee(config.clone()));
+        let components = Self {
             clock: Clock,
             metrics: Arc::new(metrics),
             connections: Connections::new(),
-            hold: Arc::new(Hold::new(live.clone())),
+            hold: Arc::new(HoldQueue::new(live.clone())),
             route: routes.subscribe(),
             router_identity: Arc::new(RouterIdentity {
                 cluster: config.cluster.clone(),
                 router: config.router.clone(),
                 tls: tls.client(),
                 config: live.clone(),
-                dials: Arc::default(),
+                dial_failures: Arc::default(),
                 refusals: Arc::default(),
                 closed: Arc::default(),
             }),
@@ -155,14 +155,14 @@ impl Parts {
             inference,
             redis: config
                 .redis_entries()
-                .map(|side| Arc::new(ArcSwap::from_pointee(side)))
+                .map(|section| Arc::new(ArcSwap::from_pointee(section)))
                 .collect(),
         };
-        (parts, routes, for_driver)
+        (components, routes, for_driver)
     }
 
     /// Starts the driver with the tables that are already known, then the state file's writer and the links.
-    pub(crate) fn start_core(&self, start: Start) {
+    pub(crate) fn start_core(&self, start: DriverInit) {
         let config = self.config.load();
         let (reports, latest_report) = watch::channel(None);
         let (to_disk, for_disk) = watch::channel(None);
@@ -170,7 +170,7 @@ impl Parts {
         let (fault, disk_fault) = watch::channel(None);
         let alternatives = watch::Sender::default();
         let mut driver = Driver {
-            machine: Machine::new(config.router.clone(), config.cluster.clone()),
+            machine: EpochMachine::new(config.router.clone(), config.cluster.clone()),
             clock: self.clock,
             connections: self.connections.clone(),
             hold: self.hold.clone(),
@@ -180,13 +180,13 @@ impl Parts {
             to_disk,
             disk_fault,
             login_fault: self.login_fault.subscribe(),
-            alternatives: alternatives.subscribe(),
+            reachable_alternatives: alternatives.subscribe(),
         };
         if let Some(table) = start.on_disk {
             tracing::info!(epoch = %table.epoch, "following the table on disk until a supervisor sends a newer one");
             driver.restore(table);
         }
-        if let Some(table) = start.handed {
+        if let Some(table) = start.predecessor_table {
             tracing::info!(epoch = %table.epoch, "following the table of the router that was taken over");
             driver.follow(table);
         }
@@ -217,7 +217,7 @@ impl Parts {
                 .inference
                 .as_ref()
                 .map_or_else(|| watch::channel(Vec::new()).1, |route| route.reports()),
-            dials: self.router_identity.dials.clone(),
+            dial_failures: self.router_identity.dial_failures.clone(),
             metrics: self.metrics.clone(),
             identity: self.identity.clone(),
             build: start.build,
@@ -239,20 +239,21 @@ impl Parts {
         let Some(predecessor) = predecessor else {
             return ours;
         };
-        let (lower, both) = watch::channel(Epoch::ZERO);
-        let lowering = lower_of(ours, predecessor.drained(), lower);
-        let leading = predecessor.forward_tables(self.route.clone());
-        self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(lowering));
+        let (min_sender, min_drained) = watch::channel(Epoch::ZERO);
+        let publishing_min = publish_min_epoch(ours, predecessor.drained(), min_sender);
+        let forwarding_tables = predecessor.forward_tables(self.route.clone());
+        self.tasks
+            .spawn(self.stop.clone().run_until_cancelled_owned(publishing_min));
         self.predecessor_tasks
-            .spawn(self.stop.clone().run_until_cancelled_owned(leading));
-        both
+            .spawn(self.stop.clone().run_until_cancelled_owned(forwarding_tables));
+        min_drained
     }
 
     /// Health, readiness and metrics.
     pub(crate) fn start_admin(&self, socket: TcpListener, tls: Arc<Tls>) {
         let admin = Admin {
             serves_mariadb: self.config.load().mariadb,
-            dials: self.router_identity.dials.clone(),
+            dial_failures: self.router_identity.dial_failures.clone(),
             refusals: self.router_identity.refusals.clone(),
             closed: self.router_identity.closed.clone(),
             accounts: self.accounts.get().cloned(),
@@ -267,8 +268,11 @@ impl Parts {
 
     /// Starts reloading replaced certificates.
     pub(crate) fn start_certificates(&self, tls: Arc<Tls>) {
-        self.tasks
-            .spawn(certificates::keep_fresh(tls, self.metrics.clone(), self.stop.clone()));
+        self.tasks.spawn(certificates::reload_certificates(
+            tls,
+            self.metrics.clone(),
+            self.stop.clone(),
+        ));
     }
 
     /// Starts applying configuration changes.
@@ -286,7 +290,7 @@ impl Parts {
         let monitor = Monitor {
             fleet: self.fleet.clone(),
             connections: self.connections.clone(),
-            visitor: self.router_identity.clone(),
+            router_identity: self.router_identity.clone(),
             registry: self.registry.clone(),
             config: self.config.clone(),
             metrics: self.metrics.clone(),
@@ -299,17 +303,17 @@ impl Parts {
     pub(crate) fn start_mysql(&self, files: ClientFiles, sockets: impl Iterator<Item = (Port, TcpListener)>) {
         let tls = files.tunnel_tls.clone();
         if let Some(tls) = &tls {
-            self.tasks.spawn(tls.clone().keep_fresh(self.stop.clone()));
+            self.tasks.spawn(tls.clone().reload_periodically(self.stop.clone()));
         }
-        let split = self.start_split(files);
+        let splitter = self.start_split(files);
         let connection_limit = Arc::new(ConnectionLimit::default());
         let balance = Arc::new(Balance::default());
         for (port, socket) in sockets {
             let listener = self.listener(port.name(), socket, &connection_limit);
             let (clients, accepting) = (self.clients.clone(), self.accepting.clone());
-            if let (Port::Rw, Some(split)) = (port, &split) {
-                let split = split.clone();
-                let serve = move |client, slot| split.clone().serve(client, slot);
+            if let (Port::Rw, Some(splitter)) = (port, &splitter) {
+                let splitter = splitter.clone();
+                let serve = move |client, slot| splitter.clone().serve(client, slot);
                 self.tasks.spawn(listener.run(clients, accepting, serve));
                 continue;
             }
@@ -330,8 +334,8 @@ impl Parts {
                 stopped: self.stopped.clone(),
                 config: self.config.clone(),
                 proxies: match port {
-                    Port::Rw | Port::Ro => Proxies::of(&self.config.load()),
-                    Port::Tunnel => Proxies::default(),
+                    Port::Rw | Port::Ro => TrustedProxies::of(&self.config.load()),
+                    Port::Tunnel => TrustedProxies::default(),
                 },
             });
             let serve = move |client, slot| tunnel.clone().serve(client, slot);
@@ -357,7 +361,7 @@ impl Parts {
         self.exclusive_tasks.close();
         self.exclusive_tasks.wait().await;
         let table = self.route.borrow().table().map(|table| RouteTable::clone(table));
-        match successor.hand(table).await {
+        match successor.hand_over(table).await {
             Ok(()) => {
                 let drained_epoch = self.drained_epoch.get().cloned();
                 let drained_epoch = drained_epoch.unwrap_or_else(|| self.connections.drained());
@@ -388,17 +392,17 @@ impl Parts {
 
     /// Starts read/write splitting for `rw`. Without a service account the router cannot log in for its clients, and
     /// `rw` is relayed unparsed like `tunnel`.
-    fn start_split(&self, files: ClientFiles) -> Option<Arc<Split>> {
+    fn start_split(&self, files: ClientFiles) -> Option<Arc<ReadWriteListener>> {
         let config = self.config.load_full();
         let Some(service) = &config.service else {
             tracing::warn!("`service` is not set: `listen.rw` goes to the primary, connection by connection");
             return None;
         };
-        let around = Dependencies {
-            visitor: &self.router_identity,
+        let dependencies = Dependencies {
+            router_identity: &self.router_identity,
             routes: &self.route,
             connections: &self.connections,
-            hold: &self.hold,
+            hold_queue: &self.hold,
             metrics: &self.metrics,
             fleet: &self.fleet,
             registry: &self.registry,
@@ -409,11 +413,11 @@ impl Parts {
             stopping: &self.stopping,
             stopped: &self.stopped,
         };
-        let split = start(&config, service, files, &around);
-        let accounts = self.accounts.get_or_init(|| split.front.accounts.clone());
+        let splitter = start(&config, service, files, &dependencies);
+        let accounts = self.accounts.get_or_init(|| splitter.handshake.accounts.clone());
         let reporting = accounts.clone().report_fault(self.login_fault.clone());
         self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(reporting));
-        Some(split)
+        Some(splitter)
     }
 
     /// Drains the clients, then closes the rest. The router keeps reporting to the supervisors until its last client is

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use quorate_api::clock::Clock;
-use quorate_router_core::config::{Live, LiveRedis, OneOrMany, RedisSide};
+use quorate_router_core::config::{LiveConfig, LiveRedisConfig, OneOrMany, RedisSide};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -15,8 +15,8 @@ use crate::Config;
 
 /// Applies changes until `stop`.
 pub(crate) async fn apply_changes(
-    live: Live,
-    redis: Vec<LiveRedis>,
+    live: LiveConfig,
+    redis: Vec<LiveRedisConfig>,
     mut changes: watch::Receiver<Config>,
     stop: CancellationToken,
 ) {
@@ -30,9 +30,9 @@ pub(crate) async fn apply_changes(
             tracing::error!(%error, "the changed configuration cannot be used; the present one stays");
             continue;
         }
-        let (next, fixed) = merged(&live.load(), wanted);
-        if !fixed.is_empty() {
-            let fields = fixed.join(", ");
+        let (next, needs_restart) = merged(&live.load(), wanted);
+        if !needs_restart.is_empty() {
+            let fields = needs_restart.join(", ");
             tracing::warn!(
                 fields,
                 "changed, but these take effect with the next start (`quorate route --take-over`)"
@@ -41,8 +41,8 @@ pub(crate) async fn apply_changes(
         if next == **live.load() {
             continue;
         }
-        for (entry, side) in redis.iter().zip(next.redis_entries()) {
-            entry.store(Arc::new(side));
+        for (entry, section) in redis.iter().zip(next.redis_entries()) {
+            entry.store(Arc::new(section));
         }
         live.store(Arc::new(next));
         tracing::info!(at = Clock.unix().0, "the changed configuration is in effect");
@@ -50,7 +50,7 @@ pub(crate) async fn apply_changes(
 }
 
 /// Returns the configuration to apply, and the changed fields that need a restart.
-fn merged(present: &Config, wanted: Config) -> (Config, Vec<&'static str>) {
+fn merged(current: &Config, wanted: Config) -> (Config, Vec<&'static str>) {
     // Destructured exhaustively, so that a new setting does not compile until it is handled here.
     let Config {
         router,
@@ -75,50 +75,50 @@ fn merged(present: &Config, wanted: Config) -> (Config, Vec<&'static str>) {
         s3,
         inference,
     } = wanted;
-    let listeners = |side: &RedisSide| (side.listen, side.cache);
-    let fixed = [
-        ("router", router != present.router),
-        ("cluster", cluster != present.cluster),
-        ("mariadb", mariadb != present.mariadb),
-        ("listen", listen != present.listen),
-        ("tls", tls != present.tls),
-        ("enrolment", enrolment != present.enrolment),
-        ("state_file", state_file != present.state_file),
-        ("threads", threads != present.threads),
-        ("service", service != present.service),
-        ("credentials_file", credentials_file != present.credentials_file),
-        ("client_tls", client_tls != present.client_tls),
-        ("self_signed_tls", self_signed_tls != present.self_signed_tls),
-        ("server", server != present.server),
-        ("local_infile", local_infile != present.local_infile),
-        ("redis", redis.len() != present.redis.len()),
+    let listeners = |section: &RedisSide| (section.listen, section.cache);
+    let needs_restart = [
+        ("router", router != current.router),
+        ("cluster", cluster != current.cluster),
+        ("mariadb", mariadb != current.mariadb),
+        ("listen", listen != current.listen),
+        ("tls", tls != current.tls),
+        ("enrolment", enrolment != current.enrolment),
+        ("state_file", state_file != current.state_file),
+        ("threads", threads != current.threads),
+        ("service", service != current.service),
+        ("credentials_file", credentials_file != current.credentials_file),
+        ("client_tls", client_tls != current.client_tls),
+        ("self_signed_tls", self_signed_tls != current.self_signed_tls),
+        ("server", server != current.server),
+        ("local_infile", local_infile != current.local_infile),
+        ("redis", redis.len() != current.redis.len()),
         (
             "redis.listen, redis.cache",
-            redis.len() == present.redis.len()
+            redis.len() == current.redis.len()
                 && redis
                     .iter()
-                    .any(|new| present.redis.iter().all(|old| listeners(old) != listeners(new))),
+                    .any(|new| current.redis.iter().all(|old| listeners(old) != listeners(new))),
         ),
-        ("s3", s3 != present.s3),
-        ("inference", inference != present.inference),
+        ("s3", s3 != current.s3),
+        ("inference", inference != current.inference),
     ];
     let next = Config {
-        redis: merged_redis(&present.redis, &redis),
+        redis: merged_redis(&current.redis, &redis),
         supervisors,
         limits,
         reads,
         pool,
-        ..present.clone()
+        ..current.clone()
     };
-    let fixed = fixed
+    let needs_restart = needs_restart
         .into_iter()
         .filter_map(|(field, changed)| changed.then_some(field));
-    (next, fixed.collect())
+    (next, needs_restart.collect())
 }
 
 /// Several entries are matched by `listen`, not by position: reordering the list must not point a listener at another cluster.
-fn merged_redis(present: &[RedisSide], wanted: &[RedisSide]) -> OneOrMany<RedisSide> {
-    let is_single = present.len() == 1 && wanted.len() == 1;
+fn merged_redis(current: &[RedisSide], wanted: &[RedisSide]) -> OneOrMany<RedisSide> {
+    let is_single = current.len() == 1 && wanted.len() == 1;
     let merge = |(index, old): (usize, &RedisSide)| {
         // The same position comes first, since several entries may have port 0.
         let mut candidates = wanted.get(index).into_iter().chain(wanted);
@@ -129,7 +129,7 @@ fn merged_redis(present: &[RedisSide], wanted: &[RedisSide]) -> OneOrMany<RedisS
             ..new.unwrap_or(old).clone()
         }
     };
-    present.iter().enumerate().map(merge).collect()
+    current.iter().enumerate().map(merge).collect()
 }
 
 #[cfg(test)]
@@ -139,56 +139,56 @@ mod tests {
 
     #[test]
     fn limits_change_and_addresses_stay_until_the_next_start() {
-        let present: Config = serde_json::from_value(minimal_router_config()).unwrap();
-        let mut wanted = present.clone();
+        let current: Config = serde_json::from_value(minimal_router_config()).unwrap();
+        let mut wanted = current.clone();
         wanted.limits.max_connections = 7;
         wanted.reads.max_lag_ms = 9;
         wanted.pool.idle_max = 0;
         wanted.listen.rw = "127.0.0.1:9".parse().unwrap();
         wanted.threads = 3;
-        let (next, fixed) = merged(&present, wanted.clone());
-        assert_eq!(fixed, ["listen", "threads"]);
+        let (next, needs_restart) = merged(&current, wanted.clone());
+        assert_eq!(needs_restart, ["listen", "threads"]);
         assert_eq!(
             (next.limits.clone(), next.reads.clone(), next.pool.clone()),
             (wanted.limits, wanted.reads, wanted.pool)
         );
-        assert_eq!((next.listen, next.threads), (present.listen, present.threads));
+        assert_eq!((next.listen, next.threads), (current.listen, current.threads));
     }
 
     #[test]
     fn reordering_or_removing_entries_moves_no_listener_to_another_cluster() {
-        let side =
+        let section =
             |node: &str, port: u16| RedisSide::with_defaults(vec![node.to_owned()], ([127, 0, 0, 1], port).into());
-        let present = [side("a:1", 1), side("b:1", 2)];
-        for wanted in [vec![side("b:2", 2), side("a:1", 1)], vec![side("b:2", 2)]] {
-            assert_eq!(*merged_redis(&present, &wanted), [side("a:1", 1), side("b:2", 2)]);
+        let current = [section("a:1", 1), section("b:1", 2)];
+        for wanted in [vec![section("b:2", 2), section("a:1", 1)], vec![section("b:2", 2)]] {
+            assert_eq!(*merged_redis(&current, &wanted), [section("a:1", 1), section("b:2", 2)]);
         }
     }
 
     #[test]
     fn of_redis_only_the_listeners_stay() {
-        let mut present: Config = serde_json::from_value(minimal_router_config()).unwrap();
-        let side = |node: &str, listen: &str| {
+        let mut current: Config = serde_json::from_value(minimal_router_config()).unwrap();
+        let section = |node: &str, listen: &str| {
             OneOrMany::from(vec![RedisSide::with_defaults(
                 vec![node.to_owned()],
                 listen.parse().unwrap(),
             )])
         };
-        present.redis = side("a:1", "127.0.0.1:1");
+        current.redis = section("a:1", "127.0.0.1:1");
         let change = |redis| {
-            let (next, fixed) = merged(
-                &present,
+            let (next, needs_restart) = merged(
+                &current,
                 Config {
                     redis,
-                    ..present.clone()
+                    ..current.clone()
                 },
             );
-            (next.redis, fixed)
+            (next.redis, needs_restart)
         };
         assert_eq!(
-            change(side("b:1", "127.0.0.1:2")),
-            (side("b:1", "127.0.0.1:1"), vec!["redis.listen, redis.cache"])
+            change(section("b:1", "127.0.0.1:2")),
+            (section("b:1", "127.0.0.1:1"), vec!["redis.listen, redis.cache"])
         );
-        assert_eq!(change(OneOrMany::default()), (present.redis.clone(), vec!["redis"]));
+        assert_eq!(change(OneOrMany::default()), (current.redis.clone(), vec!["redis"]));
     }
 }

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use quorate_api::BuildInfo;
 use quorate_api::tls::{Role, Tls};
 use quorate_model::mariadb::RouteTable;
-use quorate_router_core::handover::{Claimed, HandoverError, Identity, Offer, Predecessor, Successor, claim};
+use quorate_router_core::handover::{ClaimedSockets, HandoverError, Identity, Offer, Predecessor, Successor, claim};
 use quorate_router_core::listener::Port;
 use quorate_router_core::metrics::Metrics;
 use quorate_router_core::state_file::StateFile;
@@ -19,7 +19,7 @@ use quorate_router_redis as redis;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::parts::{Parts, Start};
+use crate::parts::{Components, DriverInit};
 use crate::sockets::{Sockets, raise_file_limit};
 use crate::{Config, Error};
 
@@ -37,7 +37,7 @@ pub struct Router {
     workers: WorkerPool,
     sockets: Sockets,
     /// The predecessor's route table, after a takeover.
-    handed: Option<RouteTable>,
+    predecessor_table: Option<RouteTable>,
     predecessor: Option<Predecessor>,
     build: BuildInfo,
 }
@@ -69,13 +69,13 @@ impl Router {
             return Self::bind(config).await;
         };
         let mut router = Self::prepare(config, Some(&mut claimed)).await?;
-        let (handed, predecessor) = claimed.take().await.map_err(failed)?;
-        router.handed = handed;
+        let (predecessor_table, predecessor) = claimed.complete_takeover().await.map_err(failed)?;
+        router.predecessor_table = predecessor_table;
         router.predecessor = Some(predecessor);
         Ok(router)
     }
 
-    async fn prepare(config: Config, claimed: Option<&mut Claimed>) -> Result<Self, Error> {
+    async fn prepare(config: Config, claimed: Option<&mut ClaimedSockets>) -> Result<Self, Error> {
         config.check()?;
         let files = ClientFiles::load(&config)?;
         let redis = config
@@ -103,7 +103,7 @@ impl Router {
             metrics,
             workers,
             sockets,
-            handed: None,
+            predecessor_table: None,
             predecessor: None,
             build: BuildInfo::new(None),
         })
@@ -149,11 +149,15 @@ impl Router {
     /// another process has taken over and the clients have left.
     pub async fn run(self, shutdown: CancellationToken) {
         let (_same, changes) = watch::channel(self.config.clone());
-        self.run_changing(changes, shutdown).await;
+        self.run_with_reload(changes, shutdown).await;
     }
 
     /// Like [`Router::run`], but applies configuration changes. Settings that need a restart are named in the log.
-    pub fn run_changing(self, changes: watch::Receiver<Config>, shutdown: CancellationToken) -> BoxFuture<'static, ()> {
+    pub fn run_with_reload(
+        self,
+        changes: watch::Receiver<Config>,
+        shutdown: CancellationToken,
+    ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             raise_file_limit();
             let Self {
@@ -167,41 +171,41 @@ impl Router {
                 metrics,
                 workers,
                 sockets,
-                handed,
+                predecessor_table,
                 predecessor,
                 build,
             } = self;
             let offer = open_offer(&config, &sockets);
-            let (parts, routes, tables) = Parts::new(&config, &tls, metrics, workers, inference);
-            parts.start_core(Start {
+            let (components, routes, tables) = Components::new(&config, &tls, metrics, workers, inference);
+            components.start_core(DriverInit {
                 routes,
                 tables,
                 file,
                 on_disk: table,
-                handed,
+                predecessor_table,
                 predecessor,
                 build,
             });
             if config.mariadb {
-                parts.start_monitor();
-                parts.start_mysql(files, sockets.mysql.into_iter());
+                components.start_monitor();
+                components.start_mysql(files, sockets.mysql.into_iter());
             }
-            parts.start_redis(redis, sockets.redis);
-            parts.start_s3(sockets.s3);
-            parts.start_inference(sockets.inference);
-            parts.start_reload(changes);
+            components.start_redis(redis, sockets.redis);
+            components.start_s3(sockets.s3);
+            components.start_inference(sockets.inference);
+            components.start_reload(changes);
             if let Some(socket) = sockets.admin {
-                parts.start_admin(socket, tls.clone());
+                components.start_admin(socket, tls.clone());
             }
-            parts.start_certificates(tls);
+            components.start_certificates(tls);
             let successor = tokio::select! {
                 () = shutdown.cancelled() => None,
-                successor = taken(offer) => Some(successor),
+                successor = wait_for_takeover(offer) => Some(successor),
             };
             if let Some(successor) = successor {
-                parts.hand_over(successor, &shutdown).await;
+                components.hand_over(successor, &shutdown).await;
             }
-            parts.end().await;
+            components.end().await;
         })
     }
 }
@@ -241,9 +245,9 @@ fn open_offer(config: &Config, sockets: &Sockets) -> Option<Offer> {
         .ok()
 }
 
-async fn taken(offer: Option<Offer>) -> Successor {
+async fn wait_for_takeover(offer: Option<Offer>) -> Successor {
     match offer {
-        Some(offer) => offer.taken().await,
+        Some(offer) => offer.wait_for_takeover().await,
         None => pending().await,
     }
 }

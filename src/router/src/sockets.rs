@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
-use quorate_router_core::handover::{Claimed, Offer};
+use quorate_router_core::handover::{ClaimedSockets, Offer};
 use quorate_router_core::listener::Port;
 use quorate_router_inference::Protocol;
 use rustix::process::{Resource, getrlimit, setrlimit};
@@ -31,8 +31,8 @@ pub(crate) struct RedisSockets {
 
 impl Sockets {
     /// Uses the sockets that the predecessor offers, and binds the others.
-    pub(crate) async fn open(config: &Config, mut claimed: Option<&mut Claimed>) -> Result<Self, Error> {
-        let mut one = async |name: &'static str, setting: &'static str, address: SocketAddr| {
+    pub(crate) async fn open(config: &Config, mut claimed: Option<&mut ClaimedSockets>) -> Result<Self, Error> {
+        let mut open_listener = async |name: &'static str, setting: &'static str, address: SocketAddr| {
             let offered = claimed.as_deref_mut().and_then(|claimed| claimed.socket(name, address));
             let opened = match offered {
                 // An inherited socket is already non-blocking, since the flag belongs to the socket and not to the
@@ -49,31 +49,33 @@ impl Sockets {
             (Port::Tunnel, "listen.tunnel", listen.tunnel),
         ] {
             if let (Some(address), true) = (address, config.mariadb) {
-                sockets.mysql.push((port, one(port.name(), setting, address).await?));
+                sockets
+                    .mysql
+                    .push((port, open_listener(port.name(), setting, address).await?));
             }
         }
         if let Some(address) = listen.admin {
-            sockets.admin = Some(one("admin", "listen.admin", address).await?);
+            sockets.admin = Some(open_listener("admin", "listen.admin", address).await?);
         }
-        for side in config.redis.iter() {
-            let store = one("redis", "redis.listen", side.listen).await?;
-            let cache = match side.cache {
-                Some(address) => Some(one("cache", "redis.cache", address).await?),
+        for section in config.redis.iter() {
+            let store = open_listener("redis", "redis.listen", section.listen).await?;
+            let cache = match section.cache {
+                Some(address) => Some(open_listener("cache", "redis.cache", address).await?),
                 None => None,
             };
             sockets.redis.push(RedisSockets { store, cache });
         }
-        for side in config.s3.iter() {
-            sockets.s3.push(one("s3", "s3.listen", side.listen).await?);
+        for section in config.s3.iter() {
+            sockets.s3.push(open_listener("s3", "s3.listen", section.listen).await?);
         }
-        let listeners = config.inference.iter().flat_map(|side| side.listeners());
+        let listeners = config.inference.iter().flat_map(|section| section.listeners());
         for ((setting, address), protocol) in
             Vec::from_iter(listeners.zip([Protocol::Http, Protocol::Grpc, Protocol::Metrics]))
         {
             if let Some(address) = address {
                 sockets
                     .inference
-                    .push((protocol, one("inference", setting, address).await?));
+                    .push((protocol, open_listener("inference", setting, address).await?));
             }
         }
         Ok(sockets)

@@ -161,7 +161,7 @@ impl SupervisorHost {
 pub(crate) struct RouterHost {
     pub(crate) id: RouterId,
     pub(crate) clock: Clock,
-    pub(crate) machine: Option<router::Machine>,
+    pub(crate) machine: Option<router::EpochMachine>,
     pub(crate) generation: u32,
     pub(crate) disk: Option<RouteTable>,
     /// The route table that new connections use.

@@ -34,7 +34,7 @@ impl Router {
         self.pending.extend(send(tier, model));
         self.pending.retain(|it| {
             let is_replicated = servers.sabotage == Some(Sabotage::AcknowledgesEarly)
-                || matches!(verdict(tier, model, it.master, it.history), Verdict::Through(end) | Verdict::Promoted(end) if end >= it.offset);
+                || matches!(verdict(tier, model, it.master, it.history), Verdict::ReplicatedUpTo(end) | Verdict::Promoted(end) if end >= it.offset);
             if is_replicated {
                 self.acknowledged += 1;
                 // A cache gives up a shard whose servers are all down.
@@ -52,7 +52,7 @@ fn send(tier: &mut Tier, model: &mut Model) -> Option<Pending> {
     let master = model.route(*claimants.get(tier.rng.index(claimants.len()))?, piece)?;
     let (history, is_replicated) = (model.servers[master].history, tier.rng.chance(500));
     if !tier.network.connected(CLIENT, host(master))
-        || (is_replicated && !matches!(verdict(tier, model, master, history), Verdict::Through(_)))
+        || (is_replicated && !matches!(verdict(tier, model, master, history), Verdict::ReplicatedUpTo(_)))
     {
         return None;
     }
@@ -72,7 +72,7 @@ fn send(tier: &mut Tier, model: &mut Model) -> Option<Pending> {
 fn verdict(tier: &Tier, model: &Model, master: usize, history: u64) -> Verdict {
     let replica = |node: usize| {
         let state = match (model.process_state(node), tier.network.connected(CLIENT, host(node))) {
-            (ProcessState::Up, true) => ReplicaState::Answers(Box::new(model.replication(node))),
+            (ProcessState::Up, true) => ReplicaState::Responding(Box::new(model.replication(node))),
             (ProcessState::Down, true) => ReplicaState::Down,
             _ if model.failing(master, node) == Failing::Agreed => ReplicaState::Down,
             _ => ReplicaState::Silent,

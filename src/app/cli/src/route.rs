@@ -79,7 +79,7 @@ async fn run(
     } else {
         Router::bind(config).await?
     };
-    let serving = router.with_build(build).run_changing(changes, shutdown);
+    let serving = router.with_build(build).run_with_reload(changes, shutdown);
     let mut watcher = match watcher {
         Ok(watcher) => watcher,
         Err(error) => {

@@ -22,7 +22,7 @@ pub struct Balance(Mutex<Inner>);
 #[derive(Debug, Default)]
 struct Inner {
     nodes: BTreeMap<NodeId, NodeUsage>,
-    turn: usize,
+    rotation: usize,
 }
 
 #[derive(Debug, Default)]
@@ -43,15 +43,15 @@ impl Balance {
     /// then the primary.
     pub fn targets(&self, route: &Route, access: Access, now: Moment) -> Vec<Endpoint> {
         if access == Access::Write {
-            return route.leader().into_iter().cloned().collect();
+            return route.primary_or_elected().into_iter().cloned().collect();
         }
         let primary = route.writable();
         let mut targets = route.readable().to_vec();
         if !targets.is_empty() {
             let mut inner = self.lock();
-            let turn = inner.turn % targets.len();
-            inner.turn = inner.turn.wrapping_add(1);
-            targets.rotate_left(turn);
+            let rotation = inner.rotation % targets.len();
+            inner.rotation = inner.rotation.wrapping_add(1);
+            targets.rotate_left(rotation);
             targets.sort_by_key(|target| {
                 inner
                     .nodes
@@ -65,7 +65,7 @@ impl Balance {
     }
 
     /// Counts a connection.
-    pub fn take(self: &Arc<Self>, node: &NodeId) -> NodeConnectionGuard {
+    pub fn count_connection(self: &Arc<Self>, node: &NodeId) -> NodeConnectionGuard {
         let mut inner = self.lock();
         let entry = inner.nodes.entry(node.clone()).or_default();
         entry.open = entry.open.saturating_add(1);
@@ -76,7 +76,7 @@ impl Balance {
     }
 
     /// Records a failure of the node's proxy, so that the node is tried last for `FAILURE_PENALTY`.
-    pub fn failed(&self, node: &NodeId, now: Moment) {
+    pub fn record_failure(&self, node: &NodeId, now: Moment) {
         let mut inner = self.lock();
         inner
             .nodes
@@ -104,7 +104,7 @@ mod tests {
     use quorate_model::mariadb::RouteTable;
 
     use super::*;
-    use crate::route::Routes;
+    use crate::route::RoutePublisher;
 
     fn route(writable: Option<&str>, readable: &[&str]) -> Route {
         route_of(writable, None, readable)
@@ -115,7 +115,7 @@ mod tests {
             node: node.into(),
             door: format!("{node}:1"),
         };
-        let routes = Routes::new(Moment::ZERO);
+        let routes = RoutePublisher::new(Moment::ZERO);
         let table = RouteTable {
             cluster: "lab".into(),
             epoch: Epoch(1),
@@ -142,9 +142,9 @@ mod tests {
         let now = Moment::ZERO;
         let first = balance.targets(&route, Access::Read, now);
         assert_eq!(names(&first), ["m2", "m3", "m1"]);
-        let _share = balance.take(&first[0].node);
+        let _share = balance.count_connection(&first[0].node);
         assert_eq!(names(&balance.targets(&route, Access::Read, now)), ["m3", "m2", "m1"]);
-        balance.failed(&"m3".into(), now);
+        balance.record_failure(&"m3".into(), now);
         assert_eq!(names(&balance.targets(&route, Access::Read, now)), ["m2", "m3", "m1"]);
         let later = now.after(FAILURE_PENALTY);
         assert_eq!(names(&balance.targets(&route, Access::Read, later)), ["m3", "m2", "m1"]);

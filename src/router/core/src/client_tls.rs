@@ -73,14 +73,14 @@ impl ClientTls {
         })
     }
 
-    /// Whether clients need [`Self::proof`] to verify the certificate.
+    /// Whether clients need [`Self::fingerprint_proof`] to verify the certificate.
     pub const fn is_self_signed(&self) -> bool {
         matches!(self.source, Source::SelfSigned { .. })
     }
 
     /// The info field of a login's OK packet. It shows a MariaDB client that the owner of the self-signed certificate knows the
     /// account's password hash.
-    pub fn proof(&self, password_hash: &[u8], scramble: &[u8]) -> Option<String> {
+    pub fn fingerprint_proof(&self, password_hash: &[u8], scramble: &[u8]) -> Option<String> {
         let Source::SelfSigned { fingerprint } = &self.source else {
             return None;
         };
@@ -99,7 +99,7 @@ impl ClientTls {
     }
 
     /// Reloads the files periodically until `stop`. If they are unusable, the current certificate stays in place.
-    pub async fn keep_fresh(self: Arc<Self>, stop: CancellationToken) {
+    pub async fn reload_periodically(self: Arc<Self>, stop: CancellationToken) {
         let mut failing = false;
         while !self.is_self_signed() {
             tokio::select! {
@@ -182,6 +182,6 @@ mod tests {
         let mut tls = ClientTls::self_signed().unwrap();
         tls.source = Source::SelfSigned { fingerprint: [3; 32] };
         let expected = "\u{1}6F6C2A60B7BDAC09BC4A0BCE7FF78C208B8D6CDDC9AEE220156C134F797D89E3";
-        assert_eq!(tls.proof(&[1; 20], &[2; 20]).unwrap(), expected);
+        assert_eq!(tls.fingerprint_proof(&[1; 20], &[2; 20]).unwrap(), expected);
     }
 }

@@ -33,10 +33,10 @@ pub use self::redis::{Durability, RedisSide, ReplicaReads};
 pub use self::s3::{S3Cache, S3Side, S3Verify};
 
 /// The current settings. A reload replaces them as a whole, so load them at each use.
-pub type Live = Arc<ArcSwap<Config>>;
+pub type LiveConfig = Arc<ArcSwap<Config>>;
 
 /// The current settings of one `redis` entry.
-pub type LiveRedis = Arc<ArcSwap<RedisSide>>;
+pub type LiveRedisConfig = Arc<ArcSwap<RedisSide>>;
 
 /// One router's settings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -286,10 +286,10 @@ impl Config {
             return invalid_field("limits.handshake_ms", "is 0; no client could ever log in".to_owned());
         }
         let service = self.service.as_ref().and_then(ServiceAccount::invalid_field);
-        let wrongs = service
+        let first_invalid = service
             .or_else(|| self.reads.invalid_field())
             .or_else(|| self.pool.invalid_field());
-        match wrongs {
+        match first_invalid {
             Some((field, problem)) => invalid_field(field, problem),
             None => self
                 .invalid_engine_field()

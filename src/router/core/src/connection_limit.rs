@@ -13,14 +13,16 @@ pub struct ConnectionGuard(Arc<ConnectionLimit>);
 
 impl ConnectionLimit {
     /// Acquires a guard, unless `max` are already held.
-    pub fn enter(self: &Arc<Self>, max: usize) -> Option<ConnectionGuard> {
-        let more = |taken: usize| (taken < max).then(|| taken.saturating_add(1));
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more).ok()?;
+    pub fn try_acquire(self: &Arc<Self>, max: usize) -> Option<ConnectionGuard> {
+        let increment = |in_use: usize| (in_use < max).then(|| in_use.saturating_add(1));
+        self.0
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, increment)
+            .ok()?;
         Some(ConnectionGuard(self.clone()))
     }
 
     /// The number of guards held.
-    pub fn taken(&self) -> usize {
+    pub fn in_use(&self) -> usize {
         self.0.load(Ordering::Relaxed)
     }
 }
@@ -38,12 +40,12 @@ mod tests {
     #[test]
     fn places_are_bounded_come_back_and_may_become_fewer() {
         let room = Arc::new(ConnectionLimit::default());
-        let both = [room.enter(2), room.enter(2)];
-        assert!(both.iter().all(Option::is_some) && room.enter(2).is_none());
-        assert!(room.enter(3).is_some());
+        let both = [room.try_acquire(2), room.try_acquire(2)];
+        assert!(both.iter().all(Option::is_some) && room.try_acquire(2).is_none());
+        assert!(room.try_acquire(3).is_some());
         drop(both);
-        let _one = room.enter(1);
-        assert!(room.enter(1).is_none());
-        assert_eq!(room.taken(), 1);
+        let _one = room.try_acquire(1);
+        assert!(room.try_acquire(1).is_none());
+        assert_eq!(room.in_use(), 1);
     }
 }

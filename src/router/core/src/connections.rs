@@ -12,17 +12,17 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 /// All connections to agents' proxies, by epoch. A connection is registered *before* it is dialled, so that a
-/// concurrent `cut` cannot miss it.
+/// concurrent `close_below` cannot miss it.
 #[derive(Debug)]
 pub struct Connections {
     inner: Mutex<Inner>,
     drained: watch::Sender<Epoch>,
-    floor: watch::Sender<Epoch>,
+    epoch_floor: watch::Sender<Epoch>,
 }
 
 #[derive(Debug, Default)]
 struct Inner {
-    floor: Epoch,
+    epoch_floor: Epoch,
     epochs: BTreeMap<Epoch, EpochConnections>,
 }
 
@@ -48,39 +48,43 @@ impl Connections {
         Arc::new(Self {
             inner: Mutex::default(),
             drained: watch::Sender::new(Epoch::ZERO),
-            floor: watch::Sender::new(Epoch::ZERO),
+            epoch_floor: watch::Sender::new(Epoch::ZERO),
         })
     }
 
     /// Registers a connection. Returns `None` if the epoch has ended.
     pub fn enter(self: &Arc<Self>, epoch: Epoch) -> Option<EpochGuard> {
-        self.register(epoch, |term| Arc::new(term.end.clone()))
+        self.register(epoch, |epoch_connections| Arc::new(epoch_connections.end.clone()))
     }
 
-    /// As [`Connections::enter`], for a client's connection, which [`Connections::end_at`] ends too.
-    pub fn enter_at(self: &Arc<Self>, epoch: Epoch, node: &NodeId) -> Option<EpochGuard> {
-        self.register(epoch, |term| {
-            term.nodes
+    /// As [`Connections::enter`], for a client's connection, which [`Connections::close_clients_on`] ends too.
+    pub fn enter_for_node(self: &Arc<Self>, epoch: Epoch, node: &NodeId) -> Option<EpochGuard> {
+        self.register(epoch, |epoch_connections| {
+            epoch_connections
+                .nodes
                 .entry(node.clone())
-                .or_insert_with(|| Arc::new(term.end.child_token()))
+                .or_insert_with(|| Arc::new(epoch_connections.end.child_token()))
                 .clone()
         })
     }
 
     /// Whether clients have connections to a node.
-    pub fn any_at(&self, epoch: Epoch, node: &NodeId) -> bool {
+    pub fn has_clients_on(&self, epoch: Epoch, node: &NodeId) -> bool {
         let inner = self.lock();
-        let end = inner.epochs.get(&epoch).and_then(|term| term.nodes.get(node));
+        let end = inner
+            .epochs
+            .get(&epoch)
+            .and_then(|epoch_connections| epoch_connections.nodes.get(node));
         end.is_some_and(|end| Arc::strong_count(end) > 1)
     }
 
     /// Closes the current client connections to a node.
-    pub fn end_at(&self, epoch: Epoch, node: &NodeId) {
+    pub fn close_clients_on(&self, epoch: Epoch, node: &NodeId) {
         if let Some(end) = self
             .lock()
             .epochs
             .get_mut(&epoch)
-            .and_then(|term| term.nodes.remove(node))
+            .and_then(|epoch_connections| epoch_connections.nodes.remove(node))
         {
             end.cancel();
         }
@@ -92,28 +96,32 @@ impl Connections {
         end: impl FnOnce(&mut EpochConnections) -> Arc<CancellationToken>,
     ) -> Option<EpochGuard> {
         let mut inner = self.lock();
-        if epoch < inner.floor {
+        if epoch < inner.epoch_floor {
             return None;
         }
-        let term = inner.epochs.entry(epoch).or_default();
-        term.registered = term.registered.saturating_add(1);
+        let epoch_connections = inner.epochs.entry(epoch).or_default();
+        epoch_connections.registered = epoch_connections.registered.saturating_add(1);
         Some(EpochGuard {
             connections: self.clone(),
             epoch,
-            end: end(term),
+            end: end(epoch_connections),
         })
     }
 
     /// Permanently ends every epoch below `below`. Returns the number of connections that this closes.
-    pub fn cut(&self, below: Epoch) -> u64 {
+    pub fn close_below(&self, below: Epoch) -> u64 {
         let mut inner = self.lock();
-        inner.floor = inner.floor.max(below);
-        let floor = inner.floor;
-        self.floor.send_replace(floor);
+        inner.epoch_floor = inner.epoch_floor.max(below);
+        let epoch_floor = inner.epoch_floor;
+        self.epoch_floor.send_replace(epoch_floor);
         let mut registered = 0_u64;
-        for term in inner.epochs.range(..floor).map(|(_, term)| term) {
-            registered = registered.saturating_add(term.registered);
-            term.end.cancel();
+        for epoch_connections in inner
+            .epochs
+            .range(..epoch_floor)
+            .map(|(_, epoch_connections)| epoch_connections)
+        {
+            registered = registered.saturating_add(epoch_connections.registered);
+            epoch_connections.end.cancel();
         }
         self.publish_drained(&inner);
         registered
@@ -125,20 +133,24 @@ impl Connections {
     }
 
     /// The lowest epoch that has not ended. It rises before the connections of the ended epochs are gone.
-    pub fn floor(&self) -> watch::Receiver<Epoch> {
-        self.floor.subscribe()
+    pub fn epoch_floor(&self) -> watch::Receiver<Epoch> {
+        self.epoch_floor.subscribe()
     }
 
     /// The number of registered connections.
     pub fn count(&self) -> u64 {
-        self.lock().epochs.values().map(|term| term.registered).sum()
+        self.lock()
+            .epochs
+            .values()
+            .map(|epoch_connections| epoch_connections.registered)
+            .sum()
     }
 
     fn leave(&self, epoch: Epoch) {
         let mut inner = self.lock();
-        if let Some(term) = inner.epochs.get_mut(&epoch) {
-            term.registered = term.registered.saturating_sub(1);
-            if term.registered == 0 {
+        if let Some(epoch_connections) = inner.epochs.get_mut(&epoch) {
+            epoch_connections.registered = epoch_connections.registered.saturating_sub(1);
+            if epoch_connections.registered == 0 {
                 inner.epochs.remove(&epoch);
             }
         }
@@ -146,10 +158,10 @@ impl Connections {
     }
 
     fn publish_drained(&self, inner: &Inner) {
-        if inner.epochs.range(..inner.floor).next().is_none() {
+        if inner.epochs.range(..inner.epoch_floor).next().is_none() {
             self.drained.send_if_modified(|drained| {
-                let risen = *drained < inner.floor;
-                *drained = (*drained).max(inner.floor);
+                let risen = *drained < inner.epoch_floor;
+                *drained = (*drained).max(inner.epoch_floor);
                 risen
             });
         }
@@ -189,7 +201,7 @@ mod tests {
         let old = connections.enter(Epoch(1)).unwrap();
         let older = connections.enter(Epoch(0)).unwrap();
         let new = connections.enter(Epoch(2)).unwrap();
-        assert_eq!(connections.cut(Epoch(2)), 2);
+        assert_eq!(connections.close_below(Epoch(2)), 2);
         old.ended().await;
         older.ended().await;
         assert!(!new.end.is_cancelled());
@@ -204,19 +216,19 @@ mod tests {
     #[tokio::test]
     async fn the_connections_to_a_node_end_and_others_take_their_places() {
         let (connections, [m1, m2]) = (Connections::new(), ["m1", "m2"].map(NodeId::new));
-        let [old, elsewhere] = [&m1, &m2].map(|node| connections.enter_at(Epoch(1), node).unwrap());
-        connections.end_at(Epoch(1), &m1);
+        let [old, elsewhere] = [&m1, &m2].map(|node| connections.enter_for_node(Epoch(1), node).unwrap());
+        connections.close_clients_on(Epoch(1), &m1);
         old.ended().await;
-        let new = connections.enter_at(Epoch(1), &m1).unwrap();
+        let new = connections.enter_for_node(Epoch(1), &m1).unwrap();
         assert!(!new.epoch_end().is_cancelled() && !elsewhere.epoch_end().is_cancelled());
     }
 
     #[test]
     fn nothing_to_cut_is_drained_at_once() {
         let connections = Connections::new();
-        connections.cut(Epoch(5));
+        connections.close_below(Epoch(5));
         assert_eq!(*connections.drained().borrow(), Epoch(5));
-        connections.cut(Epoch(3));
+        connections.close_below(Epoch(3));
         assert_eq!(*connections.drained().borrow(), Epoch(5));
         assert!(connections.enter(Epoch(5)).is_some());
     }

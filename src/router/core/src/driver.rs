@@ -1,4 +1,4 @@
-//! Runs the [`Machine`]: feeds it events and executes its effects. No other task makes routing decisions.
+//! Runs the [`EpochMachine`]: feeds it events and executes its effects. No other task makes routing decisions.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::connections::Connections;
 use crate::fleet_metrics::gauge_value;
-use crate::hold::Hold;
-use crate::machine::{Effect, Event, Load, Machine, TICK_EVERY};
+use crate::hold::HoldQueue;
+use crate::machine::{Effect, EpochMachine, Event, Load, TICK_EVERY};
 use crate::metrics::Metrics;
-use crate::route::Routes;
+use crate::route::RoutePublisher;
 use crate::state_file::StateFile;
 
 /// Pause after a failure to write the state file.
@@ -28,15 +28,15 @@ const PROBE_EVERY: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub struct Driver {
     /// Makes the decisions.
-    pub machine: Machine,
+    pub machine: EpochMachine,
     /// The time of each event.
     pub clock: Clock,
     /// The open connections, by epoch.
     pub connections: Arc<Connections>,
     /// The clients that wait for a primary.
-    pub hold: Arc<Hold>,
+    pub hold: Arc<HoldQueue>,
     /// Publishes the current route.
-    pub routes: Routes,
+    pub routes: RoutePublisher,
     /// The router's metrics.
     pub metrics: Arc<Metrics>,
     /// Passes reports to the supervisor links.
@@ -48,7 +48,7 @@ pub struct Driver {
     /// Why the servers' accounts cannot be read.
     pub login_fault: watch::Receiver<Option<String>>,
     /// The other nodes that this router can reach while the primary is unreachable.
-    pub alternatives: watch::Receiver<BTreeSet<NodeId>>,
+    pub reachable_alternatives: watch::Receiver<BTreeSet<NodeId>>,
 }
 
 /// The driver's event sources.
@@ -99,9 +99,9 @@ impl Driver {
         for effect in self.machine.handle(self.clock.now(), event) {
             match effect {
                 Effect::Cut { below } => {
-                    let cut = self.connections.cut(below);
-                    self.metrics.cut.increment(cut);
-                    tracing::info!(epoch = %below, connections = cut, "new epoch; closing older connections");
+                    let closed = self.connections.close_below(below);
+                    self.metrics.closed_by_epoch_change.increment(closed);
+                    tracing::info!(epoch = %below, connections = closed, "new epoch; closing older connections");
                 }
                 Effect::Use(table) => {
                     if let Some(primary) = &table.writable {
@@ -120,7 +120,7 @@ impl Driver {
                     self.reports.send_replace(Some(RouterReport {
                         disk_fault: self.disk_fault.borrow().clone(),
                         login_fault: self.login_fault.borrow().clone(),
-                        alternatives: Some(self.alternatives.borrow().clone()),
+                        alternatives: Some(self.reachable_alternatives.borrow().clone()),
                         ..report
                     }));
                 }
@@ -131,10 +131,10 @@ impl Driver {
     fn load(&self) -> Load {
         let load = Load {
             connections: self.connections.count(),
-            held: self.hold.held(),
+            held_connections: self.hold.held_count(),
         };
         self.metrics.connections.set(gauge_value(load.connections));
-        self.metrics.held.set(gauge_value(load.held));
+        self.metrics.held_connections.set(gauge_value(load.held_connections));
         self.metrics.upkeep();
         load
     }

@@ -20,7 +20,7 @@ pub struct FleetMetrics {
 
 /// Why a read went to the primary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OnPrimary {
+pub enum PrimaryReadReason {
     /// The route table has no replica.
     NoReplicas,
     /// The replicas lag.
@@ -30,7 +30,7 @@ pub enum OnPrimary {
     /// The primary takes its share of the reads.
     Shared,
     /// Faster than waiting for a replica.
-    Light,
+    ShortStatement,
     /// No replica could satisfy the consistency level.
     Consistency,
 }
@@ -43,7 +43,7 @@ pub enum MonitorFailure {
     /// The query failed.
     Query,
     /// The position moved backwards, so the server's state is not the one seen before.
-    WentBack,
+    PositionRegressed,
 }
 
 /// How a session got its connection.
@@ -61,16 +61,16 @@ pub enum NotGranted {
     /// The queue of waiting sessions is full.
     Full,
     /// The wait timed out.
-    TooLong,
+    TimedOut,
     /// The epoch has ended.
-    Ended,
+    EpochEnded,
 }
 
 /// The route table's replicas, counted by eligibility for reads.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Replicas {
     /// Replicas that serve reads.
-    pub fit: u64,
+    pub eligible: u64,
     /// Replicas that are too far behind.
     pub lagging: u64,
     /// Replicas without a recent measurement.
@@ -102,15 +102,15 @@ impl FleetMetrics {
     }
 
     /// A read went to the primary.
-    pub fn read_on_primary(&self, because: OnPrimary) {
+    pub fn read_on_primary(&self, because: PrimaryReadReason) {
         let [none, lag, failed, shared, light, consistency] = &self.reads_on_primary;
         match because {
-            OnPrimary::NoReplicas => none.increment(1),
-            OnPrimary::Lag => lag.increment(1),
-            OnPrimary::Failed => failed.increment(1),
-            OnPrimary::Shared => shared.increment(1),
-            OnPrimary::Light => light.increment(1),
-            OnPrimary::Consistency => consistency.increment(1),
+            PrimaryReadReason::NoReplicas => none.increment(1),
+            PrimaryReadReason::Lag => lag.increment(1),
+            PrimaryReadReason::Failed => failed.increment(1),
+            PrimaryReadReason::Shared => shared.increment(1),
+            PrimaryReadReason::ShortStatement => light.increment(1),
+            PrimaryReadReason::Consistency => consistency.increment(1),
         }
     }
 
@@ -120,7 +120,7 @@ impl FleetMetrics {
         match cause {
             MonitorFailure::Connect => connect.increment(1),
             MonitorFailure::Query => query.increment(1),
-            MonitorFailure::WentBack => went_back.increment(1),
+            MonitorFailure::PositionRegressed => went_back.increment(1),
         }
     }
 
@@ -138,16 +138,16 @@ impl FleetMetrics {
         let [full, too_long, ended] = &self.not_granted;
         match why {
             NotGranted::Full => full.increment(1),
-            NotGranted::TooLong => too_long.increment(1),
-            NotGranted::Ended => ended.increment(1),
+            NotGranted::TimedOut => too_long.increment(1),
+            NotGranted::EpochEnded => ended.increment(1),
         }
     }
 
     /// The state of the replicas.
     pub fn replicas(&self, now: Replicas) {
-        let [fit, lagging, unknown, failed] = &self.replicas;
+        let [eligible, lagging, unknown, failed] = &self.replicas;
         for (gauge, value) in [
-            (fit, now.fit),
+            (eligible, now.eligible),
             (lagging, now.lagging),
             (unknown, now.unknown),
             (failed, now.failed),
@@ -159,9 +159,9 @@ impl FleetMetrics {
 
     /// Sets the numbers of idle connections, of all open connections, and of sessions that wait for one.
     pub fn backends(&self, (idle, open, waiting): (usize, usize, usize)) {
-        let [resting, busy] = &self.backends;
+        let [idle_gauge, busy] = &self.backends;
         let count = |value: usize| gauge_value(u64::try_from(value).unwrap_or(u64::MAX));
-        resting.set(count(idle));
+        idle_gauge.set(count(idle));
         busy.set(count(open.saturating_sub(idle)));
         self.waiters.set(count(waiting));
     }

@@ -5,27 +5,27 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::config::Live;
+use crate::config::LiveConfig;
 use crate::connection_limit::{ConnectionGuard, ConnectionLimit};
 
 /// Counts and limits the held connections.
 #[derive(Debug)]
-pub struct Hold {
+pub struct HoldQueue {
     limit: Arc<ConnectionLimit>,
-    config: Live,
+    config: LiveConfig,
 }
 
 /// Counts one held connection until it is dropped.
 #[derive(Debug)]
-pub struct Ticket {
+pub struct HoldGuard {
     _guard: ConnectionGuard,
     since: Instant,
     wait: Duration,
 }
 
-impl Hold {
+impl HoldQueue {
     /// An empty queue with the configured limits.
-    pub fn new(config: Live) -> Self {
+    pub fn new(config: LiveConfig) -> Self {
         Self {
             limit: Arc::default(),
             config,
@@ -33,10 +33,10 @@ impl Hold {
     }
 
     /// Starts holding a connection. Returns `None` if the limit is reached.
-    pub fn enter(&self) -> Option<Ticket> {
+    pub fn enter(&self) -> Option<HoldGuard> {
         let config = self.config.load();
-        let guard = self.limit.enter(config.limits.hold_max)?;
-        Some(Ticket {
+        let guard = self.limit.try_acquire(config.limits.hold_max)?;
+        Some(HoldGuard {
             _guard: guard,
             since: Instant::now(),
             wait: config.limits.hold_wait(),
@@ -44,8 +44,8 @@ impl Hold {
     }
 
     /// The number of held connections.
-    pub fn held(&self) -> u64 {
-        u64::try_from(self.limit.taken()).unwrap_or(u64::MAX)
+    pub fn held_count(&self) -> u64 {
+        u64::try_from(self.limit.in_use()).unwrap_or(u64::MAX)
     }
 
     /// The maximum number of held connections.
@@ -54,7 +54,7 @@ impl Hold {
     }
 }
 
-impl Ticket {
+impl HoldGuard {
     /// Resolves when the hold times out.
     pub async fn expired(&self) {
         tokio::time::sleep_until(self.since + self.wait).await;
@@ -78,10 +78,10 @@ mod tests {
     fn the_room_is_bounded_and_places_come_back() {
         let mut config: Config = serde_json::from_value(minimal_router_config()).unwrap();
         config.limits.hold_max = 1;
-        let hold = Hold::new(Arc::new(ArcSwap::from_pointee(config)));
+        let hold = HoldQueue::new(Arc::new(ArcSwap::from_pointee(config)));
         let ticket = hold.enter();
         assert!(ticket.is_some() && hold.enter().is_none());
-        assert_eq!(hold.held(), 1);
+        assert_eq!(hold.held_count(), 1);
         drop(ticket);
         assert!(hold.enter().is_some());
     }

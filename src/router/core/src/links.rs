@@ -32,7 +32,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::Config;
-use crate::config::Live;
+use crate::config::LiveConfig;
 use crate::metrics::Metrics;
 use crate::socket;
 
@@ -48,7 +48,7 @@ const CONFIG_POLL_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct Links {
     /// Names the supervisors.
-    pub config: Live,
+    pub config: LiveConfig,
     /// Receives their route tables.
     pub tables: mpsc::Sender<RouteTable>,
     /// Receives their maps of Redis nodes.
@@ -60,7 +60,7 @@ pub struct Links {
     /// The router's metrics.
     pub metrics: Arc<Metrics>,
     /// Records failed connection attempts.
-    pub dials: Arc<DialFailures>,
+    pub dial_failures: Arc<DialFailures>,
     /// The router's certificate.
     pub identity: Arc<Tls>,
     /// The version to announce.
@@ -81,7 +81,7 @@ struct Link {
     router: RouterId,
     inference: watch::Receiver<Vec<InferencePod>>,
     metrics: Arc<Metrics>,
-    dials: Arc<DialFailures>,
+    dial_failures: Arc<DialFailures>,
     identity: Arc<Tls>,
     connected: watch::Sender<()>,
     /// Signals that the router's certificate was replaced.
@@ -162,7 +162,7 @@ impl Links {
             router: config.router.clone(),
             inference: self.inference.clone(),
             metrics: self.metrics.clone(),
-            dials: self.dials.clone(),
+            dial_failures: self.dial_failures.clone(),
             identity: self.identity.clone(),
             connected: self.connected.clone(),
             renewed: self.identity.changes(),
@@ -176,15 +176,15 @@ impl Link {
         let mut backoff = Backoff::new();
         let mut last = String::new();
         loop {
-            let mut up = None;
+            let mut connected_at = None;
             let ended = tokio::select! {
                 () = stop.cancelled() => return,
-                ended = self.session(&mut up) => ended,
+                ended = self.session(&mut connected_at) => ended,
             };
             let mut why = chain(&ended);
-            let lived = up.map(|up: Instant| up.elapsed());
-            match lived {
-                Some(lived) if Backoff::is_short(lived) => {
+            let uptime = connected_at.map(|connected_at: Instant| connected_at.elapsed());
+            match uptime {
+                Some(uptime) if Backoff::is_short(uptime) => {
                     why.push_str("; it closed immediately: does another router run under this id?");
                 }
                 Some(_) => last.clear(),
@@ -196,18 +196,18 @@ impl Link {
             }
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = tokio::time::sleep(backoff.after(lived)) => {}
+                () = tokio::time::sleep(backoff.after(uptime)) => {}
             }
         }
     }
 
-    /// Connects and runs the link until it fails. Sets `up` to the time at which it was established.
-    async fn session(&mut self, up: &mut Option<Instant>) -> LinkFailure {
-        let mut stream = match self.greet_with_timeout().await {
+    /// Connects and runs the link until it fails. Sets `connected_at` to the time at which it was established.
+    async fn session(&mut self, connected_at: &mut Option<Instant>) -> LinkFailure {
+        let mut stream = match self.handshake_with_timeout().await {
             Ok(stream) => stream,
-            Err(broken) => return broken,
+            Err(failure) => return failure,
         };
-        *up = Some(Instant::now());
+        *connected_at = Some(Instant::now());
         tracing::info!(supervisor = %self.supervisor, address = self.address, "link to supervisor is up");
         let _connected = self.connected.subscribe();
         self.metrics.links.increment(1.0);
@@ -216,28 +216,28 @@ impl Link {
             let (reader, writer) = tokio::io::split(&mut stream);
             tokio::select! {
                 ended = receive(reader, &self.hello.cluster, &self.tables, &self.redis_maps, &self.identity) => break ended,
-                ended = send(writer, &mut self.reports, &self.dials, &self.router, &mut self.inference) => break ended,
+                ended = send(writer, &mut self.reports, &self.dial_failures, &self.router, &mut self.inference) => break ended,
                 error = revoked => break LinkFailure::Connect(error),
                 Ok(()) = self.renewed.changed() => {}
             }
             // Reconnect so that the supervisor sees the new certificate. The old connection stays open until the new
             // one is up.
-            stream = match self.greet_with_timeout().await {
+            stream = match self.handshake_with_timeout().await {
                 Ok(stream) => stream,
-                Err(broken) => break broken,
+                Err(failure) => break failure,
             };
         };
         self.metrics.links.decrement(1.0);
         ended
     }
 
-    async fn greet_with_timeout(&self) -> Result<TlsStream<TcpStream>, LinkFailure> {
-        timeout(HANDSHAKE_TIMEOUT, self.greet())
+    async fn handshake_with_timeout(&self) -> Result<TlsStream<TcpStream>, LinkFailure> {
+        timeout(HANDSHAKE_TIMEOUT, self.handshake())
             .await
             .unwrap_or(Err(LinkFailure::Timeout))
     }
 
-    async fn greet(&self) -> Result<TlsStream<TcpStream>, LinkFailure> {
+    async fn handshake(&self) -> Result<TlsStream<TcpStream>, LinkFailure> {
         let name = server_name(Role::Supervisor, Some(self.supervisor.as_str())).map_err(LinkFailure::Name)?;
         let stream = quorate_dns::connect(&self.address, Freshness::LastGood)
             .await
@@ -296,7 +296,7 @@ async fn receive(
 async fn send(
     mut to: WriteHalf<&mut TlsStream<TcpStream>>,
     reports: &mut watch::Receiver<Option<RouterReport>>,
-    dials: &DialFailures,
+    dial_failures: &DialFailures,
     router: &RouterId,
     inference: &mut watch::Receiver<Vec<InferencePod>>,
 ) -> LinkFailure {
@@ -309,7 +309,7 @@ async fn send(
                     return LinkFailure::Stopping;
                 }
                 let Some(report) = reports.borrow_and_update().clone() else { continue };
-                ToSupervisor::Router(RouterReport { unreachable: dials.unreachable(Clock.now()), ..report })
+                ToSupervisor::Router(RouterReport { unreachable: dial_failures.unreachable(Clock.now()), ..report })
             }
             Ok(()) = inference.changed() => {
                 ToSupervisor::Inference(Report { router: router.clone(), pods: inference.borrow_and_update().clone() })

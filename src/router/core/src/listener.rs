@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::config::Live;
+use crate::config::LiveConfig;
 pub use crate::connection_limit::ConnectionGuard;
 use crate::connection_limit::ConnectionLimit;
 use crate::route::Access;
@@ -58,7 +58,7 @@ pub struct Listener {
     /// The limit on client connections.
     pub limit: Arc<ConnectionLimit>,
     /// Provides `limits.max_connections`.
-    pub config: Live,
+    pub config: LiveConfig,
     /// The threads that serve the clients.
     pub workers: Arc<WorkerPool>,
 }
@@ -109,7 +109,7 @@ impl Listener {
     ) where
         F: Future<Output = ()> + Send,
     {
-        let slot = self.limit.enter(self.config.load().limits.max_connections);
+        let slot = self.limit.try_acquire(self.config.load().limits.max_connections);
         // Fails only if the client has disconnected or memory is exhausted.
         let (Some(worker_slot), Ok(client)) = (self.workers.assign(), client.into_std()) else {
             return;

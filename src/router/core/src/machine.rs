@@ -54,7 +54,7 @@ pub struct Load {
     /// Client connections open.
     pub connections: u64,
     /// Client connections waiting for a primary.
-    pub held: u64,
+    pub held_connections: u64,
 }
 
 /// An action for the driver to execute.
@@ -75,7 +75,7 @@ pub enum Effect {
 
 /// The router's epoch state machine.
 #[derive(Debug, Clone)]
-pub struct Machine {
+pub struct EpochMachine {
     router: RouterId,
     cluster: ClusterId,
     table: Option<RouteTable>,
@@ -95,7 +95,7 @@ pub const fn report_every(table: &RouteTable) -> Duration {
     }
 }
 
-impl Machine {
+impl EpochMachine {
     /// A state machine without a route table.
     #[must_use]
     pub const fn new(router: RouterId, cluster: ClusterId) -> Self {
@@ -107,7 +107,7 @@ impl Machine {
             drained: Epoch::ZERO,
             load: Load {
                 connections: 0,
-                held: 0,
+                held_connections: 0,
             },
             reported: None,
         }
@@ -189,7 +189,7 @@ impl Machine {
             confirmed: self.confirmed(),
             index: self.table.as_ref().map_or(0, |table| table.index),
             connections: self.load.connections,
-            held: self.load.held,
+            held: self.load.held_connections,
             // Filled in by the links and the driver: no decision here depends on them.
             unreachable: [].into(),
             disk_fault: None,

@@ -22,8 +22,8 @@ fn table(epoch: u64, index: u64, writable: Option<&str>) -> RouteTable {
     }
 }
 
-fn machine() -> Machine {
-    Machine::new("r1".into(), "lab".into())
+fn machine() -> EpochMachine {
+    EpochMachine::new("r1".into(), "lab".into())
 }
 
 fn at(ms: u64) -> Moment {
@@ -143,7 +143,7 @@ fn reports_at_once_on_change_and_then_at_the_interval() {
     let mut machine = machine();
     let busy = Load {
         connections: 3,
-        held: 1,
+        held_connections: 1,
     };
     assert_eq!(machine.handle(at(0), Event::Tick(busy)).len(), 1);
     assert_eq!(machine.handle(at(900), Event::Tick(busy)), []);
@@ -181,7 +181,7 @@ fn step() -> impl Strategy<Value = Step> {
 
 /// A machine with its disk and its connections, the way the shell treats them.
 struct Shell {
-    machine: Machine,
+    machine: EpochMachine,
     now: u64,
     floor: Epoch,
     open: Vec<Epoch>,

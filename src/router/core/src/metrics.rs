@@ -28,7 +28,7 @@ pub struct Metrics {
     /// Client connections now.
     pub connections: Gauge,
     /// Client connections that wait now.
-    pub held: Gauge,
+    pub held_connections: Gauge,
     /// Epoch followed.
     pub epoch: Gauge,
     /// Epoch confirmed.
@@ -40,7 +40,7 @@ pub struct Metrics {
     /// From accepting a client until it has a server.
     pub hold_seconds: Histogram,
     /// Connections ended because their epoch ended.
-    pub cut: Counter,
+    pub closed_by_epoch_change: Counter,
     /// Failures to write the state file.
     pub(crate) disk_failures: Counter,
     /// Bytes from clients to servers.
@@ -96,13 +96,13 @@ impl Metrics {
             sessions: SessionMetrics::new(),
             fleet: FleetMetrics::new(),
             connections: gauge!("quorate_router_connections"),
-            held: gauge!("quorate_router_held_connections"),
+            held_connections: gauge!("quorate_router_held_connections"),
             epoch: gauge!("quorate_router_epoch"),
             confirmed: gauge!("quorate_router_confirmed_epoch"),
             links: gauge!("quorate_router_links"),
             certificate_expiry: gauge!("quorate_router_certificate_expiry_timestamp_seconds"),
             hold_seconds: histogram!("quorate_router_hold_seconds"),
-            cut: counter!("quorate_router_cut_connections_total"),
+            closed_by_epoch_change: counter!("quorate_router_cut_connections_total"),
             disk_failures: counter!("quorate_router_state_file_failures_total"),
             bytes_up: counter!("quorate_router_bytes_total", "direction" => "to_server"),
             bytes_down: counter!("quorate_router_bytes_total", "direction" => "to_client"),

@@ -28,9 +28,9 @@ pub struct Route {
 
 /// Publishes route snapshots.
 #[derive(Debug)]
-pub struct Routes(watch::Sender<Route>);
+pub struct RoutePublisher(watch::Sender<Route>);
 
-impl Routes {
+impl RoutePublisher {
     /// Starts without a table.
     pub fn new(now: Moment) -> Self {
         Self(watch::Sender::new(Route {
@@ -83,7 +83,7 @@ impl Route {
     }
 
     /// The endpoint for writers: the primary, or else the elected node, whose proxy holds them until the epoch is open.
-    pub fn leader(&self) -> Option<&Endpoint> {
+    pub fn primary_or_elected(&self) -> Option<&Endpoint> {
         let elected = || self.table.as_ref().and_then(|table| table.elected.as_ref());
         self.writable().or_else(elected)
     }

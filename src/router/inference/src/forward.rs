@@ -60,7 +60,7 @@ impl Client {
     pub(crate) async fn forward(&self, request: Request<Incoming>) -> Result<Response<Payload>, Error> {
         let (mut parts, body) = request.into_parts();
         let mut call = Call::of_path(self.protocol, parts.uri.path());
-        let Some(_slot) = self.route.calls.enter(self.calls_max) else {
+        let Some(_slot) = self.route.calls.try_acquire(self.calls_max) else {
             drop(Exchange::new(self, call));
             return Err(Error::Overloaded);
         };

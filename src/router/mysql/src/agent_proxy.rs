@@ -14,7 +14,7 @@ use quorate_api::tls::{Role, TlsError, server_name};
 use quorate_dns::Freshness;
 use quorate_model::mariadb::Endpoint;
 use quorate_model::{ClusterId, Epoch, RouterId};
-use quorate_router_core::config::Live;
+use quorate_router_core::config::LiveConfig;
 use quorate_router_core::metrics::ProxyFailure;
 use quorate_router_core::route::{Access, Route, why_refused};
 use quorate_router_core::socket;
@@ -45,9 +45,9 @@ pub struct RouterIdentity {
     /// Shared by all connections, so that TLS sessions are resumed.
     pub tls: Arc<ClientConfig>,
     /// The current configuration.
-    pub config: Live,
+    pub config: LiveConfig,
     /// Records failed connection attempts.
-    pub dials: Arc<DialFailures>,
+    pub dial_failures: Arc<DialFailures>,
     /// Records refusals by proxies that have newer state than this router's route table.
     pub refusals: Arc<DialFailures>,
     /// Records proxies that respond but are not open for clients.
@@ -58,7 +58,7 @@ pub struct RouterIdentity {
 enum ConnectionPurpose {
     Login(Access, LoginAs),
     /// A binlog search. An older agent treats it as the router's own login.
-    Search,
+    BinlogSearch,
     /// A request about accounts. An older agent treats it as the router's own login.
     Accounts(Access),
     /// Position requests. An older agent treats them as the router's own login.
@@ -141,14 +141,20 @@ impl RouterIdentity {
     ) -> Result<ProxyStream, AgentProxyError> {
         let kind = ConnectionPurpose::Login(access, LoginAs::Router);
         let connecting = self.connect_and_greet(endpoint, epoch, kind, None::<fn()>);
-        self.within_limit(endpoint, connecting).await.map(Admitted::into_stream)
+        self.connect_with_timeout(endpoint, connecting)
+            .await
+            .map(Admitted::into_stream)
     }
 
     /// Connects once for a search of the open primary's binlog.
-    pub(crate) async fn search(&self, endpoint: &Endpoint, epoch: Epoch) -> Result<Admitted, AgentProxyError> {
-        self.within_limit(
+    pub(crate) async fn connect_for_binlog_search(
+        &self,
+        endpoint: &Endpoint,
+        epoch: Epoch,
+    ) -> Result<Admitted, AgentProxyError> {
+        self.connect_with_timeout(
             endpoint,
-            self.connect_and_greet(endpoint, epoch, ConnectionPurpose::Search, None::<fn()>),
+            self.connect_and_greet(endpoint, epoch, ConnectionPurpose::BinlogSearch, None::<fn()>),
         )
         .await
     }
@@ -160,7 +166,7 @@ impl RouterIdentity {
         epoch: Epoch,
         access: Access,
     ) -> Result<Admitted, AgentProxyError> {
-        self.within_limit(
+        self.connect_with_timeout(
             endpoint,
             self.connect_and_greet(endpoint, epoch, ConnectionPurpose::Accounts(access), None::<fn()>),
         )
@@ -174,14 +180,14 @@ impl RouterIdentity {
         epoch: Epoch,
         access: Access,
     ) -> Result<Admitted, AgentProxyError> {
-        self.within_limit(
+        self.connect_with_timeout(
             endpoint,
             self.connect_and_greet(endpoint, epoch, ConnectionPurpose::Positions(access), None::<fn()>),
         )
         .await
     }
 
-    /// Like [`RouterIdentity::connect_as_router`], but for an application. `announced` is set if a PROXY header will be sent first. A
+    /// Like [`RouterIdentity::connect_as_router`], but for an application. `sends_proxy_header` is set if a PROXY header will be sent first. A
     /// writer that arrives before the epoch is open waits at the proxy, and the caller must cancel it when the epoch
     /// ends.
     ///
@@ -190,15 +196,22 @@ impl RouterIdentity {
         &self,
         endpoint: &Endpoint,
         epoch: Epoch,
-        (access, announced): (Access, bool),
+        (access, sends_proxy_header): (Access, bool),
         on_hello_sent: impl FnOnce(),
     ) -> Result<ProxyStream, AgentProxyError> {
-        let kind = ConnectionPurpose::Login(access, LoginAs::Application { announced });
+        let kind = ConnectionPurpose::Login(
+            access,
+            LoginAs::Application {
+                announced: sends_proxy_header,
+            },
+        );
         let connecting = self.connect_and_greet(endpoint, epoch, kind, Some(on_hello_sent));
-        self.within_limit(endpoint, connecting).await.map(Admitted::into_stream)
+        self.connect_with_timeout(endpoint, connecting)
+            .await
+            .map(Admitted::into_stream)
     }
 
-    async fn within_limit(
+    async fn connect_with_timeout(
         &self,
         endpoint: &Endpoint,
         connecting: impl Future<Output = Result<Admitted, AgentProxyError>>,
@@ -208,7 +221,7 @@ impl RouterIdentity {
             .await
             .unwrap_or(Err(AgentProxyError::Timeout(dial_timeout)));
         let failure = result.as_ref().err().filter(|error| error.is_persistent());
-        self.dials.note(
+        self.dial_failures.note(
             &endpoint.node,
             failure.map(|error| format!("{}: {error}", endpoint.door)),
             Clock.now(),
@@ -250,13 +263,13 @@ impl RouterIdentity {
         socket::tune_proxy(&stream).map_err(AgentProxyError::Connect)?;
         let handshake = Box::pin(TlsConnector::from(self.tls.clone()).connect(name, stream));
         let mut stream = Box::new(handshake.await.map_err(AgentProxyError::Tls)?);
-        let searches = matches!(kind, ConnectionPurpose::Search);
+        let searches = matches!(kind, ConnectionPurpose::BinlogSearch);
         let accounts = matches!(kind, ConnectionPurpose::Accounts(_));
         let positions = matches!(kind, ConnectionPurpose::Positions(_));
         let (access, login) = match kind {
             ConnectionPurpose::Login(access, login) => (access, login),
             ConnectionPurpose::Accounts(access) | ConnectionPurpose::Positions(access) => (access, LoginAs::Router),
-            ConnectionPurpose::Search => (Access::Write, LoginAs::Router),
+            ConnectionPurpose::BinlogSearch => (Access::Write, LoginAs::Router),
         };
         let purpose = Purpose::Client {
             router: self.router.clone(),
@@ -279,18 +292,18 @@ impl RouterIdentity {
             on_hello_sent();
         }
         match link::receive(&mut stream).await.map_err(AgentProxyError::Link)? {
-            ProxyWelcome::Admitted { epoch: theirs } if theirs == epoch => Ok(Admitted::ToServer(stream)),
-            ProxyWelcome::Searches { epoch: theirs }
-            | ProxyWelcome::Accounts { epoch: theirs }
-            | ProxyWelcome::Positions { epoch: theirs }
-                if theirs == epoch =>
+            ProxyWelcome::Admitted { epoch: agent_epoch } if agent_epoch == epoch => Ok(Admitted::ToServer(stream)),
+            ProxyWelcome::Searches { epoch: agent_epoch }
+            | ProxyWelcome::Accounts { epoch: agent_epoch }
+            | ProxyWelcome::Positions { epoch: agent_epoch }
+                if agent_epoch == epoch =>
             {
                 Ok(Admitted::ToAgent(stream))
             }
-            ProxyWelcome::Admitted { epoch: theirs }
-            | ProxyWelcome::Searches { epoch: theirs }
-            | ProxyWelcome::Accounts { epoch: theirs }
-            | ProxyWelcome::Positions { epoch: theirs } => Err(AgentProxyError::OtherEpoch(theirs)),
+            ProxyWelcome::Admitted { epoch: agent_epoch }
+            | ProxyWelcome::Searches { epoch: agent_epoch }
+            | ProxyWelcome::Accounts { epoch: agent_epoch }
+            | ProxyWelcome::Positions { epoch: agent_epoch } => Err(AgentProxyError::OtherEpoch(agent_epoch)),
             ProxyWelcome::Refused { code, epoch, why } => Err(AgentProxyError::Refused {
                 code: code.decode(&why),
                 epoch,

@@ -40,7 +40,7 @@ pub async fn probe_alternatives(
 
 /// The nodes that accept a new connection, if the primary does not.
 async fn round(identity: &RouterIdentity, table: &RouteTable) -> Option<BTreeSet<NodeId>> {
-    let unreachable = identity.dials.unreachable(Clock.now());
+    let unreachable = identity.dial_failures.unreachable(Clock.now());
     let primary = table
         .writable
         .as_ref()

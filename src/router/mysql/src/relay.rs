@@ -34,13 +34,18 @@ pub(crate) enum Closed {
 
 /// Relays until either side closes and all of its bytes have been passed on. MySQL does not use half-closed
 /// connections, so none is kept.
-pub(crate) async fn relay<C, S>(client: &mut C, server: &mut S, up: &Counter, down: &Counter) -> io::Result<Closed>
+pub(crate) async fn relay<C, S>(
+    client: &mut C,
+    server: &mut S,
+    bytes_to_server: &Counter,
+    bytes_to_client: &Counter,
+) -> io::Result<Closed>
 where
     C: AsyncRead + AsyncWrite + Unpin,
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let mut to_client = Pipe::new(down);
-    let mut to_server = Pipe::new(up);
+    let mut to_client = Pipe::new(bytes_to_client);
+    let mut to_server = Pipe::new(bytes_to_server);
     poll_fn(|context| {
         // The server is polled first, so that its last packet (a shutdown notice) is delivered.
         if to_client.poll(context, Pin::new(server), Pin::new(client))?.is_ready() {
@@ -88,10 +93,11 @@ impl<'a> Pipe<'a> {
         loop {
             while !self.rest.is_empty() {
                 let written = ready!(to.as_mut().poll_write(context, &self.rest))?;
-                self.took(written)?;
+                self.record_written(written)?;
                 self.rest.advance(written);
             }
-            let read = SCRATCH.with_borrow_mut(|scratch| self.pass(context, scratch, from.as_mut(), to.as_mut()))?;
+            let read =
+                SCRATCH.with_borrow_mut(|scratch| self.relay_once(context, scratch, from.as_mut(), to.as_mut()))?;
             match read {
                 Poll::Ready(0) => {
                     ready!(to.as_mut().poll_flush(context))?;
@@ -110,7 +116,7 @@ impl<'a> Pipe<'a> {
     }
 
     /// Reads once and writes the bytes. Those that the writer does not accept go to `rest`.
-    fn pass<R, W>(
+    fn relay_once<R, W>(
         &mut self,
         context: &mut Context<'_>,
         scratch: &mut [u8],
@@ -130,7 +136,7 @@ impl<'a> Pipe<'a> {
         while !rest.is_empty() {
             match to.as_mut().poll_write(context, rest)? {
                 Poll::Ready(written) => {
-                    self.took(written)?;
+                    self.record_written(written)?;
                     rest = rest.get(written..).unwrap_or_default();
                 }
                 Poll::Pending => {
@@ -142,7 +148,7 @@ impl<'a> Pipe<'a> {
         Ok(Poll::Ready(read))
     }
 
-    fn took(&mut self, written: usize) -> io::Result<()> {
+    fn record_written(&mut self, written: usize) -> io::Result<()> {
         if written == 0 {
             return Err(io::ErrorKind::WriteZero.into());
         }

@@ -27,7 +27,7 @@ pub async fn watch_proxies(identity: Arc<RouterIdentity>, mut routes: watch::Rec
         // A new table shows that the supervisors reach this router again.
         identity.refusals.clear();
         // Collected over all tables, because the last open one may name only the primary that has died.
-        let named = route.readable().iter().chain(route.leader());
+        let named = route.readable().iter().chain(route.primary_or_elected());
         endpoints.extend(named.map(|endpoint| (endpoint.node.clone(), endpoint.clone())));
         let probes = endpoints.values().filter(|_| !route.is_open());
         let probes: Vec<_> = probes
@@ -43,8 +43,8 @@ pub async fn watch_proxies(identity: Arc<RouterIdentity>, mut routes: watch::Rec
 
 /// Probes one proxy. Once it is ahead of the table, it is dialled with an ended epoch. Its agent then reports the
 /// refusals, which also make this router unready, as if its table named a former primary.
-async fn probe(identity: &RouterIdentity, endpoint: &Endpoint, closed: Epoch) {
-    let mut epoch = closed;
+async fn probe(identity: &RouterIdentity, endpoint: &Endpoint, table_epoch: Epoch) {
+    let mut epoch = table_epoch;
     loop {
         sleep(PROBE_INTERVAL).await;
         let is_ahead = match identity.connect_as_router(endpoint, epoch, Access::Write).await {
@@ -53,7 +53,7 @@ async fn probe(identity: &RouterIdentity, endpoint: &Endpoint, closed: Epoch) {
             Err(_) => false,
         };
         if is_ahead {
-            epoch = Epoch(closed.0.saturating_sub(1));
+            epoch = Epoch(table_epoch.0.saturating_sub(1));
         }
     }
 }

@@ -16,9 +16,9 @@ use std::time::Duration;
 use quorate_api::clock::Clock;
 use quorate_router_core::balance::{Balance, NodeConnectionGuard};
 use quorate_router_core::client_tls::ClientTls;
-use quorate_router_core::config::{Live, ProxyProtocol, ReadPrimary};
+use quorate_router_core::config::{LiveConfig, ProxyProtocol, ReadPrimary};
 use quorate_router_core::connections::{Connections, EpochGuard};
-use quorate_router_core::hold::{Hold, Ticket};
+use quorate_router_core::hold::{HoldGuard, HoldQueue};
 use quorate_router_core::listener::{ConnectionGuard, Port};
 use quorate_router_core::metrics::{Metrics, Refused};
 use quorate_router_core::route::{Access, Route, seconds};
@@ -31,9 +31,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::agent_proxy::{ProxyStream, RouterIdentity};
 use crate::auth::accounts::Accounts;
-use crate::auth::pattern::Origin;
-use crate::auth::proxy_protocol::{Proxies, proxy_header};
-use crate::auth::tunnel_tls::{self, Upgrade};
+use crate::auth::pattern::ClientHost;
+use crate::auth::proxy_protocol::{TrustedProxies, proxy_header};
+use crate::auth::tunnel_tls::{self, TlsUpgrade};
 use crate::refusal::{Code, packet};
 use crate::relay::{Closed, relay};
 
@@ -61,7 +61,7 @@ pub struct Tunnel {
     /// Spreads readers over the replicas.
     pub balance: Arc<Balance>,
     /// The clients that wait for a primary.
-    pub hold: Arc<Hold>,
+    pub hold: Arc<HoldQueue>,
     /// The router's metrics.
     pub metrics: Arc<Metrics>,
     /// The source of time.
@@ -73,9 +73,9 @@ pub struct Tunnel {
     /// Cancelled when all connections must close.
     pub stopped: CancellationToken,
     /// The current configuration.
-    pub config: Live,
+    pub config: LiveConfig,
     /// The networks that send a PROXY header. Empty for `tunnel`.
-    pub proxies: Proxies,
+    pub proxies: TrustedProxies,
     /// Offered to clients, and terminated here.
     pub tls: Option<Arc<ClientTls>>,
     /// For the proof of a self-signed certificate; none without `service`.
@@ -85,7 +85,7 @@ pub struct Tunnel {
 /// An admitted server connection, with the guards that count it.
 struct ServerConnection {
     server: ProxyStream,
-    _share: NodeConnectionGuard,
+    _balance_guard: NodeConnectionGuard,
     epoch_guard: EpochGuard,
 }
 
@@ -113,13 +113,17 @@ impl Tunnel {
         let handshake_timeout = self.config.load().limits.handshake();
         let origin = match &slot {
             None => Some(address),
-            Some(_) => self.proxies.origin(&mut client, address, handshake_timeout).await,
+            Some(_) => {
+                self.proxies
+                    .client_address(&mut client, address, handshake_timeout)
+                    .await
+            }
         };
         let Some(origin) = origin else {
             return;
         };
         let connection = match &slot {
-            None => Err(self.full()),
+            None => Err(self.max_connections_refusal()),
             Some(_) => tokio::select! {
                 connection = self.admit() => connection,
                 () = disconnected(&client) => return,
@@ -143,7 +147,7 @@ impl Tunnel {
 
     /// Holds the client until a server connection is admitted, within `hold_max` and `hold_wait_ms`.
     async fn admit(&self) -> Result<ServerConnection, Refusal> {
-        let Some(ticket) = self.hold.enter() else {
+        let Some(hold_guard) = self.hold.enter() else {
             return Err(Refusal {
                 code: Code::TooManyConnections,
                 limit: Refused::HoldFull,
@@ -163,11 +167,11 @@ impl Tunnel {
                 text: "this router is being stopped; connect again".to_owned(),
             }),
             connection = self.connect(&mut last_failure) => {
-                self.metrics.hold_seconds.record(ticket.waited().as_secs_f64());
+                self.metrics.hold_seconds.record(hold_guard.waited().as_secs_f64());
                 self.metrics.opened(self.port);
                 Ok(connection)
             }
-            () = ticket.expired() => Err(self.expired(&ticket, last_failure)),
+            () = hold_guard.expired() => Err(self.hold_timeout_refusal(&hold_guard, last_failure)),
         }
     }
 
@@ -182,7 +186,7 @@ impl Tunnel {
                 return connection;
             }
             let has_no_target = match self.access {
-                Access::Write => route.leader().is_none(),
+                Access::Write => route.primary_or_elected().is_none(),
                 Access::Read => route.writable().is_none() && route.readable().is_empty(),
             };
             tokio::select! {
@@ -208,24 +212,24 @@ impl Tunnel {
         last_failure: &mut Option<String>,
     ) -> Option<ServerConnection> {
         let epoch = route.epoch();
-        let spared = route.writable().filter(|_| self.spares_primary(route));
+        let excluded_primary = route.writable().filter(|_| self.excludes_primary(route));
         for target in self.balance.targets(route, self.access, self.clock.now()) {
-            if spared.is_some_and(|primary| primary.node == target.node) {
+            if excluded_primary.is_some_and(|primary| primary.node == target.node) {
                 continue;
             }
             let _dial = self.dials.acquire().await.ok()?;
-            let epoch_guard = self.connections.enter_at(epoch, &target.node)?;
-            let share = self.balance.take(&target.node);
+            let epoch_guard = self.connections.enter_for_node(epoch, &target.node)?;
+            let balance_guard = self.balance.count_connection(&target.node);
             let failure = tokio::select! {
                 biased;
                 () = epoch_guard.ended() => return None,
-                passed = self.identity.connect_for_client(&target, epoch, (self.access, self.sends_proxy_header()), || ()) => match passed {
-                    Ok(server) => return Some(ServerConnection { server, _share: share, epoch_guard }),
+                admitted = self.identity.connect_for_client(&target, epoch, (self.access, self.sends_proxy_header()), || ()) => match admitted {
+                    Ok(server) => return Some(ServerConnection { server, _balance_guard: balance_guard, epoch_guard }),
                     Err(failure) => failure,
                 },
             };
-            drop(share);
-            self.balance.failed(&target.node, self.clock.now());
+            drop(balance_guard);
+            self.balance.record_failure(&target.node, self.clock.now());
             self.metrics.proxy_failed(failure.kind());
             tracing::debug!(node = %target.node, %epoch, %failure, "cannot connect through the agent");
             *last_failure = Some(format!("agent {} of {} {failure}", target.door, target.node));
@@ -247,7 +251,7 @@ impl Tunnel {
     ) {
         let ServerConnection {
             mut server,
-            _share,
+            _balance_guard,
             epoch_guard,
         } = connection;
         let mut encrypted: Option<Box<TlsStream<&mut TcpStream>>> = None;
@@ -256,25 +260,26 @@ impl Tunnel {
                 server.write_all(proxy_header).await?;
                 server.flush().await?;
             }
-            let (up, down) = (&self.metrics.bytes_up, &self.metrics.bytes_down);
+            let (bytes_to_server, bytes_to_client) = (&self.metrics.bytes_up, &self.metrics.bytes_down);
             if let Some(tls) = &self.tls
-                && let Some(hello) = Box::pin(tunnel_tls::offer(client, &mut server, up, down)).await?
+                && let Some(hello) =
+                    Box::pin(tunnel_tls::offer(client, &mut server, bytes_to_server, bytes_to_client)).await?
             {
-                let upgrade = Upgrade {
+                let upgrade = TlsUpgrade {
                     tls,
                     accounts: self.accounts.as_ref(),
                     origin: if proxy_header.is_empty() {
-                        Origin::socket()
+                        ClientHost::socket()
                     } else {
-                        Origin::address(from.ip())
+                        ClientHost::address(from.ip())
                     },
                     hello,
                 };
                 let limit = self.config.load().limits.handshake();
                 let stream = timeout(limit, Box::pin(upgrade.log_in(client, &mut server))).await??;
-                return relay(encrypted.insert(stream), &mut server, up, down).await;
+                return relay(encrypted.insert(stream), &mut server, bytes_to_server, bytes_to_client).await;
             }
-            relay(client, &mut server, up, down).await
+            relay(client, &mut server, bytes_to_server, bytes_to_client).await
         };
         let closed = tokio::select! {
             biased;
@@ -284,10 +289,10 @@ impl Tunnel {
         };
         if closed == Some(Closed::Client) {
             // A clean shutdown shows the proxy that the connection did not break. A failure is harmless.
-            let goodbye = async { server.shutdown().await.is_ok() };
+            let shutdown = async { server.shutdown().await.is_ok() };
             tokio::select! {
                 () = epoch_guard.ended() => {}
-                _ = timeout(LINGER, goodbye) => {}
+                _ = timeout(LINGER, shutdown) => {}
             }
         }
         drop(server);
@@ -312,15 +317,15 @@ impl Tunnel {
     }
 
     /// Whether `reads.primary` keeps readers off the primary.
-    fn spares_primary(&self, route: &Route) -> bool {
+    fn excludes_primary(&self, route: &Route) -> bool {
         let never = self.config.load().reads.primary == ReadPrimary::Never;
         self.access == Access::Read && never && !route.readable().is_empty()
     }
 
-    fn expired(&self, ticket: &Ticket, last_failure: Option<String>) -> Refusal {
+    fn hold_timeout_refusal(&self, hold_guard: &HoldGuard, last_failure: Option<String>) -> Refusal {
         let route = self.routes.borrow();
         let why = match (route.writable(), last_failure) {
-            (_, last_failure) if self.spares_primary(&route) => format!(
+            (_, last_failure) if self.excludes_primary(&route) => format!(
                 "no replica accepts connections ({}), and `reads.primary` is `never`",
                 last_failure.unwrap_or_else(|| "none was reached".to_owned())
             ),
@@ -343,12 +348,12 @@ impl Tunnel {
             limit: Refused::HoldExpired,
             text: format!(
                 "{why}; gave up after {}; see `quorate status`",
-                seconds(ticket.waited())
+                seconds(hold_guard.waited())
             ),
         }
     }
 
-    fn full(&self) -> Refusal {
+    fn max_connections_refusal(&self) -> Refusal {
         Refusal {
             code: Code::TooManyConnections,
             limit: Refused::Full,
@@ -374,14 +379,14 @@ async fn disconnected(client: &TcpStream) {
 pub(crate) async fn linger(mut client: TcpStream) -> TcpStream {
     let draining = async {
         client.shutdown().await?;
-        let mut waste = [0; 1024];
-        let mut wasted = 0_usize;
+        let mut discard_buffer = [0; 1024];
+        let mut discarded = 0_usize;
         loop {
-            match client.read(&mut waste).await? {
+            match client.read(&mut discard_buffer).await? {
                 0 => return Ok::<_, std::io::Error>(()),
-                read => wasted = wasted.saturating_add(read),
+                read => discarded = discarded.saturating_add(read),
             }
-            if wasted > LINGER_BYTES {
+            if discarded > LINGER_BYTES {
                 return Ok(());
             }
         }

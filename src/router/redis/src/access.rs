@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 use super::dial::Login;
 
 /// The router's credentials and TLS settings for connections to nodes. Replaced as a whole.
-pub(crate) struct Access {
+pub(crate) struct NodeAccess {
     /// For the router's own queries, such as topology polls.
     pub(crate) client: Client,
     /// For all connections, including those with a client's login.
@@ -20,7 +20,7 @@ pub(crate) struct Access {
     source: Source,
 }
 
-/// The settings from which an `Access` was built, kept to detect changes.
+/// The settings from which an `NodeAccess` was built, kept to detect changes.
 #[derive(PartialEq, Eq)]
 struct Source {
     user: Option<String>,
@@ -28,7 +28,7 @@ struct Source {
     tls: Option<RedisTls>,
 }
 
-impl std::fmt::Debug for Access {
+impl std::fmt::Debug for NodeAccess {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Access")
             .field("client", &self.client)
@@ -37,22 +37,22 @@ impl std::fmt::Debug for Access {
 }
 
 impl Source {
-    fn read(side: &RedisSide) -> Result<Self, Error> {
-        let password = side.password_file.as_ref().map(fs::read_to_string).transpose();
+    fn read(redis_config: &RedisSide) -> Result<Self, Error> {
+        let password = redis_config.password_file.as_ref().map(fs::read_to_string).transpose();
         let password =
             password.map_err(|error| config_error("redis.password_file", format!("cannot be read: {error}")))?;
         Ok(Self {
-            user: side.user.clone(),
+            user: redis_config.user.clone(),
             password: password.map(Zeroizing::new),
-            tls: side.tls.clone(),
+            tls: redis_config.tls.clone(),
         })
     }
 }
 
-impl Access {
+impl NodeAccess {
     /// Reads the files that the settings name.
-    pub(crate) fn load(side: &RedisSide) -> Result<Self, Error> {
-        Self::of(Source::read(side)?)
+    pub(crate) fn load(redis_config: &RedisSide) -> Result<Self, Error> {
+        Self::of(Source::read(redis_config)?)
     }
 
     fn of(source: Source) -> Result<Self, Error> {
@@ -83,14 +83,14 @@ impl Access {
         login.user.as_deref().unwrap_or(b"default") == user.as_bytes() && bool::from(own.ct_eq(given.as_slice()))
     }
 
-    /// As [`Access::load`], but returns `None` if the settings are unchanged.
-    pub(crate) fn changed(&self, side: &RedisSide) -> Result<Option<Self>, Error> {
-        let source = Source::read(side)?;
+    /// As [`NodeAccess::load`], but returns `None` if the settings are unchanged.
+    pub(crate) fn changed(&self, redis_config: &RedisSide) -> Result<Option<Self>, Error> {
+        let source = Source::read(redis_config)?;
         (source != self.source).then(|| Self::of(source)).transpose()
     }
 
     /// Checks that a node accepts these settings for `INFO`, `COMMAND` and `CLUSTER NODES`.
-    pub(crate) async fn try_at(&self, address: &str) -> Result<(), NodeQueryError> {
+    pub(crate) async fn verify_at(&self, address: &str) -> Result<(), NodeQueryError> {
         let mut peer = self.client.peer(address).await?;
         peer.server_info().await?;
         peer.commands().await?;

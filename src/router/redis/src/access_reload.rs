@@ -13,7 +13,7 @@ use super::cluster::Cluster;
 /// How often the settings and the password file are read. The file may change while the configuration does not.
 const READ_EVERY: Duration = Duration::from_secs(1);
 /// Known nodes at which changed settings are tried, beside those of `redis.nodes`.
-const TRIED_MAX: usize = 7;
+const VERIFY_NODES_MAX: usize = 7;
 
 /// Applies changed settings until `stop`. A change waits until a node accepts it; otherwise the router could no longer
 /// poll the topology.
@@ -36,9 +36,9 @@ pub(crate) async fn run(cluster: Arc<Cluster>, stop: CancellationToken) {
 }
 
 async fn apply_changes(cluster: &Cluster) -> Result<(), String> {
-    let side = cluster.config.load_full();
-    let (present, mut addresses) = (cluster.access(), side.nodes.clone());
-    let read = spawn_blocking(move || present.changed(&side)).await;
+    let redis_config = cluster.config.load_full();
+    let (current, mut addresses) = (cluster.access(), redis_config.nodes.clone());
+    let read = spawn_blocking(move || current.changed(&redis_config)).await;
     let read = read.map_err(|error| error.to_string())?;
     let Some(next) = read.map_err(|error| error.to_string())? else {
         return Ok(());
@@ -47,10 +47,10 @@ async fn apply_changes(cluster: &Cluster) -> Result<(), String> {
         cluster
             .map()
             .all_nodes()
-            .take(TRIED_MAX)
+            .take(VERIFY_NODES_MAX)
             .map(|node| node.address.clone()),
     );
-    let answers = join_all(addresses.iter().map(|address| next.try_at(address))).await;
+    let answers = join_all(addresses.iter().map(|address| next.verify_at(address))).await;
     if !answers.iter().any(Result::is_ok)
         && let Some(Err(error)) = answers.first()
     {

@@ -25,7 +25,7 @@ use quorate_model::Moment;
 use super::connection_task::PendingRequest;
 use super::node::Node;
 use super::replies::is_large;
-use super::ticket::Ticket;
+use super::ticket::RoutedRequest;
 use super::wire::outgoing::Outgoing;
 
 static READONLY: Bytes = Bytes::from_static(b"*1\r\n$8\r\nREADONLY\r\n");
@@ -69,11 +69,11 @@ pub(crate) struct BackendConnection {
 #[derive(Debug)]
 struct SendQueue {
     out: Outgoing,
-    tickets: VecDeque<PendingRequest>,
+    requests: VecDeque<PendingRequest>,
     waker: Option<Waker>,
     open: bool,
     /// Send `RESET` before the next request.
-    resets: bool,
+    needs_reset: bool,
 }
 
 impl BackendConnection {
@@ -83,10 +83,10 @@ impl BackendConnection {
             purpose,
             queue: Mutex::new(SendQueue {
                 out: Outgoing::shared(),
-                tickets: VecDeque::new(),
+                requests: VecDeque::new(),
                 waker: None,
                 open: true,
-                resets: false,
+                needs_reset: false,
             }),
             last_activity: AtomicU64::new(0),
             last_received: AtomicU64::new(0),
@@ -95,46 +95,46 @@ impl BackendConnection {
     }
 
     /// Queues a request, or returns it if the connection is closed.
-    pub(crate) fn send(&self, ticket: Ticket) -> Result<(), Ticket> {
-        self.push(ticket, None)
+    pub(crate) fn send(&self, routed: RoutedRequest) -> Result<(), RoutedRequest> {
+        self.push(routed, None)
     }
 
     /// Queues a request after `ASKING`, for a node that is importing its slot.
-    pub(crate) fn send_asking(&self, ticket: Ticket) -> Result<(), Ticket> {
-        self.push(ticket, Some(&ASKING))
+    pub(crate) fn send_asking(&self, routed: RoutedRequest) -> Result<(), RoutedRequest> {
+        self.push(routed, Some(&ASKING))
     }
 
     /// Gives the connection the rights of a new one, from the next request on. A server keeps existing connections
     /// authenticated when `requirepass` is set.
     pub(crate) fn reset(&self) {
-        self.lock().resets = true;
+        self.lock().needs_reset = true;
     }
 
-    fn push(&self, mut ticket: Ticket, first: Option<&Bytes>) -> Result<(), Ticket> {
+    fn push(&self, mut routed: RoutedRequest, prefix_command: Option<&Bytes>) -> Result<(), RoutedRequest> {
         let mut queue = self.lock();
         if !queue.open {
-            return Err(ticket);
+            return Err(routed);
         }
-        let reset = std::mem::take(&mut queue.resets).then_some(&RESET);
+        let reset = std::mem::take(&mut queue.needs_reset).then_some(&RESET);
         let readonly = (reset.is_some() && self.purpose.role == Role::Replica).then_some(&READONLY);
-        let (mut bytes, mut replies_to_skip) = (ticket.request.len(), ticket.replies_to_skip);
-        for command in [reset, readonly, first].into_iter().flatten() {
+        let (mut bytes, mut replies_to_skip) = (routed.request.len(), routed.replies_to_skip);
+        for command in [reset, readonly, prefix_command].into_iter().flatten() {
             queue.out.copy(command);
             bytes += command.len();
             replies_to_skip += 1;
         }
-        if is_large(ticket.request.len()) {
-            queue.out.push(ticket.request.clone());
+        if is_large(routed.request.len()) {
+            queue.out.push(routed.request.clone());
         } else {
-            queue.out.copy(&ticket.request);
+            queue.out.copy(&routed.request);
         }
         // The request is queued, so its client's later requests can no longer overtake it.
-        ticket.release();
-        queue.tickets.push_back(PendingRequest {
+        routed.release();
+        queue.requests.push_back(PendingRequest {
             bytes,
             replies_to_skip,
             first_error: None,
-            ticket,
+            routed,
         });
         let waker = queue.waker.take();
         drop(queue);

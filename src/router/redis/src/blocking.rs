@@ -10,7 +10,7 @@ use super::wire::frame::{elements_of, text};
 use super::wire::request::Request;
 
 /// The shortest timeout that is sent. Zero means no timeout, and Redis 7.0 rounds down.
-const LEFT_MIN: Duration = Duration::from_millis(10);
+const REMAINING_MIN: Duration = Duration::from_millis(10);
 
 /// The timeout of a blocking command, with the index and unit of its argument.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,7 +38,7 @@ impl Timeout {
 
     /// The request with its timeout reduced by `waited`.
     pub(crate) fn with_remaining(self, request: &Request, waited: Duration) -> Bytes {
-        let left = self.length.saturating_sub(waited).max(LEFT_MIN);
+        let left = self.length.saturating_sub(waited).max(REMAINING_MIN);
         let left = if self.in_ms {
             left.as_millis().to_string()
         } else {
@@ -55,8 +55,8 @@ pub(crate) fn dollar_id_positions(request: &Request) -> Vec<(usize, usize)> {
         return Vec::new();
     };
     let count = (request.len() - first) / 2;
-    let places = (first..first + count).map(|key| (key, key + count));
-    places.filter(|(_, id)| request.arg_is(*id, "$")).collect()
+    let positions = (first..first + count).map(|key| (key, key + count));
+    positions.filter(|(_, id)| request.arg_is(*id, "$")).collect()
 }
 
 /// The ID in a reply to `XREVRANGE … COUNT 1`: `0-0` for an empty stream, `None` for an error.

@@ -22,21 +22,21 @@ struct Outage {
 impl CircuitBreaker {
     /// Records that `master` timed out.
     pub(crate) fn record_timeout(&mut self, master: &NodeId, now: Moment) {
-        let silence = Outage { since: now, tried: now };
-        self.0.entry(master.clone()).or_insert(silence);
+        let outage = Outage { since: now, tried: now };
+        self.0.entry(master.clone()).or_insert(outage);
     }
 
     /// Whether a request should skip `master`. `last_received` returns when bytes were last received from it.
     pub(crate) fn should_skip(&mut self, master: &NodeId, last_received: impl FnOnce() -> Moment, now: Moment) -> bool {
-        let Some(silence) = self.0.get_mut(master) else {
+        let Some(outage) = self.0.get_mut(master) else {
             return false;
         };
-        if last_received() > silence.since {
+        if last_received() > outage.since {
             self.0.remove(master);
             return false;
         }
-        if now.since(silence.tried) >= TRY_EVERY {
-            silence.tried = now;
+        if now.since(outage.tried) >= TRY_EVERY {
+            outage.tried = now;
             return false;
         }
         true

@@ -14,15 +14,15 @@ use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use quorate_redis::{NodeQueryError, PAUSE_MAX, Peer, Tls};
-use quorate_router_core::config::LiveRedis;
+use quorate_router_core::config::LiveRedisConfig;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::access::Access;
+use super::access::NodeAccess;
 use super::commands::Commands;
-use super::dial::{Lost, SILENCE_MAX};
+use super::dial::{ConnectionLoss, MASTER_SILENCE_MAX};
 use super::durability::Monitors;
-use super::map::Map;
+use super::map::SlotMap;
 use super::metrics::RedisMetrics;
 use super::node::Node;
 
@@ -40,7 +40,7 @@ const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(2);
 /// Cluster state that all threads and sessions share.
 #[derive(Debug)]
 pub(crate) struct Cluster {
-    map: ArcSwap<Map>,
+    map: ArcSwap<SlotMap>,
     /// The command table. Published after the first map, because commands for all masters cannot be routed without one.
     commands: ArcSwapOption<Commands>,
     /// The newest command table that a connection has fetched. It takes effect at the end of the poll.
@@ -57,18 +57,18 @@ pub(crate) struct Cluster {
     /// Addresses of nodes with an outstanding reply, which the next poll must include.
     awaited: Mutex<BTreeSet<String>>,
     /// Credentials and TLS settings for connections to nodes.
-    access: ArcSwap<Access>,
+    access: ArcSwap<NodeAccess>,
     /// Connections with the router's own login for queries other than the topology poll, by address.
     peers: Mutex<BTreeMap<String, Peer>>,
     /// The router's current settings.
-    pub(crate) config: LiveRedis,
+    pub(crate) config: LiveRedisConfig,
     /// The monitors of the masters that take replicated writes.
     pub(crate) monitors: Monitors,
     metrics: Arc<RedisMetrics>,
 }
 
 impl Cluster {
-    pub(crate) fn new(config: LiveRedis, access: Access, metrics: Arc<RedisMetrics>) -> Arc<Self> {
+    pub(crate) fn new(config: LiveRedisConfig, access: NodeAccess, metrics: Arc<RedisMetrics>) -> Arc<Self> {
         Arc::new(Self {
             config,
             monitors: Monitors::default(),
@@ -88,12 +88,12 @@ impl Cluster {
     }
 
     /// The router's own login and TLS settings.
-    pub(crate) fn access(&self) -> Arc<Access> {
+    pub(crate) fn access(&self) -> Arc<NodeAccess> {
         self.access.load_full()
     }
 
     /// Replaces the login and TLS settings for new connections.
-    pub(crate) fn set_access(&self, access: Access) {
+    pub(crate) fn set_access(&self, access: NodeAccess) {
         self.access.store(Arc::new(access));
         self.peers().clear();
         self.request_poll();
@@ -110,15 +110,15 @@ impl Cluster {
     where
         F: Future<Output = Result<T, NodeQueryError>>,
     {
-        let kept = self.peers().get(address).cloned();
-        if let Some(peer) = kept
+        let cached = self.peers().get(address).cloned();
+        if let Some(peer) = cached
             && let Ok(answer) = run_query(peer).await
         {
             return Ok(answer);
         }
         let map = Arc::clone(&self.map());
         self.peers()
-            .retain(|kept, _| kept != address && map.all_nodes().any(|node| node.address == *kept));
+            .retain(|cached, _| cached != address && map.all_nodes().any(|node| node.address == *cached));
         let peer = Box::pin(self.access().client.peer(address)).await?;
         self.peers().insert(address.to_owned(), peer.clone());
         run_query(peer).await
@@ -131,11 +131,13 @@ impl Cluster {
     /// Whether a node that had no slots may receive requests for the first ones that it imports. A replaced master has
     /// no slots in the map either, but it still claims some itself, or reports that it is a replica.
     pub(crate) async fn may_import(&self, node: &Node) -> bool {
-        let said = self
+        let reported = self
             .query(&node.address, |mut peer| async move { peer.nodes().await })
             .await;
         self.await_poll().await;
-        let own = said.ok().and_then(|nodes| nodes.into_values().find(|line| line.myself));
+        let own = reported
+            .ok()
+            .and_then(|nodes| nodes.into_values().find(|line| line.myself));
         own.is_some_and(|own| {
             own.master().is_none() && (own.slots.is_empty() || self.map().masters().iter().any(|it| it.id == own.id))
         })
@@ -149,7 +151,7 @@ impl Cluster {
 
     /// Whether a master that was replaced `ago` may still reject its pending requests, which spares their clients an
     /// `UNCERTAIN`. After a switchover it does so when its pause ends.
-    pub(crate) fn may_yet_refuse(&self, node: &Node, ago: Duration) -> bool {
+    pub(crate) fn may_still_reject(&self, node: &Node, ago: Duration) -> bool {
         ago < PAUSE_MAX && self.has_answered(node, RESPONSIVE_WITHIN)
     }
 
@@ -174,7 +176,7 @@ impl Cluster {
     }
 
     /// The current slot map.
-    pub(crate) fn map(&self) -> Guard<Arc<Map>> {
+    pub(crate) fn map(&self) -> Guard<Arc<SlotMap>> {
         self.map.load()
     }
 
@@ -185,7 +187,7 @@ impl Cluster {
 
     /// Publishes `map` and an empty command table, as if every later poll confirmed them.
     #[cfg(test)]
-    pub(crate) fn assume(&self, map: Map) {
+    pub(crate) fn assume(&self, map: SlotMap) {
         self.map.store(Arc::new(map));
         self.commands
             .store(Some(Arc::new(Commands::new(BTreeMap::new(), String::new()))));
@@ -196,9 +198,9 @@ impl Cluster {
     pub(crate) fn request_poll(&self) {
         let done = *self.done.borrow();
         self.wanted.send_if_modified(|wanted| {
-            let more = *wanted <= done;
+            let is_new_request = *wanted <= done;
             *wanted = (*wanted).max(done + 1);
-            more
+            is_new_request
         });
     }
 
@@ -214,15 +216,17 @@ impl Cluster {
     }
 
     /// As [`Self::await_poll`], but repeats until a poll is corroborated by a second node, or no second node can be
-    /// expected. A replaced master that resumes still reports itself as the master. Fails after `SILENCE_MAX`.
-    pub(crate) async fn await_corroborated_poll(&self) -> Result<(), Lost> {
+    /// expected. A replaced master that resumes still reports itself as the master. Fails after `MASTER_SILENCE_MAX`.
+    pub(crate) async fn await_corroborated_poll(&self) -> Result<(), ConnectionLoss> {
         let before = *self.wanted.borrow();
         let corroborated = async {
             while self.corroborated.load(Ordering::Acquire) <= before {
                 self.await_poll().await;
             }
         };
-        timeout(SILENCE_MAX, corroborated).await.map_err(|_| Lost::Silent)
+        timeout(MASTER_SILENCE_MAX, corroborated)
+            .await
+            .map_err(|_| ConnectionLoss::Silent)
     }
 
     /// Polls until `node` is no longer a master.

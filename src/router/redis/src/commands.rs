@@ -37,12 +37,12 @@ pub(crate) struct Commands {
 #[derive(Debug)]
 pub(crate) struct CommandEntry {
     pub(crate) command: Command,
-    pub(crate) special: Option<Special>,
+    pub(crate) special: Option<LocalCommand>,
 }
 
 /// Commands that the router handles itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Special {
+pub(crate) enum LocalCommand {
     /// Answered locally, so that it works before any server is reachable.
     Ping,
     Echo,
@@ -77,7 +77,7 @@ pub(crate) enum Special {
     Refused,
 }
 
-impl Special {
+impl LocalCommand {
     /// Classifies a lowercase command name.
     pub(crate) const fn of(name: &[u8]) -> Option<Self> {
         Some(match name {
@@ -131,11 +131,11 @@ impl Special {
 impl Commands {
     pub(crate) fn new(commands: BTreeMap<Vec<u8>, Command>, version: String) -> Self {
         let known = commands.into_iter().map(|(name, mut command)| {
-            for (container, word, asks, joins) in ROUTING_OVERRIDES {
+            for (container, subcommand, request_policy, response_policy) in ROUTING_OVERRIDES {
                 if name == container
-                    && let Some(command) = command.subcommands.get_mut(word)
+                    && let Some(command) = command.subcommands.get_mut(subcommand)
                 {
-                    (command.request_policy, command.response_policy) = (asks, joins);
+                    (command.request_policy, command.response_policy) = (request_policy, response_policy);
                 }
             }
             // The metadata allows splitting `MSETNX`, but then some keys could be set while the reply says that none
@@ -143,7 +143,7 @@ impl Commands {
             if name == b"msetnx" {
                 command.request_policy = RequestPolicy::Owner;
             }
-            let special = Special::of(&name);
+            let special = LocalCommand::of(&name);
             (name, CommandEntry { command, special })
         });
         Self {
@@ -169,8 +169,8 @@ impl CommandEntry {
         if self.command.subcommands.is_empty() {
             return &self.command;
         }
-        let word = request.get(1).unwrap_or_default();
-        with_lowercase(word, |word| self.command.subcommands.get(word)).unwrap_or(&self.command)
+        let subcommand = request.get(1).unwrap_or_default();
+        with_lowercase(subcommand, |subcommand| self.command.subcommands.get(subcommand)).unwrap_or(&self.command)
     }
 }
 

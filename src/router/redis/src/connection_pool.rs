@@ -30,23 +30,23 @@ use super::budget::Budget;
 use super::circuit_breaker::CircuitBreaker;
 use super::cluster::Cluster;
 use super::dial::Login;
-use super::durability::Guard;
+use super::durability::DurabilityRule;
 use super::lock::locked;
-use super::map::Map;
+use super::map::SlotMap;
 use super::metrics::RedisMetrics;
-use super::miss::Miss;
+use super::miss::Fallback;
 use super::node::Node;
 use super::recipient::Recipient;
 use super::replicas::Replicas;
-use super::replies::{Replies, Reply};
+use super::replies::{Reply, ReplyQueue};
 use super::scripts::Scripts;
-use super::ticket::{Cause, Destination, Ticket};
+use super::ticket::{Destination, ParkReason, RoutedRequest};
 use super::wait_connections::WaitConnections;
 
 /// Interval between retries of parked requests.
 const RETRY: Duration = Duration::from_millis(10);
 /// How long an unreachable master is avoided for requests that any master can serve.
-const AVOIDED: Duration = Duration::from_secs(2);
+const AVOID_FOR: Duration = Duration::from_secs(2);
 /// Maximum number of parked requests in one pool.
 const PARKED_MAX: usize = 65_536;
 
@@ -65,9 +65,9 @@ pub(crate) struct ConnectionPool {
     pub(crate) budget: Arc<Budget>,
     pub(crate) wait_connections: WaitConnections,
     connections: Mutex<Vec<Arc<BackendConnection>>>,
-    parked: Mutex<VecDeque<Ticket>>,
+    parked: Mutex<VecDeque<RoutedRequest>>,
     /// Clients with a parked write that waits for a replica. Their later reads are parked behind it.
-    unadmitted: Mutex<BTreeSet<usize>>,
+    clients_awaiting_replica: Mutex<BTreeSet<usize>>,
     /// Masters to which a connection failed, and when.
     avoided: Mutex<BTreeMap<NodeId, Moment>>,
     breaker: Mutex<CircuitBreaker>,
@@ -107,7 +107,7 @@ impl ConnectionPool {
             wait_connections: WaitConnections::default(),
             connections: Mutex::default(),
             parked: Mutex::default(),
-            unadmitted: Mutex::default(),
+            clients_awaiting_replica: Mutex::default(),
             avoided: Mutex::default(),
             breaker: Mutex::default(),
             parked_notify: parked_notify.clone(),
@@ -121,43 +121,43 @@ impl ConnectionPool {
 
     /// Sends a request to the node that `map` selects, or parks it. Requests for one slot keep their order if they use
     /// the same map.
-    pub(crate) fn send(self: &Arc<Self>, map: &Map, ticket: Ticket) {
-        if matches!(ticket.place, Destination::Slot(slot) | Destination::ReplicaOf(slot) if map.is_torn(slot)) {
-            self.park_for(ticket, Cause::PartiallyMigrated);
-        } else if let Err(ticket) = self.try_send(map, ticket) {
-            self.park(ticket);
+    pub(crate) fn send(self: &Arc<Self>, map: &SlotMap, routed: RoutedRequest) {
+        if matches!(routed.destination, Destination::Slot(slot) | Destination::ReplicaOf(slot) if map.is_torn(slot)) {
+            self.park_for(routed, ParkReason::PartiallyMigrated);
+        } else if let Err(routed) = self.try_send(map, routed) {
+            self.park(routed);
         }
     }
 
-    fn try_send(self: &Arc<Self>, map: &Map, mut ticket: Ticket) -> Result<(), Ticket> {
-        if let Destination::ReplicaOf(slot) = ticket.place {
+    fn try_send(self: &Arc<Self>, map: &SlotMap, mut routed: RoutedRequest) -> Result<(), RoutedRequest> {
+        if let Destination::ReplicaOf(slot) = routed.destination {
             if let Some(replica) = self.replica(map, slot) {
-                return self.connection(&replica, Role::Replica, ticket.large).send(ticket);
+                return self.connection(&replica, Role::Replica, routed.large).send(routed);
             }
-            ticket.place = Destination::Slot(slot);
+            routed.destination = Destination::Slot(slot);
         }
-        let Some(node) = self.node_by(map, &ticket.place) else {
-            return Err(ticket);
+        let Some(node) = self.node_by(map, &routed.destination) else {
+            return Err(routed);
         };
         // A request for a specific node may target a replica. If that node is a master, it must remain one for the
         // reply to count.
-        let leads = !matches!(ticket.place, Destination::Node(_)) || map.has_master(node);
-        let role = if leads { Role::Master } else { Role::Any };
-        let connection = self.connection(node, role, ticket.large);
-        if ticket.guard == Guard::Off {
-            return connection.send(ticket);
+        let is_master = !matches!(routed.destination, Destination::Node(_)) || map.has_master(node);
+        let role = if is_master { Role::Master } else { Role::Any };
+        let connection = self.connection(node, role, routed.large);
+        if routed.durability == DurabilityRule::Off {
+            return connection.send(routed);
         }
-        self.admit(map, &connection.node.address, ticket)
-            .map_or(Ok(()), |ticket| connection.send(ticket))
+        self.admit(map, &connection.node.address, routed)
+            .map_or(Ok(()), |routed| connection.send(routed))
     }
 
-    /// The node that the current map selects for `place`.
-    pub(crate) fn node(&self, place: &Destination) -> Option<Arc<Node>> {
-        self.node_by(&self.cluster.map(), place).cloned()
+    /// The node that the current map selects for `destination`.
+    pub(crate) fn node(&self, destination: &Destination) -> Option<Arc<Node>> {
+        self.node_by(&self.cluster.map(), destination).cloned()
     }
 
-    fn node_by<'a>(&self, map: &'a Map, place: &'a Destination) -> Option<&'a Arc<Node>> {
-        match place {
+    fn node_by<'a>(&self, map: &'a SlotMap, destination: &'a Destination) -> Option<&'a Arc<Node>> {
+        match destination {
             Destination::Slot(slot) | Destination::ReplicaOf(slot) => map.owner(*slot).filter(|_| !map.is_torn(*slot)),
             Destination::AnyMaster(nth) => {
                 let masters = map.masters();
@@ -170,22 +170,22 @@ impl ConnectionPool {
     }
 
     /// A responsive replica that may serve reads of `slot`.
-    fn replica(&self, map: &Map, slot: u16) -> Option<Arc<Node>> {
+    fn replica(&self, map: &SlotMap, slot: u16) -> Option<Arc<Node>> {
         let replica = self.replicas.of(map.owner(slot)?)?;
         (!self.is_silent(&replica)).then_some(replica)
     }
 
-    /// Records a failed connection. For `AVOIDED`, requests that any master can serve go elsewhere.
+    /// Records a failed connection. For `AVOID_FOR`, requests that any master can serve go elsewhere.
     pub(crate) fn avoid(&self, node: &Node) {
         let now = self.clock.now();
         let mut avoided = locked(&self.avoided);
-        avoided.retain(|_, at| now.since(*at) < AVOIDED);
+        avoided.retain(|_, at| now.since(*at) < AVOID_FOR);
         avoided.insert(node.id.clone(), now);
     }
 
     fn is_silent(&self, node: &Node) -> bool {
         let avoided = locked(&self.avoided).get(&node.id).copied();
-        if avoided.is_some_and(|at| self.clock.now().since(at) < AVOIDED) {
+        if avoided.is_some_and(|at| self.clock.now().since(at) < AVOID_FOR) {
             return true;
         }
         let connections = locked(&self.connections);
@@ -196,7 +196,7 @@ impl ConnectionPool {
     }
 
     /// Gives a cache request its fallback reply.
-    pub(crate) fn reply_with_miss(&self, replies: &Replies, number: u64, miss: Miss) {
+    pub(crate) fn reply_with_fallback(&self, replies: &ReplyQueue, number: u64, miss: Fallback) {
         let reply = miss.reply(self.login.protocol);
         self.metrics.missed.increment(1);
         replies.deliver(number, Reply::Large(reply));
@@ -204,9 +204,9 @@ impl ConnectionPool {
 
     /// Opens the circuit breaker after a cache request timed out. A slow replica does not open it, because its master's
     /// writes would then be dropped.
-    pub(crate) fn miss(&self, place: &Destination) {
-        if let Some(node) = self.node(place)
-            && self.readers(place, &node).is_empty()
+    pub(crate) fn miss(&self, destination: &Destination) {
+        if let Some(node) = self.node(destination)
+            && self.serving_replicas(destination, &node).is_empty()
         {
             locked(&self.breaker).record_timeout(&node.id, self.clock.now());
         }
@@ -216,31 +216,35 @@ impl ConnectionPool {
     pub(crate) fn is_breaker_open(&self, slot: u16, now: Moment) -> bool {
         let node = self.node(&Destination::Slot(slot));
         node.is_some_and(|node| {
-            locked(&self.breaker).should_skip(&node.id, || self.last(&node, BackendConnection::last_received), now)
+            locked(&self.breaker).should_skip(
+                &node.id,
+                || self.latest_time(&node, BackendConnection::last_received),
+                now,
+            )
         })
     }
 
-    /// When bytes were last sent to or received from any node that may serve `place`.
-    pub(crate) fn last_activity(&self, place: &Destination) -> Moment {
-        let Some(master) = self.node(place) else {
+    /// When bytes were last sent to or received from any node that may serve `destination`.
+    pub(crate) fn last_activity(&self, destination: &Destination) -> Moment {
+        let Some(master) = self.node(destination) else {
             return Moment::ZERO;
         };
-        let nodes = self.readers(place, &master).into_iter().chain([master]);
+        let nodes = self.serving_replicas(destination, &master).into_iter().chain([master]);
         nodes
-            .map(|node| self.last(&node, BackendConnection::last_activity))
+            .map(|node| self.latest_time(&node, BackendConnection::last_activity))
             .max()
             .unwrap_or_default()
     }
 
-    /// The replicas of `master` that may serve `place`.
-    fn readers(&self, place: &Destination, master: &Node) -> Vec<Arc<Node>> {
-        match place {
+    /// The replicas of `master` that may serve `destination`.
+    fn serving_replicas(&self, destination: &Destination, master: &Node) -> Vec<Arc<Node>> {
+        match destination {
             Destination::ReplicaOf(_) => self.replicas.all_of(master),
             Destination::Slot(_) | Destination::AnyMaster(_) | Destination::Node(_) => Vec::new(),
         }
     }
 
-    fn last(&self, node: &Node, at: impl Fn(&BackendConnection) -> Moment) -> Moment {
+    fn latest_time(&self, node: &Node, at: impl Fn(&BackendConnection) -> Moment) -> Moment {
         let connections = locked(&self.connections);
         let own = connections
             .iter()
@@ -277,28 +281,30 @@ impl ConnectionPool {
         locked(&self.connections).retain(|other| !Arc::ptr_eq(other, connection));
     }
 
-    fn park(&self, ticket: Ticket) {
-        self.park_for(ticket, Cause::NoMaster);
+    fn park(&self, routed: RoutedRequest) {
+        self.park_for(routed, ParkReason::NoMaster);
     }
 
     /// Parks a request until the next retry. A cache request gets its fallback reply instead.
-    pub(super) fn park_for(&self, mut ticket: Ticket, cause: Cause) {
-        ticket.cause = cause;
-        if let Some(miss) = ticket.miss {
-            self.metrics.missed.increment(ticket.to.replies().is_some().into());
+    pub(super) fn park_for(&self, mut routed: RoutedRequest, cause: ParkReason) {
+        routed.park_reason = cause;
+        if let Some(miss) = routed.fallback {
+            self.metrics
+                .missed
+                .increment(routed.recipient.replies().is_some().into());
             self.cluster.request_poll();
-            return ticket.answer(Reply::Large(miss.reply(self.login.protocol)));
+            return routed.answer(Reply::Large(miss.reply(self.login.protocol)));
         }
-        if let Destination::ReplicaOf(slot) = ticket.place {
-            ticket.place = Destination::Slot(slot);
+        if let Destination::ReplicaOf(slot) = routed.destination {
+            routed.destination = Destination::Slot(slot);
         }
-        ticket.hold();
+        routed.hold();
         let mut parked = locked(&self.parked);
         if parked.len() >= PARKED_MAX {
             drop(parked);
-            return ticket.refuse("CLUSTERDOWN too many commands wait for a master already; try again");
+            return routed.refuse("CLUSTERDOWN too many commands wait for a master already; try again");
         }
-        parked.push_back(ticket);
+        parked.push_back(routed);
         drop(parked);
         self.metrics.parked.increment(1);
         self.parked_notify.notify_one();
@@ -308,20 +314,21 @@ impl ConnectionPool {
     fn retry_parked(self: &Arc<Self>) -> bool {
         let now = self.clock.now();
         let all = std::mem::take(&mut *locked(&self.parked));
-        locked(&self.unadmitted).clear();
+        locked(&self.clients_awaiting_replica).clear();
         let map = self.cluster.map();
-        for ticket in all {
+        for routed in all {
             // A request that waits for a replica is sent once more after its deadline, so that the client gets the
             // actual `NOREPLICAS` error.
-            if now >= ticket.until && ticket.cause != Cause::NoReplica {
-                ticket.expire();
-            } else if let (Destination::Node(node), Recipient::Scan { shard, .. }) = (&ticket.place, &ticket.to)
+            if now >= routed.deadline && routed.park_reason != ParkReason::NoReplica {
+                routed.expire();
+            } else if let (Destination::Node(node), Recipient::Scan { shard, .. }) =
+                (&routed.destination, &routed.recipient)
                 && !map.has_process(node)
             {
                 let restart = shard.restart();
-                ticket.answer(Reply::Small(&restart));
+                routed.answer(Reply::Small(&restart));
             } else {
-                self.send(&map, ticket);
+                self.send(&map, routed);
             }
         }
         !locked(&self.parked).is_empty()
@@ -334,7 +341,9 @@ async fn run_retries(pool: Weak<ConnectionPool>, parked_notify: Arc<Notify>) {
         parked_notify.notified().await;
         while let Some(pool) = pool.upgrade() {
             // A replica may be missing for hours. Its master's monitor requests a new map when that changes.
-            let awaits_replica = |ticket: &Ticket| ticket.guard != Guard::Off && ticket.cause == Cause::NoReplica;
+            let awaits_replica = |routed: &RoutedRequest| {
+                routed.durability != DurabilityRule::Off && routed.park_reason == ParkReason::NoReplica
+            };
             let is_monitored = {
                 let parked = locked(&pool.parked);
                 !parked.is_empty() && parked.iter().all(awaits_replica)

@@ -9,21 +9,21 @@ use quorate_model::Moment;
 use tokio::io::AsyncReadExt as _;
 
 use super::budget::MIB;
-use super::dial::{Lost, NodeConnection};
-use super::map::Map;
+use super::dial::{ConnectionLoss, NodeConnection};
+use super::map::SlotMap;
 use super::node::Node;
-use super::refused::Refused;
-use super::ticket::Ticket;
+use super::refused::RejectedRequests;
+use super::ticket::RoutedRequest;
 use super::wire::Extent;
 use super::wire::compose::error;
-use super::wire::frame::{Framer, Skipper};
+use super::wire::frame::{FrameSkipper, Framer};
 use super::wire::outgoing::Outgoing;
-use super::wire::socket::READ;
+use super::wire::socket::READ_SIZE;
 
 /// A request that has been queued or sent, and awaits its reply.
 #[derive(Debug)]
 pub(super) struct PendingRequest {
-    pub(super) ticket: Ticket,
+    pub(super) routed: RoutedRequest,
     pub(super) bytes: usize,
     /// The number of replies to skip before this request's own. `first_error` holds the first error among the client's
     /// commands.
@@ -37,9 +37,9 @@ pub(super) struct ConnectionTask {
     pub(super) out: Outgoing,
     /// Unanswered requests, each with the offset of its first byte in the output stream.
     pub(super) pending: VecDeque<(u64, PendingRequest)>,
-    pub(super) refused: Refused,
+    pub(super) refused: RejectedRequests,
     /// Bytes queued since the connection was opened.
-    pub(super) pushed: u64,
+    pub(super) queued_bytes: u64,
     /// Bytes written to the socket. A request that starts at or after this offset has certainly not been executed.
     pub(super) written: u64,
     /// Since when a reply has been outstanding, to the precision of the heartbeat.
@@ -48,12 +48,12 @@ pub(super) struct ConnectionTask {
     pub(super) has_withheld_replies: bool,
     /// Bytes were received since the last heartbeat.
     pub(super) has_received: bool,
-    pub(super) used: Moment,
-    pub(super) map: Arc<Map>,
+    pub(super) last_used: Moment,
+    pub(super) map: Arc<SlotMap>,
     /// When the map first showed that the node is no longer a master.
-    pub(super) replaced: Option<Moment>,
+    pub(super) replaced_at: Option<Moment>,
     /// Set while a reply that is too large is dropped.
-    oversized: Option<Skipper>,
+    oversized: Option<FrameSkipper>,
 }
 
 impl ConnectionTask {
@@ -62,35 +62,35 @@ impl ConnectionTask {
             connection,
             out: Outgoing::shared(),
             pending: VecDeque::new(),
-            refused: Refused::default(),
-            pushed: 0,
+            refused: RejectedRequests::default(),
+            queued_bytes: 0,
             written: 0,
             silent_since: None,
             has_withheld_replies: false,
             has_received: false,
-            used: now,
+            last_used: now,
             map: Arc::default(),
-            replaced: None,
+            replaced_at: None,
             oversized: None,
         }
     }
 
     /// Records when `map` stops listing the node as a master.
-    pub(super) fn check_still_master(&mut self, node: &Node, map: &Arc<Map>, now: Moment) {
+    pub(super) fn check_still_master(&mut self, node: &Node, map: &Arc<SlotMap>, now: Moment) {
         if Arc::ptr_eq(map, &self.map) {
             return;
         }
         self.map = Arc::clone(map);
         if map.has_master(node) {
-            self.replaced = None;
-        } else if self.replaced.is_none() {
-            self.replaced = Some(now);
+            self.replaced_at = None;
+        } else if self.replaced_at.is_none() {
+            self.replaced_at = Some(now);
         }
     }
 
     /// The length of the first reply in the input, once it is complete. One that exceeds `limit` bytes is replaced by an error.
     #[inline]
-    pub(super) fn next_reply(&mut self, limit: usize) -> Result<Option<usize>, Lost> {
+    pub(super) fn next_reply(&mut self, limit: usize) -> Result<Option<usize>, ConnectionLoss> {
         if self.oversized.is_none() {
             match self.connection.framer.measure(&self.connection.input)? {
                 Extent::Whole(length) if length <= limit => return Ok(Some(length)),
@@ -105,7 +105,7 @@ impl ConnectionTask {
     }
 
     #[cold]
-    fn skip_reply(&mut self, limit: usize) -> Result<Option<usize>, Lost> {
+    fn skip_reply(&mut self, limit: usize) -> Result<Option<usize>, ConnectionLoss> {
         if !self
             .oversized
             .get_or_insert_default()
@@ -124,7 +124,7 @@ impl ConnectionTask {
         Ok(Some(reply.len()))
     }
 
-    pub(super) fn write(&mut self, cx: &mut Context<'_>) -> Result<bool, Lost> {
+    pub(super) fn write(&mut self, cx: &mut Context<'_>) -> Result<bool, ConnectionLoss> {
         let written = self.connection.stream.send(&mut self.out, cx)?;
         self.written += written as u64;
         Ok(written > 0)
@@ -132,12 +132,12 @@ impl ConnectionTask {
 
     /// Returns whether any bytes were read. After a short read the socket is known to be empty, which saves a system
     /// call.
-    pub(super) fn read(&mut self, cx: &mut Context<'_>) -> Result<bool, Lost> {
-        self.connection.input.reserve(READ);
+    pub(super) fn read(&mut self, cx: &mut Context<'_>) -> Result<bool, ConnectionLoss> {
+        self.connection.input.reserve(READ_SIZE);
         let reading = std::pin::pin!(self.connection.stream.read_buf(&mut self.connection.input));
         match reading.poll(cx) {
             Poll::Pending => Ok(false),
-            Poll::Ready(Ok(0)) => Err(Lost::Gone("it closed the connection".to_owned())),
+            Poll::Ready(Ok(0)) => Err(ConnectionLoss::Gone("it closed the connection".to_owned())),
             Poll::Ready(Ok(_)) => Ok(true),
             Poll::Ready(Err(error)) => Err(error.into()),
         }

@@ -19,10 +19,10 @@ use super::wire::socket::Socket;
 use super::wire::{Extent, Malformed};
 
 /// Timeout for the TCP connect.
-const DIAL_MAX: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Longest wait for a silent master that has not been replaced. Redis itself fails over a little after its node
 /// timeout, which is 15 seconds by default.
-pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(30);
+pub(crate) const MASTER_SILENCE_MAX: Duration = Duration::from_secs(30);
 /// A host that has not acknowledged sent data for this long is considered lost.
 const UNACKED_MAX: Duration = Duration::from_secs(10);
 
@@ -46,7 +46,7 @@ impl std::fmt::Debug for Login {
 
 /// Why a connection ended or could not be opened.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Lost {
+pub(crate) enum ConnectionLoss {
     /// The server rejected the login with this error.
     #[error("{0}")]
     Refused(String),
@@ -64,13 +64,13 @@ pub(crate) enum Lost {
     Idle,
 }
 
-impl From<io::Error> for Lost {
+impl From<io::Error> for ConnectionLoss {
     fn from(error: io::Error) -> Self {
         Self::Gone(error.to_string())
     }
 }
 
-impl From<Malformed> for Lost {
+impl From<Malformed> for ConnectionLoss {
     fn from(error: Malformed) -> Self {
         Self::Gone(error.to_string())
     }
@@ -99,11 +99,11 @@ impl NodeConnection {
         node: &Arc<Node>,
         login: &Login,
         login_timeout: Duration,
-    ) -> Result<Self, Lost> {
-        let silent = || Lost::Gone(format!("no connection within {DIAL_MAX:?}"));
+    ) -> Result<Self, ConnectionLoss> {
+        let timed_out = || ConnectionLoss::Gone(format!("no connection within {CONNECT_TIMEOUT:?}"));
         let opening = async {
-            let connected = timeout(DIAL_MAX, quorate_dns::connect(&node.address, Freshness::CURRENT)).await;
-            let stream = connected.map_err(|_| silent())??;
+            let connected = timeout(CONNECT_TIMEOUT, quorate_dns::connect(&node.address, Freshness::CURRENT)).await;
+            let stream = connected.map_err(|_| timed_out())??;
             tune_proxy(&stream)?;
             tune_link(&stream, UNACKED_MAX)?;
             let stream = match tls {
@@ -121,10 +121,12 @@ impl NodeConnection {
             connection.log_in(login).await?;
             Ok(connection)
         };
-        timeout(login_timeout, opening).await.unwrap_or(Err(Lost::Silent))
+        timeout(login_timeout, opening)
+            .await
+            .unwrap_or(Err(ConnectionLoss::Silent))
     }
 
-    async fn log_in(&mut self, login: &Login) -> Result<(), Lost> {
+    async fn log_in(&mut self, login: &Login) -> Result<(), ConnectionLoss> {
         let user = login.user.as_deref().unwrap_or(b"default");
         let mut words: Vec<&[u8]> = Vec::new();
         match (login.protocol, &login.password) {
@@ -144,7 +146,7 @@ impl NodeConnection {
         let answer = self.round_trip(&command(&words)).await?;
         if answer.starts_with(b"-") {
             let message = String::from_utf8_lossy(text(&answer).unwrap_or_default()).into_owned();
-            return Err(Lost::Refused(message));
+            return Err(ConnectionLoss::Refused(message));
         }
         Ok(())
     }
@@ -161,13 +163,13 @@ impl NodeConnection {
     }
 
     /// Sends a request and waits for its reply.
-    pub(crate) async fn round_trip(&mut self, request: &[u8]) -> Result<Bytes, Lost> {
+    pub(crate) async fn round_trip(&mut self, request: &[u8]) -> Result<Bytes, ConnectionLoss> {
         self.send(request).await?;
         self.reply().await
     }
 
     /// Reads the next reply or Pub/Sub message. Cancel-safe.
-    pub(crate) async fn reply(&mut self) -> Result<Bytes, Lost> {
+    pub(crate) async fn reply(&mut self) -> Result<Bytes, ConnectionLoss> {
         loop {
             match self.framer.measure(&self.input)? {
                 Extent::Whole(length) => {
@@ -184,7 +186,7 @@ impl NodeConnection {
                 Extent::Missing(more) => self.input.reserve(more),
             }
             if self.stream.read_buf(&mut self.input).await? == 0 {
-                return Err(Lost::Gone("it closed the connection".to_owned()));
+                return Err(ConnectionLoss::Gone("it closed the connection".to_owned()));
             }
         }
     }

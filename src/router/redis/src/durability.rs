@@ -17,12 +17,12 @@ pub mod rule;
 use quorate_model::redis::Command;
 
 use super::wire::request::Request;
-pub(crate) use barrier::{Barrier, Barriers, Waiter};
+pub(crate) use barrier::{Barriers, ReplicationBarrier, Waiter};
 pub(crate) use monitors::Monitors;
 
 /// What a listener's durability requires of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Guard {
+pub(crate) enum DurabilityRule {
     /// Nothing: the listener is asynchronous.
     Off,
     /// It must not overtake a write that waits for a replica.

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use quorate_model::redis::Command;
 
 use super::commands::with_lowercase;
-use super::miss::Miss;
+use super::miss::Fallback;
 use super::wire::compose::command;
 use super::wire::frame::integer;
 use super::wire::request::Request;
@@ -43,9 +43,9 @@ impl Probe {
 
 impl Expiry {
     /// None if the request cannot create a key without a TTL.
-    pub(crate) fn of(rules: &Command, request: &Request, ttl: Duration) -> Option<Box<Self>> {
-        let positions = creatable_keys(rules, request).filter(|positions| !positions.is_empty())?;
-        let needs_probe = Miss::of(request) != Miss::Stored;
+    pub(crate) fn of(metadata: &Command, request: &Request, ttl: Duration) -> Option<Box<Self>> {
+        let positions = creatable_keys(metadata, request).filter(|positions| !positions.is_empty())?;
+        let needs_probe = Fallback::of(request) != Fallback::Stored;
         let keys = positions.into_iter().filter_map(|at| request.get(at));
         let keys = keys.map(|key| (Bytes::copy_from_slice(key), needs_probe.then(Arc::default)));
         Some(Box::new(Self {
@@ -79,10 +79,10 @@ impl Expiry {
 }
 
 /// The positions of the keys that may be created. For an unlisted write, such as a module's, these are all of its keys.
-fn creatable_keys(rules: &Command, request: &Request) -> Option<Vec<usize>> {
+fn creatable_keys(metadata: &Command, request: &Request) -> Option<Vec<usize>> {
     let all = || {
         let mut keys = Vec::new();
-        rules.keys_of(request, &mut keys);
+        metadata.keys_of(request, &mut keys);
         keys
     };
     let is_ttl = |at| {
@@ -103,6 +103,6 @@ fn creatable_keys(rules: &Command, request: &Request) -> Option<Vec<usize>> {
             .rfind(|at| request.arg_is(at - 1, "store"))
             .map(|at| vec![at]),
         b"eval" | b"evalsha" | b"fcall" => Some(all()),
-        _ => (rules.writes && !rules.blocks).then(all),
+        _ => (metadata.writes && !metadata.blocks).then(all),
     })
 }

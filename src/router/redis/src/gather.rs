@@ -7,43 +7,43 @@ use quorate_model::redis::ResponsePolicy;
 use rand::seq::IteratorRandom as _;
 
 use super::budget::Charge;
-use super::replies::{Replies, Reply};
+use super::replies::{Reply, ReplyQueue};
 use super::wire::compose;
 use super::wire::frame::{elements_of, integer};
 
 /// Collects the partial replies to one request.
 #[derive(Debug)]
-pub(crate) struct Gather {
-    joins: ResponsePolicy,
+pub(crate) struct ReplyMerger {
+    response_policy: ResponsePolicy,
     /// For each element of the merged list, the part that supplies it. `None` concatenates the parts.
     order: Option<Vec<usize>>,
     parts: Mutex<Parts>,
-    replies: Arc<Replies>,
+    replies: Arc<ReplyQueue>,
     number: u64,
 }
 
 #[derive(Debug)]
 struct Parts {
-    got: Vec<Option<Bytes>>,
+    received: Vec<Option<Bytes>>,
     left: usize,
     bytes: usize,
     charge: Charge,
 }
 
-impl Gather {
+impl ReplyMerger {
     /// Expects `parts` partial replies to the request `number`.
     pub(crate) fn new(
         parts: usize,
-        joins: ResponsePolicy,
+        response_policy: ResponsePolicy,
         order: Option<Vec<usize>>,
-        replies: Arc<Replies>,
+        replies: Arc<ReplyQueue>,
         number: u64,
     ) -> Arc<Self> {
         Arc::new(Self {
-            joins,
+            response_policy,
             order,
             parts: Mutex::new(Parts {
-                got: vec![None; parts],
+                received: vec![None; parts],
                 left: parts,
                 bytes: 0,
                 charge: replies.new_charge(),
@@ -54,7 +54,7 @@ impl Gather {
     }
 
     /// The reply queue of the requesting client.
-    pub(crate) const fn replies(&self) -> &Arc<Replies> {
+    pub(crate) const fn replies(&self) -> &Arc<ReplyQueue> {
         &self.replies
     }
 
@@ -62,12 +62,12 @@ impl Gather {
     pub(crate) fn deliver(&self, part: usize, reply: Reply<'_>) {
         let mut parts = self.parts.lock().unwrap_or_else(PoisonError::into_inner);
         if parts.charge.account().eviction().is_some() {
-            parts.got.clear();
+            parts.received.clear();
             return parts.charge.set(0);
         }
         let bytes = parts.bytes + reply.bytes().len();
-        match parts.got.get_mut(part) {
-            Some(place @ None) => *place = Some(reply.keep()),
+        match parts.received.get_mut(part) {
+            Some(position @ None) => *position = Some(reply.into_owned()),
             _ => return,
         }
         parts.left -= 1;
@@ -76,16 +76,16 @@ impl Gather {
             return parts.charge.set(bytes);
         }
         parts.charge.set(0);
-        let got: Vec<Bytes> = std::mem::take(&mut parts.got).into_iter().flatten().collect();
+        let received: Vec<Bytes> = std::mem::take(&mut parts.received).into_iter().flatten().collect();
         drop(parts);
-        self.replies.deliver(self.number, Reply::Large(self.join(&got)));
+        self.replies.deliver(self.number, Reply::Large(self.join(&received)));
     }
 
     fn join(&self, parts: &[Bytes]) -> Bytes {
         let failed = parts.iter().find(|part| part.starts_with(b"-"));
         let first = || parts.first().cloned().unwrap_or(compose::OK);
         let numbers = || parts.iter().filter_map(|part| integer(part));
-        let number = match self.joins {
+        let number = match self.response_policy {
             // A master without a result replies nil. The choice is random, for `RANDOMKEY`.
             ResponsePolicy::One => {
                 let some = parts.iter().filter(|part| !part.starts_with(b"-") && !is_nil(part));
@@ -129,17 +129,17 @@ impl Gather {
     /// Merges lists of numbers element by element, for `SCRIPT EXISTS a b` and `PUBSUB NUMSUB a b`.
     fn elementwise(&self, parts: &[Bytes]) -> Option<Bytes> {
         let lists: Vec<Vec<&[u8]>> = parts.iter().map(|part| elements_of(part)).collect::<Option<_>>()?;
-        let places = lists.iter().map(Vec::len).min()?;
+        let length = lists.iter().map(Vec::len).min()?;
         let mut out = BytesMut::new();
-        compose::list(&mut out, places);
-        for place in 0..places {
-            let numbers = || lists.iter().filter_map(|list| integer(list.get(place)?));
+        compose::list(&mut out, length);
+        for position in 0..length {
+            let numbers = || lists.iter().filter_map(|list| integer(list.get(position)?));
             if numbers().next().is_none() {
                 // A channel name, which is the same in all parts.
-                out.extend_from_slice(lists.first()?.get(place)?);
+                out.extend_from_slice(lists.first()?.get(position)?);
                 continue;
             }
-            let number = match self.joins {
+            let number = match self.response_policy {
                 ResponsePolicy::Or => i64::from(numbers().any(|number| number != 0)),
                 ResponsePolicy::Sum => numbers().fold(0, i64::saturating_add),
                 _ => i64::from(numbers().all(|number| number != 0)),
@@ -161,9 +161,9 @@ mod tests {
     use super::*;
     use crate::wire::outgoing::Outgoing;
 
-    fn joined(joins: ResponsePolicy, order: Option<Vec<usize>>, parts: &[&'static [u8]]) -> Bytes {
-        let replies = Replies::unlimited();
-        let gather = Gather::new(parts.len(), joins, order, replies.clone(), replies.reserve());
+    fn joined(response_policy: ResponsePolicy, order: Option<Vec<usize>>, parts: &[&'static [u8]]) -> Bytes {
+        let replies = ReplyQueue::unlimited();
+        let gather = ReplyMerger::new(parts.len(), response_policy, order, replies.clone(), replies.reserve());
         for (nth, part) in parts.iter().enumerate().rev() {
             assert!(!replies.collect(&mut Outgoing::default(), Waker::noop()).idle);
             gather.deliver(nth, Reply::Small(part));
@@ -187,14 +187,14 @@ mod tests {
     #[test]
     fn numbers_are_joined_as_the_server_says() {
         let parts: [&[u8]; 3] = [b":2\r\n", b":0\r\n", b":5\r\n"];
-        for (joins, expected) in [
+        for (response_policy, expected) in [
             (ResponsePolicy::Sum, ":7\r\n"),
             (ResponsePolicy::Min, ":0\r\n"),
             (ResponsePolicy::Max, ":5\r\n"),
             (ResponsePolicy::And, ":0\r\n"),
             (ResponsePolicy::Or, ":1\r\n"),
         ] {
-            assert_eq!(joined(joins, None, &parts), expected);
+            assert_eq!(joined(response_policy, None, &parts), expected);
         }
         let exist: [&[u8]; 2] = [b"*2\r\n:1\r\n:1\r\n", b"*2\r\n:1\r\n:0\r\n"];
         assert_eq!(joined(ResponsePolicy::And, None, &exist), "*2\r\n:1\r\n:0\r\n");

@@ -48,7 +48,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use quorate_api::clock::Clock;
 use quorate_model::redis::PublishedMaps;
 use quorate_router_core::client_tls::ClientTls;
-use quorate_router_core::config::{LiveRedis, RedisSide};
+use quorate_router_core::config::{LiveRedisConfig, RedisSide};
 use quorate_router_core::listener::ConnectionGuard;
 use quorate_router_core::{Config, Error};
 use tokio::net::TcpStream;
@@ -56,7 +56,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use access::{Access, config_error};
+use access::{NodeAccess, config_error};
 use budget::Budget;
 use cluster::{Cluster, Watcher};
 use connection_pool::PoolContext;
@@ -82,7 +82,7 @@ pub struct Redis {
 #[derive(Debug)]
 pub struct Files {
     /// For connections to the nodes.
-    access: Access,
+    access: NodeAccess,
     /// For connections from clients.
     clients: Option<Arc<ClientTls>>,
 }
@@ -92,10 +92,10 @@ impl Files {
     ///
     /// # Errors
     /// If a file is unreadable or invalid.
-    pub fn load(config: &Config, side: &RedisSide) -> Result<Self, Error> {
+    pub fn load(config: &Config, redis_config: &RedisSide) -> Result<Self, Error> {
         let clients = config.client_tls.as_ref().map(ClientTls::load).transpose();
         Ok(Self {
-            access: Access::load(side)?,
+            access: NodeAccess::load(redis_config)?,
             clients: clients
                 .map_err(|error| config_error("client_tls", error.to_string()))?
                 .map(Arc::new),
@@ -106,7 +106,7 @@ impl Files {
 impl Redis {
     /// Starts the background tasks that poll the cluster and reload credentials.
     pub fn start(
-        config: LiveRedis,
+        config: LiveRedisConfig,
         files: Files,
         published: watch::Receiver<PublishedMaps>,
         metrics: Arc<RedisMetrics>,
@@ -119,7 +119,7 @@ impl Redis {
         tasks.spawn(replicas.clone().watch(cluster.clone(), stop.clone()));
         tasks.spawn(access_reload::run(cluster.clone(), stop.clone()));
         if let Some(tls) = &files.clients {
-            tasks.spawn(tls.clone().keep_fresh(stop.clone()));
+            tasks.spawn(tls.clone().reload_periodically(stop.clone()));
         }
         tasks.spawn(watcher.run(stop.clone()));
         let context = PoolContext {
@@ -166,11 +166,13 @@ impl Redis {
 }
 
 /// The modes of the store listener and the cache listener.
-pub const fn listener_modes(side: &RedisSide) -> (ListenerMode, ListenerMode) {
-    let store = ListenerMode::Store { wait: side.wait() };
+pub const fn listener_modes(redis_config: &RedisSide) -> (ListenerMode, ListenerMode) {
+    let store = ListenerMode::Store {
+        wait: redis_config.wait(),
+    };
     let cache = ListenerMode::Cache {
-        wait: side.cache_wait(),
-        keep: side.cache_keep(),
+        wait: redis_config.cache_wait(),
+        keep: redis_config.cache_default_ttl(),
     };
     (store, cache)
 }

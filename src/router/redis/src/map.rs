@@ -11,14 +11,14 @@ use std::sync::Arc;
 
 use quorate_model::redis::{NodeId, NodeLine, Role, SLOTS};
 
-use super::durability::{Barrier, Barriers};
+use super::durability::{Barriers, ReplicationBarrier};
 use super::node::Node;
 
 /// One node's `CLUSTER NODES` output, with the address that was polled and the node's run ID.
 #[derive(Debug, Clone)]
 pub(crate) struct NodeReport {
     pub(crate) address: String,
-    pub(crate) run: String,
+    pub(crate) run_id: String,
     pub(crate) nodes: BTreeMap<NodeId, NodeLine>,
 }
 
@@ -26,14 +26,14 @@ pub(crate) struct NodeReport {
 pub(crate) fn count_reporters(reported: &[impl Borrow<NodeReport>]) -> usize {
     reported
         .iter()
-        .map(|reported| &reported.borrow().run)
+        .map(|reported| &reported.borrow().run_id)
         .collect::<BTreeSet<_>>()
         .len()
 }
 
 /// A snapshot, replaced as a whole.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Map {
+pub(crate) struct SlotMap {
     /// Sorted slot ranges, each with the index of its owner in `masters`. A table of all slots would cause CPU cache
     /// misses.
     owners: Vec<(Range<u16>, u16)>,
@@ -43,7 +43,7 @@ pub(crate) struct Map {
     barriers: Barriers,
 }
 
-impl Map {
+impl SlotMap {
     /// The owner of a slot.
     pub(crate) fn owner(&self, slot: u16) -> Option<&Arc<Node>> {
         let at = self.owners.partition_point(|(slots, _)| slots.end <= slot);
@@ -63,7 +63,7 @@ impl Map {
     }
 
     /// The barrier that confirms replicated writes to the master at `address`; `None` while the master admits none.
-    pub(crate) fn barrier(&self, address: &str) -> Option<&Arc<Barrier>> {
+    pub(crate) fn barrier(&self, address: &str) -> Option<&Arc<ReplicationBarrier>> {
         self.barriers.get(address)
     }
 
@@ -89,27 +89,28 @@ impl Map {
     }
 
     /// Whether `node` has been a master without interruption: it has the same config epoch and has not restarted.
-    pub(crate) fn still_leads(&self, node: &Node) -> bool {
+    pub(crate) fn is_uninterrupted_master(&self, node: &Node) -> bool {
         let mut masters = self.masters.iter();
         // A restart keeps the epoch, but may have lost the last writes.
-        let is_restarted = |master: &Node| master.run != node.run && !master.run.is_empty() && !node.run.is_empty();
+        let is_restarted =
+            |master: &Node| master.run_id != node.run_id && !master.run_id.is_empty() && !node.run_id.is_empty();
         masters.any(|master| master.id == node.id && master.epoch == node.epoch && !is_restarted(master))
     }
 
     /// Whether the map has this node with the same run ID.
     pub(crate) fn has_process(&self, node: &Node) -> bool {
         let mut all = self.all_nodes();
-        all.any(|other| other.id == node.id && other.run == node.run)
+        all.any(|other| other.id == node.id && other.run_id == node.run_id)
     }
 
     /// One slot of each master, not torn if possible. A request for that slot reaches the shard even after a failover.
-    pub(crate) fn one_slot_each(&self) -> Vec<u16> {
+    pub(crate) fn one_slot_per_master(&self) -> Vec<u16> {
         let mut found: Vec<Option<u16>> = vec![None; self.masters.len()];
         for (slots, owner) in &self.owners {
-            if let Some(place) = found.get_mut(usize::from(*owner))
-                && place.is_none_or(|chosen| self.is_torn(chosen))
+            if let Some(entry) = found.get_mut(usize::from(*owner))
+                && entry.is_none_or(|chosen| self.is_torn(chosen))
             {
-                *place = slots.clone().find(|slot| !self.is_torn(*slot)).or(Some(slots.start));
+                *entry = slots.clone().find(|slot| !self.is_torn(*slot)).or(Some(slots.start));
             }
         }
         found.into_iter().flatten().collect()
@@ -144,13 +145,13 @@ impl Map {
             }
             let claim = Claim {
                 epoch: line.config_epoch,
-                of: &line.id,
+                owner_id: &line.id,
             };
             for range in line.slots.ranges() {
-                let places = best.get_mut(usize::from(*range.start())..=usize::from(*range.end()));
-                for place in places.into_iter().flatten() {
-                    if place.is_none_or(|known| known.epoch < claim.epoch) {
-                        *place = Some(claim);
+                let entries = best.get_mut(usize::from(*range.start())..=usize::from(*range.end()));
+                for entry in entries.into_iter().flatten() {
+                    if entry.is_none_or(|known| known.epoch < claim.epoch) {
+                        *entry = Some(claim);
                     }
                 }
             }
@@ -158,33 +159,33 @@ impl Map {
         let known = self.all_nodes().count();
         let has_majority = count_reporters(reported) * 2 > known;
         let mut masters: BTreeMap<&NodeId, Node> = BTreeMap::new();
-        for (slot, place) in best.iter_mut().enumerate().take_while(|_| !has_majority) {
+        for (slot, entry) in best.iter_mut().enumerate().take_while(|_| !has_majority) {
             let before = u16::try_from(slot).ok().and_then(|slot| self.owner(slot));
-            if let Some(before) = before.filter(|before| place.is_none_or(|now| now.epoch < before.epoch)) {
-                *place = Some(Claim {
+            if let Some(before) = before.filter(|before| entry.is_none_or(|now| now.epoch < before.epoch)) {
+                *entry = Some(Claim {
                     epoch: before.epoch,
-                    of: &before.id,
+                    owner_id: &before.id,
                 });
                 masters.entry(&before.id).or_insert_with(|| Node::clone(before));
             }
         }
-        let runs = ranges(best.iter().map(|claim| claim.map(|claim| claim.of)));
+        let runs = ranges(best.iter().map(|claim| claim.map(|claim| claim.owner_id)));
         for claim in runs
             .iter()
             .filter_map(|(slots, _)| best.get(usize::from(slots.start))?.as_ref())
         {
             masters
-                .entry(claim.of)
-                .or_insert_with(|| self.described(claim, reported));
+                .entry(claim.owner_id)
+                .or_insert_with(|| self.resolve_node(claim, reported));
         }
         // Order masters by their slots. That order survives a failover, and `SCAN` cursors rely on it.
         let mut order: Vec<&NodeId> = runs.iter().map(|(_, owner)| *owner).collect();
         let mut seen = BTreeSet::new();
         order.retain(|master| seen.insert(*master));
-        let places: BTreeMap<&NodeId, u16> = order.iter().copied().zip(0..).collect();
+        let entries: BTreeMap<&NodeId, u16> = order.iter().copied().zip(0..).collect();
         let owners = runs
             .iter()
-            .filter_map(|(slots, owner)| Some((slots.clone(), *places.get(owner)?)))
+            .filter_map(|(slots, owner)| Some((slots.clone(), *entries.get(owner)?)))
             .collect();
         let replicas = self.replicas_of(reported, &masters);
         Self {
@@ -204,9 +205,11 @@ impl Map {
         let nth = self
             .masters
             .iter()
-            .position(|node| is_reporter(node) && node.run != reported.run)?;
+            .position(|node| is_reporter(node) && node.run_id != reported.run_id)?;
         let mut map = self.clone();
-        Arc::make_mut(map.masters.get_mut(nth)?).run.clone_from(&reported.run);
+        Arc::make_mut(map.masters.get_mut(nth)?)
+            .run_id
+            .clone_from(&reported.run_id);
         Some(map)
     }
 
@@ -231,31 +234,31 @@ impl Map {
     }
 
     /// Determines a node's address and run ID from its own report, the previous map or other nodes' reports.
-    fn described(&self, claim: &Claim<'_>, reported: &[&NodeReport]) -> Node {
+    fn resolve_node(&self, claim: &Claim<'_>, reported: &[&NodeReport]) -> Node {
         let announced = reported
             .iter()
-            .find_map(|reported| reported.nodes.get(claim.of)?.address.clone());
+            .find_map(|reported| reported.nodes.get(claim.owner_id)?.address.clone());
         // A seed address may be a second path to the node, such as a load balancer. Prefer the address that the node
         // announces.
-        let is_announced = |address: &String| announced.as_ref().is_none_or(|place| place == address);
+        let is_announced = |address: &String| announced.as_ref().is_none_or(|entry| entry == address);
         let own = reported
             .iter()
-            .filter(|reported| reported.nodes.get(claim.of).is_some_and(|line| line.myself))
+            .filter(|reported| reported.nodes.get(claim.owner_id).is_some_and(|line| line.myself))
             .min_by_key(|reported| !is_announced(&reported.address));
-        let before = self.all_nodes().find(|node| node.id == *claim.of);
+        let before = self.all_nodes().find(|node| node.id == *claim.owner_id);
         // A poll may omit the node, or its reply may be late, so keep the known values.
-        let (address, run) = match (own, before) {
-            (_, Some(before)) if is_announced(&before.address) && own.is_none_or(|own| own.run == before.run) => {
-                (before.address.clone(), before.run.clone())
+        let (address, run_id) = match (own, before) {
+            (_, Some(before)) if is_announced(&before.address) && own.is_none_or(|own| own.run_id == before.run_id) => {
+                (before.address.clone(), before.run_id.clone())
             }
-            (Some(own), _) => (own.address.clone(), own.run.clone()),
+            (Some(own), _) => (own.address.clone(), own.run_id.clone()),
             _ => (announced.unwrap_or_default(), String::new()),
         };
         Node {
-            id: claim.of.clone(),
+            id: claim.owner_id.clone(),
             address,
             epoch: claim.epoch,
-            run,
+            run_id,
         }
     }
 
@@ -264,10 +267,13 @@ impl Map {
         for line in reported.iter().flat_map(|reported| reported.nodes.values()) {
             if !masters.contains_key(&line.id) && line.address.is_some() && !line.handshake {
                 // A replica reports its master's epoch, and other nodes learn of a change late, so ignore it.
-                let claim = Claim { epoch: 0, of: &line.id };
+                let claim = Claim {
+                    epoch: 0,
+                    owner_id: &line.id,
+                };
                 found
                     .entry(&line.id)
-                    .or_insert_with(|| Arc::new(self.described(&claim, reported)));
+                    .or_insert_with(|| Arc::new(self.resolve_node(&claim, reported)));
             }
         }
         found.into_values().collect()
@@ -303,12 +309,12 @@ fn ranges<T: PartialEq>(owners: impl Iterator<Item = Option<T>>) -> Vec<(Range<u
 #[derive(Debug, Clone, Copy)]
 struct Claim<'a> {
     epoch: u64,
-    of: &'a NodeId,
+    owner_id: &'a NodeId,
 }
 
 /// A map with one master for each run ID and equal shares of the slots.
 #[cfg(test)]
-pub(crate) fn example(runs: &[&str]) -> Map {
+pub(crate) fn example(runs: &[&str]) -> SlotMap {
     let share = u16::try_from(usize::from(SLOTS) / runs.len()).unwrap();
     let nodes = runs.iter().zip(0_u16..).map(|(_, nth)| {
         let first = nth * share;
@@ -323,14 +329,14 @@ pub(crate) fn example(runs: &[&str]) -> Map {
     let reported: Vec<NodeReport> = runs
         .iter()
         .enumerate()
-        .map(|(nth, run)| tests::said(nth, run, &nodes))
+        .map(|(nth, run_id)| tests::said(nth, run_id, &nodes))
         .collect();
-    Map::default().merge(&reported)
+    SlotMap::default().merge(&reported)
 }
 
 /// The same with one replica for each master.
 #[cfg(test)]
-pub(crate) fn example_with_replicas(runs: &[&str]) -> Map {
+pub(crate) fn example_with_replicas(runs: &[&str]) -> SlotMap {
     let mut map = example(runs);
     map.replicas = (map.masters.iter())
         .map(|master| {
@@ -345,7 +351,7 @@ pub(crate) fn example_with_replicas(runs: &[&str]) -> Map {
 
 /// A map whose only master is at `address`.
 #[cfg(test)]
-pub(crate) fn example_at(address: String) -> Map {
+pub(crate) fn example_at(address: String) -> SlotMap {
     let mut map = example(&["run"]);
     Arc::make_mut(&mut map.masters[0]).address = address;
     map

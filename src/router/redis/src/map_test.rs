@@ -34,7 +34,7 @@ pub(super) fn said(nth: usize, run: &str, nodes: &BTreeMap<NodeId, NodeLine>) ->
     nodes.get_mut(&own).unwrap().myself = true;
     NodeReport {
         address: format!("node{nth}:6379"),
-        run: run.to_owned(),
+        run_id: run.to_owned(),
         nodes,
     }
 }
@@ -46,8 +46,8 @@ fn of(lines: &[NodeLine]) -> BTreeMap<NodeId, NodeLine> {
 #[test]
 fn a_restart_is_a_break_in_the_lead() {
     let (before, after) = (example(&["one", "two"]), example(&["one", "again"]));
-    let leads = |nth: usize| after.still_leads(&before.masters()[nth]);
-    assert!(leads(0) && !leads(1));
+    let is_master = |nth: usize| after.is_uninterrupted_master(&before.masters()[nth]);
+    assert!(is_master(0) && !is_master(1));
 }
 
 #[test]
@@ -62,10 +62,10 @@ fn every_slot_has_the_owner_with_the_latest_claim() {
     let next = map.merge(&[said(1, "b", &taken)]);
     assert_eq!(next.owner(0).unwrap().id, NodeId::new("new"));
     assert!(!next.has_master(map.owner(0).unwrap()));
-    assert!(next.still_leads(map.owner(6000).unwrap()));
+    assert!(next.is_uninterrupted_master(map.owner(6000).unwrap()));
     let back = of(&[line("node0", 10, 0..=5460), line("node1", 2, 5461..=16383)]);
     let back = next.merge(&[said(1, "b", &back)]);
-    assert!(back.has_master(map.owner(0).unwrap()) && !back.still_leads(map.owner(0).unwrap()));
+    assert!(back.has_master(map.owner(0).unwrap()) && !back.is_uninterrupted_master(map.owner(0).unwrap()));
 }
 
 #[test]
@@ -88,22 +88,22 @@ fn who_does_not_answer_in_time_is_the_same_still() {
         .map(|(nth, slots)| line(&format!("node{nth}"), nth + 1, slots))
         .collect();
     let after = before.merge(&[said(1, "b", &of(&nodes)), said(2, "c", &of(&nodes))]);
-    assert_eq!(after.masters()[0].run, "a");
+    assert_eq!(after.masters()[0].run_id, "a");
 }
 
 #[test]
 fn a_node_of_another_cluster_is_never_believed() {
     let foreign = NodeReport {
         address: "foreign:6379".to_owned(),
-        run: "f".to_owned(),
+        run_id: "f".to_owned(),
         nodes: of(&[NodeLine {
             myself: true,
             ..line("foreign", 99, 0..=16383)
         }]),
     };
     let ours = of(&[line("node0", 1, 0..=8000), line("node1", 2, 8001..=16383)]);
-    let owners = |map: &Map| -> Vec<String> { map.masters().iter().map(|it| it.id.to_string()).collect() };
-    let first = Map::default().merge(&[foreign.clone(), said(0, "a", &ours), said(1, "b", &ours)]);
+    let owners = |map: &SlotMap| -> Vec<String> { map.masters().iter().map(|it| it.id.to_string()).collect() };
+    let first = SlotMap::default().merge(&[foreign.clone(), said(0, "a", &ours), said(1, "b", &ours)]);
     assert_eq!(owners(&first), ["node0", "node1"]);
     let next = first.merge(&[foreign.clone(), said(1, "b", &ours)]);
     assert!(next.is_equivalent(&first), "{next:?}");
@@ -113,7 +113,7 @@ fn a_node_of_another_cluster_is_never_believed() {
     );
     // A cluster that was recreated at the same addresses.
     let second = NodeReport {
-        run: "g".to_owned(),
+        run_id: "g".to_owned(),
         ..foreign.clone()
     };
     assert_eq!(owners(&next.merge(&[foreign, second])), ["foreign"]);
@@ -149,7 +149,7 @@ fn a_late_answer_tells_of_a_restart_and_of_nothing_else() {
 #[test]
 fn commands_for_all_masters_do_not_wait_for_a_torn_slot() {
     let map = example(&["a", "b"]).with_torn([0, 1].into());
-    assert_eq!(map.one_slot_each(), [2, 8192]);
+    assert_eq!(map.one_slot_per_master(), [2, 8192]);
 }
 
 fn three() -> BTreeMap<NodeId, NodeLine> {
@@ -193,5 +193,5 @@ fn each_slot_is_found_in_its_range() {
     for (slot, owner) in (0..).zip(owners) {
         assert_eq!(map.owner(slot), owner.map(|nth| &map.masters[usize::from(nth)]));
     }
-    assert_eq!(map.with_torn([1, 3].into()).one_slot_each(), [2, 5]);
+    assert_eq!(map.with_torn([1, 3].into()).one_slot_per_master(), [2, 5]);
 }

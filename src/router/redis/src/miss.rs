@@ -11,15 +11,15 @@ use super::wire::request::Request;
 
 /// The fallback reply for a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Miss {
+pub(crate) enum Fallback {
     /// Nil.
     Nil,
     /// An array of this many nils.
     Nils(usize),
     /// An empty map.
-    NoMap,
+    EmptyMap,
     /// An empty array.
-    NoList,
+    EmptyArray,
     /// Zero: nothing was found or changed.
     Zero,
     /// -2, the reply of `TTL` for a missing key.
@@ -34,7 +34,7 @@ pub(crate) enum Miss {
     Uncertain,
 }
 
-impl Miss {
+impl Fallback {
     /// Chooses the fallback for a request.
     pub(crate) fn of(request: &Request) -> Self {
         let keys = request.len().saturating_sub(1);
@@ -55,8 +55,8 @@ impl Miss {
                 b"get" | b"hget" | b"getex" | b"lindex" | b"zscore" | b"dump" => Self::Nil,
                 b"mget" => Self::Nils(keys),
                 b"hmget" => Self::Nils(keys.saturating_sub(1)),
-                b"hgetall" => Self::NoMap,
-                b"hkeys" | b"hvals" | b"lrange" | b"smembers" | b"zrange" | b"keys" => Self::NoList,
+                b"hgetall" => Self::EmptyMap,
+                b"hkeys" | b"hvals" | b"lrange" | b"smembers" | b"zrange" | b"keys" => Self::EmptyArray,
                 b"exists" | b"strlen" | b"hexists" | b"hlen" | b"llen" | b"scard" | b"zcard" | b"touch" | b"hset"
                 | b"sadd" | b"zadd" | b"sismember" => Self::Zero,
                 b"ttl" | b"pttl" | b"expiretime" | b"pexpiretime" => Self::NoKey,
@@ -85,8 +85,8 @@ impl Miss {
                 (0..count).for_each(|_| out.put(nil(protocol)));
                 out.freeze()
             }
-            Self::NoMap if protocol == Protocol::Resp3 => Bytes::from_static(b"%0\r\n"),
-            Self::NoMap | Self::NoList => Bytes::from_static(b"*0\r\n"),
+            Self::EmptyMap if protocol == Protocol::Resp3 => Bytes::from_static(b"%0\r\n"),
+            Self::EmptyMap | Self::EmptyArray => Bytes::from_static(b"*0\r\n"),
             Self::Zero => Bytes::from_static(b":0\r\n"),
             Self::NoKey => Bytes::from_static(b":-2\r\n"),
             Self::Stored => OK,
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn a_cache_that_is_away_has_nothing_and_takes_everything() {
-        let miss = |words: &[&[u8]], protocol| Miss::of(&Request::of(words)).reply(protocol);
+        let miss = |words: &[&[u8]], protocol| Fallback::of(&Request::of(words)).reply(protocol);
         assert_eq!(miss(&[b"HGETALL", b"k"], Protocol::Resp2), "*0\r\n");
         assert_eq!(miss(&[b"HGETALL", b"k"], Protocol::Resp3), "%0\r\n");
         assert_eq!(miss(&[b"HMSET", b"k", b"f", b"v"], Protocol::Resp2), "+OK\r\n");

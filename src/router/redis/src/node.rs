@@ -10,5 +10,5 @@ pub(crate) struct Node {
     /// The config epoch of its claim on its slots.
     pub(crate) epoch: u64,
     /// Its run ID; empty if the node itself has not been polled.
-    pub(crate) run: String,
+    pub(crate) run_id: String,
 }

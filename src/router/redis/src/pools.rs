@@ -26,8 +26,8 @@ impl PoolRegistry {
         let thread = tokio::runtime::Handle::current().id();
         let mut pools = locked(&self.pools);
         pools.retain(|(_, pool)| pool.strong_count() > 0);
-        let here = pools.iter().filter(|(id, _)| *id == thread);
-        if let Some(pool) = here
+        let on_this_thread = pools.iter().filter(|(id, _)| *id == thread);
+        if let Some(pool) = on_this_thread
             .filter_map(|(_, pool)| pool.upgrade())
             .find(|pool| pool.login == *login)
         {

@@ -3,20 +3,20 @@
 use std::sync::Arc;
 
 use super::expiry::Probe;
-use super::gather::Gather;
-use super::replies::{Replies, Reply};
+use super::gather::ReplyMerger;
+use super::replies::{Reply, ReplyQueue};
 use super::scan;
 
 /// The receiver of a reply.
 #[derive(Debug)]
 pub(crate) enum Recipient {
     /// A client.
-    Client { replies: Arc<Replies>, number: u64 },
+    Client { replies: Arc<ReplyQueue>, number: u64 },
     /// One part of a merged reply.
-    Part { gather: Arc<Gather>, part: usize },
+    Part { gather: Arc<ReplyMerger>, part: usize },
     /// A client's `SCAN`, whose cursor must be translated.
     Scan {
-        replies: Arc<Replies>,
+        replies: Arc<ReplyQueue>,
         number: u64,
         shard: scan::Shard,
     },
@@ -42,7 +42,7 @@ impl Recipient {
     }
 
     /// The client's reply queue; `None` for the router's own requests.
-    pub(crate) fn replies(&self) -> Option<&Arc<Replies>> {
+    pub(crate) fn replies(&self) -> Option<&Arc<ReplyQueue>> {
         match self {
             Self::Client { replies, .. } | Self::Scan { replies, .. } => Some(replies),
             Self::Part { gather, .. } => Some(gather.replies()),

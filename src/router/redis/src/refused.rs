@@ -21,57 +21,57 @@ use super::connection_pool::ConnectionPool;
 use super::connection_task::PendingRequest;
 use super::node::Node;
 use super::replies::Reply;
-use super::ticket::{Cause, Retry, Ticket};
+use super::ticket::{ParkReason, Retry, RoutedRequest};
 use super::wire::server_error::lacks_replicas;
 
 /// Refused requests of one connection and the requests behind them, with their replies, by client.
 #[derive(Debug, Default)]
-pub(super) struct Refused(BTreeMap<usize, Vec<(Ticket, Bytes)>>);
+pub(super) struct RejectedRequests(BTreeMap<usize, Vec<(RoutedRequest, Bytes)>>);
 
-impl Refused {
+impl RejectedRequests {
     /// As [`ConnectionPool::handle_reply`], unless the request was refused or comes behind one that was.
     pub(super) fn handle_reply(
         &mut self,
         pool: &Arc<ConnectionPool>,
-        mut ticket: Ticket,
+        mut routed: RoutedRequest,
         reply: Reply<'_>,
-        by: &Arc<Node>,
+        responder: &Arc<Node>,
         replaced: bool,
     ) {
         let refused = lacks_replicas(reply.bytes());
-        let must_wait = ticket.must_wait(reply.bytes()) || pool.awaits_importer(&ticket, reply.bytes());
+        let must_wait = routed.must_wait(reply.bytes()) || pool.awaits_importer(&routed, reply.bytes());
         if !refused && !must_wait && self.0.is_empty() {
-            return pool.handle_reply(ticket, reply, by, replaced);
+            return pool.handle_reply(routed, reply, responder, replaced);
         }
         // Requests on the cache port are never held.
-        let Some(client) = client(&ticket).filter(|_| ticket.miss.is_none()) else {
-            return pool.handle_reply(ticket, reply, by, replaced);
+        let Some(client) = client(&routed).filter(|_| routed.fallback.is_none()) else {
+            return pool.handle_reply(routed, reply, responder, replaced);
         };
-        let waits = if refused {
-            pool.clock.now() < ticket.until && pool.scripts.had_no_effect(&ticket.request, reply.bytes())
+        let should_hold = if refused {
+            pool.clock.now() < routed.deadline && pool.scripts.had_no_effect(&routed.request, reply.bytes())
         } else {
             let mut earlier = self.0.get(&client).into_iter().flatten();
-            let had_no_effect = ticket.retry == Retry::ReadOnly || ticket.is_redirected(reply.bytes());
+            let had_no_effect = routed.retry == Retry::ReadOnly || routed.is_redirected(reply.bytes());
             must_wait
                 || (had_no_effect
-                    && earlier.any(|(it, earlier_reply)| lacks_replicas(earlier_reply) || it.slot() == ticket.slot()))
+                    && earlier.any(|(it, earlier_reply)| lacks_replicas(earlier_reply) || it.slot() == routed.slot()))
         };
-        if waits {
-            ticket.hold();
-            self.0.entry(client).or_default().push((ticket, reply.keep()));
+        if should_hold {
+            routed.hold();
+            self.0.entry(client).or_default().push((routed, reply.into_owned()));
             return;
         }
-        if let Some(earlier) = self.0.get_mut(&client).filter(|_| ticket.writes()) {
+        if let Some(earlier) = self.0.get_mut(&client).filter(|_| routed.writes()) {
             // If retried, these earlier requests would be executed after this write.
             let of_any_slot = any_lacks_replicas(earlier);
-            let passed = earlier.extract_if(.., |(it, earlier_reply)| {
-                !it.is_redirected(earlier_reply) && (of_any_slot || it.slot() == ticket.slot())
+            let overtaken = earlier.extract_if(.., |(it, earlier_reply)| {
+                !it.is_redirected(earlier_reply) && (of_any_slot || it.slot() == routed.slot())
             });
-            for (earlier, reply) in passed {
-                pool.handle_reply(earlier, Reply::Large(reply), by, replaced);
+            for (earlier, reply) in overtaken {
+                pool.handle_reply(earlier, Reply::Large(reply), responder, replaced);
             }
         }
-        pool.handle_reply(ticket, reply, by, replaced);
+        pool.handle_reply(routed, reply, responder, replaced);
     }
 
     /// Parks the requests of all clients that have none among `unanswered`.
@@ -81,13 +81,13 @@ impl Refused {
         }
         let busy: BTreeSet<usize> = unanswered
             .iter()
-            .filter_map(|(_, pending)| client(&pending.ticket))
+            .filter_map(|(_, pending)| client(&pending.routed))
             .collect();
         for (_, requests) in self.0.extract_if(.., |client, _| !busy.contains(client)) {
             let lacks_replicas = any_lacks_replicas(&requests);
             for (ticket, reply) in requests {
                 if lacks_replicas {
-                    pool.park_for(ticket, Cause::NoReplica);
+                    pool.park_for(ticket, ParkReason::NoReplica);
                 } else {
                     pool.retry(ticket, &reply);
                 }
@@ -96,11 +96,11 @@ impl Refused {
     }
 }
 
-fn any_lacks_replicas(requests: &[(Ticket, Bytes)]) -> bool {
+fn any_lacks_replicas(requests: &[(RoutedRequest, Bytes)]) -> bool {
     requests.iter().any(|(_, reply)| lacks_replicas(reply))
 }
 
 /// Identifies the request's client by the address of its reply queue, which the request keeps alive.
-fn client(ticket: &Ticket) -> Option<usize> {
-    ticket.to.replies().map(|replies| Arc::as_ptr(replies).addr())
+fn client(routed: &RoutedRequest) -> Option<usize> {
+    routed.recipient.replies().map(|replies| Arc::as_ptr(replies).addr())
 }

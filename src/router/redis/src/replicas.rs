@@ -20,25 +20,25 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::cluster::Cluster;
-use super::map::Map;
+use super::map::SlotMap;
 use super::node::Node;
 
 /// Interval between polls. An eligible replica lags by at most this plus the duration of a poll, and usually by a
 /// millisecond.
-const EVERY: Duration = Duration::from_millis(400);
+const POLL_INTERVAL: Duration = Duration::from_millis(400);
 /// Timeout for one node's reply.
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 /// Polling stops after this long without a replica read.
-const WANTED_FOR: Duration = Duration::from_secs(10);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The eligible replicas, shared by all threads.
 #[derive(Debug, Default)]
 pub(crate) struct Replicas {
     /// Keyed by the master's ID.
     eligible: ArcSwap<BTreeMap<NodeId, Vec<Arc<Node>>>>,
-    turn: AtomicUsize,
+    round_robin: AtomicUsize,
     /// When a replica was last requested, in microseconds.
-    wanted: AtomicU64,
+    last_requested: AtomicU64,
     demand: Notify,
 }
 
@@ -46,13 +46,13 @@ impl Replicas {
     /// An eligible replica of `master`, chosen round-robin.
     pub(crate) fn of(&self, master: &Node) -> Option<Arc<Node>> {
         let now = Clock.now().as_micros();
-        let before = self.wanted.swap(now, Ordering::Relaxed);
-        if Duration::from_micros(now.saturating_sub(before)) > EVERY {
+        let before = self.last_requested.swap(now, Ordering::Relaxed);
+        if Duration::from_micros(now.saturating_sub(before)) > POLL_INTERVAL {
             self.demand.notify_one();
         }
         let eligible = self.eligible.load();
         let all = eligible.get(&master.id)?;
-        all.get(self.turn.fetch_add(1, Ordering::Relaxed) % all.len().max(1))
+        all.get(self.round_robin.fetch_add(1, Ordering::Relaxed) % all.len().max(1))
             .cloned()
     }
 
@@ -73,8 +73,8 @@ impl Replicas {
     }
 
     fn is_wanted(&self) -> bool {
-        let last = Moment::from_micros(self.wanted.load(Ordering::Relaxed));
-        Clock.now().since(last) < WANTED_FOR
+        let last = Moment::from_micros(self.last_requested.load(Ordering::Relaxed));
+        Clock.now().since(last) < IDLE_TIMEOUT
     }
 
     /// Polls until `stop`.
@@ -89,7 +89,7 @@ impl Replicas {
                     let map = Arc::clone(&cluster.map());
                     self.eligible
                         .store(Arc::new(poller.eligible(&map, &cluster.access().client).await));
-                    sleep(EVERY).await;
+                    sleep(POLL_INTERVAL).await;
                 } else {
                     self.eligible.store(Arc::default());
                     poller.before.clear();
@@ -108,7 +108,7 @@ struct OffsetPoller {
 }
 
 impl OffsetPoller {
-    async fn eligible(&mut self, map: &Map, client: &Client) -> BTreeMap<NodeId, Vec<Arc<Node>>> {
+    async fn eligible(&mut self, map: &SlotMap, client: &Client) -> BTreeMap<NodeId, Vec<Arc<Node>>> {
         let queries = map.all_nodes().map(|node| {
             let known = self.peers.remove(&node.address);
             async move {
@@ -129,30 +129,30 @@ impl OffsetPoller {
             self.peers.insert(node.address.clone(), peer);
             reported.insert(node.id.clone(), replication);
         }
-        let near = eligible(map, &self.before, &reported);
+        let caught_up = eligible(map, &self.before, &reported);
         let masters = map.masters().iter();
         self.before = masters.filter_map(|master| reported.remove_entry(&master.id)).collect();
-        near
+        caught_up
     }
 }
 
 /// For each master, the replicas that have reached its offset of the previous poll.
 fn eligible(
-    map: &Map,
+    map: &SlotMap,
     before: &BTreeMap<NodeId, Replication>,
     reported: &BTreeMap<NodeId, Replication>,
 ) -> BTreeMap<NodeId, Vec<Arc<Node>>> {
     let of = |master: &Arc<Node>| {
-        let had = before.get(&master.id)?;
-        let has_it = |node: &&Arc<Node>| {
+        let previous = before.get(&master.id)?;
+        let has_caught_up = |node: &&Arc<Node>| {
             reported.get(&node.id).is_some_and(|replica| {
                 replica.link_up
                     && !replica.syncing
-                    && replica.replication_id == had.replication_id
-                    && replica.offset >= had.offset
+                    && replica.replication_id == previous.replication_id
+                    && replica.offset >= previous.offset
             })
         };
-        let eligible: Vec<Arc<Node>> = map.replicas().iter().filter(has_it).cloned().collect();
+        let eligible: Vec<Arc<Node>> = map.replicas().iter().filter(has_caught_up).cloned().collect();
         Some((master.id.clone(), eligible))
     };
     map.masters().iter().filter_map(of).collect()
@@ -184,8 +184,8 @@ mod tests {
         .into();
         let found = |one_at: Replication, other_at: Replication| {
             let reported = [(one.id.clone(), one_at), (other.id.clone(), other_at)].into();
-            let near = eligible(&map, &before, &reported);
-            [first, second].map(|master| near[&master.id].len())
+            let caught_up = eligible(&map, &before, &reported);
+            [first, second].map(|master| caught_up[&master.id].len())
         };
         assert_eq!(found(at("x", 100, true), at("y", 120, true)), [1, 1]);
         assert_eq!(found(at("x", 99, true), at("y", 100, false)), [0, 0]);

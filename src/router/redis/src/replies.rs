@@ -20,7 +20,7 @@ const INITIAL_WINDOW: usize = 32;
 
 /// One client's replies.
 #[derive(Debug)]
-pub(crate) struct Replies(Mutex<Inner>);
+pub(crate) struct ReplyQueue(Mutex<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -29,11 +29,11 @@ struct Inner {
     /// One entry for each request from `next` on: a reply that arrived early, or `None`.
     waiting: VecDeque<Option<Bytes>>,
     /// Bytes in `waiting`.
-    early: usize,
+    early_bytes: usize,
     ready: Outgoing,
     charge: Charge,
     /// The number of parked requests. Later requests must not overtake them.
-    held: usize,
+    parked: usize,
     /// A decaying maximum of recent reply sizes, in bytes.
     largest: usize,
     /// The number of replies received, capped at `WINDOW_GROWTH_MAX`.
@@ -44,7 +44,7 @@ struct Inner {
 
 impl Inner {
     fn update_charge(&mut self) {
-        self.charge.set(self.early + self.ready.len());
+        self.charge.set(self.early_bytes + self.ready.len());
     }
 }
 
@@ -85,7 +85,7 @@ impl Reply<'_> {
     }
 
     /// The encoded reply as an owned buffer.
-    pub(crate) fn keep(self) -> Bytes {
+    pub(crate) fn into_owned(self) -> Bytes {
         match self {
             // Avoids an allocation for the usual reply to a write, which often arrives out of order.
             Self::Small(b"+OK\r\n") => OK,
@@ -95,15 +95,15 @@ impl Reply<'_> {
     }
 }
 
-impl Replies {
+impl ReplyQueue {
     pub(crate) fn new(account: &Arc<Account>) -> Arc<Self> {
         Arc::new(Self(Mutex::new(Inner {
             next: 0,
             waiting: VecDeque::new(),
-            early: 0,
+            early_bytes: 0,
             ready: Outgoing::default(),
             charge: account.charge(0),
-            held: 0,
+            parked: 0,
             largest: 0,
             answered: 0,
             writers: Vec::new(),
@@ -125,7 +125,7 @@ impl Replies {
     pub(crate) fn abandon(&self, out: &mut Outgoing) -> usize {
         let mut inner = self.lock();
         out.take(&mut inner.ready);
-        inner.early = 0;
+        inner.early_bytes = 0;
         inner.update_charge();
         std::mem::take(&mut inner.waiting).len()
     }
@@ -139,7 +139,7 @@ impl Replies {
     }
 
     /// The number that the next request will get.
-    pub(crate) fn end(&self) -> u64 {
+    pub(crate) fn next_number(&self) -> u64 {
         let inner = self.lock();
         inner.next + inner.waiting.len() as u64
     }
@@ -151,7 +151,7 @@ impl Replies {
             inner.next += 1;
             inner.ready.push(reply);
         } else {
-            inner.early += reply.len();
+            inner.early_bytes += reply.len();
             inner.waiting.push_back(Some(reply));
         }
     }
@@ -176,10 +176,10 @@ impl Replies {
             return;
         };
         if ahead > 0 {
-            let place = usize::try_from(ahead).ok().and_then(|at| inner.waiting.get_mut(at));
-            if let Some(place) = place.filter(|place| place.is_none()) {
-                *place = Some(reply.keep());
-                inner.early += size;
+            let entry = usize::try_from(ahead).ok().and_then(|at| inner.waiting.get_mut(at));
+            if let Some(entry) = entry.filter(|entry| entry.is_none()) {
+                *entry = Some(reply.into_owned());
+                inner.early_bytes += size;
                 inner.update_charge();
             }
             return;
@@ -194,9 +194,9 @@ impl Replies {
         }
         while let Some(Some(_)) = inner.waiting.front() {
             inner.next += 1;
-            if let Some(Some(early)) = inner.waiting.pop_front() {
-                inner.early -= early.len();
-                inner.ready.push(early);
+            if let Some(Some(early_bytes)) = inner.waiting.pop_front() {
+                inner.early_bytes -= early_bytes.len();
+                inner.ready.push(early_bytes);
             }
         }
         inner.update_charge();
@@ -208,7 +208,7 @@ impl Replies {
     }
 
     /// Whether a master has carried out writes that no `WAIT` has covered.
-    pub(crate) fn has_open_writes(&self, node: &Node) -> bool {
+    pub(crate) fn has_unconfirmed_writes(&self, node: &Node) -> bool {
         let inner = self.lock();
         let open = || {
             inner
@@ -221,8 +221,8 @@ impl Replies {
     }
 
     /// Records that `node` has executed a write.
-    pub(crate) fn wrote(&self, node: &Arc<Node>) {
-        if !self.has_open_writes(node) {
+    pub(crate) fn record_write(&self, node: &Arc<Node>) {
+        if !self.has_unconfirmed_writes(node) {
             let mut inner = self.lock();
             // A new write clears the `Never` entries, and replaces this master's confirmed entry.
             let stays = |writer: &Writer| writer.wait_status != WaitStatus::Never && writer.node.id != node.id;
@@ -246,19 +246,19 @@ impl Replies {
     /// Records the result of `WAIT` for the writes to `node`.
     pub(crate) fn set_wait_status(&self, node: &Node, wait_status: WaitStatus) {
         let mut inner = self.lock();
-        let of_it = inner.writers.iter_mut().filter(|writer| writer.node.id == node.id);
-        of_it.for_each(|writer| writer.wait_status = wait_status);
+        let matching = inner.writers.iter_mut().filter(|writer| writer.node.id == node.id);
+        matching.for_each(|writer| writer.wait_status = wait_status);
     }
 
-    /// Counts a request as parked (`more`) or as released.
-    pub(crate) fn hold(&self, more: bool) {
+    /// Counts a request as parked (`is_parked`) or as released.
+    pub(crate) fn count_parked(&self, is_parked: bool) {
         let mut inner = self.lock();
-        inner.held = if more {
-            inner.held + 1
+        inner.parked = if is_parked {
+            inner.parked + 1
         } else {
-            inner.held.saturating_sub(1)
+            inner.parked.saturating_sub(1)
         };
-        if inner.held == 0
+        if inner.parked == 0
             && let Some(waker) = inner.waker.take()
         {
             waker.wake();
@@ -277,7 +277,7 @@ impl Replies {
         let fit = (READY_MAX / inner.largest.max(1)).clamp(1, INITIAL_WINDOW + inner.answered);
         Window {
             idle: inner.waiting.is_empty(),
-            room: if inner.held > 0 {
+            room: if inner.parked > 0 {
                 0
             } else {
                 fit.saturating_sub(inner.waiting.len())
@@ -314,7 +314,7 @@ pub(crate) const fn is_large(length: usize) -> bool {
 mod tests {
     use super::*;
 
-    fn sent(replies: &Replies) -> (usize, Window) {
+    fn sent(replies: &ReplyQueue) -> (usize, Window) {
         let mut out = Outgoing::default();
         let standing = replies.collect(&mut out, Waker::noop());
         (out.len(), standing)
@@ -322,7 +322,7 @@ mod tests {
 
     #[test]
     fn replies_keep_the_order_of_the_requests() {
-        let replies = Replies::unlimited();
+        let replies = ReplyQueue::unlimited();
         let numbers = [replies.reserve(), replies.reserve(), replies.reserve()];
         replies.push_reply(Bytes::from_static(b"+dddd\r\n"));
         replies.deliver(numbers[2], Reply::Small(b"+c\r\n"));
@@ -338,12 +338,12 @@ mod tests {
 
     #[test]
     fn what_nobody_vouches_for_is_forgotten_with_the_next_write() {
-        let replies = Replies::unlimited();
+        let replies = ReplyQueue::unlimited();
         let map = super::super::map::example(&["a", "b"]);
         let [first, second] = map.masters() else { panic!() };
-        replies.wrote(first);
-        replies.wrote(second);
-        replies.wrote(first);
+        replies.record_write(first);
+        replies.record_write(second);
+        replies.record_write(first);
         replies.set_wait_status(second, WaitStatus::Confirmed);
         replies.set_wait_status(first, WaitStatus::Never);
         let all = [
@@ -351,13 +351,13 @@ mod tests {
             (second.clone(), WaitStatus::Confirmed),
         ];
         assert_eq!(replies.writers(), all, "asked again it says the same");
-        replies.wrote(second);
+        replies.record_write(second);
         assert_eq!(replies.writers(), [(second.clone(), WaitStatus::Unconfirmed)]);
     }
 
     #[test]
     fn of_large_replies_few_are_asked_for() {
-        let replies = Replies::unlimited();
+        let replies = ReplyQueue::unlimited();
         let first = replies.reserve();
         assert!(sent(&replies).1.room > 0);
         replies.deliver(first, Reply::Large(Bytes::from(vec![0; READY_MAX])));
@@ -367,11 +367,11 @@ mod tests {
 
     #[test]
     fn nothing_overtakes_a_request_that_waits_for_a_master() {
-        let replies = Replies::unlimited();
+        let replies = ReplyQueue::unlimited();
         replies.reserve();
-        replies.hold(true);
+        replies.count_parked(true);
         assert!(sent(&replies).1.room == 0);
-        replies.hold(false);
+        replies.count_parked(false);
         assert!(sent(&replies).1.room > 0);
     }
 }

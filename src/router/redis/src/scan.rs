@@ -41,7 +41,7 @@ pub(crate) fn resume(cursor: &[u8], masters: &[Arc<Node>]) -> Option<(Shard, u64
 }
 
 fn fingerprint_of(master: &Node) -> u64 {
-    let text = master.run.bytes().chain(master.id.as_str().bytes());
+    let text = master.run_id.bytes().chain(master.id.as_str().bytes());
     let sum = text.fold(master.epoch, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
     // Never 0, which is the fingerprint at the start of a shard.
     1 + sum % (FINGERPRINTS - 1)

@@ -86,24 +86,24 @@ impl Scripts {
             return false;
         }
         if request.arg_is(0, "fcall") || request.arg_is(0, "fcall_ro") {
-            return ServerError::of(reply) == Some(ServerError::NoReplicas { at_once: true });
+            return ServerError::of(reply) == Some(ServerError::NoReplicas { before_execution: true });
         }
         if !request.arg_is(0, "eval") && !request.arg_is(0, "eval_ro") {
             return true;
         }
-        let names = |word: &[u8]| {
+        let mentions = |word: &[u8]| {
             request
                 .bytes
                 .windows(word.len())
                 .any(|part| part.eq_ignore_ascii_case(word))
         };
         let is_checked_first = request.get(1).is_some_and(|script| script.starts_with(b"#!"));
-        !names(b"noreplicas") && (is_checked_first || !names(b"publish"))
+        !mentions(b"noreplicas") && (is_checked_first || !mentions(b"publish"))
     }
 }
 
 /// Whether an error that has the code of a redirection is a script's own. The script has run then, and must not run again.
-pub(crate) fn is_own_error(request: &Bytes, reply: &[u8]) -> bool {
+pub(crate) fn is_script_error(request: &Bytes, reply: &[u8]) -> bool {
     let calls = ["eval", "evalsha", "fcall", "eval_ro", "evalsha_ro", "fcall_ro"];
     !has_server_wording(reply)
         && Request::read(request).is_some_and(|request| calls.iter().any(|name| request.arg_is(0, name)))

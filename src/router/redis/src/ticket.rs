@@ -7,13 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_model::Moment;
 
-use super::durability::{Barrier, Guard};
+use super::durability::{DurabilityRule, ReplicationBarrier};
 use super::expiry::Expiry;
-use super::miss::Miss;
+use super::miss::Fallback;
 use super::node::Node;
 use super::recipient::Recipient;
 use super::replies::Reply;
-use super::scripts::is_own_error;
+use super::scripts::is_script_error;
 use super::wire::compose::error;
 use super::wire::request::Request;
 use super::wire::server_error::{ServerError, is_retryable_rejection};
@@ -21,41 +21,41 @@ use super::wire::server_error::{ServerError, is_retryable_rejection};
 /// How often a request's deadline may be extended after its master was lost.
 const RENEWALS: u8 = 3;
 /// The minimum time that a request gets to find the next master.
-const LOST_MAX: Duration = Duration::from_secs(3);
+const RENEWAL_PERIOD: Duration = Duration::from_secs(3);
 
 /// A request in flight.
 #[derive(Debug)]
-pub(crate) struct Ticket {
+pub(crate) struct RoutedRequest {
     pub(crate) request: Bytes,
-    pub(crate) place: Destination,
+    pub(crate) destination: Destination,
     pub(crate) retry: Retry,
     /// The deadline for finding a master.
-    pub(crate) until: Moment,
+    pub(crate) deadline: Moment,
     /// Remaining deadline extensions.
     renewals: u8,
-    pub(crate) to: Recipient,
+    pub(crate) recipient: Recipient,
     /// The number of replies to skip before the final one, because a transaction is sent as one request.
     pub(crate) replies_to_skip: u32,
     /// The request or its reply may be large, so it uses a separate connection.
     pub(crate) large: bool,
     /// On the cache port, the fallback reply to give instead of parking the request.
-    pub(crate) miss: Option<Miss>,
+    pub(crate) fallback: Option<Fallback>,
     /// Keys that get a TTL once it has been executed.
     pub(crate) expiry: Option<Box<Expiry>>,
     /// It is parked, and holds back its client's later requests.
-    held: bool,
+    is_parked: bool,
     /// Why it was parked last.
-    pub(crate) cause: Cause,
-    pub(crate) guard: Guard,
+    pub(crate) park_reason: ParkReason,
+    pub(crate) durability: DurabilityRule,
     /// The barrier that admitted the last attempt of a replicated write, and must confirm it.
-    pub(crate) barrier: Option<Arc<Barrier>>,
+    pub(crate) barrier: Option<Arc<ReplicationBarrier>>,
     /// An earlier attempt of this replicated write may have been executed.
     pub(crate) in_doubt: bool,
 }
 
 /// Why a request is parked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Cause {
+pub(crate) enum ParkReason {
     /// No master serves it.
     NoMaster,
     /// The master refuses writes until it has a replica.
@@ -90,23 +90,29 @@ pub(crate) enum Retry {
     Never,
 }
 
-impl Ticket {
-    /// Creates a request with the deadline `until`.
-    pub(crate) const fn new(request: Bytes, place: Destination, retry: Retry, until: Moment, to: Recipient) -> Self {
+impl RoutedRequest {
+    /// Creates a request with the deadline `deadline`.
+    pub(crate) const fn new(
+        request: Bytes,
+        destination: Destination,
+        retry: Retry,
+        deadline: Moment,
+        recipient: Recipient,
+    ) -> Self {
         Self {
             request,
-            place,
+            destination,
             retry,
-            until,
+            deadline,
             renewals: RENEWALS,
-            to,
+            recipient,
             replies_to_skip: 0,
             large: false,
-            miss: None,
+            fallback: None,
             expiry: None,
-            held: false,
-            cause: Cause::NoMaster,
-            guard: Guard::Off,
+            is_parked: false,
+            park_reason: ParkReason::NoMaster,
+            durability: DurabilityRule::Off,
             barrier: None,
             in_doubt: false,
         }
@@ -115,7 +121,7 @@ impl Ticket {
     /// Whether it may change a key, so that `WAIT` must know its master.
     pub(crate) const fn writes(&self) -> bool {
         matches!(
-            (&self.place, self.retry),
+            (&self.destination, self.retry),
             (Destination::Slot(_), Retry::Idempotent | Retry::Never)
         )
     }
@@ -128,7 +134,7 @@ impl Ticket {
 
     /// The slot of its keys.
     pub(crate) const fn slot(&self) -> Option<u16> {
-        match self.place {
+        match self.destination {
             Destination::Slot(slot) | Destination::ReplicaOf(slot) => Some(slot),
             Destination::AnyMaster(_) | Destination::Node(_) => None,
         }
@@ -136,7 +142,7 @@ impl Ticket {
 
     /// Whether `reply` shows that the request was not executed, and should be retried elsewhere or later.
     pub(crate) fn is_redirected(&self, reply: &[u8]) -> bool {
-        is_retryable_rejection(reply) && !is_own_error(&self.request, reply)
+        is_retryable_rejection(reply) && !is_script_error(&self.request, reply)
     }
 
     /// As `is_redirected`, excluding `ASK`, which is followed at once instead of waiting for a poll.
@@ -147,13 +153,13 @@ impl Ticket {
     /// Delivers the reply.
     pub(crate) fn answer(mut self, reply: Reply<'_>) {
         self.release();
-        self.to.deliver(reply);
+        self.recipient.deliver(reply);
     }
 
     /// Fails the request with the error `why`. It becomes `UNCERTAIN` if an earlier attempt or another part of a
     /// replicated write may have been executed.
     pub(crate) fn refuse(self, why: &str) {
-        let is_part = self.guard == Guard::Write && matches!(self.to, Recipient::Part { .. });
+        let is_part = self.durability == DurabilityRule::Write && matches!(self.recipient, Recipient::Part { .. });
         if self.in_doubt || is_part {
             self.fail_uncertain(format_args!(
                 "the command may have been executed, in whole or in part: {why}"
@@ -170,11 +176,11 @@ impl Ticket {
 
     /// Fails a request whose deadline has passed.
     pub(crate) fn expire(self) {
-        let missing = match (&self.place, self.cause) {
-            (Destination::Slot(slot), Cause::AddressLost) => {
+        let missing = match (&self.destination, self.park_reason) {
+            (Destination::Slot(slot), ParkReason::AddressLost) => {
                 format!("slot {slot} is redirected to a node without an address (noaddr)")
             }
-            (Destination::Slot(slot), Cause::PartiallyMigrated) => {
+            (Destination::Slot(slot), ParkReason::PartiallyMigrated) => {
                 format!("slot {slot} is partially migrated, and no master has all these keys")
             }
             (Destination::Slot(slot) | Destination::ReplicaOf(slot), _) => format!("no master serves slot {slot}"),
@@ -183,30 +189,30 @@ impl Ticket {
         self.refuse(&format!("CLUSTERDOWN {missing}; `quorate status` says why"));
     }
 
-    /// Extends the deadline to at least `LOST_MAX` from now, after the request's master was lost. Works at most
+    /// Extends the deadline to at least `RENEWAL_PERIOD` from now, after the request's master was lost. Works at most
     /// `RENEWALS` times.
     pub(crate) fn renew(&mut self, now: Moment) {
         if let Some(left) = self.renewals.checked_sub(1) {
-            (self.renewals, self.until) = (left, self.until.max(now.after(LOST_MAX)));
+            (self.renewals, self.deadline) = (left, self.deadline.max(now.after(RENEWAL_PERIOD)));
         }
     }
 
     /// Marks the request as parked, which holds back its client's later requests.
     pub(crate) fn hold(&mut self) {
-        if !self.held {
-            self.held = true;
-            if let Some(replies) = self.to.replies() {
-                replies.hold(true);
+        if !self.is_parked {
+            self.is_parked = true;
+            if let Some(replies) = self.recipient.replies() {
+                replies.count_parked(true);
             }
         }
     }
 
     /// Ends the hold on the client's later requests.
     pub(crate) fn release(&mut self) {
-        if self.held {
-            self.held = false;
-            if let Some(replies) = self.to.replies() {
-                replies.hold(false);
+        if self.is_parked {
+            self.is_parked = false;
+            if let Some(replies) = self.recipient.replies() {
+                replies.count_parked(false);
             }
         }
     }

@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 
 use super::gateways::Gateway;
 use super::payload::{Payload, full};
-use super::race::{Outcome, Race};
+use super::race::{HedgedRequest, Outcome};
 use super::reading::into_client_parts;
 use super::request::Kind;
 
@@ -29,14 +29,14 @@ const LIST_MAX: u64 = 4 << 20;
 /// Maximum number of reads of a listing that keeps changing.
 const READS_MAX: usize = 3;
 
-impl Race<'_> {
-    /// Like [`Race::run`], but confirms a 404. A request that got a 404 has changed nothing, so any request may be
+impl HedgedRequest<'_> {
+    /// Like [`HedgedRequest::run`], but confirms a 404. A request that got a 404 has changed nothing, so any request may be
     /// repeated.
-    pub(super) async fn run_confirming(self) -> Outcome {
-        let end = Clock.now().after(self.wait);
+    pub(super) async fn run_and_recheck_not_found(self) -> Outcome {
+        let deadline = Clock.now().after(self.wait);
         let first = match self.run(None).await {
             Outcome::Response(response) if self.request_info.is_absent(response.status()) => response,
-            ended => return ended,
+            outcome => return outcome,
         };
         if let Some(upload) = self.upload
             && !upload.is_replayable().await
@@ -46,15 +46,15 @@ impl Race<'_> {
         let (head, body) = first.into_parts();
         // Reading the body to its end frees the connection for reuse.
         let _ = timeout(STORE_PAUSE, body.collect()).await;
-        let ended = self.repeat(&head, end).await;
-        let is_missing = matches!(&ended, Outcome::Response(response) if response.status() == StatusCode::NOT_FOUND);
+        let outcome = self.repeat(&head, deadline).await;
+        let is_missing = matches!(&outcome, Outcome::Response(response) if response.status() == StatusCode::NOT_FOUND);
         if is_missing
             && self.request_info.reads_latest()
-            && Box::pin(self.gateways.filers.hide_versions(self.request_info)).await
+            && Box::pin(self.gateways.filers.are_older_versions_hidden(self.request_info)).await
         {
-            return Outcome::Hidden;
+            return Outcome::VersionsHidden;
         }
-        ended
+        outcome
     }
 
     /// Reads a [listing that may silently lack entries](super::request::RequestInfo::is_lossy_list) until two responses
@@ -63,14 +63,14 @@ impl Race<'_> {
     /// # Errors
     /// The request's outcome, if that is not a listing that can be compared.
     pub(super) async fn list(self) -> Result<Response<Payload>, Outcome> {
-        let end = Clock.now().after(self.wait);
+        let deadline = Clock.now().after(self.wait);
         let mut lists: Vec<(Parts, Bytes)> = Vec::new();
         while lists.len() < READS_MAX {
-            let ended = match lists.last() {
-                Some((head, _)) => self.repeat(head, end).await,
-                None => self.run_confirming().await,
+            let outcome = match lists.last() {
+                Some((head, _)) => self.repeat(head, deadline).await,
+                None => self.run_and_recheck_not_found().await,
             };
-            let (head, list) = self.read_list(ended).await?;
+            let (head, list) = self.read_list(outcome).await?;
             if lists.iter().any(|(_, other)| *other == list) {
                 return Ok(Response::from_parts(head, full(list)));
             }
@@ -81,9 +81,9 @@ impl Race<'_> {
         Ok(Response::from_parts(head, full(list)))
     }
 
-    async fn read_list(self, ended: Outcome) -> Result<(Parts, Bytes), Outcome> {
-        let Outcome::Response(response) = ended else {
-            return Err(ended);
+    async fn read_list(self, outcome: Outcome) -> Result<(Parts, Bytes), Outcome> {
+        let Outcome::Response(response) = outcome else {
+            return Err(outcome);
         };
         let is_short = response
             .body()
@@ -101,17 +101,17 @@ impl Race<'_> {
     }
 
     /// Waits until the store works, then repeats the request, preferring another gateway than the one that sent
-    /// `before`.
-    async fn repeat(self, before: &Parts, end: Moment) -> Outcome {
+    /// `previous_response`.
+    async fn repeat(self, previous_response: &Parts, deadline: Moment) -> Outcome {
         // Filers that were never reached may be misconfigured, and waiting for them would make every 404 fail.
         let filers = &self.gateways.filers;
-        let is_waited_for = filers.was_reached() || self.request_info.kind == Kind::HeadBucket;
-        while is_waited_for && !filers.serve_gateways().await {
-            if Clock.now() > end {
+        let waits_for_filers = filers.was_reached() || self.request_info.kind == Kind::HeadBucket;
+        while waits_for_filers && !filers.can_serve_gateways().await {
+            if Clock.now() > deadline {
                 return Outcome::Unavailable(None);
             }
             sleep(STORE_PAUSE).await;
         }
-        self.run(before.extensions.get::<Arc<Gateway>>()).await
+        self.run(previous_response.extensions.get::<Arc<Gateway>>()).await
     }
 }

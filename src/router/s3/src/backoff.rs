@@ -23,7 +23,7 @@ pub(super) fn after_failures(failures: u32) -> Duration {
 
 /// The delay before hedging a read that has `running` unanswered attempts: 1, 2, 4, 4, … times `hedge_delay`. Later delays
 /// are capped so that enough attempts fit into `wait`, since by then a hung server is the likely cause.
-pub(super) fn before_read(running: usize, hedge_delay: Duration, wait: Duration) -> Duration {
+pub(super) fn read_hedge_delay(running: usize, hedge_delay: Duration, wait: Duration) -> Duration {
     let pause = hedge_delay * (1 << (running.clamp(1, INITIAL_ATTEMPTS) - 1));
     if running < INITIAL_ATTEMPTS {
         pause.min((wait / 4).max(hedge_delay))
@@ -33,13 +33,13 @@ pub(super) fn before_read(running: usize, hedge_delay: Duration, wait: Duration)
 }
 
 /// The time after which a hedged read is abandoned to make room for further ones; `None` if it never is.
-pub(super) fn read_limit(running: usize, hedge_delay: Duration, wait: Duration) -> Option<Duration> {
-    (running >= INITIAL_ATTEMPTS).then(|| before_read(running, hedge_delay, wait) * 4)
+pub(super) fn read_abandon_after(running: usize, hedge_delay: Duration, wait: Duration) -> Option<Duration> {
+    (running >= INITIAL_ATTEMPTS).then(|| read_hedge_delay(running, hedge_delay, wait) * 4)
 }
 
 /// The delay before hedging an upload: 1, 1, 2, 4, … times `hedge_delay`. Uploads cost more, and a fence soon keeps them
 /// off a hung server.
-pub(super) fn before_upload(running: usize, hedge_delay: Duration) -> Duration {
+pub(super) fn upload_hedge_delay(running: usize, hedge_delay: Duration) -> Duration {
     hedge_delay * (1 << (running.clamp(2, CONCURRENT_ATTEMPTS_MAX) - 2))
 }
 
@@ -53,17 +53,19 @@ mod tests {
     #[test]
     fn a_slow_store_leaves_a_read_enough_tries() {
         for hedge_delay in [400, 4000, 15_000].map(Duration::from_millis) {
-            let pauses = (1..=16).map(|running| before_read(running, hedge_delay, WAIT));
+            let pauses = (1..=16).map(|running| read_hedge_delay(running, hedge_delay, WAIT));
             assert!(pauses.sum::<Duration>() < WAIT, "{hedge_delay:?}");
-            assert_eq!(before_read(1, hedge_delay, WAIT), hedge_delay);
+            assert_eq!(read_hedge_delay(1, hedge_delay, WAIT), hedge_delay);
         }
     }
 
     #[test]
     fn reads_are_given_up_before_they_take_all_places() {
         let hedge_delay = Duration::from_millis(400);
-        let extra_headers = read_limit(INITIAL_ATTEMPTS, hedge_delay, WAIT).unwrap().as_millis()
-            / before_read(INITIAL_ATTEMPTS, hedge_delay, WAIT).as_millis();
+        let extra_headers = read_abandon_after(INITIAL_ATTEMPTS, hedge_delay, WAIT)
+            .unwrap()
+            .as_millis()
+            / read_hedge_delay(INITIAL_ATTEMPTS, hedge_delay, WAIT).as_millis();
         assert!(INITIAL_ATTEMPTS + usize::try_from(extra_headers).unwrap() < CONCURRENT_ATTEMPTS_MAX);
     }
 }

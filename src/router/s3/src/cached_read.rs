@@ -12,12 +12,12 @@ use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
 
 use super::S3;
-use super::cache::{Hit, Ticket};
+use super::cache::{CacheHit, PendingRead};
 use super::payload::Payload;
 use super::race::Outcome;
 use super::reading::{ResumableDownload, into_client_parts};
 use super::request::RequestInfo;
-use super::sink::Sink;
+use super::sink::DownloadSink;
 
 /// The store's timeout when the cache could answer.
 const HIT_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -28,13 +28,13 @@ impl S3 {
     /// The store gets every request, because only it can check the signature and knows the current version.
     pub(super) async fn read_cached(
         self: &Arc<Self>,
-        ticket: Ticket,
+        pending_read: PendingRead,
         request_info: &Arc<RequestInfo>,
     ) -> Response<Payload> {
-        let mut hit = Hit::find(&ticket, request_info);
+        let mut hit = CacheHit::find(&pending_read, request_info);
         let condition = hit.as_ref().and_then(|hit| hit.revalidation(request_info));
         let wait = match hit {
-            Some(_) if self.gateways.fail_to_read() => OUTAGE_TIMEOUT,
+            Some(_) if self.gateways.are_all_failing_reads() => OUTAGE_TIMEOUT,
             Some(_) => HIT_TIMEOUT,
             None => self.wait,
         };
@@ -60,7 +60,7 @@ impl S3 {
                 self.metrics.cached.increment(1);
                 return hit.into_response(request_info);
             }
-            Err(ended) => return self.respond(request_info, ended),
+            Err(outcome) => return self.respond(request_info, outcome),
         };
         let mut hit = hit.filter(|hit| hit.has_body_of(request_info, &head));
         if let Some(hit) = hit.take_if(|hit| hit.is_trusted()) {
@@ -68,7 +68,7 @@ impl S3 {
             hit.refresh(&head);
             return Response::from_parts(head, hit.into_body());
         }
-        let mut sink = Sink::new(&self.sinks, request_info, &head, Some(ticket));
+        let mut sink = DownloadSink::new(&self.sinks, request_info, &head, Some(pending_read));
         if let Some(sink) = sink.take_if(|_| body.is_end_stream()) {
             let _empty_bodies_are_not_verified = sink.finish().await;
         }
@@ -78,7 +78,7 @@ impl S3 {
             &head,
             body,
             sink,
-            hit.map(Hit::into_body),
+            hit.map(CacheHit::into_body),
         );
         Response::from_parts(head, body)
     }
@@ -89,17 +89,17 @@ impl S3 {
         headers: &[(HeaderName, HeaderValue)],
         wait: Duration,
     ) -> Result<(Parts, Payload), Outcome> {
-        let race = self.race(request_info, None, headers, wait);
-        let ended = if request_info.is_lossy_list() {
-            match Box::pin(race.list()).await {
+        let hedged_request = self.hedged_request(request_info, None, headers, wait);
+        let outcome = if request_info.is_possibly_incomplete_listing() {
+            match Box::pin(hedged_request.list()).await {
                 Ok(list) => return Ok(list.into_parts()),
-                Err(ended) => ended,
+                Err(outcome) => outcome,
             }
         } else {
-            race.run_confirming().await
+            hedged_request.run_and_recheck_not_found().await
         };
-        let Outcome::Response(response) = ended else {
-            return Err(ended);
+        let Outcome::Response(response) = outcome else {
+            return Err(outcome);
         };
         let (head, body) = into_client_parts(response);
         Ok((head, body.boxed_unsync()))

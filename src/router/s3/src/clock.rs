@@ -13,60 +13,60 @@ use quorate_model::UnixMillis;
 const REQUEST_ID: &str = "x-amz-request-id";
 const NANOS_DIGITS: usize = 16;
 /// A request id whose time differs from the response's `Date` by more milliseconds than this is not from SeaweedFS.
-const ID_OFF_MAX: u64 = 2000;
+const REQUEST_ID_SKEW_MAX_MS: u64 = 2000;
 /// `Date` has whole seconds.
 const DATE_STEP: i64 = 1000;
 
 /// The bounds of a gateway's clock minus the router's, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Offset {
-    least: i64,
-    most: i64,
+pub(super) struct ClockOffset {
+    min: i64,
+    max: i64,
 }
 
-impl Offset {
+impl ClockOffset {
     /// Estimates the offset from a response's headers, the time its request was sent, and the time it arrived.
     pub(super) fn of(headers: &HeaderMap, sent: UnixMillis, received: UnixMillis) -> Option<Self> {
         let date = headers.get(DATE)?.to_str().ok()?;
         let date = httpdate::parse_http_date(date).ok()?.duration_since(UNIX_EPOCH).ok()?;
         let date = u64::try_from(date.as_millis()).ok()?;
-        let (reported, step) = match precise(headers).filter(|it| it.abs_diff(date) <= ID_OFF_MAX) {
+        let (reported, step) = match precise(headers).filter(|it| it.abs_diff(date) <= REQUEST_ID_SKEW_MAX_MS) {
             Some(precise) => (precise, 1),
             None => (date, DATE_STEP),
         };
         let reported = i64::try_from(reported).ok()?;
         Some(Self {
-            least: reported - i64::try_from(received.0).ok()?,
-            most: reported + step - i64::try_from(sent.0).ok()?,
+            min: reported - i64::try_from(received.0).ok()?,
+            max: reported + step - i64::try_from(sent.0).ok()?,
         })
     }
 
     /// The bounds that cover both gateways.
-    pub(super) fn or(self, other: Self) -> Self {
+    pub(super) fn union(self, other: Self) -> Self {
         Self {
-            least: self.least.min(other.least),
-            most: self.most.max(other.most),
+            min: self.min.min(other.min),
+            max: self.max.max(other.max),
         }
     }
 
     /// How far the clocks may be apart.
     pub(super) fn spread(self) -> Duration {
-        Duration::from_millis(self.most.abs_diff(self.least))
+        Duration::from_millis(self.max.abs_diff(self.min))
     }
 
     /// The latest second that any gateway's clock may show.
-    pub(super) fn latest(self, now: UnixMillis) -> u64 {
-        now.0.saturating_add_signed(self.most) / 1000
+    pub(super) fn latest_second(self, now: UnixMillis) -> u64 {
+        now.0.saturating_add_signed(self.max) / 1000
     }
 
     /// The last second that has ended on every gateway's clock.
-    pub(super) fn passed(self, now: UnixMillis) -> u64 {
-        (now.0.saturating_add_signed(self.least) / 1000).saturating_sub(1)
+    pub(super) fn last_elapsed_second(self, now: UnixMillis) -> u64 {
+        (now.0.saturating_add_signed(self.min) / 1000).saturating_sub(1)
     }
 
     /// The time until `second` has ended on every gateway's clock.
     pub(super) fn until_after(self, second: u64, now: UnixMillis) -> Duration {
-        let slowest = now.0.saturating_add_signed(self.least);
+        let slowest = now.0.saturating_add_signed(self.min);
         Duration::from_millis((second + 1).saturating_mul(1000).saturating_sub(slowest))
     }
 }
@@ -103,29 +103,28 @@ mod tests {
     fn a_request_id_tells_the_time_better_than_a_date() {
         let reported = u64::from_str_radix(&ID[..16], 16).unwrap() / 1_000_000;
         let at = |ms: u64| UnixMillis(reported + ms);
-        let offset = Offset::of(&response(RESPONSE_DATE, Some(ID)), at(0), at(3)).unwrap();
-        assert_eq!((offset.least, offset.most), (-3, 1));
-        let dated = Offset::of(&response(RESPONSE_DATE, None), at(0), at(3)).unwrap();
-        assert!(dated.least <= offset.least && dated.most >= offset.most, "{dated:?}");
-        let foreign = Offset::of(&response(RESPONSE_DATE, Some("0000000000000000AAAA")), at(0), at(3));
+        let offset = ClockOffset::of(&response(RESPONSE_DATE, Some(ID)), at(0), at(3)).unwrap();
+        assert_eq!((offset.min, offset.max), (-3, 1));
+        let dated = ClockOffset::of(&response(RESPONSE_DATE, None), at(0), at(3)).unwrap();
+        assert!(dated.min <= offset.min && dated.max >= offset.max, "{dated:?}");
+        let foreign = ClockOffset::of(&response(RESPONSE_DATE, Some("0000000000000000AAAA")), at(0), at(3));
         assert_eq!(foreign, Some(dated));
     }
 
     #[test]
     fn whoever_writes_after_the_wait_writes_later() {
         // One gateway is two seconds behind, the other one ahead.
-        let both = Offset {
-            least: -2010,
-            most: -2000,
-        }
-        .or(Offset { least: 990, most: 1000 });
+        let both = ClockOffset { min: -2010, max: -2000 }.union(ClockOffset { min: 990, max: 1000 });
         let now = UnixMillis(1_000_500);
-        let latest = both.latest(now);
-        assert_eq!(latest, 1001);
-        let wait = u64::try_from(both.until_after(latest, now).as_millis()).unwrap();
+        let latest_second = both.latest_second(now);
+        assert_eq!(latest_second, 1001);
+        let wait = u64::try_from(both.until_after(latest_second, now).as_millis()).unwrap();
         let slow_clock = (now.0 + wait - 2010) / 1000;
-        assert_eq!(slow_clock, latest + 1);
-        let passed = both.passed(now);
-        assert!(both.until_after(passed, now).is_zero() && !both.until_after(passed + 1, now).is_zero());
+        assert_eq!(slow_clock, latest_second + 1);
+        let last_elapsed_second = both.last_elapsed_second(now);
+        assert!(
+            both.until_after(last_elapsed_second, now).is_zero()
+                && !both.until_after(last_elapsed_second + 1, now).is_zero()
+        );
     }
 }

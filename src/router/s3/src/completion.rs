@@ -43,8 +43,8 @@ impl CompletionLocks {
 
 impl Completion {
     pub(super) fn of(request_info: &RequestInfo) -> Option<Self> {
-        let ends = matches!(request_info.head.method, Method::POST | Method::DELETE);
-        let query = request_info.head.uri.query().filter(|_| ends)?;
+        let completes_or_aborts = matches!(request_info.head.method, Method::POST | Method::DELETE);
+        let query = request_info.head.uri.query().filter(|_| completes_or_aborts)?;
         let id = query.split('&').find_map(|pair| pair.strip_prefix("uploadId="))?;
         let (bucket, _) = request_info.names();
         Some(Self {
@@ -71,12 +71,12 @@ impl Completion {
         let folder = format!("{}.versions", self.object);
         let versions = entry(filer, &folder).await?;
         let latest = attribute(&versions, LATEST_VERSION).map(|name| format!("{folder}/{name}"));
-        let mut is_made = false;
+        let mut is_from_this_upload = false;
         // While versioning is suspended the object lies beside its older versions.
         for path in latest.iter().chain([&self.object]) {
-            is_made |= attribute(&entry(filer, path).await?, UPLOAD_ID).as_ref() == Some(&self.id);
+            is_from_this_upload |= attribute(&entry(filer, path).await?, UPLOAD_ID).as_ref() == Some(&self.id);
         }
-        if !is_made {
+        if !is_from_this_upload {
             // Unsafe in a versioned bucket: a version that a gateway could not make the latest is deleted with its
             // data, while its list of parts remains.
             return versions.as_null();

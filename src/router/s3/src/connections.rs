@@ -131,7 +131,7 @@ impl Connections {
     /// Sends a request. If a pooled connection turns out to be closed before it is sent, another one is used.
     pub(super) async fn send(self: &Arc<Self>, mut request: Request<Payload>) -> Result<Response<PooledBody>, Failure> {
         loop {
-            let (mut connection, kept) = match self.take() {
+            let (mut connection, is_reused) = match self.take() {
                 Some(mut connection) => {
                     if connection.sender.ready().await.is_err() {
                         continue;
@@ -143,7 +143,7 @@ impl Connections {
             match connection.sender.try_send_request(request).await {
                 Ok(response) => return Ok(response.map(|body| PooledBody::new(body, self.clone(), connection))),
                 Err(mut failed) => match failed.take_message() {
-                    Some(unsent) if kept => request = unsent,
+                    Some(unsent) if is_reused => request = unsent,
                     Some(_) => return Err(Failure::NotSent(io::Error::other(failed.into_error()))),
                     None => return Err(Failure::NoResponse(failed.into_error())),
                 },
@@ -197,7 +197,7 @@ impl Connections {
     }
 
     /// Returns a connection to the pool after its response was read to the end.
-    fn give_back(&self, connection: Connection) {
+    fn return_to_pool(&self, connection: Connection) {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         if self.is_draining() {
             return;
@@ -222,15 +222,15 @@ impl PooledBody {
             body,
             connection: Some((pool, connection)),
         };
-        pooled.give_back_at_end();
+        pooled.return_to_pool_at_end();
         pooled
     }
 
-    fn give_back_at_end(&mut self) {
+    fn return_to_pool_at_end(&mut self) {
         if self.body.is_end_stream()
             && let Some((pool, connection)) = self.connection.take()
         {
-            pool.give_back(connection);
+            pool.return_to_pool(connection);
         }
     }
 }
@@ -245,7 +245,7 @@ impl Body for PooledBody {
     ) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
         let polled = Pin::new(&mut self.body).poll_frame(context);
         if matches!(polled, Poll::Ready(None | Some(Ok(_)))) {
-            self.give_back_at_end();
+            self.return_to_pool_at_end();
         }
         polled.map(|frame| frame.map(|frame| frame.map_err(io::Error::other)))
     }

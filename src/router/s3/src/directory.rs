@@ -32,17 +32,17 @@ const PARENTS_MAX: usize = 256;
 /// The MD5 of no bytes.
 const EMPTY_ETAG: &str = "\"d41d8cd98f00b204e9800998ecf8427e\"";
 
-pub(super) const BELOW_OBJECT: &str = "a prefix of the key is an object (A for the key A/B), and SeaweedFS would turn that object into \
+pub(super) const BELOW_OBJECT_MESSAGE: &str = "a prefix of the key is an object (A for the key A/B), and SeaweedFS would turn that object into \
                                        a directory. Use another key, or delete that object (in a versioned bucket, its null version)";
 
-pub(super) const MESSAGE: &str = "the key is also a directory (KEY/), and SeaweedFS cannot store an object under that name. Use \
+pub(super) const KEY_IS_DIRECTORY_MESSAGE: &str = "the key is also a directory (KEY/), and SeaweedFS cannot store an object under that name. Use \
                                   another key, or delete the objects below it and then KEY/";
 
 /// Paths recently seen to be directories, so that uploads into a busy directory need no lookup.
 #[derive(Debug, Default)]
-pub(super) struct Parents(Mutex<BTreeMap<String, Moment>>);
+pub(super) struct KnownDirectories(Mutex<BTreeMap<String, Moment>>);
 
-impl Parents {
+impl KnownDirectories {
     /// Whether the request stores something below an object that has content. False if no filer answers.
     pub(super) async fn is_below_object(&self, filers: &Filers, request_info: &RequestInfo) -> bool {
         let is_multipart = request_info.head.method == Method::POST

@@ -44,7 +44,7 @@ const RETURN_MAX: Duration = Duration::from_mins(5);
 pub(super) struct Drain {
     notices: watch::Sender<BTreeSet<SocketAddr>>,
     /// The filers that are leaving the lock ring. Writes are held meanwhile.
-    leaving: watch::Sender<usize>,
+    stopping_filers: watch::Sender<usize>,
 }
 
 /// What kind of server stops.
@@ -113,12 +113,12 @@ impl Drain {
             if notices.wait_for(|all| !all.contains(&address)).await.is_err() {
                 return;
             }
-            let holds = usize::from(role == Role::Filer);
-            self.leaving.send_modify(|count| *count += holds);
+            let filer_count = usize::from(role == Role::Filer);
+            self.stopping_filers.send_modify(|count| *count += filer_count);
             if timeout(EXIT_MAX, exited(&server)).await.is_ok() {
                 sleep(RING_CHANGE).await;
             }
-            self.leaving.send_modify(|count| *count -= holds);
+            self.stopping_filers.send_modify(|count| *count -= filer_count);
             let _back_or_failed = timeout(RETURN_MAX, returned(&server)).await;
             server.set_draining(false);
         }
@@ -126,11 +126,11 @@ impl Drain {
 
     /// Waits while a filer stops.
     pub(super) async fn hold_write(&self) {
-        if *self.leaving.borrow() == 0 {
+        if *self.stopping_filers.borrow() == 0 {
             return;
         }
-        let mut leaving = self.leaving.subscribe();
-        let left = async { leaving.wait_for(|count| *count == 0).await.is_ok() };
+        let mut stopping_filers = self.stopping_filers.subscribe();
+        let left = async { stopping_filers.wait_for(|count| *count == 0).await.is_ok() };
         let _left_or_overdue = timeout(EXIT_MAX.saturating_add(RING_CHANGE), left).await;
     }
 }

@@ -63,7 +63,7 @@ impl Filers {
     }
 
     /// Polls the filers until their store has worked once.
-    pub(super) async fn reach(self: Arc<Self>) {
+    pub(super) async fn poll_until_reached(self: Arc<Self>) {
         let mut checks = 0_u32;
         while !self.store_works().await {
             checks = checks.saturating_add(1);
@@ -98,7 +98,7 @@ impl Filers {
 
     /// Whether gateways can look up names. After an outage each uses only its last filer for a while, so all filers
     /// must work then.
-    pub(super) async fn serve_gateways(&self) -> bool {
+    pub(super) async fn can_serve_gateways(&self) -> bool {
         if !self.store_works().await {
             return false;
         }
@@ -121,14 +121,14 @@ impl Filers {
     ///
     /// An upload that failed halfway leaves this state. Gateways then refuse every conditional upload, and an
     /// unconditional one repairs it (docs/decisions/s3-retries.md).
-    pub(super) async fn lack_latest_version(&self, request_info: &RequestInfo) -> bool {
-        self.versions(request_info, VERSIONS_TIMEOUT).await != Versions::Sound
+    pub(super) async fn is_latest_version_missing(&self, request_info: &RequestInfo) -> bool {
+        self.versions(request_info, VERSIONS_TIMEOUT).await != VersionsState::Consistent
     }
 
     /// Whether the object's latest version is missing while older ones exist. Gateways then report the object as
     /// missing.
-    pub(super) async fn hide_versions(&self, request_info: &RequestInfo) -> bool {
-        self.versions(request_info, HIDDEN_TIMEOUT).await == Versions::Hidden
+    pub(super) async fn are_older_versions_hidden(&self, request_info: &RequestInfo) -> bool {
+        self.versions(request_info, HIDDEN_TIMEOUT).await == VersionsState::DanglingLatest
     }
 
     /// The [`entry`] at a path, from the first filer that answers.
@@ -155,8 +155,8 @@ impl Filers {
         None
     }
 
-    /// The state according to the first filer that responds; `Versions::Sound` if none does.
-    async fn versions(&self, request_info: &RequestInfo, limit: Duration) -> Versions {
+    /// The state according to the first filer that responds; `VersionsState::Consistent` if none does.
+    async fn versions(&self, request_info: &RequestInfo, limit: Duration) -> VersionsState {
         let folder = format!("{}.versions", request_info.filer_path());
         let mut checks = FuturesUnordered::new();
         for filer in &self.all {
@@ -167,19 +167,19 @@ impl Filers {
                 return versions;
             }
         }
-        Versions::Sound
+        VersionsState::Consistent
     }
 }
 
 /// The state of an object's versions directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Versions {
+enum VersionsState {
     /// There is no directory, or it contains the latest version that it names.
-    Sound,
+    Consistent,
     /// It names no latest version, or contains no versions.
-    Headless,
+    NoLatest,
     /// It names a missing version, but contains others.
-    Hidden,
+    DanglingLatest,
 }
 
 async fn is_healthy(filer: &Arc<Connections>) -> bool {
@@ -199,24 +199,24 @@ async fn status(filer: &Arc<Connections>, path: &'static str) -> Option<StatusCo
     Some(request.await.ok()?.ok()?.status())
 }
 
-async fn versions_at(filer: &Arc<Connections>, folder: &str) -> Option<Versions> {
+async fn versions_at(filer: &Arc<Connections>, folder: &str) -> Option<VersionsState> {
     let versions = entry(filer, folder).await?;
     let Some(latest) = attribute(&versions, LATEST_VERSION) else {
         return Some(if versions.is_null() {
-            Versions::Sound
+            VersionsState::Consistent
         } else {
-            Versions::Headless
+            VersionsState::NoLatest
         });
     };
     if !entry(filer, &format!("{folder}/{latest}")).await?.is_null() {
-        return Some(Versions::Sound);
+        return Some(VersionsState::Consistent);
     }
     let list = json(filer, &format!("{folder}/?limit=1")).await.unwrap_or_default();
     let has_others = list.pointer("/Entries/0").is_some();
     Some(if has_others {
-        Versions::Hidden
+        VersionsState::DanglingLatest
     } else {
-        Versions::Headless
+        VersionsState::NoLatest
     })
 }
 

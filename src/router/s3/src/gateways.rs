@@ -17,14 +17,14 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::clock::Offset;
+use super::clock::ClockOffset;
 use super::connections::PooledBody;
 use super::connections::{Connections, Failure};
 use super::drain::Drain;
 use super::filers::{Filers, HEALTH_PATH};
-use super::late::LateUploads;
+use super::late::ConditionalUploads;
 use super::payload::Payload;
-use super::stragglers::Stragglers;
+use super::stragglers::AbandonedUploads;
 
 /// How long a failed gateway is used only if the others fail too. It doubles with each further failure. Reads and
 /// writes are tracked separately, because a gateway that has lost its filer still reads but cannot write.
@@ -43,11 +43,11 @@ const POLL_PATH: &str = "/status";
 /// This path also returns the version, but costs more if authentication is off.
 const VERSION_PATH: &str = "/";
 /// From this version on, a gateway checks a request's conditions again when it writes the object, not only on arrival.
-const CONDITIONS_HOLD: (u32, u32) = (4, 18);
+const ENFORCES_CONDITIONS_SINCE: (u32, u32) = (4, 18);
 /// Before this version a gateway counts each name that a filer does not find as a failure of that filer.
-const ABSENCE_IS_NO_FAILURE: (u32, u32) = (4, 20);
+const NOT_FOUND_FIXED_IN: (u32, u32) = (4, 20);
 /// Before this version a gateway requests object locks only from its first filer, and waits for it without a timeout.
-const LOCKS_FAIL_OVER: (u32, u32) = (4, 44);
+const LOCK_FAILOVER_SINCE: (u32, u32) = (4, 44);
 
 /// The maximum usable clock spread. Beyond it, responses would wait too long for the slowest clock.
 const SPREAD_MAX: Duration = Duration::from_secs(3);
@@ -104,7 +104,7 @@ struct Successes {
 
 #[derive(Debug, Clone, Copy)]
 struct GatewayInfo {
-    offset: Offset,
+    offset: ClockOffset,
     version: Option<(u32, u32)>,
 }
 
@@ -118,9 +118,9 @@ impl GatewayInfo {
 #[derive(Debug)]
 pub(super) struct Gateways {
     all: Vec<Arc<Gateway>>,
-    turn: AtomicUsize,
-    pub(super) late: LateUploads,
-    pub(super) stragglers: Stragglers,
+    rotation: AtomicUsize,
+    pub(super) conditional_uploads: ConditionalUploads,
+    pub(super) abandoned_uploads: AbandonedUploads,
     pub(super) drain: Arc<Drain>,
     /// The filers behind the gateways.
     pub(super) filers: Arc<Filers>,
@@ -143,9 +143,9 @@ impl Gateways {
         });
         Arc::new(Self {
             all: all.collect(),
-            turn: AtomicUsize::new(0),
-            late: LateUploads::default(),
-            stragglers: Stragglers::default(),
+            rotation: AtomicUsize::new(0),
+            conditional_uploads: ConditionalUploads::default(),
+            abandoned_uploads: AbandonedUploads::default(),
             drain: Arc::default(),
             filers: Arc::new(filers),
             reads: Successes::default(),
@@ -156,7 +156,10 @@ impl Gateways {
     /// Starts polling the gateways, to learn their clocks and versions and to detect failures, and follows the drain
     /// notices.
     pub(super) fn watch(&self, tasks: &TaskTracker, stop: &CancellationToken) {
-        tasks.spawn(stop.clone().run_until_cancelled_owned(self.filers.clone().reach()));
+        tasks.spawn(
+            stop.clone()
+                .run_until_cancelled_owned(self.filers.clone().poll_until_reached()),
+        );
         for gateway in &self.all {
             let watching = gateway.clone().watch();
             tasks.spawn(stop.clone().run_until_cancelled_owned(watching));
@@ -171,12 +174,12 @@ impl Gateways {
 
     /// Records a successful request that started at `begun`.
     pub(super) fn succeeded(&self, writes: bool, begun: Moment) {
-        let (now, of_kind) = (Clock.now(), self.successes(writes));
-        of_kind.last.store(now.as_micros(), Ordering::Relaxed);
+        let (now, successes) = (Clock.now(), self.successes(writes));
+        successes.last.store(now.as_micros(), Ordering::Relaxed);
         let took = u64::try_from(now.since(begun).as_micros()).unwrap_or(u64::MAX);
-        let mean_latency = of_kind.mean_latency.load(Ordering::Relaxed);
+        let mean_latency = successes.mean_latency.load(Ordering::Relaxed);
         let mean_latency = (mean_latency - mean_latency / LATENCY_WINDOW).saturating_add(took / LATENCY_WINDOW);
-        of_kind.mean_latency.store(mean_latency, Ordering::Relaxed);
+        successes.mean_latency.store(mean_latency, Ordering::Relaxed);
     }
 
     /// The recent average latency of reads or writes.
@@ -186,10 +189,10 @@ impl Gateways {
 
     /// The delay before hedging to another gateway. It grows with the average latency, so that a slow store does not
     /// get every request twice.
-    pub(super) fn hedge_delay(&self, writes: bool, least: Duration) -> Duration {
+    pub(super) fn hedge_delay(&self, writes: bool, min_delay: Duration) -> Duration {
         self.mean_latency(writes)
             .saturating_mul(HEDGE_FACTOR)
-            .clamp(least, HEDGE_DELAY_MAX)
+            .clamp(min_delay, HEDGE_DELAY_MAX)
     }
 
     /// Whether any read or write has succeeded since `then`.
@@ -210,9 +213,9 @@ impl Gateways {
         avoided: Option<&Arc<Gateway>>,
     ) -> Option<&Arc<Gateway>> {
         let now = Clock.now().as_micros();
-        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
+        let rotation = self.rotation.fetch_add(1, Ordering::Relaxed);
         let count = self.all.len().max(1);
-        let all = (0..count).filter_map(|nth| self.all.get((turn.wrapping_add(nth)) % count));
+        let all = (0..count).filter_map(|nth| self.all.get((rotation.wrapping_add(nth)) % count));
         all.min_by_key(|gateway| {
             let times = tried.iter().filter(|other| Arc::ptr_eq(other, gateway)).count();
             let penalised = gateway.health(writes).penalised.load(Ordering::Relaxed) > now;
@@ -235,14 +238,14 @@ impl Gateways {
     }
 
     /// Whether reads have recently failed at all gateways.
-    pub(super) fn fail_to_read(&self) -> bool {
-        self.all.iter().all(|gateway| gateway.fails_to_read())
+    pub(super) fn are_all_failing_reads(&self) -> bool {
+        self.all.iter().all(|gateway| gateway.is_failing_reads())
     }
 
     /// Whether any paired gateway is old enough that lookups of new names can keep it from switching to a working
     /// filer.
     pub(super) fn may_avoid_filers(&self) -> bool {
-        let is_old = |gateway: &Gateway| gateway.known().is_some_and(|it| !it.is_at_least(ABSENCE_IS_NO_FAILURE));
+        let is_old = |gateway: &Gateway| gateway.known().is_some_and(|it| !it.is_at_least(NOT_FOUND_FIXED_IN));
         self.filers.was_reached() && self.all.iter().any(|it| it.first_filer.is_some() && is_old(it))
     }
 
@@ -258,11 +261,11 @@ impl Gateways {
 
     /// The combined clock offset, if all gateways enforce conditions and their clocks are close enough. A late write
     /// can then be made to fail. A gateway that has never responded is not counted, and ranks last for writes.
-    pub(super) fn clocks(&self) -> Option<Offset> {
+    pub(super) fn usable_clock_offset(&self) -> Option<ClockOffset> {
         let known = self.all.iter().filter_map(|gateway| gateway.known());
-        let offsets = known.map(|known| known.is_at_least(CONDITIONS_HOLD).then_some(known.offset));
-        let together = offsets.reduce(|one, other| Some(one?.or(other?))).flatten();
-        together.filter(|offset| offset.spread() <= SPREAD_MAX)
+        let offsets = known.map(|known| known.is_at_least(ENFORCES_CONDITIONS_SINCE).then_some(known.offset));
+        let combined = offsets.reduce(|one, other| Some(one?.union(other?))).flatten();
+        combined.filter(|offset| offset.spread() <= SPREAD_MAX)
     }
 }
 
@@ -282,14 +285,14 @@ impl Gateway {
 
     /// Sends a request and returns any response, updating the gateway's health and clock offset.
     pub(super) async fn send(&self, writes: bool, request: Request<Payload>) -> Result<Response<PooledBody>, Failure> {
-        let _counted = Counted::new(&self.in_flight);
+        let _counted = CounterGuard::new(&self.in_flight);
         let sent = Clock.unix();
         let response = self.connections.send(request).await;
         match &response {
             Ok(response) if response.status().is_server_error() => self.penalise(writes),
             Ok(response) => {
                 self.health(writes).succeed();
-                self.learn(response.headers(), sent);
+                self.update_clock_and_version(response.headers(), sent);
             }
             Err(_) => self.penalise(writes),
         }
@@ -309,7 +312,7 @@ impl Gateway {
 
     /// Whether the filer that it takes its locks from answers, as far as the router can tell.
     async fn can_lock(&self, filers: &Filers) -> bool {
-        let fails_over = self.known().is_some_and(|known| known.is_at_least(LOCKS_FAIL_OVER));
+        let fails_over = self.known().is_some_and(|known| known.is_at_least(LOCK_FAILOVER_SINCE));
         match &self.first_filer {
             Some(filer) if !fails_over && filers.was_reached() => responds(filer, HEALTH_PATH).await,
             _ => true,
@@ -323,7 +326,7 @@ impl Gateway {
     }
 
     /// Whether a read or poll has recently failed at this gateway.
-    fn fails_to_read(&self) -> bool {
+    fn is_failing_reads(&self) -> bool {
         self.reads.penalised.load(Ordering::Relaxed) > Clock.now().as_micros()
     }
 
@@ -336,12 +339,12 @@ impl Gateway {
         *self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn learn(&self, headers: &HeaderMap, sent: UnixMillis) {
+    fn update_clock_and_version(&self, headers: &HeaderMap, sent: UnixMillis) {
         let received = Clock.unix();
         // Accept a rough first estimate, because a gateway without one ranks last for writes.
         let took_max = self.known().map_or(POLL_TIMEOUT, |_| CLOCK_SAMPLE_LATENCY_MAX);
         if Duration::from_millis(received.0.saturating_sub(sent.0)) <= took_max
-            && let Some(offset) = Offset::of(headers, sent, received)
+            && let Some(offset) = ClockOffset::of(headers, sent, received)
         {
             let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
             let before = known.and_then(|known| known.version);
@@ -356,11 +359,11 @@ impl Gateway {
         loop {
             let sent = Clock.unix();
             let path = match self.known() {
-                Some(known) if known.is_at_least(CONDITIONS_HOLD) => POLL_PATH,
+                Some(known) if known.is_at_least(ENFORCES_CONDITIONS_SINCE) => POLL_PATH,
                 _ => VERSION_PATH,
             };
             match timeout(POLL_TIMEOUT, poll(&self.connections, path)).await {
-                Ok(Ok(response)) => self.learn(response.headers(), sent),
+                Ok(Ok(response)) => self.update_clock_and_version(response.headers(), sent),
                 _ => {
                     self.penalise(false);
                     self.penalise(true);
@@ -388,16 +391,16 @@ fn version(headers: &HeaderMap) -> Option<(u32, u32)> {
 }
 
 /// Increments a counter until it is dropped.
-struct Counted<'a>(&'a AtomicUsize);
+struct CounterGuard<'a>(&'a AtomicUsize);
 
-impl<'a> Counted<'a> {
+impl<'a> CounterGuard<'a> {
     fn new(count: &'a AtomicUsize) -> Self {
         count.fetch_add(1, Ordering::Relaxed);
         Self(count)
     }
 }
 
-impl Drop for Counted<'_> {
+impl Drop for CounterGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }

@@ -101,16 +101,19 @@ impl S3 {
     /// The error to return instead of forwarding the request, if it could destroy data.
     pub(super) async fn refusal(&self, request_info: &RequestInfo, body: Option<&[u8]>) -> Option<Response<Payload>> {
         if !self.gateways.are_at_least(directory::PREFIX_OBJECTS)
-            && self.parents.is_below_object(&self.gateways.filers, request_info).await
+            && self
+                .known_directories
+                .is_below_object(&self.gateways.filers, request_info)
+                .await
         {
             return Some(error(
                 StatusCode::CONFLICT,
                 "ExistingObjectIsFile",
-                directory::BELOW_OBJECT,
+                directory::BELOW_OBJECT_MESSAGE,
             ));
         }
-        if let Some(objection) = crate::keys::objection(request_info, body) {
-            return Some(error(StatusCode::NOT_IMPLEMENTED, "NotImplemented", objection));
+        if let Some(reason) = crate::keys::refusal_reason(request_info, body) {
+            return Some(error(StatusCode::NOT_IMPLEMENTED, "NotImplemented", reason));
         }
         let hazard = Hazard::of(request_info).filter(|it| !self.gateways.are_at_least(it.fixed_in()))?;
         let lookup = async {

@@ -5,13 +5,13 @@ use percent_encoding::percent_decode_str;
 
 use crate::request::{COPY_SOURCE, Kind, RequestInfo};
 
-const ALIAS: &str = "request refused: SeaweedFS normalises a key with a leading or double slash, a backslash, or a segment . or .., \
+const ALIAS_MESSAGE: &str = "request refused: SeaweedFS normalises a key with a leading or double slash, a backslash, or a segment . or .., \
     and would change another object. Use the key that a listing shows (see s3.allow_unsafe_requests)";
-const CONTENT: &str = "request refused: SeaweedFS loses the content of a key that ends in a slash. Use another key, or send an \
+const DIRECTORY_CONTENT_MESSAGE: &str = "request refused: SeaweedFS loses the content of a key that ends in a slash. Use another key, or send an \
     empty directory marker";
 
 /// Why the request must not be forwarded. `body` is known only if it is small.
-pub(super) fn objection(request_info: &RequestInfo, body: Option<&[u8]>) -> Option<&'static str> {
+pub(super) fn refusal_reason(request_info: &RequestInfo, body: Option<&[u8]>) -> Option<&'static str> {
     if matches!(request_info.kind, Kind::Read | Kind::HeadBucket) {
         return None;
     }
@@ -19,12 +19,12 @@ pub(super) fn objection(request_info: &RequestInfo, body: Option<&[u8]>) -> Opti
     if key.is_empty() {
         let list = String::from_utf8_lossy(body.filter(|_| request_info.deletes())?);
         let mut keys = list.split("<Key>").skip(1).filter_map(|rest| rest.split_once("</Key>"));
-        return keys.any(|(key, _)| is_alias(key)).then_some(ALIAS);
+        return keys.any(|(key, _)| is_alias(key)).then_some(ALIAS_MESSAGE);
     }
     if is_alias(&key) {
-        return Some(ALIAS);
+        return Some(ALIAS_MESSAGE);
     }
-    (key.ends_with('/') && has_content(request_info)).then_some(CONTENT)
+    (key.ends_with('/') && has_content(request_info)).then_some(DIRECTORY_CONTENT_MESSAGE)
 }
 
 fn is_alias(key: &str) -> bool {

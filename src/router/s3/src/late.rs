@@ -16,7 +16,7 @@ const EXPIRY_SECONDS: u64 = 10;
 
 /// One router's conditional uploads: the second in which each was sent, by object path and upload number.
 #[derive(Debug, Default)]
-pub(super) struct LateUploads(Mutex<Uploads>);
+pub(super) struct ConditionalUploads(Mutex<Uploads>);
 
 #[derive(Debug, Default)]
 struct Uploads {
@@ -48,19 +48,19 @@ impl Condition {
 /// The open attempts of one request. Those that have not ended when this is dropped stay tracked.
 #[derive(Debug)]
 pub(super) struct OpenAttempts<'a> {
-    late: &'a LateUploads,
+    tracked: &'a ConditionalUploads,
     path: &'a str,
     /// By attempt: the upload's number and its condition.
     attempts: BTreeMap<usize, Option<(u64, Condition)>>,
 }
 
-impl LateUploads {
+impl ConditionalUploads {
     fn uploads(&self) -> MutexGuard<'_, Uploads> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The second that must pass before this object is written; `None` if no upload of it is tracked.
-    pub(super) fn of(&self, path: &str) -> Option<u64> {
+    pub(super) fn latest_sent_second(&self, path: &str) -> Option<u64> {
         let uploads = self.uploads();
         let own = uploads.all.range((path.to_owned(), 0)..=(path.to_owned(), u64::MAX));
         own.map(|(_, second)| *second).max()
@@ -68,7 +68,7 @@ impl LateUploads {
 
     /// Queues behind earlier waiting writes of this object. Returns `None` if there is nothing to wait for.
     pub(super) async fn queue_up(&self, path: &str) -> Option<OwnedMutexGuard<()>> {
-        let is_in_flight = self.of(path).is_some();
+        let is_in_flight = self.latest_sent_second(path).is_some();
         let queue = {
             let queues = &mut self.uploads().queues;
             let known = queues.get(path).and_then(Weak::upgrade);
@@ -83,9 +83,9 @@ impl LateUploads {
     }
 
     /// Records an upload, and returns whether it is the first of its object in this second.
-    pub(super) fn is_first(&self, path: &str, second: u64) -> bool {
-        let (present, paths) = &mut self.uploads().recent;
-        if std::mem::replace(present, second) != second {
+    pub(super) fn record_first_in_second(&self, path: &str, second: u64) -> bool {
+        let (current_second, paths) = &mut self.uploads().recent;
+        if std::mem::replace(current_second, second) != second {
             paths.clear();
         }
         paths.len() < MAX && paths.insert(path.to_owned())
@@ -93,13 +93,13 @@ impl LateUploads {
 
     /// Forgets the uploads sent before `second`. Their seconds must have passed at every gateway.
     pub(super) fn forget_before(&self, second: u64) {
-        self.uploads().all.retain(|_, late| *late >= second);
+        self.uploads().all.retain(|_, tracked| *tracked >= second);
     }
 
     fn add(&self, path: &str, second: u64) -> u64 {
         let mut uploads = self.uploads();
         if uploads.all.len() >= MAX {
-            uploads.all.retain(|_, late| *late + EXPIRY_SECONDS > second);
+            uploads.all.retain(|_, tracked| *tracked + EXPIRY_SECONDS > second);
         }
         uploads.next += 1;
         let number = uploads.next;
@@ -113,23 +113,23 @@ impl LateUploads {
 }
 
 impl<'a> OpenAttempts<'a> {
-    pub(super) const fn new(late: &'a LateUploads, path: &'a str) -> Self {
+    pub(super) const fn new(tracked: &'a ConditionalUploads, path: &'a str) -> Self {
         Self {
-            late,
+            tracked,
             path,
             attempts: BTreeMap::new(),
         }
     }
 
     pub(super) fn add(&mut self, attempt: usize, condition: Option<Condition>) {
-        let upload = condition.map(|condition| (self.late.add(self.path, condition.sent), condition));
+        let upload = condition.map(|condition| (self.tracked.add(self.path, condition.sent), condition));
         self.attempts.insert(attempt, upload);
     }
 
     /// The attempt has ended. Returns its condition.
     pub(super) fn end(&mut self, attempt: usize) -> Option<Condition> {
         let (number, condition) = self.attempts.remove(&attempt).flatten()?;
-        self.late.remove(self.path, number);
+        self.tracked.remove(self.path, number);
         Some(condition)
     }
 
@@ -157,45 +157,50 @@ mod tests {
     /// The client that had just been answered was first again, and another one waited for seconds.
     #[tokio::test]
     async fn a_write_does_not_overtake_one_that_waits() {
-        let late = LateUploads::default();
-        let mut open = OpenAttempts::new(&late, "/b/k");
-        assert!(late.queue_up("/b/k").await.is_none());
+        let tracked = ConditionalUploads::default();
+        let mut open = OpenAttempts::new(&tracked, "/b/k");
+        assert!(tracked.queue_up("/b/k").await.is_none());
         open.add(0, Some(sent(5)));
-        let waiting = late.queue_up("/b/k").await;
+        let waiting = tracked.queue_up("/b/k").await;
         open.end(0);
-        assert!(late.queue_up("/b/k").now_or_never().is_none());
+        assert!(tracked.queue_up("/b/k").now_or_never().is_none());
         drop(waiting);
-        assert!(late.queue_up("/b/k").await.is_none());
+        assert!(tracked.queue_up("/b/k").await.is_none());
     }
 
     #[test]
     fn an_object_is_recent_until_the_next_second() {
-        let late = LateUploads::default();
-        let firsts = [("/b/k", 5), ("/b/l", 5), ("/b/k", 5), ("/b/k", 6)].map(|(path, at)| late.is_first(path, at));
+        let tracked = ConditionalUploads::default();
+        let firsts = [("/b/k", 5), ("/b/l", 5), ("/b/k", 5), ("/b/k", 6)]
+            .map(|(path, at)| tracked.record_first_in_second(path, at));
         assert_eq!(firsts, [true, true, false, true]);
     }
 
     #[test]
     fn only_what_has_not_ended_is_remembered() {
-        let late = LateUploads::default();
-        let mut open = OpenAttempts::new(&late, "/b/k");
+        let tracked = ConditionalUploads::default();
+        let mut open = OpenAttempts::new(&tracked, "/b/k");
         open.add(0, Some(sent(5)));
         open.add(1, Some(sent(7)));
         assert_eq!(
-            (late.of("/b/k"), late.of("/b/kk"), late.of("/b")),
+            (
+                tracked.latest_sent_second("/b/k"),
+                tracked.latest_sent_second("/b/kk"),
+                tracked.latest_sent_second("/b")
+            ),
             (Some(7), None, None)
         );
         assert_eq!(open.end(1), Some(sent(7)));
         assert_eq!(open.latest(), Some(5));
         drop(open);
-        assert_eq!(late.of("/b/k"), Some(5));
-        let mut answered = OpenAttempts::new(&late, "/b/other");
+        assert_eq!(tracked.latest_sent_second("/b/k"), Some(5));
+        let mut answered = OpenAttempts::new(&tracked, "/b/other");
         answered.add(0, Some(sent(9)));
         answered.add(1, None);
         assert!(!answered.all_have_conditions());
         assert_eq!((answered.end(0), answered.end(1)), (Some(sent(9)), None));
-        assert_eq!(late.of("/b/other"), None);
-        late.forget_before(6);
-        assert_eq!(late.of("/b/k"), None);
+        assert_eq!(tracked.latest_sent_second("/b/other"), None);
+        tracked.forget_before(6);
+        assert_eq!(tracked.latest_sent_second("/b/k"), None);
     }
 }

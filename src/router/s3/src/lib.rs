@@ -9,7 +9,7 @@
 //!
 //! With `s3.cache`, some buckets' objects are also cached locally ([`cache`]).
 //!
-//! Start with [`race`], which has the retry rules and explains why an abandoned upload that is executed late does no harm.
+//! Start with [`hedged_request`], which has the retry rules and explains why an abandoned upload that is executed late does no harm.
 //! The router holds no keys: signatures stay valid because nothing that they cover is changed.
 
 mod absence;
@@ -73,10 +73,10 @@ use error_response::{bad_digest, error, truncated};
 use gateways::Gateways;
 use metrics::S3Metrics;
 use payload::{Payload, empty};
-use race::{Outcome, Race};
-use reading::{DownloadContext, ResumableDownload, into_client_parts, once};
+use race::{HedgedRequest, Outcome};
+use reading::{DownloadContext, ResumableDownload, into_client_parts, non_resumable_body};
 use request::{Kind, RequestInfo};
-use sink::{Sink, SinkContext};
+use sink::{DownloadSink, SinkContext};
 use upload::{BadBody, Spool, Upload};
 
 /// Timeout for reading a client's request headers.
@@ -88,7 +88,7 @@ const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub struct S3 {
     gateways: Arc<Gateways>,
-    parents: directory::Parents,
+    known_directories: directory::KnownDirectories,
     completions: completion::CompletionLocks,
     spool: Arc<Spool>,
     cache: Option<Arc<Cache>>,
@@ -142,7 +142,7 @@ impl S3 {
                 mismatches: metrics.mismatches.clone(),
             },
             gateways,
-            parents: directory::Parents::default(),
+            known_directories: directory::KnownDirectories::default(),
             completions: completion::CompletionLocks::default(),
             spool: Arc::new(Spool {
                 dir: side.spool_dir.clone().unwrap_or_else(env::temp_dir),
@@ -151,7 +151,7 @@ impl S3 {
                 used: AtomicU64::new(0),
                 files: AtomicU64::new(0),
                 tasks: tasks.clone(),
-                missed: metrics.unspooled.clone(),
+                unspooled: metrics.unspooled.clone(),
             }),
             cache,
             metrics,
@@ -212,7 +212,7 @@ impl S3 {
         let request_info = Arc::new(RequestInfo::new(head));
         let closes = request_info.expects_continue_without_body();
         let mut response = match completion::Completion::of(&request_info) {
-            Some(completion) => Box::pin(self.complete_in_turn(completion, &request_info, body)).await,
+            Some(completion) => Box::pin(self.complete_exclusively(completion, &request_info, body)).await,
             None => self.clone().execute(request_info.clone(), body).await,
         };
         let (status, headers) = (response.status(), response.headers());
@@ -236,13 +236,13 @@ impl S3 {
 
     /// A client that times out closes its connection and retries, while the gateway continues. So the first attempt is followed to
     /// its end in a task of its own, and the retry waits for it.
-    async fn complete_in_turn(
+    async fn complete_exclusively(
         self: &Arc<Self>,
         completion: completion::Completion,
         request_info: &Arc<RequestInfo>,
         body: Incoming,
     ) -> Response<Payload> {
-        let Ok(turn) = tokio::time::timeout(self.wait, self.completions.of(completion).lock_owned()).await else {
+        let Ok(lock) = tokio::time::timeout(self.wait, self.completions.of(completion).lock_owned()).await else {
             return self.unavailable(request_info);
         };
         let request = self
@@ -250,7 +250,7 @@ impl S3 {
             .clone()
             .run_until_cancelled_owned(self.clone().execute(request_info.clone(), body));
         let task = self.tasks.spawn(async move {
-            let _turn = turn;
+            let _turn = lock;
             Box::pin(request).await
         });
         task.await
@@ -260,12 +260,12 @@ impl S3 {
     }
 
     async fn execute(self: Arc<Self>, request_info: Arc<RequestInfo>, body: Incoming) -> Response<Payload> {
-        if let Some(ticket) = self.cache.as_ref().and_then(|cache| cache.ticket(&request_info)) {
-            return Box::pin(self.read_cached(ticket, &request_info)).await;
+        if let Some(pending_read) = self.cache.as_ref().and_then(|cache| cache.pending_read(&request_info)) {
+            return Box::pin(self.read_cached(pending_read, &request_info)).await;
         }
-        if request_info.is_lossy_list() {
-            let listed = Box::pin(self.race(&request_info, None, &[], self.wait).list()).await;
-            return listed.unwrap_or_else(|ended| self.respond(&request_info, ended));
+        if request_info.is_possibly_incomplete_listing() {
+            let listed = Box::pin(self.hedged_request(&request_info, None, &[], self.wait).list()).await;
+            return listed.unwrap_or_else(|outcome| self.respond(&request_info, outcome));
         }
         let is_form = self.refuse_sse && sse::is_form(&request_info);
         let Ok(body) = peek::Peeked::read(body, if is_form { sse::FORM_FIELDS_BYTES } else { 0 }).await else {
@@ -274,7 +274,7 @@ impl S3 {
         let is_refused = self.refuse_sse && (sse::is_requested(&request_info) || sse::is_in_form(&body.start));
         let upload = match request_info.kind {
             Kind::Read | Kind::HeadBucket => None,
-            Kind::Put | Kind::Copy | Kind::Part | Kind::Change => {
+            Kind::Put | Kind::Copy | Kind::Part | Kind::OtherWrite => {
                 match Upload::receive(
                     body,
                     request_info.length(),
@@ -296,32 +296,32 @@ impl S3 {
             && let Some(refusal) = self
                 .refusal(
                     &request_info,
-                    upload.as_ref().and_then(Upload::small).map(AsRef::as_ref),
+                    upload.as_ref().and_then(Upload::in_memory).map(AsRef::as_ref),
                 )
                 .await
         {
             return refusal;
         }
-        let ended = self
-            .race(&request_info, upload.as_ref(), &[], self.wait)
-            .run_confirming()
+        let outcome = self
+            .hedged_request(&request_info, upload.as_ref(), &[], self.wait)
+            .run_and_recheck_not_found()
             .await;
         if upload.as_ref().is_some_and(Upload::is_corrupt) {
             return bad_digest();
         }
-        if let Outcome::Response(response) = &ended {
-            if request_info.kind == Kind::Change && response.status().is_success() {
+        if let Outcome::Response(response) = &outcome {
+            if request_info.kind == Kind::OtherWrite && response.status().is_success() {
                 Box::pin(settings::propagate(&self.gateways, &request_info, upload.as_ref())).await;
             }
             if let (Some(cache), Some(upload)) = (&self.cache, &upload) {
-                cache.invalidate(&request_info, upload.small(), response.status());
+                cache.invalidate(&request_info, upload.in_memory(), response.status());
             }
         }
-        self.respond(&request_info, ended)
+        self.respond(&request_info, outcome)
     }
 
-    fn respond(&self, request_info: &Arc<RequestInfo>, ended: Outcome) -> Response<Payload> {
-        let response = match ended {
+    fn respond(&self, request_info: &Arc<RequestInfo>, outcome: Outcome) -> Response<Payload> {
+        let response = match outcome {
             Outcome::Response(response) => response,
             Outcome::Unavailable(last) => return self.failed(request_info, last),
             Outcome::NotRetryable => {
@@ -333,8 +333,14 @@ impl S3 {
                 let text = "a gateway or filer was lost before it answered: whether the condition held, and the object was written, is unknown";
                 return error(StatusCode::INTERNAL_SERVER_ERROR, "InternalError", text);
             }
-            Outcome::Directory => return error(StatusCode::CONFLICT, "ExistingObjectIsDirectory", directory::MESSAGE),
-            Outcome::Hidden => {
+            Outcome::Directory => {
+                return error(
+                    StatusCode::CONFLICT,
+                    "ExistingObjectIsDirectory",
+                    directory::KEY_IS_DIRECTORY_MESSAGE,
+                );
+            }
+            Outcome::VersionsHidden => {
                 self.metrics.failed.increment(1);
                 let text = "a failed upload hides this object's versions: read the newest of `?versions` by its id, and write it again";
                 tracing::warn!(path = request_info.head.uri.path(), "{text}");
@@ -342,19 +348,19 @@ impl S3 {
             }
         };
         let (head, body) = into_client_parts(response);
-        let sink = Sink::new(&self.sinks, request_info, &head, None);
+        let sink = DownloadSink::new(&self.sinks, request_info, &head, None);
         let body = ResumableDownload::of(&self.downloads, request_info, &head, body.boxed_unsync(), sink, None);
         Response::from_parts(head, body)
     }
 
-    fn race<'a>(
+    fn hedged_request<'a>(
         &'a self,
         request_info: &'a RequestInfo,
         upload: Option<&'a Upload>,
         extra_headers: &'a [(HeaderName, HeaderValue)],
         wait: Duration,
-    ) -> Race<'a> {
-        Race {
+    ) -> HedgedRequest<'a> {
+        HedgedRequest {
             gateways: &self.gateways,
             metrics: &self.metrics,
             request_info,
@@ -376,7 +382,7 @@ impl S3 {
         match last {
             Some(response) => {
                 let (head, body) = into_client_parts(response);
-                Response::from_parts(head, once(body.boxed_unsync(), None, self.wait))
+                Response::from_parts(head, non_resumable_body(body.boxed_unsync(), None, self.wait))
             }
             None => self.unavailable(request_info),
         }

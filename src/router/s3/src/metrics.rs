@@ -9,7 +9,7 @@ pub struct S3Metrics {
     /// Requests.
     pub(crate) requests: Counter,
     /// Attempts that were retried or hedged.
-    pub(crate) repeated: Counter,
+    pub(crate) retried: Counter,
     /// Downloads that were resumed at another gateway.
     pub(crate) resumed: Counter,
     /// Requests that no gateway completed in time.
@@ -34,7 +34,7 @@ impl S3Metrics {
         Self {
             clients: gauge!("quorate_router_s3_clients"),
             requests: counter!("quorate_router_s3_requests_total"),
-            repeated: counter!("quorate_router_s3_repeated_total"),
+            retried: counter!("quorate_router_s3_repeated_total"),
             resumed: counter!("quorate_router_s3_resumed_total"),
             failed: counter!("quorate_router_s3_failed_total"),
             cached: counter!("quorate_router_s3_cached_total"),

@@ -13,8 +13,8 @@ use hyper::body::Frame;
 use tokio_util::task::TaskTracker;
 
 /// The number of concurrent reads from a file, and the size of each in bytes.
-const PIECES_MAX: usize = 2;
-const PIECE: usize = 256 * 1024;
+const CHUNKS_MAX: usize = 2;
+const CHUNK_BYTES: usize = 256 * 1024;
 
 /// A request or response body.
 pub(super) type Payload = UnsyncBoxBody<Bytes, io::Error>;
@@ -33,10 +33,10 @@ pub(super) fn full(bytes: Bytes) -> Payload {
 /// is an error.
 pub(super) fn of_file(file: Arc<File>, first: u64, length: u64, tasks: &TaskTracker) -> Payload {
     let (tasks, end) = (tasks.clone(), first + length);
-    let reads = stream::iter((first..end).step_by(PIECE)).map(move |at| {
+    let reads = stream::iter((first..end).step_by(CHUNK_BYTES)).map(move |at| {
         let file = file.clone();
-        let mut piece = BytesMut::zeroed(usize::try_from(end - at).unwrap_or(PIECE).min(PIECE));
-        tasks.spawn_blocking(move || file.read_exact_at(&mut piece, at).map(|()| Frame::data(piece.freeze())))
+        let mut chunk = BytesMut::zeroed(usize::try_from(end - at).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES));
+        tasks.spawn_blocking(move || file.read_exact_at(&mut chunk, at).map(|()| Frame::data(chunk.freeze())))
     });
-    StreamBody::new(reads.buffered(PIECES_MAX).map(|read| read?)).boxed_unsync()
+    StreamBody::new(reads.buffered(CHUNKS_MAX).map(|read| read?)).boxed_unsync()
 }

@@ -63,14 +63,14 @@ pub(super) enum Outcome {
     /// The write may have been executed, and the client's condition prevents finding out.
     Unknown,
     /// Gateways report the object as missing although it has versions: an upload that failed halfway hides them.
-    Hidden,
+    VersionsHidden,
     /// The key is a [directory], so no retry can succeed.
     Directory,
 }
 
 /// A request, and everything needed to send it.
 #[derive(Clone, Copy)]
-pub(super) struct Race<'a> {
+pub(super) struct HedgedRequest<'a> {
     pub(super) gateways: &'a Gateways,
     pub(super) metrics: &'a S3Metrics,
     pub(super) request_info: &'a RequestInfo,
@@ -98,19 +98,19 @@ struct History<'a> {
     /// The failures that were error responses. An unreachable gateway is no evidence about the request itself.
     errors: u32,
     /// When other reads were first seen to succeed. `isolated_failures` counts the failed attempts that began after that.
-    others_since: Option<Moment>,
+    others_succeeding_since: Option<Moment>,
     isolated_failures: u32,
     /// Attempts that failed the router's own condition because the object had changed.
-    changed: u32,
+    condition_failures: u32,
     /// The next condition is [backdated](Condition::backdated).
     backdates: bool,
     rejected: u32,
     /// An attempt was sent but got no response, so it may have been executed.
-    unclear: bool,
-    last: Option<Response<PooledBody>>,
+    may_have_executed: bool,
+    last_error_response: Option<Response<PooledBody>>,
 }
 
-impl Race<'_> {
+impl HedgedRequest<'_> {
     /// Runs the request to its outcome. `avoided` is tried first only if the other gateways have recently failed.
     pub(super) async fn run(self, avoided: Option<&Arc<Gateway>>) -> Outcome {
         self.wait_for_earlier_writes().await;
@@ -118,12 +118,12 @@ impl Race<'_> {
         let mut repeatable = true;
         let mut running = FuturesUnordered::new();
         running.extend(self.attempt(&mut history, 0));
-        let mut over = std::pin::pin!(self.time_limit());
+        let mut timed_out = std::pin::pin!(self.time_limit());
         loop {
             let pause = self.pause(&history, running.len()).filter(|_| repeatable);
             tokio::select! {
                 Some(attempt) = running.next() => {
-                    if let Some(end) = self.judge(attempt, &mut history) {
+                    if let Some(end) = self.evaluate_attempt(attempt, &mut history) {
                         self.wait_for_abandoned(&history, running).await;
                         return end;
                     }
@@ -132,7 +132,7 @@ impl Race<'_> {
                         && self.request_info.needs_no_volume()
                         && self.gateways.filers.store_works().await
                     {
-                        return Outcome::Unavailable(history.last);
+                        return Outcome::Unavailable(history.last_error_response);
                     }
                     // During an outage every write fails, and the lookup must not delay its retry.
                     if history.errors >= ISOLATED_FAILURES_MAX
@@ -145,7 +145,7 @@ impl Race<'_> {
                             return Outcome::Directory;
                         }
                     }
-                    Box::pin(self.review_condition(&mut history)).await;
+                    Box::pin(self.drop_condition_if_at_fault(&mut history)).await;
                 }
                 retry_due = self.retry_due(pause) => {
                     repeatable = retry_due;
@@ -154,22 +154,24 @@ impl Race<'_> {
                         running.extend(self.attempt(&mut history, running.len()));
                     }
                 }
-                () = &mut over => {
+                () = &mut timed_out => {
                     if !running.is_empty() && Box::pin(self.is_copying(&history)).await {
-                        over.set(self.time_limit());
+                        timed_out.set(self.time_limit());
                         continue;
                     }
                     // Nothing is acknowledged, so this response need not wait for the running attempts. The object's
                     // next write does.
-                    self.track_stragglers(&history, running);
+                    self.track_abandoned_attempts(&history, running);
                     self.wait_for_conditions(&history).await;
-                    return Outcome::Unavailable(history.last);
+                    return Outcome::Unavailable(history.last_error_response);
                 }
             }
             if running.is_empty() && !repeatable {
                 return history
-                    .last
-                    .map_or(Outcome::NotRetryable, |last| Outcome::Unavailable(Some(last)));
+                    .last_error_response
+                    .map_or(Outcome::NotRetryable, |last_error_response| {
+                        Outcome::Unavailable(Some(last_error_response))
+                    });
             }
         }
     }
@@ -179,16 +181,16 @@ impl Race<'_> {
             begun: Clock.now(),
             tried: Vec::new(),
             avoided: avoided.cloned(),
-            open: OpenAttempts::new(&self.gateways.late, self.request_info.head.uri.path()),
+            open: OpenAttempts::new(&self.gateways.conditional_uploads, self.request_info.head.uri.path()),
             failures: 0,
             errors: 0,
-            others_since: None,
+            others_succeeding_since: None,
             isolated_failures: 0,
-            changed: 0,
+            condition_failures: 0,
             backdates: self.may_backdate(),
             rejected: 0,
-            unclear: false,
-            last: None,
+            may_have_executed: false,
+            last_error_response: None,
         }
     }
 
@@ -218,9 +220,9 @@ impl Race<'_> {
         if running >= backoff::CONCURRENT_ATTEMPTS_MAX {
             return None;
         }
-        let upload = || backoff::before_upload(running, self.hedge_delay(WRITE_HEDGE_DELAY));
+        let upload = || backoff::upload_hedge_delay(running, self.hedge_delay(WRITE_HEDGE_DELAY));
         match self.request_info.kind {
-            Kind::Read | Kind::HeadBucket => Some(backoff::before_read(
+            Kind::Read | Kind::HeadBucket => Some(backoff::read_hedge_delay(
                 running,
                 self.hedge_delay(READ_HEDGE_DELAY),
                 self.wait,
@@ -229,12 +231,12 @@ impl Race<'_> {
             Kind::Put if !history.open.all_have_conditions() => None,
             Kind::Put if history.backdates && running == 1 => Some(self.hedge_delay(BACKDATED_HEDGE_DELAY)),
             Kind::Put | Kind::Part => Some(upload()),
-            Kind::Copy | Kind::Change => None,
+            Kind::Copy | Kind::OtherWrite => None,
         }
     }
 
-    fn hedge_delay(&self, least: Duration) -> Duration {
-        self.gateways.hedge_delay(self.upload.is_some(), least)
+    fn hedge_delay(&self, min_delay: Duration) -> Duration {
+        self.gateways.hedge_delay(self.upload.is_some(), min_delay)
     }
 
     /// Returns true when the next attempt is due, or false if the body cannot be sent again.
@@ -250,7 +252,7 @@ impl Race<'_> {
     }
 
     fn note_retry(&self, history: &History<'_>, failed: bool) {
-        self.metrics.repeated.increment(1);
+        self.metrics.retried.increment(1);
         if !failed && let Some(unanswered) = history.tried.last() {
             unanswered.penalise(self.upload.is_some());
         }
@@ -272,11 +274,12 @@ impl Race<'_> {
         history.open.add(nth, condition);
         let (writes, begun) = (self.upload.is_some(), Clock.now());
         let (completion, filers) = (Completion::of(self.request_info), self.gateways.filers.clone());
-        let cannot_hedge =
-            matches!(self.request_info.kind, Kind::Copy | Kind::Change) || history.changed >= order::CHANGED_MAX;
-        let was_sent = history.unclear || history.last.is_some();
+        let cannot_hedge = matches!(self.request_info.kind, Kind::Copy | Kind::OtherWrite)
+            || history.condition_failures >= order::CONDITION_FAILURES_MAX;
+        let was_sent = history.may_have_executed || history.last_error_response.is_some();
         let reads = matches!(self.request_info.kind, Kind::Read | Kind::HeadBucket);
-        let limit = backoff::read_limit(running, self.hedge_delay(READ_HEDGE_DELAY), self.wait).filter(|_| reads);
+        let limit =
+            backoff::read_abandon_after(running, self.hedge_delay(READ_HEDGE_DELAY), self.wait).filter(|_| reads);
         tracing::debug!(
             path = self.request_info.head.uri.path(),
             nth,
@@ -315,7 +318,7 @@ impl Race<'_> {
     }
 
     /// Evaluates an attempt's result. Returns the outcome if it ends the request.
-    fn judge(&self, attempt: Attempt, history: &mut History<'_>) -> Option<Outcome> {
+    fn evaluate_attempt(&self, attempt: Attempt, history: &mut History<'_>) -> Option<Outcome> {
         let mut response = match attempt.result {
             Ok(response) => response,
             Err(failure) => {
@@ -323,7 +326,7 @@ impl Race<'_> {
                     Failure::NotSent(_) => {
                         history.open.end(attempt.nth);
                     }
-                    Failure::NoResponse(_) => history.unclear = true,
+                    Failure::NoResponse(_) => history.may_have_executed = true,
                     Failure::Abandoned => return None,
                 }
                 history.failures += 1;
@@ -336,13 +339,16 @@ impl Race<'_> {
             if let Some(condition) = condition {
                 // Another write changed the object during the upload or just before it. Retry, which orders this upload
                 // after that write.
-                history.changed += u32::from(condition.backdated.is_none());
+                history.condition_failures += u32::from(condition.backdated.is_none());
                 history.backdates = false;
                 return None;
             }
             // The client's condition may have failed on our own earlier attempt: a gateway whose filer dies returns an
             // error even if it stored the object.
-            if (history.unclear || history.errors > 0) && self.request_info.has_condition() && self.upload.is_some() {
+            if (history.may_have_executed || history.errors > 0)
+                && self.request_info.has_condition()
+                && self.upload.is_some()
+            {
                 return Some(Outcome::Unknown);
             }
         }
@@ -351,14 +357,14 @@ impl Race<'_> {
         let rejected =
             status == StatusCode::BAD_REQUEST && self.request_info.stores_data() && history.rejected < REJECTED_MAX;
         history.rejected += u32::from(rejected);
-        let doubtful = rejected || (missing && history.tried.len() < self.gateways.count());
-        if !fails(status) && !doubtful {
+        let is_suspect_response = rejected || (missing && history.tried.len() < self.gateways.count());
+        if !is_gateway_failure(status) && !is_suspect_response {
             // A read records only its successful attempt. Otherwise a hung server would make the store look slow, and
             // later reads would get fewer attempts.
             let writes = self.upload.is_some();
             self.gateways
                 .succeeded(writes, if writes { history.begun } else { attempt.begun });
-            if (self.request_info.is_absent(status) || self.request_info.is_lossy_list())
+            if (self.request_info.is_absent(status) || self.request_info.is_possibly_incomplete_listing())
                 && let Some(gateway) = history.tried.get(attempt.nth)
             {
                 response.extensions_mut().insert(gateway.clone());
@@ -367,16 +373,16 @@ impl Race<'_> {
         }
         history.failures += 1;
         history.errors += 1;
-        history.last = Some(response);
+        history.last_error_response = Some(response);
         // At the end of an outage, other reads succeed while earlier attempts still fail. Only attempts begun after
         // that count.
-        match history.others_since {
+        match history.others_succeeding_since {
             Some(since) if attempt.begun >= since => history.isolated_failures += 1,
-            None if self.others_succeed(history.begun) => history.others_since = Some(Clock.now()),
+            None if self.others_succeed(history.begun) => history.others_succeeding_since = Some(Clock.now()),
             Some(_) | None => {}
         }
         if history.isolated_failures >= ISOLATED_FAILURES_MAX {
-            return Some(Outcome::Unavailable(history.last.take()));
+            return Some(Outcome::Unavailable(history.last_error_response.take()));
         }
         None
     }
@@ -389,7 +395,7 @@ impl Race<'_> {
 }
 
 /// Whether the gateway, not the request, is at fault.
-fn fails(status: StatusCode) -> bool {
+fn is_gateway_failure(status: StatusCode) -> bool {
     matches!(
         status,
         StatusCode::INTERNAL_SERVER_ERROR

@@ -20,16 +20,16 @@ use super::connections::PooledBody;
 use super::gateways::Gateways;
 use super::metrics::S3Metrics;
 use super::payload::Payload;
-use super::race::{Outcome, Race};
+use super::race::{HedgedRequest, Outcome};
 use super::request::RequestInfo;
-use super::sink::Sink;
+use super::sink::DownloadSink;
 
 /// The stall timeout. It grows with each further interruption, because the store may only be slow. A frozen volume
 /// server blocks its readers for half a minute.
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of consecutive interruptions. Progress resets the count, because each chunk of a large object can hit
 /// the hung server.
-const BREAKS_MAX: u32 = 24;
+const INTERRUPTIONS_MAX: u32 = 24;
 
 /// The router-wide state that a download needs to resume.
 #[derive(Debug)]
@@ -52,9 +52,9 @@ pub(super) struct ResumableDownload {
     sent: u64,
     /// The number of bytes to skip, because the client already has them.
     skip: u64,
-    breaks: u32,
+    interruptions: u32,
     /// Receives every piece, for verification and caching.
-    sink: Option<Sink>,
+    sink: Option<DownloadSink>,
     /// The same bytes from the cache. A gateway sends its headers even if no volume server is up.
     fallback: Option<Payload>,
 }
@@ -66,15 +66,15 @@ impl ResumableDownload {
         request_info: &Arc<RequestInfo>,
         head: &http::response::Parts,
         body: Payload,
-        sink: Option<Sink>,
+        sink: Option<DownloadSink>,
         fallback: Option<Payload>,
     ) -> Payload {
         let Some((first, last, etag)) =
             extent(&head.headers, head.status).filter(|_| request_info.head.method == Method::GET)
         else {
-            return once(body, sink, context.wait);
+            return non_resumable_body(body, sink, context.wait);
         };
-        let reading = Self {
+        let download = Self {
             context: context.clone(),
             request_info: request_info.clone(),
             body,
@@ -83,14 +83,14 @@ impl ResumableDownload {
             last,
             sent: 0,
             skip: 0,
-            breaks: 0,
+            interruptions: 0,
             sink,
             fallback,
         };
-        let frames = stream::unfold(Some(reading), async |reading| {
-            let mut reading = reading?;
-            match reading.next().await {
-                Some(Ok(piece)) => Some((Ok(Frame::data(piece)), Some(reading))),
+        let frames = stream::unfold(Some(download), async |download| {
+            let mut download = download?;
+            match download.next().await {
+                Some(Ok(chunk)) => Some((Ok(Frame::data(chunk)), Some(download))),
                 Some(Err(error)) => Some((Err(error), None)),
                 None => None,
             }
@@ -107,24 +107,24 @@ impl ResumableDownload {
                 .context
                 .gateways
                 .hedge_delay(false, STALL_TIMEOUT)
-                .max(STALL_TIMEOUT * (self.breaks + 1));
+                .max(STALL_TIMEOUT * (self.interruptions + 1));
             let broken = match timeout(stall_timeout, self.body.frame()).await {
                 Ok(Some(Ok(frame))) => {
-                    let Ok(mut piece) = frame.into_data() else { continue };
-                    let known = usize::try_from(self.skip).unwrap_or(usize::MAX).min(piece.len());
-                    drop(piece.split_to(known));
-                    self.skip -= known as u64;
-                    if piece.is_empty() {
+                    let Ok(mut chunk) = frame.into_data() else { continue };
+                    let already_sent = usize::try_from(self.skip).unwrap_or(usize::MAX).min(chunk.len());
+                    drop(chunk.split_to(already_sent));
+                    self.skip -= already_sent as u64;
+                    if chunk.is_empty() {
                         continue;
                     }
-                    self.sent += piece.len() as u64;
+                    self.sent += chunk.len() as u64;
                     // A client's range is requested from its start each time, so resetting the count could loop
                     // forever.
-                    if self.breaks > 0 && !self.request_info.head.headers.contains_key(RANGE) {
-                        self.breaks = 0;
+                    if self.interruptions > 0 && !self.request_info.head.headers.contains_key(RANGE) {
+                        self.interruptions = 0;
                     }
                     let is_last = self.first + self.sent > self.last;
-                    return Some(feed(&mut self.sink, &piece, is_last).await.map(|()| piece));
+                    return Some(feed(&mut self.sink, &chunk, is_last).await.map(|()| chunk));
                 }
                 Ok(Some(Err(error))) => error,
                 Ok(None) => io::ErrorKind::UnexpectedEof.into(),
@@ -137,9 +137,9 @@ impl ResumableDownload {
             }
             // A gateway returns 200 before it has reached a volume server. Without a pause, a restart of those would
             // use up all attempts at once.
-            sleep(after_failures(self.breaks)).await;
-            self.breaks += 1;
-            if self.breaks > BREAKS_MAX || !self.resume().await {
+            sleep(after_failures(self.interruptions)).await;
+            self.interruptions += 1;
+            if self.interruptions > INTERRUPTIONS_MAX || !self.resume().await {
                 return Some(Err(broken));
             }
         }
@@ -148,13 +148,13 @@ impl ResumableDownload {
     /// Requests the rest of the object. A client's own range may be signed, so it is repeated unchanged and the bytes
     /// already sent are skipped.
     async fn resume(&mut self) -> bool {
-        let whole = self.request_info.head.headers.contains_key(RANGE);
+        let has_client_range = self.request_info.head.headers.contains_key(RANGE);
         let mut extra_headers = vec![(IF_MATCH, self.etag.clone())];
-        if !whole {
+        if !has_client_range {
             let range = format!("bytes={}-{}", self.first + self.sent, self.last);
             extra_headers.extend(HeaderValue::from_str(&range).ok().map(|range| (RANGE, range)));
         }
-        let race = Race {
+        let hedged_request = HedgedRequest {
             gateways: &self.context.gateways,
             metrics: &self.context.metrics,
             request_info: &self.request_info,
@@ -162,11 +162,11 @@ impl ResumableDownload {
             extra_headers: &extra_headers,
             wait: self.context.wait,
         };
-        let Outcome::Response(response) = race.run_confirming().await else {
+        let Outcome::Response(response) = hedged_request.run_and_recheck_not_found().await else {
             return false;
         };
         let found = extent(response.headers(), response.status());
-        let (wanted, skip) = if whole {
+        let (wanted, skip) = if has_client_range {
             (self.first, self.sent)
         } else {
             (self.first + self.sent, 0)
@@ -182,24 +182,24 @@ impl ResumableDownload {
 }
 
 /// Wraps a body that cannot be resumed. It fails if it stalls for `wait`.
-pub(super) fn once(body: Payload, sink: Option<Sink>, wait: Duration) -> Payload {
+pub(super) fn non_resumable_body(body: Payload, sink: Option<DownloadSink>, wait: Duration) -> Payload {
     if body.is_end_stream() {
         return body;
     }
     let frames = stream::try_unfold((body, sink), move |(mut body, mut sink)| async move {
         let frame = timeout(wait, body.frame()).await?.transpose()?;
-        let piece = frame.as_ref().and_then(Frame::data_ref).cloned().unwrap_or_default();
+        let chunk = frame.as_ref().and_then(Frame::data_ref).cloned().unwrap_or_default();
         let is_last = frame.is_none() || body.is_end_stream();
-        feed(&mut sink, &piece, is_last).await?;
+        feed(&mut sink, &chunk, is_last).await?;
         io::Result::Ok(frame.map(|frame| (frame, (body, sink))))
     });
     StreamBody::new(frames).boxed_unsync()
 }
 
 /// Passes a piece to the sink before the client gets it. A body is not polled again once its length is reached.
-async fn feed(sink: &mut Option<Sink>, piece: &Bytes, is_last: bool) -> io::Result<()> {
+async fn feed(sink: &mut Option<DownloadSink>, chunk: &Bytes, is_last: bool) -> io::Result<()> {
     if let Some(sink) = sink {
-        sink.write(piece.clone()).await?;
+        sink.write(chunk.clone()).await?;
     }
     match sink.take_if(|_| is_last) {
         Some(sink) => sink.finish().await,

@@ -44,7 +44,7 @@ pub(super) enum Kind {
     /// Uploads one part of a multipart upload.
     Part,
     /// Any other change. It is idempotent, except as described in [`super::completion`].
-    Change,
+    OtherWrite,
 }
 
 /// A request that may be sent several times.
@@ -131,7 +131,7 @@ impl RequestInfo {
     }
 
     /// Whether it lists versions, uploads or parts. Gateways silently omit entries of these that they cannot read.
-    pub(super) fn is_lossy_list(&self) -> bool {
+    pub(super) fn is_possibly_incomplete_listing(&self) -> bool {
         let query = self.head.uri.query().filter(|_| self.head.method == Method::GET);
         parameters(query).any(|name| matches!(name, "versions" | "uploads" | "uploadId"))
     }
@@ -252,9 +252,9 @@ fn kind(head: &Parts) -> Kind {
         Method::PUT if !key.is_empty() => match (put(head.uri.query()), head.headers.contains_key(COPY_SOURCE)) {
             (kind, false) => kind,
             (Kind::Put, true) => Kind::Copy,
-            (_, true) => Kind::Change,
+            (_, true) => Kind::OtherWrite,
         },
-        _ => Kind::Change,
+        _ => Kind::OtherWrite,
     }
 }
 
@@ -263,7 +263,7 @@ fn put(query: Option<&str>) -> Kind {
     if names.contains(&"uploadId") {
         Kind::Part
     } else if names.contains(&RENAME) || names.iter().any(|name| SUBRESOURCES.contains(name)) {
-        Kind::Change
+        Kind::OtherWrite
     } else {
         Kind::Put
     }
@@ -280,7 +280,7 @@ mod tests {
 
     #[test]
     fn a_rename_is_never_sent_twice_at_a_time() {
-        assert_eq!(request_info("PUT", "/b/new?renameObject").kind, Kind::Change);
+        assert_eq!(request_info("PUT", "/b/new?renameObject").kind, Kind::OtherWrite);
     }
 
     #[test]
@@ -305,9 +305,9 @@ mod tests {
             ("PUT", "/b/k", Kind::Put),
             ("PUT", "/b/k/l?x-id=PutObject", Kind::Put),
             ("PUT", "/b/k?partNumber=1&uploadId=2", Kind::Part),
-            ("PUT", "/b/k?tagging", Kind::Change),
-            ("PUT", "/b", Kind::Change),
-            ("DELETE", "/b/k", Kind::Change),
+            ("PUT", "/b/k?tagging", Kind::OtherWrite),
+            ("PUT", "/b", Kind::OtherWrite),
+            ("DELETE", "/b/k", Kind::OtherWrite),
             ("GET", "/b/k", Kind::Read),
             ("HEAD", "/b/k", Kind::Read),
             ("HEAD", "/b", Kind::HeadBucket),
@@ -344,7 +344,11 @@ mod tests {
             ("GET", "/b?list-type=2&prefix=versions", false),
             ("GET", "/b/k?versionId=1", false),
         ] {
-            assert_eq!(request_info(method, path).is_lossy_list(), expected, "{path}");
+            assert_eq!(
+                request_info(method, path).is_possibly_incomplete_listing(),
+                expected,
+                "{path}"
+            );
         }
     }
 

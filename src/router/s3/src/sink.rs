@@ -11,7 +11,7 @@ use quorate_router_core::config::S3Verify;
 use tokio::task::JoinHandle;
 use tokio_util::task::TaskTracker;
 
-use super::cache::{Fill, Ticket};
+use super::cache::{CacheWriter, PendingRead};
 use super::etag::Checksum;
 use super::range::Extent;
 use super::request::RequestInfo;
@@ -25,7 +25,7 @@ pub(super) struct SinkContext {
 }
 
 /// Works on one piece at a time in the blocking pool, and holds no thread while the client is slow.
-pub(super) struct Sink {
+pub(super) struct DownloadSink {
     work: JoinHandle<Work>,
     tasks: TaskTracker,
     path: String,
@@ -35,28 +35,29 @@ pub(super) struct Sink {
 struct Work {
     /// Only if the response holds the whole object.
     checksum: Option<Checksum>,
-    fill: Option<Fill>,
+    cache_writer: Option<CacheWriter>,
 }
 
-impl Sink {
-    /// Returns `None` if the response is neither verified nor cached. Reads of cached buckets have a `ticket`.
+impl DownloadSink {
+    /// Returns `None` if the response is neither verified nor cached. Reads of cached buckets have a `pending_read`.
     pub(super) fn new(
         context: &SinkContext,
         request_info: &RequestInfo,
         head: &Parts,
-        ticket: Option<Ticket>,
+        pending_read: Option<PendingRead>,
     ) -> Option<Self> {
-        let verifies = context.verify.covers(ticket.is_some());
-        if !verifies && ticket.is_none() {
+        let verifies = context.verify.covers(pending_read.is_some());
+        if !verifies && pending_read.is_none() {
             return None;
         }
         let extent = Extent::of(request_info, head);
         let checksum = || extent.filter(|_| verifies).and_then(|_| Checksum::of(head));
         let work = Work {
             checksum: checksum().filter(|_| extent.is_some_and(Extent::is_whole)),
-            fill: ticket.and_then(|ticket| Fill::new(ticket, request_info, head, checksum())),
+            cache_writer: pending_read
+                .and_then(|pending_read| CacheWriter::new(pending_read, request_info, head, checksum())),
         };
-        (work.checksum.is_some() || work.fill.is_some()).then(|| Self {
+        (work.checksum.is_some() || work.cache_writer.is_some()).then(|| Self {
             work: context.tasks.spawn(async { work }),
             tasks: context.tasks.clone(),
             path: request_info.head.uri.path().to_owned(),
@@ -64,13 +65,13 @@ impl Sink {
         })
     }
 
-    pub(super) async fn write(&mut self, piece: Bytes) -> io::Result<()> {
+    pub(super) async fn write(&mut self, chunk: Bytes) -> io::Result<()> {
         let mut work = (&mut self.work).await?;
         self.work = self.tasks.spawn_blocking(move || {
             if let Some(checksum) = &mut work.checksum {
-                checksum.update(&piece);
+                checksum.update(&chunk);
             }
-            work.fill = work.fill.and_then(|fill| fill.write(&piece));
+            work.cache_writer = work.cache_writer.and_then(|cache_writer| cache_writer.write(&chunk));
             work
         });
         Ok(())
@@ -78,10 +79,10 @@ impl Sink {
 
     /// Call this after the last piece was written, and send that piece to the client only on success.
     pub(super) async fn finish(self) -> io::Result<()> {
-        let Work { checksum, fill } = self.work.await?;
+        let Work { checksum, cache_writer } = self.work.await?;
         let finishing = self.tasks.spawn_blocking(move || {
             checksum.map_or(Ok(()), Checksum::verify)?;
-            fill.map_or(Ok(()), Fill::commit)
+            cache_writer.map_or(Ok(()), CacheWriter::commit)
         });
         finishing.await?.map_err(|mismatch| {
             self.mismatches.increment(1);

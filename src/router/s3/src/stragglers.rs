@@ -23,20 +23,20 @@ const UPLOADS_MAX: usize = 512;
 
 /// One router's uploads that still have attempts in flight.
 #[derive(Debug, Default)]
-pub(super) struct Stragglers {
-    all: Mutex<VecDeque<Straggler>>,
+pub(super) struct AbandonedUploads {
+    all: Mutex<VecDeque<AbandonedUpload>>,
     tasks: TaskTracker,
 }
 
 #[derive(Debug)]
-struct Straggler {
+struct AbandonedUpload {
     bucket: String,
     key: String,
     has_condition: bool,
     ended: CancellationToken,
 }
 
-impl Stragglers {
+impl AbandonedUploads {
     /// Tracks an upload until `attempts` resolves, which it must when all of its remaining attempts have ended.
     pub(super) fn track(
         &self,
@@ -50,7 +50,7 @@ impl Stragglers {
         {
             oldest.ended.cancel();
         }
-        all.push_back(Straggler {
+        all.push_back(AbandonedUpload {
             bucket: bucket.to_owned(),
             key: stored_name(key),
             has_condition,
@@ -65,12 +65,12 @@ impl Stragglers {
     /// Waits for the attempts that could undo this request. `DeleteObjects` names its keys in the body and a rename
     /// names one in a header, so these wait for all attempts in the bucket.
     pub(super) async fn wait_for_conflicting(&self, request_info: &RequestInfo) {
-        if !matches!(request_info.kind, Kind::Put | Kind::Copy | Kind::Change) {
+        if !matches!(request_info.kind, Kind::Put | Kind::Copy | Kind::OtherWrite) {
             return;
         }
         let (bucket, key) = request_info.names();
         let key = stored_name(key);
-        let undoes = |it: &&Straggler| {
+        let undoes = |it: &&AbandonedUpload| {
             it.bucket == bucket
                 && (key.is_empty() || request_info.renames() || it.key == key)
                 && (!it.has_condition || request_info.deletes() || request_info.renames())
@@ -84,7 +84,7 @@ impl Stragglers {
         join_all(ends).await;
     }
 
-    fn all(&self) -> MutexGuard<'_, VecDeque<Straggler>> {
+    fn all(&self) -> MutexGuard<'_, VecDeque<AbandonedUpload>> {
         let mut all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|it| !it.ended.is_cancelled());
         all

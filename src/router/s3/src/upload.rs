@@ -26,7 +26,7 @@ use crate::peek::Peeked;
 /// Up to this length a body is kept in memory, in bytes.
 const SMALL_MAX: u64 = 256 * 1024;
 /// The capacity, in chunks, of the channels to the gateway and to the spool file.
-const PIECES_MAX: usize = 4;
+const CHUNKS_MAX: usize = 4;
 /// Maximum number of concurrent spool files. Each occupies a thread.
 const FILES_MAX: u64 = 256;
 /// A gateway that accepts no data for this long is abandoned, and the upload continues into its spool file.
@@ -44,11 +44,11 @@ pub(super) struct Spool {
     pub(super) files: AtomicU64,
     pub(super) tasks: TaskTracker,
     /// Counts the bodies that were not spooled.
-    pub(super) missed: metrics::Counter,
+    pub(super) unspooled: metrics::Counter,
 }
 
 /// Chunks of a body, and then `None`. A channel that ends without it was cut off.
-type Pieces = mpsc::Receiver<Option<Bytes>>;
+type Chunks = mpsc::Receiver<Option<Bytes>>;
 
 /// The progress of receiving the body from the client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,11 +83,11 @@ pub(super) enum Upload {
 #[derive(Debug)]
 pub(super) struct Large {
     /// The live stream, which the first attempt takes.
-    live: Mutex<Option<Pieces>>,
+    live: Mutex<Option<Chunks>>,
     receiving: watch::Receiver<Receiving>,
     file: Option<Arc<Spooled>>,
     tasks: TaskTracker,
-    _wanted: DropGuard,
+    _cancel_on_drop: DropGuard,
 }
 
 /// An unnamed spool file, counted against the spool's limits until it is dropped.
@@ -125,9 +125,9 @@ impl Upload {
             Some(length) if length > spool.max => None,
             _ => Spooled::new(spool),
         };
-        let (to_gateway, live) = mpsc::channel(PIECES_MAX);
+        let (to_gateway, live) = mpsc::channel(CHUNKS_MAX);
         let (progress, receiving) = watch::channel(Receiving::InProgress);
-        let wanted = CancellationToken::new();
+        let cancel = CancellationToken::new();
         let pump = Pump {
             body,
             checksum,
@@ -138,13 +138,13 @@ impl Upload {
         };
         spool
             .tasks
-            .spawn(wanted.clone().run_until_cancelled_owned(pump.run(spool.tasks.clone())));
+            .spawn(cancel.clone().run_until_cancelled_owned(pump.run(spool.tasks.clone())));
         Ok(Self::Large(Large {
             live: Mutex::new(Some(live)),
             receiving,
             file,
             tasks: spool.tasks.clone(),
-            _wanted: wanted.drop_guard(),
+            _cancel_on_drop: cancel.drop_guard(),
         }))
     }
 
@@ -154,7 +154,7 @@ impl Upload {
     }
 
     /// The whole body, if it is small.
-    pub(super) const fn small(&self) -> Option<&Bytes> {
+    pub(super) const fn in_memory(&self) -> Option<&Bytes> {
         match self {
             Self::Small(bytes) => Some(bytes),
             Self::Large(_) => None,
@@ -170,9 +170,12 @@ impl Upload {
             Self::Large(large) => {
                 let live = large.live.lock().unwrap_or_else(PoisonError::into_inner).take();
                 match (live, &large.file) {
-                    (None, Some(kept)) => {
-                        of_file(kept.file.clone(), 0, kept.length.load(Ordering::Relaxed), &large.tasks)
-                    }
+                    (None, Some(spooled)) => of_file(
+                        spooled.file.clone(),
+                        0,
+                        spooled.length.load(Ordering::Relaxed),
+                        &large.tasks,
+                    ),
                     (live, _) => streamed(live),
                 }
             }
@@ -189,16 +192,16 @@ impl Upload {
 }
 
 /// A body that streams these chunks. It fails if the channel closes early.
-fn streamed(pieces: Option<Pieces>) -> Payload {
-    let pieces = stream::unfold(pieces, async |pieces| {
-        let mut pieces = pieces?;
-        match pieces.recv().await {
-            Some(Some(piece)) => Some((Ok(Frame::data(piece)), Some(pieces))),
+fn streamed(chunks: Option<Chunks>) -> Payload {
+    let chunks = stream::unfold(chunks, async |chunks| {
+        let mut chunks = chunks?;
+        match chunks.recv().await {
+            Some(Some(chunk)) => Some((Ok(Frame::data(chunk)), Some(chunks))),
             Some(None) => None,
             None => Some((Err(io::ErrorKind::UnexpectedEof.into()), None)),
         }
     });
-    StreamBody::new(pieces).boxed_unsync()
+    StreamBody::new(chunks).boxed_unsync()
 }
 
 impl Spooled {
@@ -223,16 +226,16 @@ impl Spooled {
     }
 
     /// Writes the chunks to the file. Returns whether all of them were stored.
-    fn write(&self, mut pieces: mpsc::Receiver<Bytes>) -> bool {
-        while let Some(piece) = pieces.blocking_recv() {
-            let length = piece.len() as u64;
+    fn write(&self, mut chunks: mpsc::Receiver<Bytes>) -> bool {
+        while let Some(chunk) = chunks.blocking_recv() {
+            let length = chunk.len() as u64;
             let more = |used: u64| Some(used + length).filter(|used| *used <= self.spool.max);
             let room = self.spool.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more);
             if room.is_err() {
                 return false;
             }
             self.length.fetch_add(length, Ordering::Relaxed);
-            if let Err(error) = self.file.as_ref().write_all(&piece) {
+            if let Err(error) = self.file.as_ref().write_all(&chunk) {
                 tracing::warn!(dir = %self.spool.dir.display(), %error, "cannot spool an upload: it cannot be retried");
                 return false;
             }
@@ -262,8 +265,8 @@ impl Pump {
     async fn run(mut self, tasks: TaskTracker) {
         let (mut to_file, written) = match self.file.take() {
             Some(file) => {
-                let (send, pieces) = mpsc::channel(PIECES_MAX);
-                (Some(send), Some(tasks.spawn_blocking(move || file.write(pieces))))
+                let (send, chunks) = mpsc::channel(CHUNKS_MAX);
+                (Some(send), Some(tasks.spawn_blocking(move || file.write(chunks))))
             }
             None => (None, None),
         };
@@ -274,21 +277,21 @@ impl Pump {
                 self.progress.send_replace(Receiving::Broken);
                 return;
             };
-            let Ok(piece) = frame.into_data() else { continue };
+            let Ok(chunk) = frame.into_data() else { continue };
             if let Some(file) = &to_file
-                && file.send(piece.clone()).await.is_err()
+                && file.send(chunk.clone()).await.is_err()
             {
                 to_file = None;
             }
             let due = match &mut self.checksum {
                 Some(checksum) => {
-                    checksum.update(&piece);
-                    withheld.replace(piece)
+                    checksum.update(&chunk);
+                    withheld.replace(chunk)
                 }
-                None => Some(piece),
+                None => Some(chunk),
             };
             if due.is_some() {
-                self.pass(due, to_file.is_some()).await;
+                self.send_to_gateway(due, to_file.is_some()).await;
             }
             if self.live.is_none() && to_file.is_none() {
                 self.checksum = None;
@@ -300,24 +303,24 @@ impl Pump {
             return;
         }
         if withheld.is_some() {
-            self.pass(withheld, to_file.is_some()).await;
+            self.send_to_gateway(withheld, to_file.is_some()).await;
         }
-        self.pass(None, to_file.is_some()).await;
-        let kept = to_file.take().is_some();
+        self.send_to_gateway(None, to_file.is_some()).await;
+        let spooled = to_file.take().is_some();
         let written = match written {
             Some(written) => written.await.unwrap_or(false),
             None => false,
         };
-        let is_replayable = kept && written;
-        self.spool.missed.increment(u64::from(!is_replayable));
+        let is_replayable = spooled && written;
+        self.spool.unspooled.increment(u64::from(!is_replayable));
         self.progress.send_replace(Receiving::Whole { is_replayable });
     }
 
     /// Passes a chunk to the gateway. A stalled gateway is abandoned, and sooner if the body can be sent to another.
-    async fn pass(&mut self, piece: Option<Bytes>, is_replayable: bool) {
+    async fn send_to_gateway(&mut self, chunk: Option<Bytes>, is_replayable: bool) {
         let Some(live) = &self.live else { return };
         let stall_timeout = if is_replayable { STALL_MAX } else { self.spool.wait };
-        if !matches!(timeout(stall_timeout, live.send(piece)).await, Ok(Ok(()))) {
+        if !matches!(timeout(stall_timeout, live.send(chunk)).await, Ok(Ok(()))) {
             self.live = None;
         }
     }

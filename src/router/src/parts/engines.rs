@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_router_core::config::{LiveRedis, S3Side};
+use quorate_router_core::config::{LiveRedisConfig, S3Side};
 use quorate_router_core::connection_limit::ConnectionLimit;
 use quorate_router_inference::Protocol;
 use quorate_router_redis::metrics::RedisMetrics;
@@ -11,35 +11,35 @@ use quorate_router_s3::metrics::S3Metrics;
 use quorate_router_s3::{Cache, S3};
 use tokio::net::TcpListener;
 
-use super::Parts;
-use crate::inference::Host;
+use super::Components;
+use crate::inference::InferenceResources;
 use crate::sockets::RedisSockets;
 
-impl Parts {
+impl Components {
     /// Serves every entry of `redis`. `limits.max_connections` counts their clients together.
     pub(crate) fn start_redis(&self, files: Vec<Files>, sockets: Vec<RedisSockets>) {
-        let addresses = Vec::from_iter(self.config.load().redis.iter().map(|side| side.listen));
+        let addresses = Vec::from_iter(self.config.load().redis.iter().map(|section| section.listen));
         let metrics = self.metrics.per_listener(&addresses, RedisMetrics::register);
         let connection_limit = Arc::default();
-        for (((side, files), sockets), metrics) in self.redis.iter().zip(files).zip(sockets).zip(metrics) {
-            self.serve_redis(side, files, sockets, metrics, &connection_limit);
+        for (((section, files), sockets), metrics) in self.redis.iter().zip(files).zip(sockets).zip(metrics) {
+            self.serve_redis(section, files, sockets, metrics, &connection_limit);
         }
     }
 
     /// Serves every entry of `s3`. `limits.max_connections` counts their clients together.
     pub(crate) fn start_s3(&self, sockets: Vec<TcpListener>) {
         let config = self.config.load();
-        let addresses = Vec::from_iter(config.s3.iter().map(|side| side.listen));
+        let addresses = Vec::from_iter(config.s3.iter().map(|section| section.listen));
         let metrics = self.metrics.per_listener(&addresses, S3Metrics::register);
         let connection_limit = Arc::default();
-        for ((side, socket), metrics) in config.s3.iter().zip(sockets).zip(metrics) {
-            self.serve_s3(side, socket, metrics, &connection_limit);
+        for ((section, socket), metrics) in config.s3.iter().zip(sockets).zip(metrics) {
+            self.serve_s3(section, socket, metrics, &connection_limit);
         }
     }
 
     pub(crate) fn start_inference(&self, sockets: Vec<(Protocol, TcpListener)>) {
         let Some(route) = &self.inference else { return };
-        let host = Host {
+        let resources = InferenceResources {
             config: self.config.clone(),
             workers: self.workers.clone(),
             tasks: self.tasks.clone(),
@@ -47,32 +47,32 @@ impl Parts {
             stopping: self.accepting.clone(),
             stopped: self.stopped.clone(),
         };
-        host.start(route, sockets);
+        resources.start(route, sockets);
     }
 
     fn serve_redis(
         &self,
-        side: &LiveRedis,
+        section: &LiveRedisConfig,
         files: Files,
         sockets: RedisSockets,
         metrics: Arc<RedisMetrics>,
         connection_limit: &Arc<ConnectionLimit>,
     ) {
         let redis = Redis::start(
-            side.clone(),
+            section.clone(),
             files,
             self.redis_maps.subscribe(),
             metrics,
             &self.tasks,
             [&self.stop, &self.stopping, &self.stopped],
         );
-        let (store, cache) = listener_modes(&side.load());
+        let (store, cache) = listener_modes(&section.load());
         let sockets = [("redis", Some(sockets.store), store), ("cache", sockets.cache, cache)];
-        for (name, socket, manner) in sockets {
+        for (name, socket, mode) in sockets {
             let Some(socket) = socket else { continue };
             let listener = self.listener(name, socket, connection_limit);
             let redis = redis.clone();
-            let serve = move |client, slot| redis.clone().serve(client, slot, manner);
+            let serve = move |client, slot| redis.clone().serve(client, slot, mode);
             self.tasks
                 .spawn(listener.run(self.clients.clone(), self.accepting.clone(), serve));
         }
@@ -80,18 +80,18 @@ impl Parts {
 
     fn serve_s3(
         &self,
-        side: &S3Side,
+        section: &S3Side,
         socket: TcpListener,
         metrics: Arc<S3Metrics>,
         connection_limit: &Arc<ConnectionLimit>,
     ) {
-        let opened = side.cache.as_ref().map(|cache| Cache::open(cache, &self.tasks));
+        let opened = section.cache.as_ref().map(|cache| Cache::open(cache, &self.tasks));
         let cache = opened.transpose().unwrap_or_else(|error| {
             tracing::error!(%error, "`s3.cache.dir` cannot be used: the object cache is disabled");
             None
         });
         let s3 = S3::start(
-            side,
+            section,
             &self.identity,
             cache,
             metrics,

@@ -142,7 +142,7 @@ impl Running {
         let (rw, ro) = router.addresses().unwrap();
         let admin = router.admin_address();
         let (shutdown, tasks) = (CancellationToken::new(), TaskTracker::new());
-        tasks.spawn(router.run_changing(changes, shutdown.clone()));
+        tasks.spawn(router.run_with_reload(changes, shutdown.clone()));
         tasks.close();
         Self {
             rw,

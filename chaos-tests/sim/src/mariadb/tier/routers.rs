@@ -2,7 +2,7 @@
 
 use quorate_model::mariadb::RouteTable;
 use quorate_model::{ClusterId, Epoch};
-use quorate_router::machine::{Effect, Event, Load, Machine};
+use quorate_router::machine::{Effect, EpochMachine, Event, Load};
 
 use crate::kernel::clock::Micros;
 use crate::mariadb::event::{SimEvent, Upward};
@@ -24,7 +24,7 @@ impl World {
         host.min_epoch = 0;
         host.last_report = None;
         host.ticking = false;
-        host.machine = Some(Machine::new(host.id.clone(), ClusterId::new("sim")));
+        host.machine = Some(EpochMachine::new(host.id.clone(), ClusterId::new("sim")));
         let (generation, restored) = (host.generation, host.disk.clone());
         self.trace.log(self.now, || format!("r{}: starts", at + 1));
         if let Some(table) = restored {

@@ -112,9 +112,9 @@ impl Network {
     pub fn parse(text: &str) -> Option<Self> {
         let (address, bits) = text.split_once('/').unwrap_or((text, ""));
         let address: IpAddr = address.parse().ok()?;
-        let most = if address.is_ipv4() { 32 } else { 128 };
-        let bits = if bits.is_empty() { most } else { bits.parse().ok()? };
-        (bits <= most).then_some(Self { address, bits })
+        let max_bits = if address.is_ipv4() { 32 } else { 128 };
+        let bits = if bits.is_empty() { max_bits } else { bits.parse().ok()? };
+        (bits <= max_bits).then_some(Self { address, bits })
     }
 
     /// Whether an address is in it.

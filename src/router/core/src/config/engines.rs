@@ -14,11 +14,11 @@ impl Config {
 
     /// The `redis` entries as they are served: they share the default buffer limit, which derives from the process's memory.
     pub fn redis_entries(&self) -> impl Iterator<Item = RedisSide> {
-        self.redis.iter().map(|side| {
-            let share = (side.buffer_limits().1 / self.redis.len()).max(side.client_buffer_mib.unwrap_or(1));
+        self.redis.iter().map(|section| {
+            let share = (section.buffer_limits().1 / self.redis.len()).max(section.client_buffer_mib.unwrap_or(1));
             RedisSide {
-                total_buffer_mib: Some(side.total_buffer_mib.unwrap_or(share)),
-                ..side.clone()
+                total_buffer_mib: Some(section.total_buffer_mib.unwrap_or(share)),
+                ..section.clone()
             }
         })
     }
@@ -45,11 +45,11 @@ impl Config {
         let redis = self
             .redis
             .with_paths("redis")
-            .map(|(path, side)| (path, side.invalid_field()));
+            .map(|(path, section)| (path, section.invalid_field()));
         let s3 = self
             .s3
             .with_paths("s3")
-            .map(|(path, side)| (path, side.invalid_field()));
+            .map(|(path, section)| (path, section.invalid_field()));
         let in_entry = redis.chain(s3).find_map(|(path, invalid_field)| {
             let (field, problem) = invalid_field?;
             let (_, key) = field.split_once('.').unwrap_or(("", field));
@@ -57,11 +57,11 @@ impl Config {
         });
         in_entry
             .or_else(|| self.inference.as_ref()?.invalid_field())
-            .or_else(|| self.shared_address())
-            .or_else(|| self.shared_cache())
+            .or_else(|| self.duplicate_address())
+            .or_else(|| self.duplicate_cache_dir())
     }
 
-    fn shared_address(&self) -> Option<InvalidField> {
+    fn duplicate_address(&self) -> Option<InvalidField> {
         let mut all = vec![("listen.admin".to_owned(), self.listen.admin)];
         if self.mariadb {
             let mysql = [
@@ -71,19 +71,19 @@ impl Config {
             ];
             all.extend(mysql.map(|(key, address)| (format!("listen.{key}"), address)));
         }
-        for (path, side) in self.redis.with_paths("redis") {
+        for (path, section) in self.redis.with_paths("redis") {
             all.extend([
-                (format!("{path}.listen"), Some(side.listen)),
-                (format!("{path}.cache"), side.cache),
+                (format!("{path}.listen"), Some(section.listen)),
+                (format!("{path}.cache"), section.cache),
             ]);
         }
         all.extend(
             self.s3
                 .with_paths("s3")
-                .map(|(path, side)| (format!("{path}.listen"), Some(side.listen))),
+                .map(|(path, section)| (format!("{path}.listen"), Some(section.listen))),
         );
-        if let Some(side) = &self.inference {
-            all.extend(side.listeners().map(|(field, address)| (field.to_owned(), address)));
+        if let Some(section) = &self.inference {
+            all.extend(section.listeners().map(|(field, address)| (field.to_owned(), address)));
         }
         let mut seen = BTreeMap::new();
         all.into_iter().find_map(|(field, address)| {
@@ -94,10 +94,10 @@ impl Config {
     }
 
     /// Cached objects are keyed by bucket and name only, so a shared directory would serve one cluster's objects as another's.
-    fn shared_cache(&self) -> Option<InvalidField> {
+    fn duplicate_cache_dir(&self) -> Option<InvalidField> {
         let mut seen = BTreeMap::new();
-        self.s3.with_paths("s3").find_map(|(path, side)| {
-            let dir = &side.cache.as_ref()?.dir;
+        self.s3.with_paths("s3").find_map(|(path, section)| {
+            let dir = &section.cache.as_ref()?.dir;
             let field = format!("{path}.cache.dir");
             let earlier = seen.insert(dir.canonicalize().unwrap_or_else(|_| dir.clone()), field.clone())?;
             Some((
@@ -153,7 +153,7 @@ mod tests {
     #[test]
     fn entries_share_the_default_buffer_limit() {
         let config = with("redis", json!([{"nodes": []}, {"nodes": [], "total_buffer_mib": 7}]));
-        let totals = Vec::from_iter(config.redis_entries().map(|side| side.buffer_limits().1));
+        let totals = Vec::from_iter(config.redis_entries().map(|section| section.buffer_limits().1));
         assert_eq!(totals, [config.redis.first().unwrap().buffer_limits().1 / 2, 7]);
     }
 }

@@ -93,7 +93,7 @@ impl Reads {
     }
 
     /// The interval between polls of a server.
-    pub const fn monitor(&self) -> Duration {
+    pub const fn monitor_interval(&self) -> Duration {
         Duration::from_millis(self.monitor_ms)
     }
 
@@ -103,7 +103,7 @@ impl Reads {
     }
 
     /// Reads that usually take less than this run on the primary instead of waiting for a replica.
-    pub const fn light(&self) -> Duration {
+    pub const fn light_read_threshold(&self) -> Duration {
         Duration::from_millis(self.light_ms)
     }
 
@@ -172,7 +172,7 @@ impl Pooling {
     }
 
     /// How long an idle connection is kept.
-    pub const fn keep(&self) -> Duration {
+    pub const fn idle_connection_ttl(&self) -> Duration {
         Duration::from_millis(self.keep_ms)
     }
 

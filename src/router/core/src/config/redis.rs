@@ -161,7 +161,7 @@ impl RedisSide {
     }
 
     /// The TTL that the cache listener gives to keys, if any.
-    pub const fn cache_keep(&self) -> Option<Duration> {
+    pub const fn cache_default_ttl(&self) -> Option<Duration> {
         match self.cache_keep_s {
             0 => None,
             seconds => Some(Duration::from_secs(seconds)),

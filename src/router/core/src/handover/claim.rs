@@ -14,18 +14,18 @@ use tokio::net::UnixStream;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::message::{Drained, Handed, Identity, NamedSocket, OfferReply, Take, path_of};
+use super::message::{Drained, HandedOver, Identity, NamedSocket, OfferReply, TakeOverRequest, handover_socket_path};
 use super::pass;
 use crate::route::Route;
 
 /// Timeout for each reply of the old process. Before its last reply it releases its links and the state file.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The drained epoch of a process that has exited, and so has no connections.
-const ALL: Epoch = Epoch(u64::MAX);
+const ALL_DRAINED: Epoch = Epoch(u64::MAX);
 
 /// The listening sockets that the running router has offered.
 #[derive(Debug)]
-pub struct Claimed {
+pub struct ClaimedSockets {
     stream: UnixStream,
     sockets: Vec<(NamedSocket, TcpListener)>,
 }
@@ -63,8 +63,8 @@ pub enum HandoverError {
 }
 
 /// Requests the running router's listening sockets. Returns `None` if no router is running.
-pub async fn claim(state_file: &Path, identity: &Identity) -> Result<Option<Claimed>, HandoverError> {
-    let stream = match UnixStream::connect(path_of(state_file)).await {
+pub async fn claim(state_file: &Path, identity: &Identity) -> Result<Option<ClaimedSockets>, HandoverError> {
+    let stream = match UnixStream::connect(handover_socket_path(state_file)).await {
         Ok(stream) => stream,
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused) => {
             return Ok(None);
@@ -77,7 +77,7 @@ pub async fn claim(state_file: &Path, identity: &Identity) -> Result<Option<Clai
         .map(Some)
 }
 
-async fn request_sockets(mut stream: UnixStream, identity: &Identity) -> Result<Claimed, HandoverError> {
+async fn request_sockets(mut stream: UnixStream, identity: &Identity) -> Result<ClaimedSockets, HandoverError> {
     link::send(&mut stream, identity).await.map_err(HandoverError::Link)?;
     let names = match link::receive(&mut stream).await.map_err(HandoverError::Link)? {
         OfferReply::Offered(names) => names,
@@ -89,35 +89,35 @@ async fn request_sockets(mut stream: UnixStream, identity: &Identity) -> Result<
         return Err(HandoverError::Sockets { named, sent });
     }
     let sockets = names.into_iter().zip(sent.into_iter().map(TcpListener::from));
-    Ok(Claimed {
+    Ok(ClaimedSockets {
         stream,
         sockets: sockets.collect(),
     })
 }
 
-impl Claimed {
+impl ClaimedSockets {
     /// Takes the socket of the setting `name` if it is bound to `wanted`. Port 0 matches any port.
     pub fn socket(&mut self, name: &str, wanted: SocketAddr) -> Option<TcpListener> {
-        let fits = |(named, _): &(NamedSocket, TcpListener)| {
+        let is_match = |(named, _): &(NamedSocket, TcpListener)| {
             named.name == name
                 && named.address.ip() == wanted.ip()
                 && (wanted.port() == 0 || named.address.port() == wanted.port())
         };
-        let at = self.sockets.iter().position(fits)?;
+        let at = self.sockets.iter().position(is_match)?;
         Some(self.sockets.remove(at).1)
     }
 
     /// Completes the takeover and returns the old router's route table. Once it has replied, the old router accepts no
     /// clients and has no supervisor links. Unclaimed sockets are closed.
-    pub async fn take(self) -> Result<(Option<RouteTable>, Predecessor), HandoverError> {
+    pub async fn complete_takeover(self) -> Result<(Option<RouteTable>, Predecessor), HandoverError> {
         let Self { mut stream, sockets } = self;
         drop(sockets);
         let taken = async {
-            link::send(&mut stream, &Take).await?;
-            link::receive::<Handed>(&mut stream).await
+            link::send(&mut stream, &TakeOverRequest).await?;
+            link::receive::<HandedOver>(&mut stream).await
         };
         let handed = timeout(REPLY_TIMEOUT, taken).await;
-        let Handed { table } = handed
+        let HandedOver { table } = handed
             .map_err(|_| HandoverError::Timeout)?
             .map_err(HandoverError::Link)?;
         let drained = watch::Sender::new(Epoch::ZERO);
@@ -161,13 +161,13 @@ impl Predecessor {
             () = receive_drained => {}
             () = send_tables => {}
         }
-        drained.send_replace(ALL);
+        drained.send_replace(ALL_DRAINED);
         tracing::info!("the router that was taken over has ended");
     }
 }
 
 /// Publishes the minimum of two epochs whenever it rises.
-pub async fn lower_of(
+pub async fn publish_min_epoch(
     mut ours: watch::Receiver<Epoch>,
     mut theirs: watch::Receiver<Epoch>,
     lower: watch::Sender<Epoch>,

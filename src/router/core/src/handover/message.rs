@@ -35,11 +35,11 @@ pub(super) struct NamedSocket {
 
 /// The new process's request to take over.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Take;
+pub(super) struct TakeOverRequest;
 
 /// The old process's confirmation that it has stopped accepting, with its route table.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Handed {
+pub(super) struct HandedOver {
     pub(super) table: Option<RouteTable>,
 }
 
@@ -61,7 +61,7 @@ impl Identity {
 }
 
 /// The path of the handover socket. It is beside the state file, which no two routers share.
-pub(super) fn path_of(state_file: &Path) -> PathBuf {
+pub(super) fn handover_socket_path(state_file: &Path) -> PathBuf {
     let mut name = state_file.file_name().unwrap_or_default().to_owned();
     name.push(".handover");
     state_file.with_file_name(name)

@@ -20,6 +20,6 @@ mod message;
 mod offer;
 mod pass;
 
-pub use self::claim::{Claimed, HandoverError, Predecessor, claim, lower_of};
+pub use self::claim::{ClaimedSockets, HandoverError, Predecessor, claim, publish_min_epoch};
 pub use self::message::Identity;
 pub use self::offer::{Offer, Successor, follow_successor};

@@ -16,7 +16,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
-use super::message::{Drained, Handed, Identity, NamedSocket, OfferReply, Take, path_of};
+use super::message::{Drained, HandedOver, Identity, NamedSocket, OfferReply, TakeOverRequest, handover_socket_path};
 use super::pass;
 
 /// Timeout for a takeover request, including the time in which the new process binds its other addresses.
@@ -41,7 +41,7 @@ pub struct Successor(UnixStream);
 impl Offer {
     /// Binds the handover socket, replacing a path left by a killed router.
     pub fn open(state_file: &Path, identity: Identity) -> io::Result<Self> {
-        let path = path_of(state_file);
+        let path = handover_socket_path(state_file);
         match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(()) | Err(_) => {}
@@ -66,7 +66,7 @@ impl Offer {
     }
 
     /// Waits until a process takes over. Incomplete requests and those with another identity change nothing.
-    pub async fn taken(self) -> Successor {
+    pub async fn wait_for_takeover(self) -> Successor {
         loop {
             let outcome = match self.listener.accept().await {
                 Ok((stream, _)) => timeout(REQUEST_TIMEOUT, self.answer(stream)).await,
@@ -103,7 +103,7 @@ impl Offer {
         let offered = OfferReply::Offered(self.names.clone());
         link::send(&mut stream, &offered).await.map_err(|error| text(&error))?;
         pass::send(&stream, &self.sockets).await.map_err(|error| text(&error))?;
-        let Take = link::receive(&mut stream).await.map_err(|error| text(&error))?;
+        let TakeOverRequest = link::receive(&mut stream).await.map_err(|error| text(&error))?;
         Ok(Successor(stream))
     }
 }
@@ -117,8 +117,8 @@ impl Drop for Offer {
 
 impl Successor {
     /// Lets the successor serve. The caller must have released the links, the state file and the listeners.
-    pub async fn hand(&mut self, table: Option<RouteTable>) -> Result<(), LinkError> {
-        link::send(&mut self.0, &Handed { table }).await
+    pub async fn hand_over(&mut self, table: Option<RouteTable>) -> Result<(), LinkError> {
+        link::send(&mut self.0, &HandedOver { table }).await
     }
 }
 

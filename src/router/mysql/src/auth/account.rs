@@ -6,7 +6,7 @@ use quorate_api::login::ed25519::{self, PublicKey};
 use quorate_api::login::native::{self, Stage2};
 use serde::Deserialize;
 
-use super::pattern::{Origin, Pattern};
+use super::pattern::{ClientHost, HostPattern};
 
 /// An account.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,15 +15,15 @@ pub(crate) struct Account {
     pub(crate) user: String,
     /// The host pattern, as the server stores it.
     pub(crate) host: String,
-    pattern: Pattern,
+    pattern: HostPattern,
     /// The authentication methods, in the order in which they are tried.
     pub(crate) methods: Vec<Method>,
     /// REQUIRE SSL, X509, ISSUER, SUBJECT or CIPHER.
     pub(crate) needs_tls: bool,
     /// Whether it has the privilege PROCESS.
-    pub(crate) sees_processes: bool,
+    pub(crate) has_process_privilege: bool,
     /// Whether it has the privilege CONNECTION ADMIN.
-    pub(crate) kills_others: bool,
+    pub(crate) has_connection_admin: bool,
     /// The version of its passwords, if an agent listed the account without their hashes.
     pub(crate) version: Option<u64>,
 }
@@ -85,23 +85,23 @@ impl Account {
         Some(Self {
             user: user.to_owned(),
             host: host.to_owned(),
-            pattern: Pattern::parse(host),
+            pattern: HostPattern::parse(host),
             methods,
             needs_tls: found.ssl_type > 0,
-            sees_processes: found.access & PROCESS != 0,
-            kills_others: found.access & CONNECTION_ADMIN != 0,
+            has_process_privilege: found.access & PROCESS != 0,
+            has_connection_admin: found.access & CONNECTION_ADMIN != 0,
             version: None,
         })
     }
 
     /// Whether this account matches the user name and origin.
-    pub(crate) fn fits(&self, user: &str, origin: &Origin) -> bool {
+    pub(crate) fn matches_client(&self, user: &str, origin: &ClientHost) -> bool {
         (self.user.is_empty() || self.user == user) && self.pattern.matches(origin)
     }
 
     /// The order in which the server looks for the first matching account: by host, then named users before anonymous
     /// ones. Measured on 10.11.19; `the_most_specific_account_wins` has the cases.
-    pub(crate) fn order(&self) -> impl Ord + use<> {
+    pub(crate) fn match_order(&self) -> impl Ord + use<> {
         (
             Reverse((self.pattern.rank(), self.host.to_lowercase())),
             self.user.is_empty(),
@@ -154,7 +154,7 @@ mod tests {
             account("app", "localhost"),
             account("", "%"),
         ];
-        all.sort_by_key(Account::order);
+        all.sort_by_key(Account::match_order);
         let names: Vec<_> = all.iter().map(|it| (it.user.as_str(), it.host.as_str())).collect();
         assert_eq!(
             names,

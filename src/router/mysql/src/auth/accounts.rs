@@ -19,8 +19,8 @@ use tokio_util::sync::CancellationToken;
 
 pub use snapshot::AccountsUnavailable;
 pub(crate) use snapshot::Snapshot;
-use source::Failed;
-pub(crate) use source::Source;
+pub(crate) use source::AccountSource;
+use source::ReadError;
 
 /// Minimum interval between the starts of two reads, so that wrong passwords cannot flood the servers with queries.
 const READ_EVERY_MIN: Duration = Duration::from_millis(500);
@@ -31,14 +31,14 @@ const REPORTED_AFTER: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone)]
 pub struct Accounts {
     state: watch::Receiver<State>,
-    wanted: Arc<Notify>,
+    refresh_requested: Arc<Notify>,
 }
 
 /// The task that refreshes the snapshot.
 #[derive(Debug)]
 pub(crate) struct AccountRefresher {
     state: watch::Sender<State>,
-    wanted: Arc<Notify>,
+    refresh_requested: Arc<Notify>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -58,12 +58,18 @@ struct Failure {
 /// Creates the handle and its refresh task.
 pub(crate) fn accounts() -> (Accounts, AccountRefresher) {
     let state = watch::Sender::default();
-    let wanted = Arc::new(Notify::new());
+    let refresh_requested = Arc::new(Notify::new());
     let accounts = Accounts {
         state: state.subscribe(),
-        wanted: wanted.clone(),
+        refresh_requested: refresh_requested.clone(),
     };
-    (accounts, AccountRefresher { state, wanted })
+    (
+        accounts,
+        AccountRefresher {
+            state,
+            refresh_requested,
+        },
+    )
 }
 
 impl Accounts {
@@ -85,7 +91,7 @@ impl Accounts {
     }
 
     /// The latest snapshot; waits for the first.
-    pub(crate) async fn any(&self, limit: Duration) -> Result<Arc<Snapshot>, AccountsUnavailable> {
+    pub(crate) async fn latest(&self, limit: Duration) -> Result<Arc<Snapshot>, AccountsUnavailable> {
         self.begun_after(None, limit).await
     }
 
@@ -100,13 +106,13 @@ impl Accounts {
         limit: Duration,
     ) -> Result<Arc<Snapshot>, AccountsUnavailable> {
         let mut state = self.state.clone();
-        let good = |state: &State| {
+        let usable_snapshot = |state: &State| {
             let snapshot = state.snapshot.as_ref();
             snapshot
                 .filter(|it| moment.is_none_or(|moment| it.begun >= moment))
                 .cloned()
         };
-        if let Some(snapshot) = good(&state.borrow()) {
+        if let Some(snapshot) = usable_snapshot(&state.borrow()) {
             return Ok(snapshot);
         }
         let requested_at = moment.unwrap_or_else(Instant::now);
@@ -116,14 +122,14 @@ impl Accounts {
                 .as_ref()
                 .is_some_and(|it| it.persistent && it.begun >= requested_at)
         };
-        self.wanted.notify_one();
+        self.refresh_requested.notify_one();
         let waited = timeout(
             limit,
-            state.wait_for(|state| good(state).is_some() || has_failed_persistently(state)),
+            state.wait_for(|state| usable_snapshot(state).is_some() || has_failed_persistently(state)),
         )
         .await;
         match waited {
-            Ok(Ok(state)) => good(&state).ok_or_else(|| unavailable(&state)),
+            Ok(Ok(state)) => usable_snapshot(&state).ok_or_else(|| unavailable(&state)),
             Ok(Err(_)) => Err(AccountsUnavailable("this router is being stopped".to_owned())),
             Err(_) => Err(unavailable(&self.state.borrow())),
         }
@@ -137,7 +143,7 @@ fn unavailable(state: &State) -> AccountsUnavailable {
 
 impl AccountRefresher {
     /// Reads the accounts periodically and on demand, until `stop`.
-    pub(crate) async fn run(self, source: Source, stop: CancellationToken) {
+    pub(crate) async fn run(self, source: AccountSource, stop: CancellationToken) {
         let mut connection = None;
         let mut last_logged = None;
         loop {
@@ -156,14 +162,14 @@ impl AccountRefresher {
             }
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = sleep_until(begun + source.every) => {}
-                () = self.needed(&source, begun) => {}
+                () = sleep_until(begun + source.refresh_interval) => {}
+                () = self.wait_until_refresh_needed(&source, begun) => {}
             }
         }
     }
 
     /// Resolves when a read is wanted, or when a failed one may now succeed.
-    async fn needed(&self, source: &Source, begun: Instant) {
+    async fn wait_until_refresh_needed(&self, source: &AccountSource, begun: Instant) {
         let mut routes = source.agents.routes.clone();
         routes.mark_unchanged();
         if self.state.borrow().failure.is_some() {
@@ -173,7 +179,7 @@ impl AccountRefresher {
             }
             return;
         }
-        self.wanted.notified().await;
+        self.refresh_requested.notified().await;
         sleep_until(begun + READ_EVERY_MIN).await;
     }
 
@@ -182,7 +188,7 @@ impl AccountRefresher {
         self.publish(Ok(snapshot), Instant::now(), &mut None);
     }
 
-    fn publish(&self, outcome: Result<Snapshot, Failed>, begun: Instant, last_logged: &mut Option<String>) {
+    fn publish(&self, outcome: Result<Snapshot, ReadError>, begun: Instant, last_logged: &mut Option<String>) {
         match outcome {
             Ok(snapshot) => {
                 *last_logged = None;
@@ -191,7 +197,7 @@ impl AccountRefresher {
                     failure: None,
                 });
             }
-            Err(Failed { why, persistent }) => {
+            Err(ReadError { why, persistent }) => {
                 if persistent && last_logged.as_ref() != Some(&why) {
                     tracing::error!(
                         why,

@@ -43,7 +43,7 @@ pub(super) enum AgentRequestError {
     #[error("the agent is of an older version, which checks no passwords")]
     Outdated,
     #[error("too many wrong passwords were tried for this account through this router; try again in a moment")]
-    Limited,
+    RateLimited,
     #[error("other logins of this account still wait for an agent to check their passwords")]
     Queued,
     #[error("the agent reports: {0}")]
@@ -74,7 +74,7 @@ impl Agents {
         let mut all = Vec::new();
         loop {
             match receive_reply(&mut stream).await? {
-                Answer::Accounts(some) if all.len() < ACCOUNTS_MAX => all.extend(some),
+                Answer::Accounts(batch) if all.len() < ACCOUNTS_MAX => all.extend(batch),
                 Answer::End => return Ok(all),
                 _ => return Err(AgentRequestError::Unexpected),
             }
@@ -83,26 +83,26 @@ impl Agents {
 
     /// Verifies a proof. Returns the proven secret and the account's version, or `None` if the proof is wrong.
     ///
-    /// Retries until there is a verdict, even through a failover, so the caller must set a timeout. `last` receives the
+    /// Retries until there is a verdict, even through a failover, so the caller must set a timeout. `last_error` receives the
     /// reason for each retry.
     pub(super) async fn check(
         &self,
         (user, host): (&str, &str),
         proof: &Proof,
-        last: &mut AgentRequestError,
+        last_error: &mut AgentRequestError,
     ) -> Option<(Proven, u64)> {
-        let question = Question::Check {
+        let request = Question::Check {
             user: user.to_owned(),
             host: host.to_owned(),
             proof: proof.clone(),
         };
         loop {
             tokio::select! {
-                verdict = self.check_once(&question) => match verdict {
+                verdict = self.check_once(&request) => match verdict {
                     Ok(verdict) => return verdict,
                     // The caller then reloads the accounts, which include their hashes under an older agent.
                     Err(AgentRequestError::Outdated) => return None,
-                    Err(error) => *last = error,
+                    Err(error) => *last_error = error,
                 },
                 // The old epoch's agent may never reply.
                 () = self.next_epoch() => continue,
@@ -113,10 +113,10 @@ impl Agents {
 
     /// Only the primary can reject a proof. If it gives no verdict and is not rate limiting, a replica may accept the
     /// proof.
-    async fn check_once(&self, question: &Question) -> Result<Option<(Proven, u64)>, AgentRequestError> {
+    async fn check_once(&self, request: &Question) -> Result<Option<(Proven, u64)>, AgentRequestError> {
         let route = self.routes.borrow().clone();
         let verdict = async |endpoint, access| match receive_reply(
-            &mut self.request(endpoint, route.epoch(), access, question).await?,
+            &mut self.request(endpoint, route.epoch(), access, request).await?,
         )
         .await?
         {
@@ -124,18 +124,18 @@ impl Agents {
             Answer::Wrong => Ok(None),
             _ => Err(AgentRequestError::Unexpected),
         };
-        let of_primary = match route.writable() {
+        let primary_verdict = match route.writable() {
             Some(endpoint) => verdict(endpoint, Access::Write).await,
             None => Err(AgentRequestError::NoPrimary),
         };
-        if !matches!(of_primary, Ok(_) | Err(AgentRequestError::Limited)) {
+        if !matches!(primary_verdict, Ok(_) | Err(AgentRequestError::RateLimited)) {
             for endpoint in route.readable() {
-                if let right @ Ok(Some(_)) = verdict(endpoint, Access::Read).await {
-                    return right;
+                if let accepted @ Ok(Some(_)) = verdict(endpoint, Access::Read).await {
+                    return accepted;
                 }
             }
         }
-        of_primary
+        primary_verdict
     }
 
     async fn request(
@@ -143,12 +143,12 @@ impl Agents {
         endpoint: &Endpoint,
         epoch: Epoch,
         access: Access,
-        question: &Question,
+        request: &Question,
     ) -> Result<ProxyStream, AgentRequestError> {
         let Admitted::ToAgent(mut stream) = self.identity.accounts(endpoint, epoch, access).await? else {
             return Err(AgentRequestError::Outdated);
         };
-        send(&mut stream, question).await?;
+        send(&mut stream, request).await?;
         Ok(stream)
     }
 }
@@ -159,7 +159,7 @@ async fn receive_reply(stream: &mut ProxyStream) -> Result<Answer, AgentRequestE
         .map_err(|_| AgentRequestError::Timeout)??
     {
         Answer::Failed(why) => Err(AgentRequestError::Failed(why)),
-        Answer::Limited => Err(AgentRequestError::Limited),
+        Answer::Limited => Err(AgentRequestError::RateLimited),
         answer => Ok(answer),
     }
 }

@@ -26,12 +26,12 @@ impl<'a> ChangeUser<'a> {
         if fields.u8()? != COM_CHANGE_USER {
             return None;
         }
-        let user = fields.nul()?;
+        let user = fields.nul_terminated()?;
         let auth_response = if capabilities & SECURE_CONNECTION != 0 {
             let len = fields.u8()?;
             fields.take(usize::from(len))?
         } else {
-            fields.nul()?
+            fields.nul_terminated()?
         };
         let database = fields.nul_or_rest();
         let collation = fields.u16();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_router_core::client_tls::ClientTls;
-use quorate_router_core::config::Live;
+use quorate_router_core::config::LiveConfig;
 
 use super::accounts::Accounts;
 use super::credentials::Credentials;
@@ -19,16 +19,16 @@ pub struct HandshakeContext {
     pub(crate) tls: Option<Arc<ClientTls>>,
     /// The capabilities offered beyond those of the connection phase, with MariaDB's extended flags in the upper half.
     /// The handshake adds the TLS flag.
-    pub(crate) offered: u64,
+    pub(crate) offered_capabilities: u64,
     /// The collation in the greeting: utf8mb4_general_ci by default.
     pub(crate) collation: u8,
     /// Provides the timeouts.
-    pub(crate) config: Live,
+    pub(crate) config: LiveConfig,
 }
 
 impl HandshakeContext {
     /// The total time that a client may take until it is authenticated.
-    pub(crate) fn handshake(&self) -> Duration {
+    pub(crate) fn handshake_timeout(&self) -> Duration {
         self.config.load().limits.handshake()
     }
 

@@ -60,20 +60,20 @@ impl Credentials {
     /// A user's password, if the file has one.
     pub(crate) fn find(&self, user: &str) -> Result<Option<Secret>, CredentialsError> {
         let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        let found = fs::metadata(&self.path).map_err(|error| self.error(format!("cannot be read: {error}")))?;
-        let stamp = stamp(&found);
+        let metadata = fs::metadata(&self.path).map_err(|error| self.error(format!("cannot be read: {error}")))?;
+        let stamp = stamp(&metadata);
         if cached.as_ref().is_none_or(|cached| cached.stamp != stamp) {
-            let secrets = self.read(&found)?;
+            let secrets = self.read(&metadata)?;
             *cached = Some(Cached { stamp, secrets });
         }
         Ok(cached.as_ref().and_then(|cached| cached.secrets.get(user)).cloned())
     }
 
-    fn read(&self, found: &Metadata) -> Result<HashMap<String, Secret>, CredentialsError> {
-        if found.mode() & 0o007 != 0 {
+    fn read(&self, metadata: &Metadata) -> Result<HashMap<String, Secret>, CredentialsError> {
+        if metadata.mode() & 0o007 != 0 {
             return Err(self.error("is accessible to all users on this machine; chmod o= it".to_owned()));
         }
-        if found.len() > FILE_MAX {
+        if metadata.len() > FILE_MAX {
             return Err(self.error(format!("is larger than {FILE_MAX} bytes")));
         }
         let text = fs::read(&self.path).map_err(|error| self.error(format!("cannot be read: {error}")))?;
@@ -98,11 +98,11 @@ impl Credentials {
     }
 }
 
-fn stamp(found: &Metadata) -> Stamp {
+fn stamp(metadata: &Metadata) -> Stamp {
     Stamp {
-        file: (found.dev(), found.ino()),
-        changed: (found.ctime(), found.ctime_nsec()),
-        size: found.len(),
+        file: (metadata.dev(), metadata.ino()),
+        changed: (metadata.ctime(), metadata.ctime_nsec()),
+        size: metadata.len(),
     }
 }
 

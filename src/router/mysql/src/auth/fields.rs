@@ -37,7 +37,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Bytes up to a NUL, which is taken too.
-    pub(crate) fn nul(&mut self) -> Option<&'a [u8]> {
+    pub(crate) fn nul_terminated(&mut self) -> Option<&'a [u8]> {
         let end = self.0.iter().position(|byte| *byte == 0)?;
         let text = self.take(end)?;
         self.take(1)?;
@@ -46,7 +46,7 @@ impl<'a> Fields<'a> {
 
     /// Bytes up to a NUL or the end of the packet: some clients leave out the last NUL.
     pub(crate) fn nul_or_rest(&mut self) -> &'a [u8] {
-        self.nul().unwrap_or_else(|| {
+        self.nul_terminated().unwrap_or_else(|| {
             let rest = self.0;
             self.0 = &[];
             rest
@@ -120,7 +120,7 @@ mod tests {
             Fields::new(&[0xfe, 255, 255, 255, 255, 255, 255, 255, 255, 1]).bytes(),
             None
         );
-        assert_eq!(Fields::new(b"no end").nul(), None);
+        assert_eq!(Fields::new(b"no end").nul_terminated(), None);
         assert_eq!(Fields::new(b"no end").nul_or_rest(), b"no end");
     }
 

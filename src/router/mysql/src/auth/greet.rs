@@ -12,9 +12,9 @@ use super::accounts::AccountsUnavailable;
 use super::change::ChangeUser;
 use super::context::HandshakeContext;
 use super::flags::{CONNECT_ATTRS, CONNECT_WITH_DB, PLUGIN_AUTH_LENENC, REQUIRED_FLAGS, SECURE_CONNECTION, SSL};
-use super::handshake_budget::{GreetError, HandshakeBudget};
-use super::hello::Hello;
-use super::identify::{Claim, Verdict, identify, scramble};
+use super::handshake_budget::{ClientHandshakeError, HandshakeBudget};
+use super::hello::ServerGreeting;
+use super::identify::{PresentedCredentials, Verdict, authenticate, scramble};
 use super::login::Login;
 use super::names;
 use super::packet::{HANDSHAKE_PACKET_MAX, PacketError, Packets};
@@ -31,7 +31,7 @@ const SEQUENCE_AFTER_RESPONSE: u8 = 2;
 
 /// An authenticated client that waits for an OK or ERR packet.
 #[derive(Debug)]
-pub(crate) struct Greeted<S> {
+pub(crate) struct AuthenticatedClient<S> {
     pub(crate) stream: ClientStream<S>,
     pub(crate) login: Login,
     /// The sequence number that the client expects next.
@@ -46,9 +46,9 @@ pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(
     context: &HandshakeContext,
     peer: &Peer,
     stopping: &CancellationToken,
-) -> Result<Greeted<S>, GreetError> {
-    let mut budget = HandshakeBudget::new(context.handshake());
-    let known = stopping.run_until_cancelled(context.accounts.any(context.lookup_timeout()));
+) -> Result<AuthenticatedClient<S>, ClientHandshakeError> {
+    let mut budget = HandshakeBudget::new(context.handshake_timeout());
+    let known = stopping.run_until_cancelled(context.accounts.latest(context.lookup_timeout()));
     let version = match known.await {
         Some(Ok(snapshot)) => snapshot.version.clone(),
         Some(Err(cause)) => {
@@ -57,14 +57,14 @@ pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(
         }
         None => {
             refuse_and_close(&mut stream, 0, &shutting_down(), &mut budget).await;
-            return Err(GreetError::Stopping);
+            return Err(ClientHandshakeError::Stopping);
         }
     };
-    let hello = Hello {
+    let hello = ServerGreeting {
         version,
-        connection: peer.connection,
+        connection_id: peer.connection_id,
         scramble: scramble(),
-        capabilities: offered(context),
+        capabilities: offered_capabilities(context),
         collation: context.collation,
         status: AUTOCOMMIT,
         plugin: native::PLUGIN.to_owned(),
@@ -76,14 +76,14 @@ pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(
         .await
     else {
         refuse_and_close(&mut stream, SEQUENCE_AFTER_RESPONSE, &shutting_down(), &mut budget).await;
-        return Err(GreetError::Stopping);
+        return Err(ClientHandshakeError::Stopping);
     };
     let mut packet = auth_response?;
     let mut next = packets.next();
     let mut stream = match &context.tls {
         Some(tls) if response::is_tls_request(&packet) => {
             let acceptor = tls.acceptor();
-            let accepted = async { acceptor.accept(stream).await.map_err(GreetError::Tls) };
+            let accepted = async { acceptor.accept(stream).await.map_err(ClientHandshakeError::Tls) };
             let mut stream = ClientStream::Tls(Box::new(budget.spend(accepted).await?));
             let mut packets = Packets::new(&mut stream, next);
             packet = budget.spend(packets.read(HANDSHAKE_PACKET_MAX)).await?;
@@ -94,7 +94,7 @@ pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(
     };
     let authenticated = receive(&mut stream, context, peer, (&packet, next), &hello, &mut budget).await;
     match authenticated {
-        Ok((login, sequence)) => Ok(Greeted {
+        Ok((login, sequence)) => Ok(AuthenticatedClient {
             stream,
             login,
             sequence,
@@ -102,13 +102,16 @@ pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(
         }),
         Err((error, sequence)) => {
             match &error {
-                GreetError::Refused(refusal) => {
+                ClientHandshakeError::Refused(refusal) => {
                     refuse_and_close(&mut stream, sequence, refusal, &mut budget).await;
                 }
-                GreetError::AccountsUnavailable(cause) => {
+                ClientHandshakeError::AccountsUnavailable(cause) => {
                     refuse_and_close(&mut stream, sequence, &unavailable(cause), &mut budget).await;
                 }
-                GreetError::Disconnected(_) | GreetError::Timeout(_) | GreetError::Tls(_) | GreetError::Stopping => {}
+                ClientHandshakeError::Disconnected(_)
+                | ClientHandshakeError::Timeout(_)
+                | ClientHandshakeError::Tls(_)
+                | ClientHandshakeError::Stopping => {}
             }
             Err(error)
         }
@@ -121,10 +124,10 @@ async fn receive<S: AsyncRead + AsyncWrite + Unpin>(
     context: &HandshakeContext,
     peer: &Peer,
     (packet, next): (&[u8], u8),
-    hello: &Hello,
+    hello: &ServerGreeting,
     handshake_budget: &mut HandshakeBudget,
-) -> Result<(Login, u8), (GreetError, u8)> {
-    let refuse = |refusal| (GreetError::Refused(refusal), next);
+) -> Result<(Login, u8), (ClientHandshakeError, u8)> {
+    let refuse = |refusal| (ClientHandshakeError::Refused(refusal), next);
     let response = Response::parse(packet).ok_or_else(|| refuse(bad_handshake()))?;
     let tls = stream.is_tls();
     if !tls && context.tls.as_ref().is_some_and(|tls| tls.required()) {
@@ -134,7 +137,7 @@ async fn receive<S: AsyncRead + AsyncWrite + Unpin>(
         return Err(refuse(too_old()));
     }
     let user = names::user(response.user, response.collation);
-    let claim = Claim {
+    let presented = PresentedCredentials {
         user: &user,
         collation: response.collation,
         plugin: response.plugin,
@@ -144,7 +147,7 @@ async fn receive<S: AsyncRead + AsyncWrite + Unpin>(
         tls,
     };
     let mut packets = Packets::new(stream, next);
-    let verdict = identify(&mut packets, context, &claim, handshake_budget).await;
+    let verdict = authenticate(&mut packets, context, &presented, handshake_budget).await;
     let sequence = packets.next();
     let secret = into_secret(verdict, sequence)?;
     let login = Login {
@@ -168,21 +171,21 @@ pub(crate) async fn change<S: AsyncRead + AsyncWrite + Unpin>(
     packet: &[u8],
     before: &Login,
     scramble: &Scramble,
-) -> Result<(Login, u8), GreetError> {
-    let mut handshake_budget = HandshakeBudget::new(context.handshake());
+) -> Result<(Login, u8), ClientHandshakeError> {
+    let mut handshake_budget = HandshakeBudget::new(context.handshake_timeout());
     let tls = stream.is_tls();
     let mut packets = Packets::new(stream, 1);
     let Some(change) = ChangeUser::parse(packet, before.capabilities | REQUIRED_FLAGS) else {
         let refusal = bad_handshake();
         handshake_budget.spend(packets.write(&refusal.packet())).await?;
-        return Err(GreetError::Refused(refusal));
+        return Err(ClientHandshakeError::Refused(refusal));
     };
     let collation = change
         .collation
         .and_then(|it| u8::try_from(it).ok())
         .unwrap_or(before.collation);
     let user = names::decode(change.user, collation);
-    let claim = Claim {
+    let presented = PresentedCredentials {
         user: &user,
         collation,
         plugin: change.plugin,
@@ -191,15 +194,18 @@ pub(crate) async fn change<S: AsyncRead + AsyncWrite + Unpin>(
         peer,
         tls,
     };
-    let verdict = identify(&mut packets, context, &claim, &mut handshake_budget).await;
+    let verdict = authenticate(&mut packets, context, &presented, &mut handshake_budget).await;
     let sequence = packets.next();
     let secret = match into_secret(verdict, sequence) {
         Ok(secret) => secret,
         Err((error, _)) => {
             let refusal = match &error {
-                GreetError::Refused(refusal) => refusal.clone(),
-                GreetError::AccountsUnavailable(cause) => unavailable(cause),
-                GreetError::Disconnected(_) | GreetError::Timeout(_) | GreetError::Tls(_) | GreetError::Stopping => {
+                ClientHandshakeError::Refused(refusal) => refusal.clone(),
+                ClientHandshakeError::AccountsUnavailable(cause) => unavailable(cause),
+                ClientHandshakeError::Disconnected(_)
+                | ClientHandshakeError::Timeout(_)
+                | ClientHandshakeError::Tls(_)
+                | ClientHandshakeError::Stopping => {
                     return Err(error);
                 }
             };
@@ -219,17 +225,20 @@ pub(crate) async fn change<S: AsyncRead + AsyncWrite + Unpin>(
     Ok((login, sequence))
 }
 
-fn into_secret(verdict: Result<Verdict, GreetError>, sequence: u8) -> Result<super::secret::Secret, (GreetError, u8)> {
+fn into_secret(
+    verdict: Result<Verdict, ClientHandshakeError>,
+    sequence: u8,
+) -> Result<super::secret::Secret, (ClientHandshakeError, u8)> {
     match verdict {
-        Ok(Verdict::Known(secret)) => Ok(secret),
-        Ok(Verdict::Refused(refusal)) => Err((GreetError::Refused(refusal), sequence)),
+        Ok(Verdict::Authenticated(secret)) => Ok(secret),
+        Ok(Verdict::Refused(refusal)) => Err((ClientHandshakeError::Refused(refusal), sequence)),
         Err(error) => Err((error, sequence)),
     }
 }
 
-fn offered(context: &HandshakeContext) -> u64 {
+fn offered_capabilities(context: &HandshakeContext) -> u64 {
     let tls = if context.tls.is_some() { SSL } else { 0 };
-    context.offered & !SSL | tls | REQUIRED_FLAGS | PLUGIN_AUTH_LENENC | CONNECT_ATTRS | CONNECT_WITH_DB
+    context.offered_capabilities & !SSL | tls | REQUIRED_FLAGS | PLUGIN_AUTH_LENENC | CONNECT_ATTRS | CONNECT_WITH_DB
 }
 
 /// Sends the error and closes the connection. Failures are ignored, since the client may have left.

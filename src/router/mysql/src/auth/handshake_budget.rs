@@ -12,7 +12,7 @@ use super::server_error::ServerError;
 
 /// Why a client's handshake failed. Where possible, the client has already been sent an error.
 #[derive(Debug, Error)]
-pub(crate) enum GreetError {
+pub(crate) enum ClientHandshakeError {
     /// The client disconnected or sent an invalid packet.
     #[error("the client broke off the handshake")]
     Disconnected(#[from] PacketError),
@@ -45,13 +45,14 @@ impl HandshakeBudget {
         Self { limit, left: limit }
     }
 
-    pub(super) async fn spend<T, E: Into<GreetError>>(
+    pub(super) async fn spend<T, E: Into<ClientHandshakeError>>(
         &mut self,
         step: impl Future<Output = Result<T, E>>,
-    ) -> Result<T, GreetError> {
+    ) -> Result<T, ClientHandshakeError> {
         let begun = Instant::now();
         let done = timeout(self.left, step).await;
         self.left = self.left.saturating_sub(begun.elapsed());
-        done.map_err(|_| GreetError::Timeout(self.limit))?.map_err(Into::into)
+        done.map_err(|_| ClientHandshakeError::Timeout(self.limit))?
+            .map_err(Into::into)
     }
 }

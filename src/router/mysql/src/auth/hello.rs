@@ -7,10 +7,10 @@ use super::flags::LONG_PASSWORD;
 
 /// A greeting of protocol 10.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Hello {
+pub(crate) struct ServerGreeting {
     /// As servers write it, for example `5.5.5-10.11.19-MariaDB-log`.
     pub(crate) version: String,
-    pub(crate) connection: u32,
+    pub(crate) connection_id: u32,
     pub(crate) scramble: Scramble,
     /// MariaDB's extended flags are in the upper half.
     pub(crate) capabilities: u64,
@@ -19,15 +19,15 @@ pub(crate) struct Hello {
     pub(crate) plugin: String,
 }
 
-impl Hello {
+impl ServerGreeting {
     /// Parses a greeting. Only servers with pluggable authentication are supported.
     pub(crate) fn parse(packet: &[u8]) -> Option<Self> {
         let mut fields = Fields::new(packet);
         if fields.u8()? != 10 {
             return None;
         }
-        let version = String::from_utf8_lossy(fields.nul()?).into_owned();
-        let connection = fields.u32()?;
+        let version = String::from_utf8_lossy(fields.nul_terminated()?).into_owned();
+        let connection_id = fields.u32()?;
         let first: [u8; 8] = fields.array()?;
         fields.u8()?;
         let low = fields.u16()?;
@@ -48,7 +48,7 @@ impl Hello {
         let extended = if capabilities & LONG_PASSWORD == 0 { extended } else { 0 };
         Some(Self {
             version,
-            connection,
+            connection_id,
             scramble,
             capabilities: capabilities | u64::from(extended) << 32,
             collation,
@@ -66,7 +66,7 @@ impl Hello {
         };
         let mut packet = vec![10];
         put_nul(&mut packet, self.version.as_bytes());
-        packet.extend_from_slice(&self.connection.to_le_bytes());
+        packet.extend_from_slice(&self.connection_id.to_le_bytes());
         packet.extend_from_slice(first);
         packet.push(0);
         packet.extend_from_slice(&low);
@@ -90,10 +90,10 @@ mod tests {
 
     use super::*;
 
-    fn hello() -> Hello {
-        Hello {
+    fn hello() -> ServerGreeting {
+        ServerGreeting {
             version: "5.5.5-10.11.19-MariaDB-log".to_owned(),
-            connection: 7,
+            connection_id: 7,
             scramble: *b"abcdefghijklmnopqrst",
             capabilities: 0x1c_81ff_f7fe,
             collation: 45,
@@ -104,27 +104,27 @@ mod tests {
 
     #[test]
     fn what_is_written_is_read() {
-        assert_eq!(Hello::parse(&hello().packet()), Some(hello()));
+        assert_eq!(ServerGreeting::parse(&hello().packet()), Some(hello()));
     }
 
     #[test]
     fn bits_of_mariadb_are_not_read_from_others() {
         let mut mysql = hello();
         mysql.capabilities |= LONG_PASSWORD;
-        let read = Hello::parse(&mysql.packet()).unwrap();
+        let read = ServerGreeting::parse(&mysql.packet()).unwrap();
         assert_eq!(read.capabilities, mysql.capabilities & u64::from(u32::MAX));
     }
 
     proptest! {
         #[test]
         fn no_packet_panics(mut packet: Vec<u8>, cut in 0_usize..100, at in 0_usize..100, byte: u8) {
-            let _ = Hello::parse(&packet);
+            let _ = ServerGreeting::parse(&packet);
             packet = hello().packet();
             packet.truncate(cut);
             if let Some(to) = packet.get_mut(at) {
                 *to = byte;
             }
-            let _ = Hello::parse(&packet);
+            let _ = ServerGreeting::parse(&packet);
         }
     }
 }

@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 use super::account::{Account, Method};
 use super::accounts::Snapshot;
 use super::context::HandshakeContext;
-use super::handshake_budget::{GreetError, HandshakeBudget};
+use super::handshake_budget::{ClientHandshakeError, HandshakeBudget};
 use super::packet::{HANDSHAKE_PACKET_MAX, Packets};
 use super::peer::Peer;
 use super::secret::Secret;
@@ -28,7 +28,7 @@ const DUMMY_HASH: Stage2 = [0x5a; 20];
 
 /// The identity and credentials that a client presents.
 #[derive(Debug)]
-pub(super) struct Claim<'a> {
+pub(super) struct PresentedCredentials<'a> {
     pub(super) user: &'a str,
     pub(super) collation: u8,
     /// The plugin of the auth response. Old clients name none and use `mysql_native_password`.
@@ -44,7 +44,7 @@ pub(super) struct Claim<'a> {
 #[derive(Debug)]
 pub(super) enum Verdict {
     /// The client is authenticated, and this secret logs it in to servers.
-    Known(Secret),
+    Authenticated(Secret),
     /// The error to send to the client.
     Refused(ServerError),
 }
@@ -60,7 +60,7 @@ struct AuthResponses {
 
 impl AuthResponses {
     /// The proof for a method whose hash only the agents have, unless they have already checked it.
-    fn unchecked(&mut self, account: &Account, method: &Method) -> Option<Proof> {
+    fn take_unchecked_proof(&mut self, account: &Account, method: &Method) -> Option<Proof> {
         let (scramble, auth_response) = match method {
             Method::Native(None) => self
                 .native
@@ -72,11 +72,11 @@ impl AuthResponses {
                 .map(|(scramble, auth_response)| (scramble.to_vec(), auth_response))?,
             _ => return None,
         };
-        let question = (account.version?, method.clone());
-        if !(1..=ANSWER_LEN).contains(&auth_response.len()) || self.checked.contains(&question) {
+        let check_key = (account.version?, method.clone());
+        if !(1..=ANSWER_LEN).contains(&auth_response.len()) || self.checked.contains(&check_key) {
             return None;
         }
-        self.checked.push(question);
+        self.checked.push(check_key);
         Some(Proof {
             scramble,
             answer: auth_response.to_vec(),
@@ -86,7 +86,7 @@ impl AuthResponses {
 
 /// The result of one authentication method.
 enum Outcome {
-    Right(Secret),
+    Correct(Secret),
     Wrong,
     /// The password is right, but the router cannot log in to servers with it. Holds the explanation for the client.
     Unusable(String),
@@ -95,64 +95,71 @@ enum Outcome {
 }
 
 /// Authenticates the client, switching to another plugin if its account needs one.
-pub(super) async fn identify<S: AsyncRead + AsyncWrite + Unpin>(
+pub(super) async fn authenticate<S: AsyncRead + AsyncWrite + Unpin>(
     packets: &mut Packets<'_, S>,
     context: &HandshakeContext,
-    claim: &Claim<'_>,
+    presented: &PresentedCredentials<'_>,
     handshake_budget: &mut HandshakeBudget,
-) -> Result<Verdict, GreetError> {
+) -> Result<Verdict, ClientHandshakeError> {
     let mut responses = AuthResponses::default();
-    if claim.plugin.is_none_or(|plugin| plugin == native::PLUGIN.as_bytes()) {
-        responses.native = Some((*claim.scramble, Zeroizing::new(claim.auth_response.to_vec())));
+    if presented
+        .plugin
+        .is_none_or(|plugin| plugin == native::PLUGIN.as_bytes())
+    {
+        responses.native = Some((*presented.scramble, Zeroizing::new(presented.auth_response.to_vec())));
     }
-    let known = context.accounts.any(context.lookup_timeout()).await?;
-    if let Judged::Known(secret) = judge(packets, context, claim, &known, &mut responses, handshake_budget).await? {
-        return Ok(Verdict::Known(secret));
+    let known = context.accounts.latest(context.lookup_timeout()).await?;
+    if let SnapshotVerdict::Authenticated(secret) =
+        check_against_snapshot(packets, context, presented, &known, &mut responses, handshake_budget).await?
+    {
+        return Ok(Verdict::Authenticated(secret));
     }
     // The password or the account may be newer than the snapshot.
     let fresh = context.accounts.fresh(context.lookup_timeout()).await?;
-    let judged = judge(packets, context, claim, &fresh, &mut responses, handshake_budget).await?;
-    let text = match judged {
-        Judged::Known(secret) => return Ok(Verdict::Known(secret)),
-        Judged::Unknown => {
+    let verdict = check_against_snapshot(packets, context, presented, &fresh, &mut responses, handshake_budget).await?;
+    let text = match verdict {
+        SnapshotVerdict::Authenticated(secret) => return Ok(Verdict::Authenticated(secret)),
+        SnapshotVerdict::Denied => {
             if let Some(lockout) = &context.lockout
-                && let Some(blocked) = lockout.report(claim.user, claim.collation, claim.peer).await
+                && let Some(blocked) = lockout
+                    .report(presented.user, presented.collation, presented.peer)
+                    .await
             {
                 return Ok(Verdict::Refused(blocked));
             }
-            denied(claim, &responses)
+            denied(presented, &responses)
         }
-        Judged::Unusable(why) => format!("{}: {why}", denied(claim, &responses)),
+        SnapshotVerdict::Unusable(why) => format!("{}: {why}", denied(presented, &responses)),
     };
-    let text = super::names::encode(&text, claim.collation);
+    let text = super::names::encode(&text, presented.collation);
     Ok(Verdict::Refused(ServerError::new(1045, *b"28000", text)))
 }
 
 /// The result of authenticating against one snapshot.
-enum Judged {
-    Known(Secret),
-    Unknown,
+enum SnapshotVerdict {
+    Authenticated(Secret),
+    Denied,
     Unusable(String),
 }
 
-async fn judge<S: AsyncRead + AsyncWrite + Unpin>(
+async fn check_against_snapshot<S: AsyncRead + AsyncWrite + Unpin>(
     packets: &mut Packets<'_, S>,
     context: &HandshakeContext,
-    claim: &Claim<'_>,
+    presented: &PresentedCredentials<'_>,
     snapshot: &Snapshot,
     responses: &mut AuthResponses,
     handshake_budget: &mut HandshakeBudget,
-) -> Result<Judged, GreetError> {
+) -> Result<SnapshotVerdict, ClientHandshakeError> {
     let dummy_methods = [Method::Native(None)];
-    let account = snapshot.find(claim.user, &claim.peer.origin);
+    let account = snapshot.find(presented.user, &presented.peer.origin);
     let methods = account.map_or(dummy_methods.as_slice(), |account| &account.methods);
     let mut unsupported_plugin = None;
     let mut native = false;
     for method in methods {
         native |= matches!(method, Method::NoPassword | Method::Native(_));
-        let mut outcome = attempt(packets, context, claim, method, responses, handshake_budget).await?;
+        let mut outcome = try_method(packets, context, presented, method, responses, handshake_budget).await?;
         if let Some(account) = account
-            && let Some(proof) = responses.unchecked(account, method)
+            && let Some(proof) = responses.take_unchecked_proof(account, method)
             && let Some(verifier) = snapshot.verifier(account, &proof, context.lookup_timeout()).await?
         {
             let method = match verifier {
@@ -161,32 +168,34 @@ async fn judge<S: AsyncRead + AsyncWrite + Unpin>(
             };
             // The proof was right, so allow it to be checked again against a fresh snapshot.
             responses.checked.pop();
-            outcome = attempt(packets, context, claim, &method, responses, handshake_budget).await?;
+            outcome = try_method(packets, context, presented, &method, responses, handshake_budget).await?;
         }
         match outcome {
-            Outcome::Right(secret) => return Ok(admit(account.map(AsRef::as_ref), claim, secret)),
+            Outcome::Correct(secret) => {
+                return Ok(check_tls_requirement(account.map(AsRef::as_ref), presented, secret));
+            }
             Outcome::Wrong => {}
-            Outcome::Unusable(why) => return Ok(Judged::Unusable(why)),
+            Outcome::Unusable(why) => return Ok(SnapshotVerdict::Unusable(why)),
             Outcome::UnsupportedPlugin(plugin) => unsupported_plugin = Some(plugin),
         }
     }
     Ok(match unsupported_plugin {
-        Some(plugin) if !native => Judged::Unusable(format!(
+        Some(plugin) if !native => SnapshotVerdict::Unusable(format!(
             "the account uses the plugin `{plugin}`, which a router cannot carry; \
              ALTER USER … IDENTIFIED VIA mysql_native_password or ed25519"
         )),
-        Some(_) | None => Judged::Unknown,
+        Some(_) | None => SnapshotVerdict::Denied,
     })
 }
 
-async fn attempt<S: AsyncRead + AsyncWrite + Unpin>(
+async fn try_method<S: AsyncRead + AsyncWrite + Unpin>(
     packets: &mut Packets<'_, S>,
     context: &HandshakeContext,
-    claim: &Claim<'_>,
+    presented: &PresentedCredentials<'_>,
     method: &Method,
     responses: &mut AuthResponses,
     handshake_budget: &mut HandshakeBudget,
-) -> Result<Outcome, GreetError> {
+) -> Result<Outcome, ClientHandshakeError> {
     match method {
         Method::NoPassword | Method::Native(_) => {
             let (scramble, auth_response) = match responses.native.take() {
@@ -194,7 +203,7 @@ async fn attempt<S: AsyncRead + AsyncWrite + Unpin>(
                 None => {
                     // Like a server, reuse the greeting's scramble: the client keeps it for the certificate proof and
                     // COM_CHANGE_USER.
-                    let scramble = *claim.scramble;
+                    let scramble = *presented.scramble;
                     (
                         scramble,
                         request_auth_switch(packets, native::PLUGIN, &nul_terminated(&scramble), handshake_budget)
@@ -202,7 +211,7 @@ async fn attempt<S: AsyncRead + AsyncWrite + Unpin>(
                     )
                 }
             };
-            let outcome = judge_native(method, &scramble, &auth_response);
+            let outcome = check_native(method, &scramble, &auth_response);
             responses.native = Some((scramble, auth_response));
             Ok(outcome)
         }
@@ -218,7 +227,7 @@ async fn attempt<S: AsyncRead + AsyncWrite + Unpin>(
                 }
             };
             let outcome = public.map_or(Outcome::Wrong, |public| {
-                judge_ed25519(context, claim.user, &public, &scramble, &auth_response)
+                check_ed25519(context, presented.user, &public, &scramble, &auth_response)
             });
             responses.ed25519 = Some((scramble, auth_response));
             Ok(outcome)
@@ -232,16 +241,16 @@ async fn request_auth_switch<S: AsyncRead + AsyncWrite + Unpin>(
     plugin: &str,
     scramble: &[u8],
     handshake_budget: &mut HandshakeBudget,
-) -> Result<Zeroizing<Vec<u8>>, GreetError> {
+) -> Result<Zeroizing<Vec<u8>>, ClientHandshakeError> {
     let switch = AuthSwitch { plugin, scramble };
     handshake_budget.spend(packets.write(&switch.packet())).await?;
     handshake_budget.spend(packets.read(HANDSHAKE_PACKET_MAX)).await
 }
 
-fn judge_native(method: &Method, scramble: &Scramble, auth_response: &[u8]) -> Outcome {
+fn check_native(method: &Method, scramble: &Scramble, auth_response: &[u8]) -> Outcome {
     if matches!(method, Method::NoPassword) {
         return if auth_response.is_empty() {
-            Outcome::Right(Secret::Empty)
+            Outcome::Correct(Secret::Empty)
         } else {
             Outcome::Wrong
         };
@@ -254,12 +263,12 @@ fn judge_native(method: &Method, scramble: &Scramble, auth_response: &[u8]) -> O
     let whole = <&[u8; 20]>::try_from(auth_response).ok();
     let found = native::verify(whole.unwrap_or(&DUMMY_HASH), scramble, hash.unwrap_or(&DUMMY_HASH));
     match found.filter(|_| whole.is_some() && hash.is_some()) {
-        Some(stage1) => Outcome::Right(Secret::Native(stage1)),
+        Some(stage1) => Outcome::Correct(Secret::Native(stage1)),
         None => Outcome::Wrong,
     }
 }
 
-fn judge_ed25519(
+fn check_ed25519(
     context: &HandshakeContext,
     user: &str,
     public: &ed25519::PublicKey,
@@ -276,7 +285,7 @@ fn judge_ed25519(
     };
     match credentials.find(user) {
         Ok(Some(Secret::Password(password))) if ed25519::public_key(&password) == *public => {
-            Outcome::Right(Secret::Password(password))
+            Outcome::Correct(Secret::Password(password))
         }
         Ok(Some(_)) => Outcome::Unusable(remedy(user, "`credentials_file` has another password")),
         Ok(None) => Outcome::Unusable(remedy(user, "`credentials_file` has no entry")),
@@ -291,20 +300,24 @@ fn remedy(user: &str, problem: &str) -> String {
     )
 }
 
-fn admit(account: Option<&Account>, claim: &Claim<'_>, secret: Secret) -> Judged {
+fn check_tls_requirement(
+    account: Option<&Account>,
+    presented: &PresentedCredentials<'_>,
+    secret: Secret,
+) -> SnapshotVerdict {
     match account {
-        Some(account) if account.needs_tls && claim.tls => Judged::Unusable(
+        Some(account) if account.needs_tls && presented.tls => SnapshotVerdict::Unusable(
             "the account requires TLS up to the server, which a router cannot provide; \
              ALTER USER … REQUIRE NONE and set the router's `client_tls.required`"
                 .to_owned(),
         ),
-        Some(account) if account.needs_tls => Judged::Unknown,
-        Some(_) | None => Judged::Known(secret),
+        Some(account) if account.needs_tls => SnapshotVerdict::Denied,
+        Some(_) | None => SnapshotVerdict::Authenticated(secret),
     }
 }
 
 /// The server's text for error 1045.
-fn denied(claim: &Claim<'_>, responses: &AuthResponses) -> String {
+fn denied(presented: &PresentedCredentials<'_>, responses: &AuthResponses) -> String {
     let given = responses
         .native
         .as_ref()
@@ -313,7 +326,7 @@ fn denied(claim: &Claim<'_>, responses: &AuthResponses) -> String {
     let using = if given { "YES" } else { "NO" };
     format!(
         "Access denied for user '{}'@'{}' (using password: {using})",
-        claim.user, claim.peer.origin.shown
+        presented.user, presented.peer.origin.display_name
     )
 }
 

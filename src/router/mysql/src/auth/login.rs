@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 use super::change::ChangeUser;
 use super::fields::Fields;
 use super::flags::{CONNECT_ATTRS, CONNECT_WITH_DB, LONG_PASSWORD, PLUGIN_AUTH_LENENC, REQUIRED_FLAGS, SSL};
-use super::hello::Hello;
+use super::hello::ServerGreeting;
 use super::names::encode;
 use super::packet::{HANDSHAKE_PACKET_MAX, PacketError, Packets};
 use super::response::Response;
@@ -77,8 +77,8 @@ pub(crate) async fn login<S: AsyncRead + AsyncWrite + Unpin>(
     if let Some(error) = ServerError::parse(&packet) {
         return Err(LoginError::Refused(error));
     }
-    let hello = Hello::parse(&packet).ok_or(LoginError::Unexpected("no greeting of protocol 10"))?;
-    let capabilities = agreed(login, wanted, hello.capabilities);
+    let hello = ServerGreeting::parse(&packet).ok_or(LoginError::Unexpected("no greeting of protocol 10"))?;
+    let capabilities = negotiate_capabilities(login, wanted, hello.capabilities);
     let plugin = login.secret.plugin();
     let auth_response = initial_response(&login.secret, &hello.scramble)?;
     let database = login.database.as_deref().map(|name| encode(name, login.collation));
@@ -94,7 +94,7 @@ pub(crate) async fn login<S: AsyncRead + AsyncWrite + Unpin>(
     };
     packets.write(&Zeroizing::new(response.packet())).await?;
     let (ok, scramble) = exchange_auth(&mut packets, &login.secret, hello.scramble).await?;
-    accepted(hello.connection, hello.version, capabilities, scramble, &ok)
+    accepted(hello.connection_id, hello.version, capabilities, scramble, &ok)
 }
 
 /// Logs in again on an idle connection with COM_CHANGE_USER, which resets its session state. A refusal leaves the
@@ -137,7 +137,7 @@ fn initial_response(secret: &Secret, scramble: &Scramble) -> Result<Zeroizing<Ve
 }
 
 /// The capabilities to request. `LONG_PASSWORD` is cleared, which signals that MariaDB's extended flags follow.
-fn agreed(login: &Login, wanted: u64, offered: u64) -> u64 {
+fn negotiate_capabilities(login: &Login, wanted: u64, offered: u64) -> u64 {
     let mut wanted =
         wanted & !(LONG_PASSWORD | SSL | CONNECT_WITH_DB) | REQUIRED_FLAGS | PLUGIN_AUTH_LENENC | CONNECT_ATTRS;
     if login.database.is_some() {

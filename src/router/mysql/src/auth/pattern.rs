@@ -4,20 +4,20 @@ use std::net::Ipv4Addr;
 
 /// A client's host, as the server sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Origin {
+pub(crate) struct ClientHost {
     /// The host in messages: `localhost` on a socket, or the client's address with a PROXY header.
-    pub(crate) shown: String,
+    pub(crate) display_name: String,
     /// Its name, where it has one.
     pub(crate) name: Option<String>,
     /// Its address, where it has one.
     pub(crate) address: Option<String>,
 }
 
-impl Origin {
+impl ClientHost {
     /// A client that arrives through the agent's proxy and the server's Unix socket.
     pub(crate) fn socket() -> Self {
         Self {
-            shown: "localhost".to_owned(),
+            display_name: "localhost".to_owned(),
             name: Some("localhost".to_owned()),
             address: None,
         }
@@ -28,7 +28,7 @@ impl Origin {
     pub(crate) fn address(address: std::net::IpAddr) -> Self {
         let text = address.to_canonical().to_string();
         Self {
-            shown: text.clone(),
+            display_name: text.clone(),
             name: Some("localhost".to_owned()),
             address: Some(text),
         }
@@ -37,13 +37,13 @@ impl Origin {
 
 /// A host pattern: a name, an address, `192.168.%`, `10.0.0.0/255.0.0.0`, `%` or nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Pattern {
+pub(crate) enum HostPattern {
     Any,
     Network { address: u32, mask: u32 },
     Text(String),
 }
 
-impl Pattern {
+impl HostPattern {
     pub(crate) fn parse(text: &str) -> Self {
         if text.is_empty() || text == "%" {
             return Self::Any;
@@ -58,7 +58,7 @@ impl Pattern {
     }
 
     /// Whether the pattern matches the client's host name or address.
-    pub(crate) fn matches(&self, origin: &Origin) -> bool {
+    pub(crate) fn matches(&self, origin: &ClientHost) -> bool {
         let either = [&origin.name, &origin.address];
         let mut given = either.into_iter().flatten();
         match self {
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn a_socket_client_is_localhost_and_has_no_address() {
-        let matching = |text: &str| Pattern::parse(text).matches(&Origin::socket());
+        let matching = |text: &str| HostPattern::parse(text).matches(&ClientHost::socket());
         for text in ["", "%", "localhost", "LocalHost", "local%", "l_calhost", "%host"] {
             assert!(matching(text), "{text}");
         }
@@ -141,8 +141,8 @@ mod tests {
 
     #[test]
     fn addresses_match_networks_and_wildcards() {
-        let origin = Origin::address([10, 1, 2, 3].into());
-        let matching = |text: &str| Pattern::parse(text).matches(&origin);
+        let origin = ClientHost::address([10, 1, 2, 3].into());
+        let matching = |text: &str| HostPattern::parse(text).matches(&origin);
         for text in [
             "%",
             "10.1.2.3",

@@ -22,9 +22,9 @@ const BODY_MAX: usize = 1024;
 
 /// The networks whose connections begin with a PROXY header.
 #[derive(Debug, Clone, Default)]
-pub struct Proxies(Vec<Network>);
+pub struct TrustedProxies(Vec<Network>);
 
-impl Proxies {
+impl TrustedProxies {
     /// Parses `listen.proxy_from`, which has already been validated.
     pub fn of(config: &Config) -> Self {
         let networks = config.listen.proxy_from.iter();
@@ -33,7 +33,7 @@ impl Proxies {
 
     /// The real address of a client that connected from `address`, taken from its header if one is required. Returns
     /// `None` if no valid header arrives in time; the client must not be served then.
-    pub(crate) async fn origin<S: AsyncRead + Unpin>(
+    pub(crate) async fn client_address<S: AsyncRead + Unpin>(
         &self,
         stream: &mut S,
         address: SocketAddr,

@@ -41,14 +41,14 @@ impl<'a> Response<'a> {
         fields.take(19)?;
         let extended = fields.u32()?;
         let extended = if low & LONG_PASSWORD == 0 { extended } else { 0 };
-        let user = fields.nul()?;
+        let user = fields.nul_terminated()?;
         let auth_response = if low & PLUGIN_AUTH_LENENC != 0 {
             fields.bytes()?
         } else if low & SECURE_CONNECTION != 0 {
             let len = fields.u8()?;
             fields.take(usize::from(len))?
         } else {
-            fields.nul()?
+            fields.nul_terminated()?
         };
         let named = (low & CONNECT_WITH_DB != 0).then(|| fields.nul_or_rest());
         let plugin = (low & PLUGIN_AUTH != 0).then(|| fields.nul_or_rest());

@@ -33,7 +33,7 @@ pub(crate) struct ServiceLogin {
 
 /// A logged-in connection. Dropped to close it.
 #[derive(Debug)]
-pub(crate) struct Service {
+pub(crate) struct ServiceConnection {
     stream: ProxyStream,
     accepted: Accepted,
     broken: bool,
@@ -64,7 +64,7 @@ pub(crate) enum ServiceError {
         "{node} does not know `{user}` with the password of `service.password_file`; \
          `quorate doctor` on that node names the statements that create the account ({server})"
     )]
-    Unknown {
+    AccessDenied {
         /// Which node.
         node: String,
         /// The service account's name.
@@ -99,7 +99,7 @@ pub(crate) enum ServiceError {
 
 impl ServiceError {
     /// Whether the account is locked, blocked after wrong passwords, or has an expired one.
-    pub(crate) const fn is_barred(&self) -> bool {
+    pub(crate) const fn is_account_locked(&self) -> bool {
         matches!(self, Self::Login { source: LoginError::Refused(server), .. } if matches!(server.code, 4151 | 4150 | 1862))
     }
 
@@ -135,7 +135,7 @@ impl ServiceError {
     }
 
     /// Whether the TLS handshake failed, as it does when another pod has the address of a lost one.
-    pub(crate) const fn is_unidentified(&self) -> bool {
+    pub(crate) const fn is_tls_failure(&self) -> bool {
         matches!(
             self,
             Self::Proxy {
@@ -181,7 +181,7 @@ impl ServiceLogin {
     }
 }
 
-impl Service {
+impl ServiceConnection {
     /// Connects through the agent's proxy and logs in. `limit` applies to the login.
     pub(crate) async fn connect(
         identity: &RouterIdentity,
@@ -212,7 +212,7 @@ impl Service {
                 accepted,
                 broken: false,
             }),
-            Ok(Err(LoginError::Refused(server))) if server.code == ACCESS_DENIED => Err(ServiceError::Unknown {
+            Ok(Err(LoginError::Refused(server))) if server.code == ACCESS_DENIED => Err(ServiceError::AccessDenied {
                 node: node(),
                 user: account.user.clone(),
                 server: server.to_string(),
@@ -268,7 +268,7 @@ mod tests {
         assert!(ServiceError::Timeout { what: "login", limit }.is_unresponsive());
         assert!(proxy(AgentProxyError::Timeout(limit)).is_unresponsive());
         assert!(!proxy(AgentProxyError::OtherEpoch(Epoch(1))).is_unresponsive());
-        let unknown = ServiceError::Unknown {
+        let unknown = ServiceError::AccessDenied {
             node: "m1".to_owned(),
             user: "router".to_owned(),
             server: "1045".to_owned(),

@@ -22,7 +22,7 @@ impl<'a> AuthSwitch<'a> {
                 scramble: &[],
             });
         }
-        let plugin = std::str::from_utf8(fields.nul()?).ok()?;
+        let plugin = std::str::from_utf8(fields.nul_terminated()?).ok()?;
         Some(Self {
             plugin,
             scramble: fields.rest(),

@@ -17,10 +17,10 @@ use super::account::Method;
 use super::accounts::{Accounts, Snapshot};
 use super::fields::put_bytes;
 use super::flags::SSL;
-use super::hello::Hello;
+use super::hello::ServerGreeting;
 use super::names;
 use super::packet::{HANDSHAKE_PACKET_MAX, PacketError, Packets};
-use super::pattern::Origin;
+use super::pattern::ClientHost;
 use super::response::{Response, is_tls_request};
 use super::switch::AuthSwitch;
 use super::withheld::Verifier;
@@ -40,24 +40,24 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) async fn offer<C, S>(
     client: &mut C,
     server: &mut S,
-    up: &Counter,
-    down: &Counter,
-) -> io::Result<Option<Hello>>
+    bytes_to_server: &Counter,
+    bytes_to_client: &Counter,
+) -> io::Result<Option<ServerGreeting>>
 where
     C: AsyncRead + AsyncWrite + Unpin,
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let mut greeting = first_packet(server, client, up, greeting_len).await?;
+    let mut greeting = first_packet(server, client, bytes_to_server, greeting_len).await?;
     let hello = add_tls(&mut greeting);
-    send(client, &greeting, down).await?;
+    send(client, &greeting, bytes_to_client).await?;
     if hello.is_none() {
         return Ok(None);
     }
-    let reply = first_packet(client, server, down, tls_request_len).await?;
+    let reply = first_packet(client, server, bytes_to_client, tls_request_len).await?;
     if reply.strip_prefix(&TLS_REQUEST_HEADER).is_some_and(is_tls_request) {
         return Ok(hello);
     }
-    send(server, &reply, up).await?;
+    send(server, &reply, bytes_to_server).await?;
     Ok(None)
 }
 
@@ -100,10 +100,10 @@ fn tls_request_len(start: &[u8]) -> usize {
     if matches { HEADER_LEN + 32 } else { 0 }
 }
 
-fn add_tls(packet: &mut [u8]) -> Option<Hello> {
+fn add_tls(packet: &mut [u8]) -> Option<ServerGreeting> {
     let is_complete = packet.len() == greeting_len(packet);
     let payload = packet.get_mut(HEADER_LEN..).filter(|_| is_complete)?;
-    let hello = Hello::parse(payload)?;
+    let hello = ServerGreeting::parse(payload)?;
     // The capabilities follow the version's NUL, the connection id, half of the scramble and a filler.
     let capabilities = payload.iter().position(|byte| *byte == 0)? + 1 + 4 + 8 + 1;
     *payload.get_mut(capabilities + 1)? |= SSL_BIT;
@@ -117,15 +117,15 @@ async fn send(to: &mut (impl AsyncWrite + Unpin), bytes: &[u8], counter: &Counte
 }
 
 /// A connection whose client has requested TLS.
-pub(crate) struct Upgrade<'a> {
+pub(crate) struct TlsUpgrade<'a> {
     pub(crate) tls: &'a ClientTls,
     pub(crate) accounts: Option<&'a Accounts>,
     /// The client's host, as the server sees it.
-    pub(crate) origin: Origin,
-    pub(crate) hello: Hello,
+    pub(crate) origin: ClientHost,
+    pub(crate) hello: ServerGreeting,
 }
 
-impl Upgrade<'_> {
+impl TlsUpgrade<'_> {
     /// Completes the TLS handshake and forwards the login, up to the server's OK or ERR.
     pub(crate) async fn log_in<C, S>(&self, client: C, server: &mut S) -> io::Result<Box<TlsStream<C>>>
     where
@@ -189,15 +189,15 @@ impl Upgrade<'_> {
         let accounts = self
             .accounts
             .filter(|_| self.tls.is_self_signed() && !accepted.answer.is_empty())?;
-        let known = accounts.any(LOOKUP_TIMEOUT).await.ok()?;
+        let known = accounts.latest(LOOKUP_TIMEOUT).await.ok()?;
         let mut verifier = self.verifier(&known, user, accepted).await;
         if verifier.is_none() {
             let fresh = accounts.fresh(LOOKUP_TIMEOUT).await.ok()?;
             verifier = self.verifier(&fresh, user, accepted).await;
         }
         match verifier? {
-            Verifier::Native(hash) => self.tls.proof(&hash, &accepted.scramble),
-            Verifier::Ed25519(key) => self.tls.proof(&key, &self.hello.scramble),
+            Verifier::Native(hash) => self.tls.fingerprint_proof(&hash, &accepted.scramble),
+            Verifier::Ed25519(key) => self.tls.fingerprint_proof(&key, &self.hello.scramble),
         }
     }
 
@@ -236,9 +236,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_tls_request_is_recognised_bytewise_and_the_handshake_stays_unread() {
-        let mut hello = Hello {
+        let mut hello = ServerGreeting {
             version: "11.8.3-MariaDB".to_owned(),
-            connection: 7,
+            connection_id: 7,
             scramble: [b's'; 20],
             capabilities: 0x8_8200,
             collation: 45,

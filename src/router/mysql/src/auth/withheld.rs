@@ -69,19 +69,19 @@ impl VerifierCache {
         proof: &Proof,
         limit: Duration,
     ) -> Result<Option<Verifier>, AgentRequestError> {
-        if let Some(verdict) = self.verdict(account, proof) {
-            return Ok(verdict);
+        if let Some(cached_verdict) = self.cached_verdict(account, proof) {
+            return Ok(cached_verdict);
         }
-        let mut last = AgentRequestError::Queued;
+        let mut last_error = AgentRequestError::Queued;
         let request = async {
             let _turn = self.request.acquire().await;
-            if let Some(verdict) = self.verdict(account, proof) {
-                return verdict;
+            if let Some(cached_verdict) = self.cached_verdict(account, proof) {
+                return cached_verdict;
             }
-            last = AgentRequestError::Timeout;
+            last_error = AgentRequestError::Timeout;
             let (proven, version) = self
                 .agents
-                .check((&account.user, &account.host), proof, &mut last)
+                .check((&account.user, &account.host), proof, &mut last_error)
                 .await?;
             let verifier = match proven {
                 Proven::Native(stage1) => Verifier::Native(native::stage2(&stage1.into())),
@@ -93,12 +93,12 @@ impl VerifierCache {
                 .store(Arc::new([new].into_iter().chain(others).take(LEARNED_MAX).collect()));
             Some(verifier)
         };
-        timeout(limit, Box::pin(request)).await.map_err(|_| last)
+        timeout(limit, Box::pin(request)).await.map_err(|_| last_error)
     }
 
     /// The verdict from the cache, if there is one: a verifier accepts the proof, or all of the account's passwords are
     /// cached and none does.
-    fn verdict(&self, account: &Account, proof: &Proof) -> Option<Option<Verifier>> {
+    fn cached_verdict(&self, account: &Account, proof: &Proof) -> Option<Option<Verifier>> {
         let learned = self.learned.load();
         let known = || {
             learned
@@ -106,8 +106,8 @@ impl VerifierCache {
                 .filter(|(version, _)| Some(*version) == account.version)
                 .map(|(_, verifier)| *verifier)
         };
-        let right = known().find(|verifier| verifier.accepts(proof));
-        (right.is_some() || known().count() >= account.methods.len()).then_some(right)
+        let matching = known().find(|verifier| verifier.accepts(proof));
+        (matching.is_some() || known().count() >= account.methods.len()).then_some(matching)
     }
 }
 

@@ -45,7 +45,7 @@ pub(crate) enum ConnectionLost {
     #[error("the server closed the connection")]
     Closed,
     #[error("the server has stopped answering")]
-    Silent,
+    Unresponsive,
     #[error("the connection to the server broke")]
     Broken(#[source] io::Error),
     /// The connection does not have the session's state, and may have unread replies.
@@ -141,10 +141,10 @@ impl<S: Stream> Connection<S> {
     }
 
     /// Whether nothing is in progress, so that another session may use it.
-    pub(crate) fn is_at_rest(&self) -> bool {
+    pub(crate) fn is_idle_and_clean(&self) -> bool {
         let status = self.state.status;
         self.inbound.is_empty()
-            && self.state.internal.is_empty()
+            && self.state.internal_replies.is_empty()
             && !status.any(Status::IN_TRANS.with(Status::MORE_RESULTS))
             && status.any(Status::AUTOCOMMIT)
     }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use quorate_model::{Epoch, NodeId};
-use quorate_router_core::config::{Live, ProxyProtocol};
+use quorate_router_core::config::{LiveConfig, ProxyProtocol};
 use quorate_router_core::connections::Connections;
 use quorate_router_core::metrics::Metrics;
 use quorate_router_core::route::Access;
@@ -36,10 +36,10 @@ const USER_LIMITS: [u16; 2] = [1203, 1226];
 
 /// A session's identity on the servers.
 #[derive(Debug)]
-pub(crate) struct Identity {
+pub(crate) struct SessionIdentity {
     pub(crate) login: Login,
     /// Connections with other privileges are not shared with it.
-    pub(crate) rights: PrivilegeVersion,
+    pub(crate) privilege_version: PrivilegeVersion,
     /// The client's address and the listener's, for the PROXY header.
     pub(crate) addresses: (SocketAddr, SocketAddr),
 }
@@ -59,7 +59,7 @@ pub(crate) struct Connector {
     pub(crate) router_identity: Arc<RouterIdentity>,
     pub(crate) connections: Arc<Connections>,
     pub(crate) pool: Arc<Pool<PoolKey, Backend>>,
-    pub(crate) config: Live,
+    pub(crate) config: LiveConfig,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) grants: Grants,
     pub(crate) reservations: Reservations,
@@ -67,7 +67,7 @@ pub(crate) struct Connector {
     pub(crate) nodes: Mutex<Vec<NodeId>>,
 }
 
-impl Identity {
+impl SessionIdentity {
     pub(crate) const fn capabilities(&self) -> Capabilities {
         Capabilities::from_bits(self.login.capabilities)
     }
@@ -82,7 +82,11 @@ impl Identity {
 
 impl Connector {
     /// Returns a connection within `pool.wait_ms`. Cancel safe.
-    pub(crate) async fn connect(&self, identity: &Identity, target: Target<'_>) -> Result<Backend, ConnectError> {
+    pub(crate) async fn connect(
+        &self,
+        identity: &SessionIdentity,
+        target: Target<'_>,
+    ) -> Result<Backend, ConnectError> {
         let wait = self.config.load().pool.wait();
         let connecting = async {
             let mut retries = 0..USER_LIMIT_RETRIES;
@@ -97,7 +101,7 @@ impl Connector {
             }
         };
         let connected = timeout(wait, connecting).await;
-        connected.unwrap_or(Err(ConnectError::Pool(AcquireError::TooLong(wait))))
+        connected.unwrap_or(Err(ConnectError::Pool(AcquireError::TimedOut(wait))))
     }
 
     /// Returns an idle connection to the pool.
@@ -111,24 +115,25 @@ impl Connector {
     }
 
     /// Reads the privileges of a connection that has just logged in.
-    pub(crate) async fn identify(
+    pub(crate) async fn read_privilege_version(
         &self,
-        identity: &Identity,
+        identity: &SessionIdentity,
         backend: &mut Backend,
     ) -> Result<PrivilegeVersion, ConnectionLost> {
-        let rights = backend
-            .read_login_facts()
-            .await?
-            .map_or(PrivilegeVersion::PasswordExpired, |found| {
-                let account = (identity.login.user.clone(), self.announced_address(identity));
-                PrivilegeVersion::Known {
-                    since: self.grants.since(account, found.grants, found.position),
-                    grants: found.grants,
-                    role: found.has_role,
-                }
-            });
-        backend.set_rights(rights);
-        Ok(rights)
+        let privilege_version =
+            backend
+                .read_login_settings()
+                .await?
+                .map_or(PrivilegeVersion::PasswordExpired, |found| {
+                    let account = (identity.login.user.clone(), self.announced_address(identity));
+                    PrivilegeVersion::Known {
+                        since: self.grants.since(account, found.grants, found.position),
+                        grants: found.grants,
+                        role: found.has_role,
+                    }
+                });
+        backend.set_privilege_version(privilege_version);
+        Ok(privilege_version)
     }
 
     /// The node with this number in the statistics.
@@ -146,33 +151,33 @@ impl Connector {
         u8::try_from(at).unwrap_or(u8::MAX)
     }
 
-    fn announced_address(&self, identity: &Identity) -> Option<IpAddr> {
+    fn announced_address(&self, identity: &SessionIdentity) -> Option<IpAddr> {
         (self.config.load().server.proxy_protocol != ProxyProtocol::None).then(|| identity.addresses.0.ip())
     }
 
-    fn pool_key(&self, identity: &Identity, target: Target<'_>) -> PoolKey {
+    fn pool_key(&self, identity: &SessionIdentity, target: Target<'_>) -> PoolKey {
         let login = &identity.login;
-        let fit = ConnectionProperties {
+        let properties = ConnectionProperties {
             node: target.server.node().clone(),
             epoch: target.epoch,
             access: target.access,
             user: login.user.clone(),
-            identity: login.secret.fingerprint(),
-            bits: identity.capabilities().pool_bits().bits(),
+            credential_hash: login.secret.fingerprint(),
+            capability_bits: identity.capabilities().pool_bits().bits(),
             collation: login.collation,
             client: self.announced_address(identity),
             has_database: target.database.is_some(),
         };
-        PoolKey(Arc::new(fit), identity.rights)
+        PoolKey(Arc::new(properties), identity.privilege_version)
     }
 
-    async fn connect_once(&self, identity: &Identity, target: Target<'_>) -> Result<Backend, ConnectError> {
+    async fn connect_once(&self, identity: &SessionIdentity, target: Target<'_>) -> Result<Backend, ConnectError> {
         let Target { server, epoch, .. } = target;
         let key = self.pool_key(identity, target);
         let mut permit = match self.pool.take(&key).await? {
-            Grant::Idle(place, mut backend) => {
-                backend.reuse(place, server);
-                if identity.rights == PrivilegeVersion::NotQueried {
+            Grant::Idle(pool_permit, mut backend) => {
+                backend.reuse(pool_permit, server);
+                if identity.privilege_version == PrivilegeVersion::NotQueried {
                     Box::pin(log_in_again(&mut backend, &identity.login)).await?;
                 }
                 return Ok(backend);
@@ -180,7 +185,7 @@ impl Connector {
             Grant::Dial(permit) => permit,
         };
         // Registered only after the wait for the pool, because a waiting session must not keep an epoch from draining.
-        let epoch_guard = self.connections.enter_at(epoch, server.node());
+        let epoch_guard = self.connections.enter_for_node(epoch, server.node());
         let epoch_guard = epoch_guard.ok_or(ConnectError::Ended(epoch))?;
         let dialled = tokio::select! {
             biased;
@@ -190,9 +195,9 @@ impl Connector {
         match dialled {
             Ok((stream, accepted)) => {
                 let mut backend = Backend::new(stream, epoch_guard, permit.succeeded(), key, server.clone(), accepted);
-                backend.number = self.node_number(server.node());
+                backend.node_number = self.node_number(server.node());
                 backend.connection.state.database = target.database.map(Box::from);
-                Box::pin(self.check_rights(identity, target, &mut backend)).await?;
+                Box::pin(self.check_privileges(identity, target, &mut backend)).await?;
                 Ok(backend)
             }
             Err(error) => {
@@ -212,7 +217,7 @@ impl Connector {
     /// `connected` is called when only the agent's admission is outstanding.
     async fn dial(
         &self,
-        identity: &Identity,
+        identity: &SessionIdentity,
         target: Target<'_>,
         connected: impl FnOnce(),
     ) -> Result<(ProxyStream, Accepted), ConnectError> {
@@ -230,34 +235,38 @@ impl Connector {
         let mut stream = admitted.await.map_err(unreachable)?;
         let sent = stream.write_all(&header).await;
         sent.map_err(|error| unreachable(AgentProxyError::Connect(error)))?;
-        let wanted = Capabilities::towards_server(identity.capabilities()).bits();
+        let wanted = Capabilities::for_server(identity.capabilities()).bits();
         let accepted = login(&mut stream, &identity.login_to(target.database), wanted).await;
         let accepted = accepted.map_err(|error| ConnectError::login(node.clone(), error))?;
         Ok((stream, accepted))
     }
 
     /// A new connection of an open session has the account's current privileges, which may differ from those at its login.
-    async fn check_rights(
+    async fn check_privileges(
         &self,
-        identity: &Identity,
+        identity: &SessionIdentity,
         target: Target<'_>,
         backend: &mut Backend,
     ) -> Result<(), ConnectError> {
-        if identity.rights == PrivilegeVersion::NotQueried {
+        if identity.privilege_version == PrivilegeVersion::NotQueried {
             return Ok(());
         }
         let node = backend.node().clone();
         let closed = |_| closed(node.clone(), "a closed connection during a privilege check");
         if target.access == Access::Write {
-            return self.identify(identity, backend).await.map(drop).map_err(closed);
+            return self
+                .read_privilege_version(identity, backend)
+                .await
+                .map(drop)
+                .map_err(closed);
         }
-        let since = identity.rights.since();
+        let since = identity.privilege_version.since();
         if backend.server.applied() < since {
             // The login preceded the replica's copy of the account change, so it is repeated after that.
             let seconds = self.config.load().reads.causal_wait().as_secs_f64();
             let wait = format!("SELECT MASTER_GTID_WAIT('0-1-{since}',{seconds:.3})");
             let waited = backend.connection.query(wait.as_bytes()).await.map_err(closed)?;
-            if waited.ok().and_then(|outcome| outcome.first?.number()) != Some(0) {
+            if waited.ok().and_then(|outcome| outcome.first_value?.number()) != Some(0) {
                 return Err(ConnectError::Behind(node));
             }
             backend.server.advance_applied(since);
@@ -265,9 +274,9 @@ impl Connector {
             logged_in.map_err(|error| ConnectError::login(node.clone(), error))?;
         }
         // A connection with other privileges is not pooled, because they may change back.
-        let found = backend.read_login_facts().await.map_err(closed)?;
-        if !found.is_some_and(|Privileges { grants, .. }| identity.rights.match_grants(grants)) {
-            backend.set_rights(PrivilegeVersion::NotQueried);
+        let found = backend.read_login_settings().await.map_err(closed)?;
+        if !found.is_some_and(|Privileges { grants, .. }| identity.privilege_version.matches_grants(grants)) {
+            backend.set_privilege_version(PrivilegeVersion::NotQueried);
         }
         Ok(())
     }
@@ -281,7 +290,7 @@ async fn log_in_again(backend: &mut Backend, login: &Login) -> Result<(), Connec
         return Err(closed(node, "a closed connection during SET ROLE NONE"));
     }
     let logged_in = backend.log_in(login).await;
-    backend.set_rights(PrivilegeVersion::NotQueried);
+    backend.set_privilege_version(PrivilegeVersion::NotQueried);
     logged_in.map_err(|error| ConnectError::login(node, error))
 }
 

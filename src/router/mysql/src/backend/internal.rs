@@ -9,7 +9,7 @@ use crate::session::request::{Encoding, Request};
 use crate::wire::checksum::Checksum;
 use crate::wire::codes::{ErrorCode, QUERY_INTERRUPTED, UNKNOWN_ERROR};
 use crate::wire::command::{Command, ReplyShape};
-use crate::wire::forward::Forward;
+use crate::wire::forward::ClientOutput;
 use crate::wire::packet::Malformed;
 use crate::wire::reply::{End, Outcome, Progress, Reply};
 use crate::wire::write::put_command;
@@ -19,7 +19,7 @@ pub(crate) type Refusal = (ErrorCode, String);
 
 /// The result of the internal commands that precede a client's.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Preamble {
+pub(crate) enum PreambleOutcome {
     Done,
     /// The replica did not reach the position in time.
     Behind,
@@ -31,19 +31,21 @@ pub(crate) enum Preamble {
 
 impl<S: Stream> Connection<S> {
     /// Reads the replies to the queued internal commands, which must have been sent.
-    pub(crate) async fn preamble(&mut self) -> Result<Preamble, ConnectionLost> {
-        let mut result = Preamble::Done;
-        while let Some(expected) = self.state.internal.pop_front() {
-            let outcome = self.swallow(ReplyShape::ResultSets).await?;
+    pub(crate) async fn read_preamble_replies(&mut self) -> Result<PreambleOutcome, ConnectionLost> {
+        let mut result = PreambleOutcome::Done;
+        while let Some(expected) = self.state.internal_replies.pop_front() {
+            let outcome = self.read_internal_reply(ReplyShape::ResultSets).await?;
             let is_wait = expected == InternalReply::Wait;
             match outcome.end {
-                End::Err { code, .. } if is_wait && code == QUERY_INTERRUPTED.0 => return Ok(Preamble::Killed),
-                _ if matches!(result, Preamble::Refused(_)) => {}
+                End::Err { code, .. } if is_wait && code == QUERY_INTERRUPTED.0 => return Ok(PreambleOutcome::Killed),
+                _ if matches!(result, PreambleOutcome::Refused(_)) => {}
                 End::Err { code, .. } => {
                     let text = outcome.message.as_deref().unwrap_or_default();
-                    result = Preamble::Refused(format!("{text} ({code})"));
+                    result = PreambleOutcome::Refused(format!("{text} ({code})"));
                 }
-                End::Ok if is_wait && outcome.first.and_then(|it| it.number()) != Some(0) => result = Preamble::Behind,
+                End::Ok if is_wait && outcome.first_value.and_then(|it| it.number()) != Some(0) => {
+                    result = PreambleOutcome::Behind
+                }
                 End::Ok => {}
             }
         }
@@ -53,9 +55,9 @@ impl<S: Stream> Connection<S> {
     /// Sends the queued commands and reads the replies to the internal ones. Returns the first refusal.
     pub(crate) async fn synchronise(&mut self) -> Result<Option<String>, ConnectionLost> {
         self.flush().await?;
-        Ok(match self.preamble().await? {
-            Preamble::Refused(why) => Some(why),
-            Preamble::Done | Preamble::Behind | Preamble::Killed => None,
+        Ok(match self.read_preamble_replies().await? {
+            PreambleOutcome::Refused(why) => Some(why),
+            PreambleOutcome::Done | PreambleOutcome::Behind | PreambleOutcome::Killed => None,
         })
     }
 
@@ -63,7 +65,7 @@ impl<S: Stream> Connection<S> {
     pub(crate) async fn query(&mut self, sql: &[u8]) -> Result<Result<Outcome, Refusal>, ConnectionLost> {
         self.put_query(sql);
         let refused = self.synchronise().await?;
-        let outcome = self.swallow(ReplyShape::ResultSets).await?;
+        let outcome = self.read_internal_reply(ReplyShape::ResultSets).await?;
         Ok(match (refused, outcome.end) {
             (Some(why), _) => Err((UNKNOWN_ERROR, why)),
             (None, End::Ok) => Ok(outcome),
@@ -108,15 +110,15 @@ impl<S: Stream> Connection<S> {
     /// Reads the reply to a client's request that another server will answer.
     pub(crate) async fn discard(&mut self, request: &Request) -> Result<(), ConnectionLost> {
         let Encoding::Statement(id) = request.encoding else {
-            return self.swallow(request.shape()).await.map(drop);
+            return self.read_internal_reply(request.reply_shape()).await.map(drop);
         };
-        let reply = Reply::internal(request.shape(), self.state.caches_metadata).gathering(true);
+        let reply = Reply::internal(request.reply_shape(), self.state.caches_metadata).capturing_definitions(true);
         let (outcome, _) = self.read_reply(reply).await?;
         self.state.reply_withheld(id, &outcome);
         Ok(())
     }
 
-    async fn swallow(&mut self, shape: ReplyShape) -> Result<Outcome, ConnectionLost> {
+    async fn read_internal_reply(&mut self, shape: ReplyShape) -> Result<Outcome, ConnectionLost> {
         let reply = Reply::internal(shape, self.state.caches_metadata);
         Ok(self.read_reply(reply).await?.0)
     }
@@ -126,12 +128,12 @@ impl<S: Stream> Connection<S> {
         &mut self,
         mut reply: Reply,
     ) -> Result<(Outcome, Option<Box<Checksum>>), ConnectionLost> {
-        let mut nothing = Forward::new();
+        let mut unused_output = ClientOutput::new();
         if self.inbound.is_empty() {
             self.fill().await?;
         }
         loop {
-            let advance = reply.advance(&mut self.inbound, &mut nothing);
+            let advance = reply.advance(&mut self.inbound, &mut unused_output);
             let advance = advance.map_err(ConnectionLost::protocol)?;
             self.consume(advance.consumed);
             match advance.progress {

@@ -26,14 +26,14 @@ pub(super) struct Privileges {
 
 impl Backend {
     /// For a connection that has just logged in. Returns none if the user must change the password first.
-    pub(super) async fn read_login_facts(&mut self) -> Result<Option<Privileges>, ConnectionLost> {
+    pub(super) async fn read_login_settings(&mut self) -> Result<Option<Privileges>, ConnectionLost> {
         let defaults = Defaults::of_connection(&self.accepted.version);
-        let facts = format!("SELECT {POSITION},@@SESSION.max_user_connections,{defaults} LIMIT 1");
+        let settings = format!("SELECT {POSITION},@@SESSION.max_user_connections,{defaults} LIMIT 1");
         self.connection.put_query(b"SHOW GRANTS");
-        self.connection.put_query(facts.as_bytes());
+        self.connection.put_query(settings.as_bytes());
         self.connection.flush().await?;
         let grants = self.connection.next_rows().await?;
-        let facts = self.connection.next_rows().await?.ok();
+        let settings = self.connection.next_rows().await?.ok();
         let mut grants = match grants {
             Ok(grants) => grants.rows,
             Err(((PASSWORD_EXPIRED, _), _)) => return Ok(None),
@@ -42,9 +42,9 @@ impl Backend {
         // Servers list the grants in different orders.
         grants.sort_unstable();
         let grants: Vec<Bytes> = grants.into_iter().flatten().flatten().collect();
-        let value = |column| facts.as_ref()?.value(column);
+        let value = |column| settings.as_ref()?.value(column);
         let number = |column| std::str::from_utf8(value(column)?).ok()?.parse::<i64>().ok();
-        self.is_limited = number(1).is_some_and(|limit| limit != 0);
+        self.has_connection_limit = number(1).is_some_and(|limit| limit != 0);
         self.set_defaults(value(2));
         let position = number(0).unwrap_or_default();
         Ok(Some(Privileges {

@@ -4,7 +4,7 @@ use std::future::pending;
 use std::sync::Arc;
 
 use super::connection::{Connection, ConnectionLost};
-use super::connector::{Connector, Identity};
+use super::connector::{Connector, SessionIdentity};
 use super::pooled::Backend;
 use crate::agent_proxy::ProxyStream;
 use crate::fleet::registry::{self, SessionInfo};
@@ -17,15 +17,15 @@ use crate::session::state::{DeferredError, SessionState};
 pub(crate) struct Backends {
     primary: Option<Box<Backend>>,
     replica: Option<Box<Backend>>,
-    card: Arc<SessionInfo>,
+    session_info: Arc<SessionInfo>,
 }
 
 impl Backends {
-    pub(crate) const fn new(card: Arc<SessionInfo>) -> Self {
+    pub(crate) const fn new(session_info: Arc<SessionInfo>) -> Self {
         Self {
             primary: None,
             replica: None,
-            card,
+            session_info,
         }
     }
 
@@ -64,27 +64,27 @@ impl Backends {
     }
 
     /// The input of the routing decision.
-    pub(crate) fn standing<'a>(&self, state: &'a SessionState) -> RoutingState<'a> {
+    pub(crate) fn routing_state<'a>(&self, state: &'a SessionState) -> RoutingState<'a> {
         state.routing_state(self.in_transaction(Side::Primary), self.in_transaction(Side::Replica))
     }
 
     /// The session takes on the privileges of a connection to the primary.
-    pub(crate) fn attach(&mut self, backend: Backend, identity: &mut Identity) {
+    pub(crate) fn attach(&mut self, backend: Backend, identity: &mut SessionIdentity) {
         let side = backend.connection.state.side;
         if side == Side::Primary {
-            identity.rights = backend.rights();
+            identity.privilege_version = backend.privilege_version();
         }
         let thread = registry::Backend {
             node: backend.node().clone(),
-            thread: u64::from(backend.thread()),
+            thread: u64::from(backend.thread_id()),
         };
-        self.card.set_backend(side, Some(thread));
+        self.session_info.set_backend(side, Some(thread));
         *self.slot(side) = Some(Box::new(backend));
     }
 
     /// Takes the connection on one side away from the session.
     pub(crate) fn detach(&mut self, side: Side, state: &mut SessionState) -> Option<Box<Backend>> {
-        self.card.set_backend(side, None);
+        self.session_info.set_backend(side, None);
         state.detached(side);
         self.slot(side).take()
     }
@@ -95,9 +95,9 @@ impl Backends {
     }
 
     /// Closes a connection that was lost between two commands. The next command reports what was lost with it.
-    pub(crate) fn lose(&mut self, side: Side, state: &mut SessionState) {
+    pub(crate) fn close_lost(&mut self, side: Side, state: &mut SessionState) {
         if side == Side::Replica && self.in_transaction(side) {
-            state.deferred = Some(DeferredError {
+            state.deferred_error = Some(DeferredError {
                 failure: interrupted::read_only_transaction_lost(),
                 ends_session: false,
             });
@@ -110,7 +110,10 @@ impl Backends {
 
     /// Whether neither a command in progress nor the session's state needs this connection.
     pub(crate) fn is_releasable(&self, side: Side, state: &SessionState) -> bool {
-        !state.is_bound_to(side) && self.get(side).is_some_and(|backend| backend.connection.is_at_rest())
+        !state.is_bound_to(side)
+            && self
+                .get(side)
+                .is_some_and(|backend| backend.connection.is_idle_and_clean())
     }
 
     /// Returns the connection on one side to the pool, if it is releasable.
@@ -119,7 +122,7 @@ impl Backends {
         // detach.
         if self.is_releasable(side, state)
             && let Some(backend) = self.detach(side, state)
-            && !self.card.has_kill_in_flight()
+            && !self.session_info.has_kill_in_flight()
         {
             connector.release(backend);
         }

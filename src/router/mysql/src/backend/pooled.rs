@@ -24,15 +24,15 @@ pub(crate) struct Backend {
     pub(crate) connection: Connection<ProxyStream>,
     pub(crate) server: Arc<Server>,
     /// The node's number in the statistics.
-    pub(crate) number: u8,
+    pub(crate) node_number: u8,
     /// The account has a connection limit, towards which a pooled connection would count.
-    pub(crate) is_limited: bool,
+    pub(crate) has_connection_limit: bool,
     /// Present while its session keeps it although it is not pinned.
     pub(crate) reservation: Option<Reservation>,
     pub(super) accepted: Accepted,
     key: PoolKey,
     /// None while it is in the pool.
-    place: Option<Permit<PoolKey, Self>>,
+    pool_permit: Option<Permit<PoolKey, Self>>,
     /// Dropped last, because the epoch counts as drained only once the stream is closed.
     _epoch_guard: EpochGuard,
 }
@@ -61,7 +61,7 @@ impl Drop for Reservation {
 }
 
 impl Pooled for Backend {
-    fn is_quiet(&self) -> bool {
+    fn has_no_pending_input(&self) -> bool {
         self.connection.inbound.is_empty() && is_idle(&self.connection.stream)
     }
 }
@@ -71,7 +71,7 @@ impl Backend {
     pub(super) fn new(
         stream: ProxyStream,
         epoch_guard: EpochGuard,
-        place: Permit<PoolKey, Self>,
+        pool_permit: Permit<PoolKey, Self>,
         key: PoolKey,
         server: Arc<Server>,
         accepted: Accepted,
@@ -80,17 +80,17 @@ impl Backend {
             Access::Write => Side::Primary,
             Access::Read => Side::Replica,
         };
-        let caches_metadata = Capabilities::from_bits(key.0.bits).has(Capabilities::CACHE_METADATA);
+        let caches_metadata = Capabilities::from_bits(key.0.capability_bits).has(Capabilities::CACHE_METADATA);
         let state = BackendState::new(side, Status(accepted.status), caches_metadata, server.defaults());
         Self {
             connection: Connection::new(stream, state, key.0.epoch, epoch_guard.epoch_end()),
             server,
-            number: 0,
-            is_limited: false,
+            node_number: 0,
+            has_connection_limit: false,
             reservation: None,
             accepted,
             key,
-            place: Some(place),
+            pool_permit: Some(pool_permit),
             _epoch_guard: epoch_guard,
         }
     }
@@ -100,17 +100,17 @@ impl Backend {
     }
 
     /// The server's id of the connection.
-    pub(crate) const fn thread(&self) -> u32 {
+    pub(crate) const fn thread_id(&self) -> u32 {
         self.accepted.thread_id
     }
 
     /// Hands a pooled connection to a session. `server` is the current record of its node.
-    pub(super) fn reuse(&mut self, place: Permit<PoolKey, Self>, server: &Arc<Server>) {
+    pub(super) fn reuse(&mut self, pool_permit: Permit<PoolKey, Self>, server: &Arc<Server>) {
         // A live connection leads to the process that currently runs at its address.
         if self.server.endpoint == server.endpoint {
             self.server = server.clone();
         }
-        self.place = Some(place);
+        self.pool_permit = Some(pool_permit);
         self.connection.state.reset();
         self.connection.state.defaults = server.defaults();
     }
@@ -135,17 +135,17 @@ impl Backend {
     }
 
     /// The privileges of its login.
-    pub(crate) const fn rights(&self) -> PrivilegeVersion {
+    pub(crate) const fn privilege_version(&self) -> PrivilegeVersion {
         self.key.1
     }
 
-    pub(super) const fn set_rights(&mut self, rights: PrivilegeVersion) {
-        self.key.1 = rights;
+    pub(super) const fn set_privilege_version(&mut self, privilege_version: PrivilegeVersion) {
+        self.key.1 = privilege_version;
     }
 
     /// Whether another session waits for a connection to this server.
-    pub(crate) fn is_wanted(&self) -> bool {
-        self.place.as_ref().is_some_and(Permit::is_wanted)
+    pub(crate) fn has_waiters(&self) -> bool {
+        self.pool_permit.as_ref().is_some_and(Permit::has_waiters)
     }
 
     /// Returns it to the pool, or closes it if it has privileges that the next login must not get.
@@ -156,7 +156,7 @@ impl Backend {
             PrivilegeVersion::Known { role: false, .. } => state.role != Role::Yes,
             PrivilegeVersion::NotQueried | PrivilegeVersion::PasswordExpired => false,
         };
-        if !is_shareable || self.is_limited {
+        if !is_shareable || self.has_connection_limit {
             return;
         }
         let has_database = state.database.is_some();
@@ -168,8 +168,8 @@ impl Backend {
         }
         self.connection.shrink();
         self.reservation = None;
-        if let Some(place) = self.place.take() {
-            pool.put(place, self.key.clone(), *self);
+        if let Some(pool_permit) = self.pool_permit.take() {
+            pool.put(pool_permit, self.key.clone(), *self);
         }
     }
 }
@@ -179,7 +179,7 @@ impl std::fmt::Debug for Backend {
         f.debug_struct("Backend")
             .field("node", self.node())
             .field("epoch", &self.connection.epoch)
-            .field("thread", &self.thread())
+            .field("thread", &self.thread_id())
             .finish_non_exhaustive()
     }
 }

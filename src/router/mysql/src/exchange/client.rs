@@ -13,13 +13,13 @@ use tokio::time::sleep;
 use crate::auth::rows::ResultSet;
 use crate::auth::stream::ClientStream;
 use crate::backend::connection::Stream;
-use crate::wire::capabilities::Dialect;
+use crate::wire::capabilities::ClientProtocol;
 use crate::wire::codes::ErrorCode;
 use crate::wire::command::{Command, InputScanner};
-use crate::wire::forward::Forward;
+use crate::wire::forward::ClientOutput;
 use crate::wire::ok::Status;
 use crate::wire::packet::HEADER_BYTES;
-use crate::wire::write::{OkFields, TextResult, Values, put_err, put_ok};
+use crate::wire::write::{ColumnType, OkFields, TextResult, put_err, put_ok};
 
 /// Most commands fit into one read of this size.
 const READ_BYTES: usize = 4 * 1024;
@@ -34,21 +34,21 @@ pub(crate) struct Client<S> {
     pub(crate) stream: S,
     /// Unprocessed input, starting at a packet header.
     pub(crate) inbound: BytesMut,
-    pub(crate) dialect: Dialect,
+    pub(crate) protocol: ClientProtocol,
     /// The sequence id that the client expects: 1, except during a login.
     pub(crate) sequence: u8,
     /// The output to send next; reused for every reply.
-    pub(super) forward: Forward,
+    pub(super) output: ClientOutput,
 }
 
 impl<S: Stream> Client<S> {
-    pub(crate) fn new(stream: S, dialect: Dialect) -> Self {
+    pub(crate) fn new(stream: S, protocol: ClientProtocol) -> Self {
         Self {
             stream,
             inbound: BytesMut::new(),
-            dialect,
+            protocol,
             sequence: 1,
-            forward: Forward::new(),
+            output: ClientOutput::new(),
         }
     }
 
@@ -57,8 +57,8 @@ impl<S: Stream> Client<S> {
         self.fill_up_to(READ_BYTES).await
     }
 
-    async fn fill_up_to(&mut self, room: usize) -> io::Result<()> {
-        self.inbound.reserve(room);
+    async fn fill_up_to(&mut self, capacity: usize) -> io::Result<()> {
+        self.inbound.reserve(capacity);
         match self.stream.read_buf(&mut self.inbound).await? {
             0 => Err(io::ErrorKind::UnexpectedEof.into()),
             _ => Ok(()),
@@ -99,17 +99,17 @@ impl<S: Stream> Client<S> {
     }
 
     /// Drops the command at the front of the buffer, and reads the rest of it if it is not `fully_buffered`.
-    pub(crate) async fn skip(&mut self, len: usize, whole: bool) -> io::Result<()> {
-        if whole {
+    pub(crate) async fn skip(&mut self, len: usize, fully_buffered: bool) -> io::Result<()> {
+        if fully_buffered {
             self.inbound.advance(len.min(self.inbound.len()));
             if self.inbound.is_empty() && self.inbound.capacity() > KEEP_BYTES {
                 self.inbound = BytesMut::new();
             }
             return Ok(());
         }
-        let mut upstream = InputScanner::command();
+        let mut scanner = InputScanner::command();
         loop {
-            let taken = upstream.advance(&mut self.inbound);
+            let taken = scanner.advance(&mut self.inbound);
             self.inbound.advance(taken.bytes);
             if taken.end {
                 return Ok(());
@@ -123,7 +123,7 @@ impl<S: Stream> Client<S> {
         if self.inbound.is_empty() {
             self.inbound = BytesMut::new();
         }
-        self.forward = Forward::new();
+        self.output = ClientOutput::new();
     }
 
     pub(crate) async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
@@ -157,12 +157,12 @@ impl<S: Stream> Client<S> {
     /// Sends a result set whose columns are all of one type.
     pub(crate) async fn send_table(
         &mut self,
-        (columns, values): (&[&str], Values),
+        (columns, values): (&[&str], ColumnType),
         rows: &[Vec<String>],
         status: Status,
     ) -> io::Result<()> {
         let mut out = BytesMut::new();
-        let mut result = TextResult::begin(&mut out, self.dialect, 1, status, columns, values);
+        let mut result = TextResult::begin(&mut out, self.protocol, 1, status, columns, values);
         for row in rows {
             result.row(&row.iter().map(Some).collect::<Vec<_>>());
         }
@@ -173,7 +173,7 @@ impl<S: Stream> Client<S> {
     /// Sends a result set that was read from one of this session's connections.
     pub(crate) async fn send_rows(&mut self, rows: &ResultSet, status: Status) -> io::Result<()> {
         let mut out = BytesMut::new();
-        let mut result = TextResult::with_definitions(&mut out, self.dialect, status, &rows.definitions);
+        let mut result = TextResult::with_definitions(&mut out, self.protocol, status, &rows.definitions);
         rows.rows.iter().for_each(|row| result.row(row));
         result.end();
         self.send(&out).await
@@ -184,8 +184,8 @@ impl Client<ClientStream<TcpStream>> {
     /// Resolves when the client has closed its connection, even if unread input remains.
     pub(crate) async fn hung_up(&self) {
         let socket = self.stream.socket();
-        let is_open = async || socket.ready(Interest::READABLE).await;
-        while is_open().await.is_ok_and(|ready| !ready.is_read_closed()) {
+        let readiness = async || socket.ready(Interest::READABLE).await;
+        while readiness().await.is_ok_and(|ready| !ready.is_read_closed()) {
             // Unread input keeps the socket ready.
             sleep(HANGUP_POLL).await;
         }

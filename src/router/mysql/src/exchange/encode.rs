@@ -12,9 +12,9 @@ use crate::session::needs::Effect;
 use crate::session::request::{ClientCommand, Encoding, Request};
 use crate::session::route::Side;
 use crate::session::state::SessionState;
-use crate::session::statements::{Context, OnServer};
+use crate::session::statements::{ParseContext, ServerStatement};
 use crate::sql::verdict::Facts;
-use crate::wire::capabilities::Dialect;
+use crate::wire::capabilities::ClientProtocol;
 use crate::wire::codes::{UNKNOWN_STATEMENT, WRONG_ARGUMENTS};
 use crate::wire::command::{Command, ReplyShape};
 use crate::wire::packet::{HEADER_BYTES, Malformed};
@@ -24,7 +24,7 @@ use crate::wire::write::put_command;
 
 /// Gives the primary the row count and warnings of a read, when the client requests the diagnostics of a read that ran
 /// on a replica.
-const AS_AFTER_A_READ: &str = "SELECT 1";
+const PLACEHOLDER_READ: &str = "SELECT 1";
 
 /// Why a command was not queued.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ pub(crate) enum EncodeError {
     /// The client gets this error.
     Rejected(Refusal),
     /// The server lacks this part of the session's state.
-    State(String),
+    StateRefused(String),
 }
 
 impl From<ConnectionLost> for EncodeError {
@@ -48,7 +48,7 @@ pub(crate) async fn encode<S: Stream>(
     connection: &mut Connection<S>,
     state: &mut SessionState,
     command: &ClientCommand<'_>,
-    dialect: Dialect,
+    dialect: ClientProtocol,
     wait: Option<(u64, Duration)>,
 ) -> Result<Reply, EncodeError> {
     let (request, side) = (command.request, connection.state.side);
@@ -58,29 +58,32 @@ pub(crate) async fn encode<S: Stream>(
         Box::pin(prepare(connection, state, id)).await?;
     }
     if state.last_insert_id.is_missing_for(command) {
-        return Err(EncodeError::State("the value of LAST_INSERT_ID()".to_owned()));
+        return Err(EncodeError::StateRefused("the value of LAST_INSERT_ID()".to_owned()));
     }
     // A server executes a pipelined command even after it has refused a setting, so a command with lasting effects waits.
     if !connection.state.restore(state)
         && side == Side::Primary
-        && !request.needs.is_undone_by_disconnect()
+        && !request.profile.is_undone_by_disconnect()
         && let Some(why) = Box::pin(connection.synchronise()).await?
     {
-        return Err(EncodeError::State(why));
+        return Err(EncodeError::StateRefused(why));
     }
     let backend = &mut connection.state;
-    if request.needs.next_transaction && side == Side::Primary {
+    if request.profile.sets_next_transaction && side == Side::Primary {
         backend.queue(TRACK_TRANSACTIONS);
     }
-    if request.needs.facts.has(Facts::NEEDS_LAST_STATEMENT) && side == Side::Primary && state.last == Side::Replica {
-        backend.queue(AS_AFTER_A_READ);
+    if request.profile.facts.has(Facts::NEEDS_LAST_STATEMENT)
+        && side == Side::Primary
+        && state.last_side == Side::Replica
+    {
+        backend.queue(PLACEHOLDER_READ);
     }
     if let Some((sequence, timeout)) = wait {
         backend.queue_wait(sequence, timeout);
     }
-    if !request.whole {
+    if !request.fully_buffered {
         backend.outbound.extend_from_slice(command.packet);
-    } else if put(backend, state, request.command, request.encoding, command.payload()).is_err() {
+    } else if queue_command(backend, state, request.command, request.encoding, command.payload()).is_err() {
         let text = "Incorrect arguments to mysqld_stmt_execute";
         return Err(EncodeError::Rejected((WRONG_ARGUMENTS, text.to_owned())));
     }
@@ -91,27 +94,29 @@ fn expected_reply(
     backend: &mut BackendState,
     state: &mut SessionState,
     command: &ClientCommand<'_>,
-    dialect: Dialect,
+    dialect: ClientProtocol,
 ) -> Reply {
     let request = command.request;
     // The queued settings may change the flags.
     let status = backend.status.persistent().with_settings_of(state.status);
     let mut reply = match request.command {
-        Command::StmtPrepare => Reply::prepare(state.reserved, dialect, status).gathering(backend.caches_metadata),
-        _ => Reply::new(request.shape(), dialect, status),
+        Command::StmtPrepare => {
+            Reply::prepare(state.reserved_statement_id, dialect, status).capturing_definitions(backend.caches_metadata)
+        }
+        _ => Reply::new(request.reply_shape(), dialect, status),
     };
-    if let Some(known) = cached_columns(backend, state, request) {
+    if let Some(server_statement) = cached_columns(backend, state, request) {
         reply = reply
-            .gathering(true)
-            .with_unsent_definitions(std::mem::take(&mut known.unsent_definitions));
+            .capturing_definitions(true)
+            .with_unsent_definitions(std::mem::take(&mut server_statement.unsent_definitions));
     }
-    if request.command == Command::StmtExecute && request.needs.effect == Effect::Read {
+    if request.command == Command::StmtExecute && request.profile.effect == Effect::Read {
         reply = reply.opening_cursor(Execute::parse(command.payload()).is_ok_and(|it| it.cursor & 1 != 0));
     }
-    if request.needs.hold.needs_result_value() {
+    if request.profile.resource_change.needs_result_value() {
         reply = reply.capturing_first_value(request.command != Command::Query);
     }
-    reply = reply.carrying(std::mem::take(&mut state.carried));
+    reply = reply.with_pending_tracking(std::mem::take(&mut state.pending_tracking));
     match state.checksum_for(request) {
         Some(checksum) => reply.with_checksum(checksum),
         None => reply,
@@ -123,7 +128,7 @@ fn cached_columns<'a>(
     backend: &'a mut BackendState,
     state: &SessionState,
     request: &Request,
-) -> Option<&'a mut OnServer> {
+) -> Option<&'a mut ServerStatement> {
     let (Encoding::Statement(id), true) = (request.encoding, request.executes()) else {
         return None;
     };
@@ -137,7 +142,7 @@ fn cached_columns<'a>(
 fn has_statement(backend: &mut BackendState, state: &SessionState, id: u32, command: Command) -> bool {
     let id = state.statements.resolve(id);
     let executes = matches!(command, Command::StmtExecute | Command::StmtBulkExecute);
-    let statement = state.statements.get(id).filter(|it| executes && !it.held);
+    let statement = state.statements.get(id).filter(|it| executes && !it.has_server_state);
     let expected = statement.and_then(|it| it.columns);
     if backend
         .statements
@@ -163,23 +168,28 @@ pub(crate) async fn prepare<S: Stream>(
         let text = format!("Unknown prepared statement handler ({id}) given to mysqld_stmt_execute");
         return Err(EncodeError::Rejected((UNKNOWN_STATEMENT, text)));
     };
-    let now = Context::of(state.database.as_deref(), &state.journal);
+    let current = ParseContext::of(state.database.as_deref(), &state.journal);
     backend.restore(state);
-    backend.change_context(&now, &statement.context);
+    backend.change_context(&current, &statement.context);
     let prefix = state.marker.prefix();
-    let prefix = if statement.needs.is_marked() { &prefix[..] } else { &[] };
+    let prefix = if statement.profile.is_marked() {
+        &prefix[..]
+    } else {
+        &[]
+    };
     let parts: [&[u8]; 3] = [&[Command::StmtPrepare.byte()], prefix, &statement.text];
     put_command(&mut backend.outbound, 0, &parts);
-    let reply = Reply::internal(ReplyShape::Prepare, backend.caches_metadata).gathering(statement.columns.is_some());
+    let reply = Reply::internal(ReplyShape::Prepare, backend.caches_metadata)
+        .capturing_definitions(statement.columns.is_some());
     if connection.synchronise().await?.is_some() {
         return Err(ConnectionLost::STATE_REFUSED.into());
     }
     let (outcome, _) = connection.read_reply(reply).await?;
-    connection.state.change_context(&statement.context, &now);
+    connection.state.change_context(&statement.context, &current);
     match (outcome.end, outcome.prepared) {
         (End::Ok, Some(prepared)) => {
-            let known = OnServer::new(prepared.id, outcome.definitions, statement.columns);
-            connection.state.statements.insert(id, known);
+            let server_statement = ServerStatement::new(prepared.id, outcome.definitions, statement.columns);
+            connection.state.statements.insert(id, server_statement);
             Ok(())
         }
         (End::Err { code, sqlstate }, _) => {
@@ -191,7 +201,7 @@ pub(crate) async fn prepare<S: Stream>(
 }
 
 /// Queues one command, given as its payload with the router's statement ids.
-pub(crate) fn put(
+pub(crate) fn queue_command(
     backend: &mut BackendState,
     state: &mut SessionState,
     command: Command,
@@ -205,13 +215,13 @@ pub(crate) fn put(
             let prefix = state.marker.prefix();
             put_command(&mut backend.outbound, 0, &[&[command.byte()], &prefix, body])
         }
-        Encoding::Statement(id) => return put_statement(backend, state, command, id, payload),
+        Encoding::Statement(id) => return queue_statement_command(backend, state, command, id, payload),
     };
     Ok(())
 }
 
 /// Uses the server's statement id, and adds the parameter types if the server has not seen them.
-fn put_statement(
+fn queue_statement_command(
     backend: &mut BackendState,
     state: &mut SessionState,
     command: Command,
@@ -219,12 +229,13 @@ fn put_statement(
     payload: &[u8],
 ) -> Result<(), Malformed> {
     let id = state.statements.resolve(id);
-    let (Some(known), Some(statement)) = (backend.statements.get_mut(&id), state.statements.get_mut(id)) else {
+    let (Some(server_statement), Some(statement)) = (backend.statements.get_mut(&id), state.statements.get_mut(id))
+    else {
         return Err(Malformed("an unknown statement"));
     };
     let parts: [&[u8]; 3] = [
         &[command.byte()],
-        &known.id.to_le_bytes(),
+        &server_statement.id.to_le_bytes(),
         payload.get(5..).unwrap_or_default(),
     ];
     let types = match command {
@@ -235,14 +246,14 @@ fn put_statement(
     match types {
         Types::Bound(types) => {
             statement.bind(types);
-            known.types_version = statement.types_version;
+            server_statement.types_version = statement.types_version;
         }
-        Types::Unbound if known.types_version != statement.types_version => {
+        Types::Unbound if server_statement.types_version != statement.types_version => {
             let types = statement
                 .types
                 .as_deref()
                 .ok_or(Malformed("parameters without types"))?;
-            known.types_version = statement.types_version;
+            server_statement.types_version = statement.types_version;
             let mut packet = BytesMut::with_capacity(payload.len().saturating_add(HEADER_BYTES));
             put_command(&mut packet, 0, &parts);
             let out = &mut backend.outbound;

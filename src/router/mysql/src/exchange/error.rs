@@ -48,31 +48,31 @@ impl From<ConnectionLost> for ExchangeError {
 /// How much of a reply the client has received.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Delivered {
-    pub(crate) answered: ReplyProgress,
+    pub(crate) progress: ReplyProgress,
     /// The sequence id of the next packet.
-    pub(crate) next: u8,
+    pub(crate) next_sequence: u8,
 }
 
 impl Delivered {
     pub(crate) const NOTHING: Self = Self {
-        answered: ReplyProgress::Nothing,
-        next: 1,
+        progress: ReplyProgress::Nothing,
+        next_sequence: 1,
     };
     /// The stream may be inside a packet, so no further packet can be sent.
-    pub(crate) const TORN: Self = Self {
-        answered: ReplyProgress::PartialPacket,
-        next: 0,
+    pub(crate) const MID_PACKET: Self = Self {
+        progress: ReplyProgress::PartialPacket,
+        next_sequence: 0,
     };
 
     /// The state after all output that `reply` has forwarded so far is sent.
     pub(crate) fn of(reply: &Reply) -> Self {
         Self {
-            answered: if reply.is_between_packets() {
+            progress: if reply.is_between_packets() {
                 ReplyProgress::Packets
             } else {
                 ReplyProgress::PartialPacket
             },
-            next: reply.next_sequence(),
+            next_sequence: reply.next_sequence(),
         }
     }
 }

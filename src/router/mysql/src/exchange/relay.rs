@@ -10,7 +10,7 @@ use tokio::io::AsyncWriteExt as _;
 use super::client::Client;
 use super::error::{Delivered, ExchangeError};
 use crate::backend::connection::{Connection, ConnectionLost, Stream};
-use crate::backend::internal::Preamble;
+use crate::backend::internal::PreambleOutcome;
 use crate::fleet::positions::Fleet;
 use crate::fleet::stall_detector::StallDetector;
 use crate::session::request::Request;
@@ -29,7 +29,7 @@ const READ_ONLY_SERVER: u16 = 1290;
 /// yet.
 const MISSING_OBJECT: [u16; 6] = [1049, 1054, 1146, 1305, 1360, 1356];
 
-/// The result of an exchange. Only with `Delivered` and `Locked` can the client have received any output.
+/// The result of an exchange. Only with `Delivered` and `TookUserLock` can the client have received any output.
 #[expect(clippy::large_enum_variant, reason = "a box would be an allocation for each command")]
 #[derive(Debug)]
 pub(crate) enum Response {
@@ -42,16 +42,16 @@ pub(crate) enum Response {
     /// The command has no reply.
     None,
     /// The replica did not reach the position in time.
-    Behind,
+    ReplicaBehind,
     /// The wait for the position was killed. The command may still be running.
     Killed,
     /// The replica has refused a write within a read-only transaction.
     ReadOnly,
     /// The replica returned an error that the primary might not. `writes` is set if it refused a write, as by a
     /// function in a view.
-    Declined { writes: bool },
+    RetryOnPrimary { writes: bool },
     /// Stored code took a user lock on a replica. The lock is released, and the end of the reply is withheld.
-    Locked(Delivered),
+    TookUserLock(Delivered),
     /// The server refused part of the session's state.
     StateRefused(String),
 }
@@ -65,18 +65,18 @@ pub(crate) struct Exchange<'a, C, S> {
     pub(crate) fleet: &'a Fleet,
     /// Aborts the wait for the first reply byte if the server is unresponsive. Set only if another server could run the
     /// command.
-    pub(crate) silence: Option<&'a StallDetector>,
+    pub(crate) stall_detector: Option<&'a StallDetector>,
 }
 
 impl<C: Stream, S: Stream> Exchange<'_, C, S> {
     /// Runs the command that [`super::encode::encode`] has queued.
     pub(crate) async fn run(mut self, reply: Reply, clock: Clock) -> Result<Response, ExchangeError> {
-        let started = match self.silence {
+        let started = match self.stall_detector {
             None => self.start(clock).await?,
-            Some(silence) => tokio::select! {
+            Some(stall_detector) => tokio::select! {
                 biased;
                 started = self.start(clock) => started?,
-                () = silence.timed_out(clock) => return Err(ConnectionLost::Silent.into()),
+                () = stall_detector.timed_out(clock) => return Err(ConnectionLost::Unresponsive.into()),
             },
         };
         let started = match started {
@@ -85,7 +85,7 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
         };
         let mut delivered = Delivered::NOTHING;
         let is_replica = self.connection.state.side == Side::Replica;
-        let response = if is_replica && self.request.executes() && self.request.needs.may_run_stored_code() {
+        let response = if is_replica && self.request.executes() && self.request.profile.may_run_stored_code() {
             Box::pin(self.deliver_unless_locked(reply, started, &mut delivered)).await
         } else {
             let result = self.deliver(reply, &mut delivered).await;
@@ -106,22 +106,24 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
     async fn start(&mut self, clock: Clock) -> Result<ControlFlow<Response, Moment>, ExchangeError> {
         let request = self.request;
         self.connection.flush().await?;
-        if !request.whole {
+        if !request.fully_buffered {
             Box::pin(self.upload(&mut InputScanner::command(), request.len)).await?;
         }
-        let preamble = if self.connection.state.internal.is_empty() {
-            Preamble::Done
+        let preamble = if self.connection.state.internal_replies.is_empty() {
+            PreambleOutcome::Done
         } else {
-            self.connection.preamble().await?
+            self.connection.read_preamble_replies().await?
         };
         let started = clock.now();
         let withheld = match preamble {
-            Preamble::Killed => return Ok(ControlFlow::Break(Response::Killed)),
-            Preamble::Refused(why) => return Ok(ControlFlow::Break(Response::StateRefused(why))),
-            _ if request.shape() == ReplyShape::None => return Ok(ControlFlow::Break(Response::None)),
-            Preamble::Behind => Some(Response::Behind),
-            Preamble::Done if request.whole && self.connection.state.side == Side::Replica => self.declined().await?,
-            Preamble::Done => None,
+            PreambleOutcome::Killed => return Ok(ControlFlow::Break(Response::Killed)),
+            PreambleOutcome::Refused(why) => return Ok(ControlFlow::Break(Response::StateRefused(why))),
+            _ if request.reply_shape() == ReplyShape::None => return Ok(ControlFlow::Break(Response::None)),
+            PreambleOutcome::Behind => Some(Response::ReplicaBehind),
+            PreambleOutcome::Done if request.fully_buffered && self.connection.state.side == Side::Replica => {
+                self.replica_specific_error().await?
+            }
+            PreambleOutcome::Done => None,
         };
         let Some(response) = withheld else {
             return Ok(ControlFlow::Continue(started));
@@ -132,7 +134,11 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
 
     /// Bytes of the command that are still at the front of the client's buffer.
     const fn buffered(&self) -> usize {
-        if self.request.whole { self.request.len } else { 0 }
+        if self.request.fully_buffered {
+            self.request.len
+        } else {
+            0
+        }
     }
 
     /// Waits for input from the server, or for the client to disconnect. In that case the caller must close the
@@ -147,7 +153,7 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
     }
 
     /// Whether the reply is an error that may be due to the server being a replica.
-    async fn declined(&mut self) -> Result<Option<Response>, ExchangeError> {
+    async fn replica_specific_error(&mut self) -> Result<Option<Response>, ExchangeError> {
         const HEAD_BYTES: usize = 7;
         while self.connection.inbound.len() < HEAD_BYTES {
             self.receive().await?;
@@ -160,7 +166,7 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
             return Ok((code == READ_ONLY_SERVER).then_some(Response::ReadOnly));
         }
         let writes = code == READ_ONLY_SERVER || code == READ_ONLY_TRANSACTION.0;
-        Ok((writes || MISSING_OBJECT.contains(&code)).then_some(Response::Declined { writes }))
+        Ok((writes || MISSING_OBJECT.contains(&code)).then_some(Response::RetryOnPrimary { writes }))
     }
 
     async fn deliver(
@@ -172,13 +178,13 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
             self.receive().await?;
         }
         loop {
-            self.client.forward.clear();
-            let advance = reply.advance(&mut self.connection.inbound, &mut self.client.forward);
+            self.client.output.clear();
+            let advance = reply.advance(&mut self.connection.inbound, &mut self.client.output);
             let advance = advance.map_err(ConnectionLost::protocol)?;
             if let Some(gtid) = reply.committed() {
                 self.fleet.acknowledged(gtid.sequence);
             }
-            if !self.client.forward.is_empty() {
+            if !self.client.output.is_empty() {
                 *delivered = Delivered::of(&reply);
                 self.write().await?;
             }
@@ -198,16 +204,16 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
     /// Writes the forwarded output to the client. Gives up when the epoch ends, so that a slow client cannot keep its
     /// connection open.
     async fn write(&mut self) -> Result<(), ExchangeError> {
-        let (Client { stream, forward, .. }, connection) = (&mut *self.client, &*self.connection);
+        let (Client { stream, output, .. }, connection) = (&mut *self.client, &*self.connection);
         let sending = async {
-            if let Some((start, end)) = forward.only_range() {
+            if let Some((start, end)) = output.only_range() {
                 let bytes = connection.inbound.get(start..end).unwrap_or_default();
                 stream.write_all(bytes).await?;
             } else {
                 let mut written = 0;
-                while written < forward.len() {
+                while written < output.len() {
                     let mut slices = [IoSlice::new(&[]); SLICES_MAX];
-                    let filled = forward.slices(&connection.inbound, written, &mut slices);
+                    let filled = output.slices(&connection.inbound, written, &mut slices);
                     match stream.write_vectored(slices.get(..filled).unwrap_or_default()).await? {
                         0 => return Err(io::ErrorKind::WriteZero.into()),
                         more => written = written.saturating_add(more),
@@ -231,17 +237,17 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
         let sent = self.upload(&mut file, 0).await;
         let rest = std::mem::replace(&mut self.client.inbound, command);
         self.client.inbound.extend_from_slice(&rest);
-        delivered.next = file.last_sequence().wrapping_sub(shift).wrapping_add(1);
+        delivered.next_sequence = file.last_sequence().wrapping_sub(shift).wrapping_add(1);
         sent
     }
 
-    /// Streams the client's input to the server until `upstream` ends, except the first `sent` bytes. If the server is lost, the rest
+    /// Streams the client's input to the server until `scanner` ends, except the first `sent` bytes. If the server is lost, the rest
     /// is read and dropped, because only then does the client read an error.
-    async fn upload(&mut self, upstream: &mut InputScanner, mut sent: usize) -> Result<(), ExchangeError> {
+    async fn upload(&mut self, scanner: &mut InputScanner, mut sent: usize) -> Result<(), ExchangeError> {
         let (client, connection) = (&mut *self.client, &mut *self.connection);
         let mut lost = None;
         loop {
-            let taken = upstream.advance(&mut client.inbound);
+            let taken = scanner.advance(&mut client.inbound);
             let bytes = client.inbound.split_to(taken.bytes);
             if lost.is_none() {
                 let unsent = bytes.get(sent.min(bytes.len())..).unwrap_or_default();

@@ -15,7 +15,7 @@ use crate::wire::packet::Malformed;
 use crate::wire::reply::{End, Progress, Reply};
 
 /// Most bytes withheld. Only the end of a longer reply is withheld.
-const HELD_BYTES_MAX: usize = 1 << 20;
+const WITHHELD_BYTES_MAX: usize = 1 << 20;
 /// Fails with [`WRONG_VALUE`] if it releases a lock. Unlike a `SELECT`, it keeps `FOUND_ROWS()`.
 const RELEASE_LOCKS: &[u8] = b"SET sql_notes = IF(RELEASE_ALL_LOCKS(), 2, @@sql_notes)";
 /// `ER_WRONG_VALUE_FOR_VAR`.
@@ -31,26 +31,26 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
         started: Moment,
         delivered: &mut Delivered,
     ) -> Result<Response, ExchangeError> {
-        let mut held = Vec::new();
+        let mut withheld = Vec::new();
         loop {
-            match self.hold(&mut reply, &mut held)? {
+            match self.withhold(&mut reply, &mut withheld)? {
                 Progress::Done => break,
                 Progress::SendFile => return Err(CHECK_FAILED.into()),
                 Progress::More => {}
             }
-            if held.len() > HELD_BYTES_MAX {
+            if withheld.len() > WITHHELD_BYTES_MAX {
                 *delivered = Delivered::of(&reply);
-                self.send_held(&mut held).await?;
+                self.send_withheld(&mut withheld).await?;
             }
             self.receive().await?;
         }
         let (outcome, checksum) = self.connection.finish(reply);
         match self.connection.query(RELEASE_LOCKS).await? {
             Ok(_) => {}
-            Err(((WRONG_VALUE, _), _)) => return Ok(Response::Locked(*delivered)),
+            Err(((WRONG_VALUE, _), _)) => return Ok(Response::TookUserLock(*delivered)),
             Err(_) => return Err(CHECK_FAILED.into()),
         }
-        if self.request.needs.effect == Effect::Read
+        if self.request.profile.effect == Effect::Read
             || outcome.end != End::Ok
             || outcome.rows > 0 && outcome.results == 1
         {
@@ -59,8 +59,8 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
                 .await?
                 .map_err(|_| CHECK_FAILED)?;
         }
-        *delivered = Delivered::TORN;
-        self.send_held(&mut held).await?;
+        *delivered = Delivered::MID_PACKET;
+        self.send_withheld(&mut withheld).await?;
         Ok(Response::Delivered {
             outcome,
             checksum,
@@ -69,27 +69,32 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
     }
 
     /// Moves the received part of the reply to `withheld`.
-    fn hold(&mut self, reply: &mut Reply, held: &mut Vec<u8>) -> Result<Progress, ConnectionLost> {
-        let forward = &mut self.client.forward;
+    fn withhold(&mut self, reply: &mut Reply, withheld: &mut Vec<u8>) -> Result<Progress, ConnectionLost> {
+        let forward = &mut self.client.output;
         forward.clear();
         let advance = reply
             .advance(&mut self.connection.inbound, forward)
             .map_err(ConnectionLost::protocol)?;
-        let (start, mut slice) = (held.len(), [IoSlice::new(&[])]);
-        while forward.slices(&self.connection.inbound, held.len().saturating_sub(start), &mut slice) > 0 {
-            held.extend_from_slice(&slice[0]);
+        let (start, mut slice) = (withheld.len(), [IoSlice::new(&[])]);
+        while forward.slices(
+            &self.connection.inbound,
+            withheld.len().saturating_sub(start),
+            &mut slice,
+        ) > 0
+        {
+            withheld.extend_from_slice(&slice[0]);
         }
         self.connection.consume(advance.consumed);
         Ok(advance.progress)
     }
 
-    async fn send_held(&mut self, held: &mut Vec<u8>) -> Result<(), ExchangeError> {
+    async fn send_withheld(&mut self, withheld: &mut Vec<u8>) -> Result<(), ExchangeError> {
         tokio::select! {
             biased;
-            sent = self.client.send(held) => sent.map_err(ExchangeError::Client)?,
+            sent = self.client.send(withheld) => sent.map_err(ExchangeError::Client)?,
             () = self.connection.epoch_ended() => return Err(ConnectionLost::Epoch(self.connection.epoch).into()),
         }
-        held.clear();
+        withheld.clear();
         Ok(())
     }
 }

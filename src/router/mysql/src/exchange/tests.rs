@@ -25,16 +25,16 @@ use crate::session::pins::Pin;
 use crate::session::request::Request;
 use crate::session::route::Side;
 use crate::session::state::SessionState;
-use crate::session::update::Update;
+use crate::session::update::StateUpdate;
 use crate::sql::classify::classify;
 use crate::sql::hint::Causal;
-use crate::wire::capabilities::{Capabilities, Dialect};
+use crate::wire::capabilities::{Capabilities, ClientProtocol};
 use crate::wire::command::Command;
 use crate::wire::ok::Status;
 use crate::wire::packet::header;
-use crate::wire::write::{OkFields, TextResult, Values, put_command, put_err, put_ok, put_query};
+use crate::wire::write::{ColumnType, OkFields, TextResult, put_command, put_err, put_ok, put_query};
 
-const DIALECT: Dialect = Dialect::of(Capabilities::DEPRECATE_EOF);
+const DIALECT: ClientProtocol = ClientProtocol::of(Capabilities::DEPRECATE_EOF);
 
 /// A session with one connection, and the far ends of both streams.
 struct Bench {
@@ -73,7 +73,7 @@ fn error(code: u16) -> BytesMut {
 
 fn value(value: &str) -> BytesMut {
     let mut out = BytesMut::new();
-    let mut result = TextResult::begin(&mut out, DIALECT, 1, Status::AUTOCOMMIT, &["v"], Values::Strings);
+    let mut result = TextResult::begin(&mut out, DIALECT, 1, Status::AUTOCOMMIT, &["v"], ColumnType::Strings);
     result.row(&[Some(value)]);
     result.end();
     out
@@ -103,13 +103,13 @@ impl Bench {
         self.server.write_all(&replies.concat()).await.unwrap();
         self.client.inbound.clear();
         put_query(&mut self.client.inbound, sql);
-        let request = Request::opaque(Command::Query, self.client.inbound.len(), true);
+        let request = Request::unclassified(Command::Query, self.client.inbound.len(), true);
         let verdict = classify(sql.as_bytes(), self.state.dialect);
-        let request = self.state.query(request, sql.as_bytes(), &verdict);
+        let request = self.state.classify_query(request, sql.as_bytes(), &verdict);
         let command = self.state.command(&request, &self.client.inbound);
         let wait = wait.map(|sequence| (sequence, Duration::from_secs(1)));
         let reply = match encode(&mut self.connection, &mut self.state, &command, DIALECT, wait).await {
-            Err(EncodeError::State(why)) => return Ok(Response::StateRefused(why)),
+            Err(EncodeError::StateRefused(why)) => return Ok(Response::StateRefused(why)),
             reply => reply.unwrap(),
         };
         let exchange = Exchange {
@@ -117,17 +117,17 @@ impl Bench {
             connection: &mut self.connection,
             request: &request,
             fleet: &Fleet::new(),
-            silence: Some(&self.silence),
+            stall_detector: Some(&self.silence),
         };
         let response = exchange.run(reply, Clock).await?;
         if let Response::Delivered { outcome, .. } = &response {
             let command = self.state.command(&request, &self.client.inbound);
-            let mut update = Update {
+            let mut update = StateUpdate {
                 state: &mut self.state,
                 backend: &mut self.connection.state,
                 command: &command,
             };
-            update.reply(outcome, None);
+            update.apply_reply(outcome, None);
         }
         Ok(response)
     }
@@ -181,12 +181,12 @@ async fn a_stale_or_replica_specific_reply_never_reaches_the_client() {
     let mut bench = Bench::new(Side::Replica);
     let replies = [ok(), ok(), value("-1"), value("old")];
     let response = bench.run("SELECT v FROM t", Some(7), &replies);
-    assert!(matches!(response.await, Ok(Response::Behind)));
+    assert!(matches!(response.await, Ok(Response::ReplicaBehind)));
     for (code, expected) in [(1146, false), (1290, true)] {
         let response = bench.run("SELECT v FROM t", None, &[error(code)]).await;
-        assert!(matches!(response, Ok(Response::Declined { writes }) if writes == expected));
+        assert!(matches!(response, Ok(Response::RetryOnPrimary { writes }) if writes == expected));
     }
-    assert!(unread(&mut bench.application).is_empty() && bench.connection.is_at_rest());
+    assert!(unread(&mut bench.application).is_empty() && bench.connection.is_idle_and_clean());
 }
 
 #[tokio::test]
@@ -201,17 +201,24 @@ async fn a_loss_at_any_byte_reports_what_the_client_has() {
             panic!("no loss at byte {cut}");
         };
         let got = unread(&mut bench.application);
-        let (mut end, mut next) = (0, 1);
+        let (mut end, mut next_sequence) = (0, 1);
         while let Some((length, _)) = got.get(end..).and_then(header) {
-            (end, next) = (end + 4 + length as usize, next + 1);
+            (end, next_sequence) = (end + 4 + length as usize, next_sequence + 1);
         }
-        let answered = match got.len() {
+        let progress = match got.len() {
             0 => ReplyProgress::Nothing,
             len if len == end => ReplyProgress::Packets,
             _ => ReplyProgress::PartialPacket,
         };
         assert!(reply.starts_with(&got));
-        assert_eq!(delivered, Delivered { answered, next }, "at byte {cut}");
+        assert_eq!(
+            delivered,
+            Delivered {
+                progress,
+                next_sequence
+            },
+            "at byte {cut}"
+        );
     }
 }
 
@@ -229,7 +236,10 @@ async fn a_read_leaves_a_silent_replica_only_before_its_reply_begins() {
         let result = bench.run("SELECT v FROM t", None, &replies).now_or_never();
         let left = matches!(
             result,
-            Some(Err(ExchangeError::Server(ConnectionLost::Silent, Delivered::NOTHING)))
+            Some(Err(ExchangeError::Server(
+                ConnectionLost::Unresponsive,
+                Delivered::NOTHING
+            )))
         );
         assert_eq!((left, unread(&mut bench.application).is_empty()), (leaves, leaves));
     }
@@ -267,7 +277,7 @@ async fn stored_code_is_noted_without_a_pin() {
         let mut bench = Bench::new(Side::Primary);
         let failed = reply[4] == 0xff;
         bench.run(sql, None, &[ok(), reply]).await.unwrap();
-        let holdings = &bench.state.holdings;
+        let holdings = &bench.state.resources;
         assert_eq!(holdings.may_hold_locks(), may_hold_locks, "{sql}");
         assert_eq!(holdings.may_have_fired_triggers(), may_have_fired_triggers, "{sql}");
         assert_eq!(bench.state.pins.first(), failed.then_some(Pin::UserVariable), "{sql}");

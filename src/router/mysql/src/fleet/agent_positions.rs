@@ -35,7 +35,7 @@ impl AgentPositions {
     /// The position from a request sent after `since`; `None` if the agent returns none in time.
     pub(crate) async fn request(
         &self,
-        visitor: &RouterIdentity,
+        router_identity: &RouterIdentity,
         endpoint: &Endpoint,
         epoch: Epoch,
         request: PositionRequest,
@@ -59,7 +59,7 @@ impl AgentPositions {
             let sent = Clock.now();
             let mut reply = state.exchange(request).await;
             if reply.is_none() {
-                state.connect(visitor, endpoint, epoch, request).await;
+                state.connect(router_identity, endpoint, epoch, request).await;
                 reply = state.exchange(request).await;
             }
             let sequence = reply.and_then(|reply| reply.sequence);
@@ -71,12 +71,18 @@ impl AgentPositions {
 }
 
 impl State {
-    async fn connect(&mut self, visitor: &RouterIdentity, endpoint: &Endpoint, epoch: Epoch, request: PositionRequest) {
+    async fn connect(
+        &mut self,
+        router_identity: &RouterIdentity,
+        endpoint: &Endpoint,
+        epoch: Epoch,
+        request: PositionRequest,
+    ) {
         let access = match request {
             PositionRequest::Committed => Access::Write,
             PositionRequest::Received => Access::Read,
         };
-        match visitor.positions(endpoint, epoch, access).await {
+        match router_identity.positions(endpoint, epoch, access).await {
             Ok(Admitted::ToAgent(stream)) => self.stream = Some(stream),
             Ok(Admitted::ToServer(_)) => self.unsupported = true,
             Err(error) => tracing::debug!(node = %endpoint.node, %error, "cannot connect for a position request"),

@@ -1,6 +1,6 @@
 //! Chooses the server for a read.
 //!
-//! Inputs: a [`View`] and a [`ReadRequest`]; there is no I/O. Rule: a replica is eligible if its lag was measured
+//! Inputs: a [`FleetView`] and a [`ReadRequest`]; there is no I/O. Rule: a replica is eligible if its lag was measured
 //! recently and is within the bound, and it has not just failed. The cheapest eligible server wins, where cost is
 //! queued statements times latency; near-equal ones take turns. A session keeps its server unless another is much
 //! cheaper, because moving costs a connection and a replay of its state. Invariant: an ineligible replica is never
@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use quorate_model::{Moment, NodeId};
 use quorate_router_core::config::{ReadPrimary, Reads};
-use quorate_router_core::fleet_metrics::OnPrimary;
+use quorate_router_core::fleet_metrics::PrimaryReadReason;
 
-use super::positions::{Server, View};
+use super::positions::{FleetView, Server};
 
 /// Poll intervals after which a lag measurement expires; two polls may be lost.
 const LAG_TTL_POLLS: u32 = 3;
@@ -35,24 +35,24 @@ const LATENCY_FLOOR_US: u64 = 200;
 pub(crate) struct ReadRequest<'a> {
     pub(crate) now: Moment,
     /// Highest sequence number that the read must see; 0 for none.
-    pub(crate) token: u64,
+    pub(crate) min_sequence: u64,
     pub(crate) max_lag: Duration,
     /// The monitor's poll interval.
-    pub(crate) monitor: Duration,
+    pub(crate) poll_interval: Duration,
     pub(crate) primary: ReadPrimary,
     /// The node to which the session has a read connection.
     pub(crate) attached: Option<&'a NodeId>,
     /// When the session last changed from one replica to another.
-    pub(crate) moved: Option<Moment>,
+    pub(crate) last_switch: Option<Moment>,
     /// The router's round-robin counter, which breaks ties.
-    pub(crate) turn: usize,
+    pub(crate) round_robin: usize,
 }
 
 /// The chosen server.
 #[derive(Debug, Clone)]
 pub(crate) enum Choice {
     /// This replica. Unless it has `caught_up` with the required sequence number, the read must first wait for it.
-    Replica { server: Arc<Server>, covers: bool },
+    Replica { server: Arc<Server>, caught_up: bool },
     /// The primary.
     Primary(PrimaryReason),
     /// No server is eligible at present.
@@ -91,7 +91,7 @@ pub(crate) struct Evaluation {
     /// Its cost; lower is better.
     pub(crate) cost: u64,
     /// Whether its known position has reached the required sequence number.
-    pub(crate) covers: bool,
+    pub(crate) caught_up: bool,
     pub(crate) outstanding: u32,
     pub(crate) latency: Duration,
     pub(crate) lag: Option<Duration>,
@@ -99,16 +99,16 @@ pub(crate) struct Evaluation {
 
 impl ReadRequest<'_> {
     /// A read with no required position, no attached server and the configured limits.
-    pub(crate) const fn any(now: Moment, reads: &Reads) -> Self {
+    pub(crate) const fn unconstrained(now: Moment, reads: &Reads) -> Self {
         Self {
             now,
-            token: 0,
+            min_sequence: 0,
             max_lag: reads.max_lag(),
-            monitor: reads.monitor(),
+            poll_interval: reads.monitor_interval(),
             primary: reads.primary,
             attached: None,
-            moved: None,
-            turn: 0,
+            last_switch: None,
+            round_robin: 0,
         }
     }
 }
@@ -118,7 +118,7 @@ pub(crate) fn check_eligible(server: &Server, request: &ReadRequest<'_>) -> Resu
     if server.load.failed_recently(request.now) {
         return Err(Ineligible::Failed);
     }
-    let lag_ttl = (request.monitor * LAG_TTL_POLLS).max(LAG_TTL_MIN);
+    let lag_ttl = (request.poll_interval * LAG_TTL_POLLS).max(LAG_TTL_MIN);
     match server.lag() {
         Some(measured) if request.now.since(measured.at) > lag_ttl => Err(Ineligible::LagUnknown),
         None => Err(Ineligible::LagUnknown),
@@ -131,8 +131,8 @@ pub(crate) fn check_eligible(server: &Server, request: &ReadRequest<'_>) -> Resu
 }
 
 /// The estimated time of a read: latency times (running statements + this read + a wait, if one is needed).
-fn cost(server: &Server, token: u64) -> u64 {
-    let wait = u64::from(server.applied() < token);
+fn cost(server: &Server, min_sequence: u64) -> u64 {
+    let wait = u64::from(server.applied() < min_sequence);
     let statements = u64::from(server.load.outstanding())
         .saturating_add(1)
         .saturating_add(wait);
@@ -141,7 +141,7 @@ fn cost(server: &Server, token: u64) -> u64 {
 }
 
 /// Chooses the server, without allocating.
-pub(crate) fn choose(view: &View, request: &ReadRequest<'_>) -> Choice {
+pub(crate) fn choose(view: &FleetView, request: &ReadRequest<'_>) -> Choice {
     let shared = match request.primary {
         ReadPrimary::Share => view
             .primary
@@ -149,43 +149,46 @@ pub(crate) fn choose(view: &View, request: &ReadRequest<'_>) -> Choice {
             .filter(|primary| !primary.load.failed_recently(request.now)),
         ReadPrimary::Never | ReadPrimary::Fallback => None,
     };
-    let fit = || {
+    let eligible = || {
         view.replicas
             .iter()
             .filter(|server| check_eligible(server, request).is_ok())
             .chain(shared)
     };
-    let Some(lowest) = fit().map(|server| cost(server, request.token)).min() else {
+    let Some(lowest) = eligible().map(|server| cost(server, request.min_sequence)).min() else {
         return fallback(view, request);
     };
-    let attached = fit().find(|server| Some(server.node()) == request.attached);
-    let has_just_moved = request
-        .moved
-        .is_some_and(|moved| request.now.since(moved) < SWITCH_COOLDOWN);
-    let stays =
-        attached.filter(|server| has_just_moved || cost(server, request.token) <= lowest.saturating_mul(SWITCH_FACTOR));
-    let near = |server: &&Arc<Server>| {
-        cost(server, request.token).saturating_mul(TIE_RATIO.1) <= lowest.saturating_mul(TIE_RATIO.0)
+    let attached = eligible().find(|server| Some(server.node()) == request.attached);
+    let just_switched = request
+        .last_switch
+        .is_some_and(|last_switch| request.now.since(last_switch) < SWITCH_COOLDOWN);
+    let kept = attached
+        .filter(|server| just_switched || cost(server, request.min_sequence) <= lowest.saturating_mul(SWITCH_FACTOR));
+    let near_lowest = |server: &&Arc<Server>| {
+        cost(server, request.min_sequence).saturating_mul(TIE_RATIO.1) <= lowest.saturating_mul(TIE_RATIO.0)
     };
-    let server = stays.or_else(|| {
+    let server = kept.or_else(|| {
         // Costs change concurrently, so no server may be near `lowest` any more. Any eligible one is taken then.
-        let equals = fit().filter(near).count();
-        let turn = request.turn.checked_rem(equals).unwrap_or_default();
-        fit().filter(near).nth(turn).or_else(|| fit().next())
+        let ties = eligible().filter(near_lowest).count();
+        let round_robin = request.round_robin.checked_rem(ties).unwrap_or_default();
+        eligible()
+            .filter(near_lowest)
+            .nth(round_robin)
+            .or_else(|| eligible().next())
     });
     match (server, shared) {
         (Some(server), Some(primary)) if Arc::ptr_eq(server, primary) => Choice::Primary(PrimaryReason::Shared),
         (Some(server), _) => Choice::Replica {
             server: server.clone(),
-            covers: server.applied() >= request.token,
+            caught_up: server.applied() >= request.min_sequence,
         },
         (None, _) => fallback(view, request),
     }
 }
 
 /// The choice when no replica is eligible.
-fn fallback(view: &View, request: &ReadRequest<'_>) -> Choice {
-    let because = if view.replicas.is_empty() {
+fn fallback(view: &FleetView, request: &ReadRequest<'_>) -> Choice {
+    let reason = if view.replicas.is_empty() {
         PrimaryReason::NoReplicas
     } else if view
         .replicas
@@ -196,23 +199,23 @@ fn fallback(view: &View, request: &ReadRequest<'_>) -> Choice {
     } else {
         PrimaryReason::Lag
     };
-    let allowed = request.primary != ReadPrimary::Never || because == PrimaryReason::NoReplicas;
+    let allowed = request.primary != ReadPrimary::Never || reason == PrimaryReason::NoReplicas;
     if view.primary.is_some() && allowed {
-        Choice::Primary(because)
+        Choice::Primary(reason)
     } else {
         Choice::Unavailable
     }
 }
 
 /// Evaluates each replica as [`choose`] does, for display.
-pub(crate) fn evaluate_replicas(view: &View, request: &ReadRequest<'_>) -> Vec<Evaluation> {
+pub(crate) fn evaluate_replicas(view: &FleetView, request: &ReadRequest<'_>) -> Vec<Evaluation> {
     view.replicas
         .iter()
         .map(|server| Evaluation {
             node: server.node().clone(),
             ineligible: check_eligible(server, request).err(),
-            cost: cost(server, request.token),
-            covers: server.applied() >= request.token,
+            cost: cost(server, request.min_sequence),
+            caught_up: server.applied() >= request.min_sequence,
             outstanding: server.load.outstanding(),
             latency: server.load.latency(),
             lag: server.lag().map(|measured| measured.lag),
@@ -222,12 +225,12 @@ pub(crate) fn evaluate_replicas(view: &View, request: &ReadRequest<'_>) -> Vec<E
 
 impl PrimaryReason {
     /// The metric label.
-    pub(crate) const fn metric_label(self) -> OnPrimary {
+    pub(crate) const fn metric_label(self) -> PrimaryReadReason {
         match self {
-            Self::NoReplicas => OnPrimary::NoReplicas,
-            Self::Lag => OnPrimary::Lag,
-            Self::Failed => OnPrimary::Failed,
-            Self::Shared => OnPrimary::Shared,
+            Self::NoReplicas => PrimaryReadReason::NoReplicas,
+            Self::Lag => PrimaryReadReason::Lag,
+            Self::Failed => PrimaryReadReason::Failed,
+            Self::Shared => PrimaryReadReason::Shared,
         }
     }
 
@@ -265,7 +268,7 @@ impl fmt::Display for Evaluation {
                 self.cost,
                 self.outstanding,
                 self.latency.as_micros(),
-                if self.covers { "" } else { ", a wait goes ahead" }
+                if self.caught_up { "" } else { ", a wait goes ahead" }
             ),
         }
     }

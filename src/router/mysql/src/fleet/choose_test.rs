@@ -16,7 +16,7 @@ fn fleet(primary: Option<&str>, replicas: &[&str]) -> Arc<Fleet> {
         door: format!("{node}:1"),
     };
     let fleet = Fleet::new();
-    fleet.follow(&RouteTable {
+    fleet.apply_route_table(&RouteTable {
         cluster: "lab".into(),
         epoch: Epoch(1),
         index: 1,
@@ -42,22 +42,24 @@ fn healthy(fleet: &Fleet) {
     }
 }
 
-fn ask(turn: usize) -> ReadRequest<'static> {
+fn ask(round_robin: usize) -> ReadRequest<'static> {
     ReadRequest {
         now: NOW,
-        token: 0,
+        min_sequence: 0,
         max_lag: Duration::from_secs(1),
-        monitor: Duration::from_millis(100),
+        poll_interval: Duration::from_millis(100),
         primary: ReadPrimary::Fallback,
         attached: None,
-        moved: None,
-        turn,
+        last_switch: None,
+        round_robin,
     }
 }
 
 fn chosen(fleet: &Fleet, ask: &ReadRequest<'_>) -> String {
     match choose(&fleet.view(), ask) {
-        Choice::Replica { server, covers } => format!("{}{}", server.node(), if covers { "" } else { " after a wait" }),
+        Choice::Replica { server, caught_up } => {
+            format!("{}{}", server.node(), if caught_up { "" } else { " after a wait" })
+        }
         Choice::Primary(because) => because.text().to_owned(),
         Choice::Unavailable => "nobody".to_owned(),
     }
@@ -99,7 +101,7 @@ fn a_session_that_has_just_moved_leaves_only_an_unfit_replica() {
     let m2 = "m2".into();
     let moved = |ago: Duration| ReadRequest {
         attached: Some(&m2),
-        moved: Some(Moment::from_micros(
+        last_switch: Some(Moment::from_micros(
             NOW.as_micros() - u64::try_from(ago.as_micros()).unwrap(),
         )),
         ..ask(0)
@@ -115,7 +117,10 @@ fn who_covers_the_token_is_preferred_but_not_run_over() {
     let fleet = fleet(Some("m1"), &["m2", "m3"]);
     healthy(&fleet);
     server(&fleet, "m3").advance_applied(9);
-    let after_write = ReadRequest { token: 9, ..ask(0) };
+    let after_write = ReadRequest {
+        min_sequence: 9,
+        ..ask(0)
+    };
     assert_eq!(chosen(&fleet, &after_write), "m3");
     let _busy = [0; 2].map(|_| server(&fleet, "m3").load.begin());
     assert_eq!(chosen(&fleet, &after_write), "m2 after a wait");
@@ -185,7 +190,7 @@ proptest! {
     fn the_chosen_one_is_fit(
         replicas in proptest::collection::vec(
             (proptest::option::of(0..3000_u64), 0..1500_u64, any::<bool>(), 0..4_usize, 0..5000_u64, 0..20_u64), 0..6),
-        token in 0..20_u64,
+        min_sequence in 0..20_u64,
         turn in any::<usize>(),
         primary in prop_oneof![Just(ReadPrimary::Never), Just(ReadPrimary::Fallback), Just(ReadPrimary::Share)],
         open in any::<bool>(),
@@ -205,16 +210,16 @@ proptest! {
             }
             busy.extend((0..*outstanding).map(|_| server.load.begin()));
         }
-        let ask = ReadRequest { token, primary, ..ask(turn) };
+        let ask = ReadRequest { min_sequence, primary, ..ask(turn) };
         let fit: Vec<_> = replicas
             .iter()
             .map(|(lag, age, failed, ..)| lag.is_some_and(|lag| lag <= 1000) && *age <= 500 && !failed)
             .collect();
         match choose(&fleet.view(), &ask) {
-            Choice::Replica { server, covers } => {
+            Choice::Replica { server, caught_up } => {
                 let at = names.iter().position(|name| server.node().as_str() == *name).unwrap();
                 prop_assert!(fit[at]);
-                prop_assert_eq!(covers, replicas[at].5 >= token);
+                prop_assert_eq!(caught_up, replicas[at].5 >= min_sequence);
             }
             Choice::Primary(PrimaryReason::Shared) => prop_assert!(open && primary == ReadPrimary::Share),
             Choice::Primary(_) => {

@@ -26,14 +26,14 @@ fn a_new_epoch_begins_carefully_and_an_old_one_changes_nothing() {
     let mut dials = Dials::new();
     for _ in 0..100 {
         assert!(dials.begin(Epoch(1)));
-        dials.end(End::Succeeded, false);
+        dials.end(DialOutcome::Succeeded, false);
     }
-    assert_eq!(dials.width(), MAX);
+    assert_eq!(dials.window_size(), MAX);
     assert!(dials.begin(Epoch(2)));
-    assert_eq!(dials.width(), START);
-    dials.end(End::Succeeded, false);
+    assert_eq!(dials.window_size(), START);
+    dials.end(DialOutcome::Succeeded, false);
     assert!(dials.begin(Epoch(1)));
-    assert_eq!(dials.width(), START + 1);
+    assert_eq!(dials.window_size(), START + 1);
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn who_waits_at_the_door_lets_others_begin() {
         dials.wait();
     }
     assert!(!dials.begin(Epoch(1)), "no more in all");
-    dials.end(End::Abandoned, true);
+    dials.end(DialOutcome::Abandoned, true);
     assert!(dials.begin(Epoch(1)));
 }
 
@@ -52,7 +52,7 @@ fn who_waits_at_the_door_lets_others_begin() {
 enum Step {
     Begin,
     Wait,
-    End(End),
+    End(DialOutcome),
     NewEpoch,
 }
 
@@ -60,9 +60,9 @@ fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         4 => Just(Step::Begin),
         2 => Just(Step::Wait),
-        2 => Just(Step::End(End::Succeeded)),
-        1 => Just(Step::End(End::Failed)),
-        1 => Just(Step::End(End::Abandoned)),
+        2 => Just(Step::End(DialOutcome::Succeeded)),
+        1 => Just(Step::End(DialOutcome::Failed)),
+        1 => Just(Step::End(DialOutcome::Abandoned)),
         1 => Just(Step::NewEpoch),
     ]
 }
@@ -77,7 +77,7 @@ proptest! {
             match step {
                 Step::Begin => {
                     let begun = dials.begin(Epoch(epoch));
-                    prop_assert_eq!(begun, under_way < dials.width() && under_way + waiting < MAX);
+                    prop_assert_eq!(begun, under_way < dials.window_size() && under_way + waiting < MAX);
                     under_way += u32::from(begun);
                 }
                 Step::Wait if under_way > 0 => {
@@ -97,7 +97,7 @@ proptest! {
                 Step::NewEpoch => epoch += 1,
             }
             prop_assert_eq!(dials.count(), under_way + waiting);
-            prop_assert!((MIN..=MAX).contains(&dials.width()));
+            prop_assert!((MIN..=MAX).contains(&dials.window_size()));
         }
     }
 }

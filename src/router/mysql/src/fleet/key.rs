@@ -22,9 +22,9 @@ pub(crate) struct ConnectionProperties {
     pub(crate) access: Access,
     pub(crate) user: String,
     /// A hash of the credential that the session proved, so that a changed password gives a different key.
-    pub(crate) identity: Box<[u8]>,
+    pub(crate) credential_hash: Box<[u8]>,
     /// Capability flags that the client requested and that are fixed for the connection's lifetime.
-    pub(crate) bits: u64,
+    pub(crate) capability_bits: u64,
     /// The login's collation, which a connection reset restores.
     pub(crate) collation: u8,
     /// The client address passed to the server, if any.
@@ -43,6 +43,6 @@ impl Key for PoolKey {
     }
 
     fn fits(&self, wanted: &Self) -> bool {
-        self.1.fit(wanted.1) && self.0 == wanted.0
+        self.1.satisfies(wanted.1) && self.0 == wanted.0
     }
 }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use quorate_api::clock::Clock;
 use quorate_model::mariadb::Endpoint;
 use quorate_model::{Epoch, Moment, NodeId};
-use quorate_router_core::config::{Config, Live};
+use quorate_router_core::config::{Config, LiveConfig};
 use quorate_router_core::connections::Connections;
 use quorate_router_core::fleet_metrics::{MonitorFailure, Replicas};
 use quorate_router_core::metrics::Metrics;
@@ -27,12 +27,12 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::choose::{Ineligible, ReadRequest, check_eligible};
-use super::lag::{PrimaryHistory, Reading};
+use super::lag::{PollSample, PrimaryHistory};
 use super::position::{INDEX_QUERY, POLL_QUERY, PollResult, Role, parse, parse_index};
 use super::positions::{Fleet, Load, Server};
 use super::registry::Registry;
 use crate::agent_proxy::RouterIdentity;
-use crate::auth::service::{Service, ServiceError, ServiceLogin};
+use crate::auth::service::{ServiceConnection, ServiceError, ServiceLogin};
 
 /// Initial and maximum backoff after a failure.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
@@ -55,11 +55,11 @@ pub struct Monitor {
     /// The open connections, by epoch.
     pub connections: Arc<Connections>,
     /// Connects to the agents.
-    pub visitor: Arc<RouterIdentity>,
+    pub router_identity: Arc<RouterIdentity>,
     /// The client sessions.
     pub registry: Arc<Registry>,
     /// The configuration, including `service` and `reads`.
-    pub config: Live,
+    pub config: LiveConfig,
     /// The router's metrics.
     pub metrics: Arc<Metrics>,
     /// The time of each measurement.
@@ -68,7 +68,7 @@ pub struct Monitor {
 
 /// The target of one watcher. A change of epoch, address or role restarts the watcher.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Watch {
+struct WatchTarget {
     endpoint: Endpoint,
     epoch: Epoch,
     role: Role,
@@ -77,14 +77,14 @@ struct Watch {
 /// Watchers by node.
 #[derive(Debug, Default)]
 struct Watchers {
-    running: BTreeMap<NodeId, (Watch, CancellationToken)>,
+    running: BTreeMap<NodeId, (WatchTarget, CancellationToken)>,
     tasks: TaskTracker,
 }
 
 /// The monitor and what its watchers share.
 struct Shared {
     monitor: Monitor,
-    reference: Mutex<PrimaryHistory>,
+    primary_history: Mutex<PrimaryHistory>,
 }
 
 /// The failure that makes a watcher reconnect.
@@ -92,7 +92,7 @@ struct PollFailure {
     cause: MonitorFailure,
     why: String,
     /// Whether the server did not answer at all, or could not be reached.
-    is_silence: bool,
+    is_unresponsive: bool,
 }
 
 impl Monitor {
@@ -103,7 +103,7 @@ impl Monitor {
         }
         let shared = Arc::new(Shared {
             monitor: self,
-            reference: Mutex::default(),
+            primary_history: Mutex::default(),
         });
         let mut watchers = Watchers::default();
         routes.mark_changed();
@@ -134,14 +134,14 @@ impl Shared {
         };
         let now = self.monitor.clock.now();
         if table.writable.is_some() {
-            self.reference().opened(now);
+            self.primary_history().resume_clock(now);
         } else {
-            self.reference().closed(now);
+            self.primary_history().stop_clock(now);
         }
-        self.monitor.fleet.index.follow(table, now);
-        let former = Arc::clone(&self.monitor.fleet.view());
-        self.monitor.fleet.follow(table);
-        let watch = |endpoint: &Endpoint, role| Watch {
+        self.monitor.fleet.read_index.apply_route_table(table, now);
+        let previous_view = Arc::clone(&self.monitor.fleet.view());
+        self.monitor.fleet.apply_route_table(table);
+        let watch = |endpoint: &Endpoint, role| WatchTarget {
             endpoint: endpoint.clone(),
             epoch: table.epoch,
             role,
@@ -154,16 +154,16 @@ impl Shared {
             .map(|watch| (watch.endpoint.node.clone(), watch))
             .collect();
         watchers.running.retain(|node, (watch, watching)| {
-            let stays = wanted.get(node) == Some(watch);
-            if !stays {
+            let is_unchanged = wanted.get(node) == Some(watch);
+            if !is_unchanged {
                 watching.cancel();
             }
-            let is_unlisted = !stays && watch.role == Role::Replica && watch.epoch == table.epoch;
-            if let Some(server) = former.server(node).filter(|_| is_unlisted) {
+            let is_unlisted = !is_unchanged && watch.role == Role::Replica && watch.epoch == table.epoch;
+            if let Some(server) = previous_view.server(node).filter(|_| is_unlisted) {
                 let unlisted = self.clone().watch_unlisted(watch.clone(), server.load.clone());
                 watchers.tasks.spawn(stop.clone().run_until_cancelled_owned(unlisted));
             }
-            stays
+            is_unchanged
         });
         for (node, watch) in wanted {
             watchers.running.entry(node).or_insert_with(|| {
@@ -177,9 +177,9 @@ impl Shared {
     }
 
     /// Watches one node until `stop` or the end of the epoch.
-    async fn keep_watching(self: Arc<Self>, watch: Watch, stop: CancellationToken) {
+    async fn keep_watching(self: Arc<Self>, watch: WatchTarget, stop: CancellationToken) {
         let mut backoff = BACKOFF.0;
-        let mut silent_since = None;
+        let mut unresponsive_since = None;
         loop {
             let Some(guard) = self.monitor.connections.enter(watch.epoch) else {
                 return;
@@ -193,12 +193,15 @@ impl Shared {
             drop(guard);
             if watch.role == Role::Primary {
                 let now = self.monitor.clock.now();
-                self.monitor.fleet.index.failed(watch.epoch, !failure.is_silence, now);
+                self.monitor
+                    .fleet
+                    .read_index
+                    .failed(watch.epoch, !failure.is_unresponsive, now);
             }
-            if failure.is_silence {
-                self.close_if_unresponsive(&watch, backoff, &mut silent_since);
+            if failure.is_unresponsive {
+                self.close_if_unresponsive(&watch, backoff, &mut unresponsive_since);
             } else {
-                silent_since = None;
+                unresponsive_since = None;
             }
             self.monitor.metrics.fleet.monitor_failed(failure.cause);
             let node = &watch.endpoint.node;
@@ -226,47 +229,47 @@ impl Shared {
     ///
     /// If no failover is possible, a hung primary keeps its epoch, and its running statements get the same error as new
     /// ones. Without supervisors a hung replica stays in the route table, but its reads must still move.
-    fn close_if_unresponsive(&self, watch: &Watch, backoff: Duration, silent_since: &mut Option<Moment>) {
+    fn close_if_unresponsive(&self, watch: &WatchTarget, backoff: Duration, unresponsive_since: &mut Option<Moment>) {
         let (monitor, node, now) = (&self.monitor, &watch.endpoint.node, self.monitor.clock.now());
         // A successful poll resets the backoff, so the initial value marks a new outage.
-        let since = match *silent_since {
+        let since = match *unresponsive_since {
             Some(since) if backoff != BACKOFF.0 => since,
-            _ => *silent_since.insert(now),
+            _ => *unresponsive_since.insert(now),
         };
         if watch.role == Role::Replica && now.since(since) > REPLY_TIMEOUT * 2 {
-            monitor.connections.end_at(watch.epoch, node);
+            monitor.connections.close_clients_on(watch.epoch, node);
         }
         if watch.role == Role::Primary && now.since(since) > monitor.config.load().limits.hold_wait() {
-            if monitor.connections.any_at(watch.epoch, node) {
+            if monitor.connections.has_clients_on(watch.epoch, node) {
                 tracing::warn!(%node, "the primary is unresponsive: its statements are aborted");
-                monitor.connections.end_at(watch.epoch, node);
+                monitor.connections.close_clients_on(watch.epoch, node);
             }
-            *silent_since = None;
+            *unresponsive_since = None;
         }
     }
 
     /// Watches a replica that has left the route table, and closes its connections if it hangs. A replica that only
     /// lags finishes its reads; a hung one never does, and its kernel keeps the connections alive.
-    async fn watch_unlisted(self: Arc<Self>, Watch { endpoint, epoch, .. }: Watch, load: Arc<Load>) {
+    async fn watch_unlisted(self: Arc<Self>, WatchTarget { endpoint, epoch, .. }: WatchTarget, load: Arc<Load>) {
         let (monitor, node) = (&self.monitor, &endpoint.node);
-        let mut was_silent = false;
-        while self.server(node).is_none() && monitor.connections.any_at(epoch, node) {
+        let mut was_unresponsive = false;
+        while self.server(node).is_none() && monitor.connections.has_clients_on(epoch, node) {
             let Some(account) = account(&monitor.config.load()) else {
                 return;
             };
-            let login = Service::connect(
-                &monitor.visitor,
+            let login = ServiceConnection::connect(
+                &monitor.router_identity,
                 &endpoint,
                 epoch,
                 Access::Read,
                 &account,
                 REPLY_TIMEOUT,
             );
-            was_silent = match self.with_stall_detection(&load, login).await.map(drop) {
-                Err(error) if error.is_unresponsive() || error.is_unreachable() || error.is_unidentified() => {
-                    if was_silent {
+            was_unresponsive = match self.with_stall_detection(&load, login).await.map(drop) {
+                Err(error) if error.is_unresponsive() || error.is_unreachable() || error.is_tls_failure() => {
+                    if was_unresponsive {
                         tracing::warn!(%node, "a replica does not answer: its connections are closed");
-                        return monitor.connections.end_at(epoch, node);
+                        return monitor.connections.close_clients_on(epoch, node);
                     }
                     // Retrying an immediate connection failure at once would prove too little.
                     if !error.is_unresponsive() {
@@ -284,17 +287,17 @@ impl Shared {
     }
 
     /// Connects and polls until something fails.
-    async fn watch(&self, watch: &Watch, backoff: &mut Duration) -> PollFailure {
+    async fn watch(&self, watch: &WatchTarget, backoff: &mut Duration) -> PollFailure {
         let monitor = &self.monitor;
         let failure = |cause, why: String| PollFailure {
             cause,
             why,
-            is_silence: false,
+            is_unresponsive: false,
         };
         let failed = |cause, error: &ServiceError| PollFailure {
             cause,
             why: error.to_string(),
-            is_silence: error.is_unresponsive() || error.is_unreachable(),
+            is_unresponsive: error.is_unresponsive() || error.is_unreachable(),
         };
         let Some(account) = account(&monitor.config.load()) else {
             return failure(MonitorFailure::Connect, "no `service` account is configured".to_owned());
@@ -303,8 +306,8 @@ impl Shared {
             Role::Primary => Access::Write,
             Role::Replica => Access::Read,
         };
-        let connected = Service::connect(
-            &monitor.visitor,
+        let connected = ServiceConnection::connect(
+            &monitor.router_identity,
             &watch.endpoint,
             watch.epoch,
             access,
@@ -336,7 +339,7 @@ impl Shared {
             };
             if answer.reading.sequence < known {
                 let why = format!("it was at {known} and is at {} now", answer.reading.sequence);
-                return failure(MonitorFailure::WentBack, why);
+                return failure(MonitorFailure::PositionRegressed, why);
             }
             server.load.record_latency(now.since(sent_at));
             liveness_guard
@@ -358,7 +361,7 @@ impl Shared {
         request: impl Future<Output = Result<T, ServiceError>>,
     ) -> Result<T, ServiceError> {
         let (fleet, now) = (&self.monitor.fleet, self.monitor.clock.now());
-        let since = load.silence.requested(now);
+        let since = load.stall_detector.requested(now);
         let answered_later = |server: &Arc<Server>| {
             !Arc::ptr_eq(&server.load, load) && server.lag().is_some_and(|lag| lag.at > since.after(OVERDUE / 2))
         };
@@ -367,7 +370,7 @@ impl Shared {
             while !fleet.view().servers().any(answered_later) {
                 sleep(OVERDUE_RECHECK).await;
             }
-            load.silence.confirm();
+            load.stall_detector.confirm();
             pending().await
         };
         let result = tokio::select! {
@@ -379,15 +382,20 @@ impl Shared {
             .as_ref()
             .is_err_and(|it| it.is_unresponsive() || it.is_unreachable())
         {
-            load.silence.answered();
+            load.stall_detector.answered();
         }
         result
     }
 
     /// Serves requests for the read index until the next poll is due.
-    async fn until_next_poll(&self, watch: &Watch, server: &Server, service: &mut Service) -> Result<(), ServiceError> {
-        let (index, clock) = (&self.monitor.fleet.index, self.monitor.clock);
-        let mut due = pin!(sleep(self.monitor.config.load().reads.monitor()));
+    async fn until_next_poll(
+        &self,
+        watch: &WatchTarget,
+        server: &Server,
+        service: &mut ServiceConnection,
+    ) -> Result<(), ServiceError> {
+        let (index, clock) = (&self.monitor.fleet.read_index, self.monitor.clock);
+        let mut due = pin!(sleep(self.monitor.config.load().reads.monitor_interval()));
         loop {
             tokio::select! {
                 biased;
@@ -404,14 +412,14 @@ impl Shared {
         }
     }
 
-    fn record_poll(&self, watch: &Watch, server: &Server, answer: PollResult) {
+    fn record_poll(&self, watch: &WatchTarget, server: &Server, answer: PollResult) {
         let reading = answer.reading;
         let now = self.monitor.clock.now();
         let lag = match watch.role {
             Role::Primary => {
-                self.reference().read(watch.epoch, reading);
+                self.primary_history().record_poll(watch.epoch, reading);
                 self.monitor.fleet.acknowledged(reading.sequence);
-                let index = &self.monitor.fleet.index;
+                let index = &self.monitor.fleet.read_index;
                 index.sampled(watch.epoch, reading.sent_at, reading.sequence, now);
                 Some(Duration::ZERO)
             }
@@ -422,33 +430,33 @@ impl Shared {
         let became_known = server.lag().is_none() && lag.is_some();
         server.set_lag(lag, now);
         if became_known {
-            self.monitor.fleet.changed();
+            self.monitor.fleet.notify_changed();
         }
     }
 
     /// A replica's lag. It stops growing while the primary is lost, but only if the router reaches a majority of the
     /// supervisors: otherwise it might miss the next primary.
-    fn replica_lag(&self, reading: Reading, now: Moment) -> Option<Duration> {
+    fn replica_lag(&self, reading: PollSample, now: Moment) -> Option<Duration> {
         let fleet = &self.monitor.fleet;
         if !fleet.view().primary_lost {
-            return self.reference().lag(reading, now);
+            return self.primary_history().lag(reading, now);
         }
         if fleet.supervisors.receiver_count() * 2 > self.monitor.config.load().supervisors.len() {
-            return self.reference().final_lag(reading);
+            return self.primary_history().final_lag(reading);
         }
         // Without an open epoch the clock of the primary's history is stopped, so the lag is unknown.
         let open = fleet.view().primary.is_some();
-        self.reference().lag(reading, now).filter(|_| open)
+        self.primary_history().lag(reading, now).filter(|_| open)
     }
 
     fn set_gauges(&self) {
         let view = self.monitor.fleet.view();
         let config = self.monitor.config.load();
-        let ask = ReadRequest::any(self.monitor.clock.now(), &config.reads);
+        let request = ReadRequest::unconstrained(self.monitor.clock.now(), &config.reads);
         let mut count = Replicas::default();
         for server in &view.replicas {
-            match check_eligible(server, &ask) {
-                Ok(()) => count.fit += 1,
+            match check_eligible(server, &request) {
+                Ok(()) => count.eligible += 1,
                 Err(Ineligible::Lag { .. }) => count.lagging += 1,
                 Err(Ineligible::LagUnknown) => count.unknown += 1,
                 Err(Ineligible::Failed) => count.failed += 1,
@@ -464,8 +472,8 @@ impl Shared {
         self.monitor.fleet.view().server(node).cloned()
     }
 
-    fn reference(&self) -> MutexGuard<'_, PrimaryHistory> {
-        self.reference.lock().unwrap_or_else(PoisonError::into_inner)
+    fn primary_history(&self) -> MutexGuard<'_, PrimaryHistory> {
+        self.primary_history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -7,7 +7,7 @@ use quorate_model::Moment;
 
 use super::pooled::{Key, Pooled};
 use super::server_pool::ServerPool;
-use super::slow_start::End;
+use super::slow_start::DialOutcome;
 
 /// A permit for one connection to a server, released when dropped.
 #[derive(Debug)]
@@ -34,14 +34,14 @@ pub(crate) struct Dial<K: Key, B: Pooled> {
 }
 
 impl<K: Key, B: Pooled> Permit<K, B> {
-    pub(super) const fn on(server_pool: Arc<ServerPool<K, B>>) -> Self {
+    pub(super) const fn new(server_pool: Arc<ServerPool<K, B>>) -> Self {
         Self {
             server_pool: Some(server_pool),
         }
     }
 
     /// Whether another session is waiting for a connection to this server. If so, release this one after the statement.
-    pub(crate) fn is_wanted(&self) -> bool {
+    pub(crate) fn has_waiters(&self) -> bool {
         self.server_pool
             .as_ref()
             .is_some_and(|server_pool| server_pool.waiting() > 0)
@@ -55,7 +55,7 @@ impl<K: Key, B: Pooled> Permit<K, B> {
 }
 
 impl<K: Key, B: Pooled> Dial<K, B> {
-    pub(super) const fn on(server_pool: Arc<ServerPool<K, B>>) -> Self {
+    pub(super) const fn new(server_pool: Arc<ServerPool<K, B>>) -> Self {
         Self {
             server_pool: Some(server_pool),
             awaiting_admission: false,
@@ -67,7 +67,7 @@ impl<K: Key, B: Pooled> Dial<K, B> {
     pub(crate) fn awaiting_admission(&mut self) {
         if let Some(server_pool) = self.server_pool.as_ref().filter(|_| !self.awaiting_admission) {
             self.awaiting_admission = true;
-            server_pool.dial_waits();
+            server_pool.dial_awaits_admission();
         }
     }
 
@@ -75,7 +75,7 @@ impl<K: Key, B: Pooled> Dial<K, B> {
     pub(crate) fn succeeded(mut self) -> Permit<K, B> {
         let server_pool = self.server_pool.take();
         if let Some(server_pool) = &server_pool {
-            server_pool.dialled(End::Succeeded, self.awaiting_admission, false);
+            server_pool.dial_ended(DialOutcome::Succeeded, self.awaiting_admission, false);
         }
         Permit { server_pool }
     }
@@ -83,7 +83,7 @@ impl<K: Key, B: Pooled> Dial<K, B> {
     /// Reports a failure that more concurrent dials could worsen.
     pub(crate) fn failed(mut self) {
         if let Some(server_pool) = self.server_pool.take() {
-            server_pool.dialled(End::Failed, self.awaiting_admission, false);
+            server_pool.dial_ended(DialOutcome::Failed, self.awaiting_admission, false);
         }
     }
 
@@ -91,7 +91,7 @@ impl<K: Key, B: Pooled> Dial<K, B> {
     /// size until the next sweep.
     pub(crate) fn server_full(mut self) {
         if let Some(server_pool) = self.server_pool.take() {
-            server_pool.dialled(End::Failed, self.awaiting_admission, true);
+            server_pool.dial_ended(DialOutcome::Failed, self.awaiting_admission, true);
         }
     }
 }
@@ -99,7 +99,7 @@ impl<K: Key, B: Pooled> Dial<K, B> {
 impl<K: Key, B: Pooled> Drop for Dial<K, B> {
     fn drop(&mut self) {
         if let Some(server_pool) = self.server_pool.take() {
-            server_pool.dialled(End::Abandoned, self.awaiting_admission, false);
+            server_pool.dial_ended(DialOutcome::Abandoned, self.awaiting_admission, false);
         }
     }
 }

@@ -7,7 +7,7 @@
 //! in turn. While any session waits, [`Permit::is_wanted`] makes the others release their connections after each
 //! statement.
 //!
-//! Invariant: no pooled connection outlives its epoch. [`Pool::keep`] drops them when it ends, and none is accepted
+//! Invariant: no pooled connection outlives its epoch. [`Pool::idle_connection_ttl`] drops them when it ends, and none is accepted
 //! later.
 
 use std::collections::BTreeMap;
@@ -22,8 +22,8 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use super::permit::{Grant, Permit};
 pub(crate) use super::pooled::{AcquireError, Key, Pooled};
-use super::server_pool::{Counts, ServerPool, Waiting};
-use quorate_router_core::config::Live;
+use super::server_pool::{Acquisition, Counts, ServerPool};
+use quorate_router_core::config::LiveConfig;
 use quorate_router_core::fleet_metrics::{Granted, NotGranted};
 use quorate_router_core::metrics::Metrics;
 
@@ -33,9 +33,9 @@ const SWEEP_EVERY: Duration = Duration::from_secs(1);
 /// The connection pool for all servers.
 #[derive(Debug)]
 pub(crate) struct Pool<K: Key, B: Pooled> {
-    config: Live,
+    config: LiveConfig,
     /// Epochs below this one have ended.
-    floor: watch::Receiver<Epoch>,
+    min_epoch: watch::Receiver<Epoch>,
     server_pools: Mutex<BTreeMap<NodeId, Arc<ServerPool<K, B>>>>,
     counts: Arc<Counts>,
     metrics: Arc<Metrics>,
@@ -43,11 +43,16 @@ pub(crate) struct Pool<K: Key, B: Pooled> {
 }
 
 impl<K: Key, B: Pooled> Pool<K, B> {
-    /// An empty pool. `floor` is [`Connections::floor`](quorate_router_core::connections::Connections::floor).
-    pub(crate) fn new(config: Live, floor: watch::Receiver<Epoch>, metrics: Arc<Metrics>, clock: Clock) -> Arc<Self> {
+    /// An empty pool. `min_epoch` is [`Connections::min_epoch`](quorate_router_core::connections::Connections::floor).
+    pub(crate) fn new(
+        config: LiveConfig,
+        min_epoch: watch::Receiver<Epoch>,
+        metrics: Arc<Metrics>,
+        clock: Clock,
+    ) -> Arc<Self> {
         Arc::new(Self {
             config,
-            floor,
+            min_epoch,
             server_pools: Mutex::default(),
             counts: Arc::default(),
             metrics,
@@ -64,39 +69,39 @@ impl<K: Key, B: Pooled> Pool<K, B> {
         match &granted {
             Ok(Grant::Idle(..)) => self.metrics.fleet.granted(Granted::Idle),
             Ok(Grant::Dial(_)) => self.metrics.fleet.granted(Granted::Dial),
-            Err(AcquireError::Full(_)) => self.metrics.fleet.not_granted(NotGranted::Full),
-            Err(AcquireError::TooLong(_)) => self.metrics.fleet.not_granted(NotGranted::TooLong),
-            Err(AcquireError::Ended(_)) => self.metrics.fleet.not_granted(NotGranted::Ended),
+            Err(AcquireError::QueueFull(_)) => self.metrics.fleet.not_granted(NotGranted::Full),
+            Err(AcquireError::TimedOut(_)) => self.metrics.fleet.not_granted(NotGranted::TimedOut),
+            Err(AcquireError::EpochEnded(_)) => self.metrics.fleet.not_granted(NotGranted::EpochEnded),
         }
         granted
     }
 
     async fn wait_for(&self, key: &K) -> Result<Grant<K, B>, AcquireError> {
         let server_pool = self.server_pool(key.node());
-        let mut floor = self.floor.clone();
+        let mut min_epoch = self.min_epoch.clone();
         let granted = match server_pool.take(key)? {
-            Waiting::Granted(grant) => return Ok(grant),
-            Waiting::Queued(granted) => granted,
+            Acquisition::Granted(grant) => return Ok(grant),
+            Acquisition::Queued(granted) => granted,
         };
         let wait = self.config.load().pool.wait();
         tokio::select! {
             granted = timeout(wait, granted) => match granted {
                 Ok(Ok(grant)) => Ok(grant),
-                Ok(Err(_)) | Err(_) => Err(AcquireError::TooLong(wait)),
+                Ok(Err(_)) | Err(_) => Err(AcquireError::TimedOut(wait)),
             },
             // The sender lives as long as the router.
-            _ = floor.wait_for(|floor| key.epoch() < *floor) => Err(AcquireError::Ended(key.epoch())),
+            _ = min_epoch.wait_for(|min_epoch| key.epoch() < *min_epoch) => Err(AcquireError::EpochEnded(key.epoch())),
         }
     }
 
     /// Returns a connection to the pool. It must be idle, outside a transaction, and free of session state that `key`
     /// does not describe.
-    pub(crate) fn put(&self, place: Permit<K, B>, key: K, connection: B) {
-        place.put(key, connection, self.clock.now());
+    pub(crate) fn put(&self, permit: Permit<K, B>, key: K, connection: B) {
+        permit.put(key, connection, self.clock.now());
     }
 
     /// The number of concurrent dials allowed to a server.
-    pub(crate) fn dials(&self, node: &NodeId) -> u32 {
+    pub(crate) fn dial_window(&self, node: &NodeId) -> u32 {
         self.server_pool(node).dials()
     }
 
@@ -107,18 +112,18 @@ impl<K: Key, B: Pooled> Pool<K, B> {
 
     /// Drops idle connections that are dead, expired or of an ended epoch. Drops all of them at `stop`.
     pub(crate) async fn keep(self: Arc<Self>, stop: CancellationToken) {
-        let mut floor = self.floor.clone();
-        floor.mark_changed();
+        let mut min_epoch = self.min_epoch.clone();
+        min_epoch.mark_changed();
         loop {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => break,
-                Ok(()) = floor.changed() => {
-                    self.drop_ended_epochs(*floor.borrow_and_update());
+                Ok(()) = min_epoch.changed() => {
+                    self.drop_ended_epochs(*min_epoch.borrow_and_update());
                 }
                 () = tokio::time::sleep(SWEEP_EVERY) => {
-                    let (now, keep) = (self.clock.now(), self.config.load().pool.keep());
-                    self.sweep(|_, connection, since| now.since(since) < keep && connection.is_quiet());
+                    let (now, keep) = (self.clock.now(), self.config.load().pool.idle_connection_ttl());
+                    self.sweep(|_, connection, since| now.since(since) < keep && connection.has_no_pending_input());
                     self.metrics.fleet.backends(self.counts.read());
                 }
             }
@@ -126,9 +131,9 @@ impl<K: Key, B: Pooled> Pool<K, B> {
         self.sweep(|_, _, _| false);
     }
 
-    /// Drops every idle connection of an epoch below `floor`.
-    fn drop_ended_epochs(&self, floor: Epoch) {
-        self.sweep(|key, _, _| key.epoch() >= floor);
+    /// Drops every idle connection of an epoch below `min_epoch`.
+    fn drop_ended_epochs(&self, min_epoch: Epoch) {
+        self.sweep(|key, _, _| key.epoch() >= min_epoch);
     }
 
     /// Drops the idle connections that fail the predicate, and forgets unused servers.
@@ -150,7 +155,7 @@ impl<K: Key, B: Pooled> Pool<K, B> {
         }
         let server_pool = Arc::new(ServerPool::new(
             self.config.clone(),
-            self.floor.clone(),
+            self.min_epoch.clone(),
             self.counts.clone(),
         ));
         map.insert(node.clone(), server_pool.clone());

@@ -67,9 +67,9 @@ impl Play {
             Step::Take { node, user } => {
                 let key = key(if node { "m1" } else { "m2" }, self.epoch, user);
                 match world.try_take(&key) {
-                    Ok(Waiting::Granted(grant)) => self.granted(key, grant),
-                    Ok(Waiting::Queued(later)) => self.waiting.push((key, later)),
-                    Err(AcquireError::Full(_)) => {}
+                    Ok(Acquisition::Granted(grant)) => self.granted(key, grant),
+                    Ok(Acquisition::Queued(later)) => self.waiting.push((key, later)),
+                    Err(AcquireError::QueueFull(_)) => {}
                     Err(other) => panic!("{other}"),
                 }
             }
@@ -108,7 +108,7 @@ impl Play {
                 self.held.retain(|(key, _, _)| key.epoch() >= Epoch(epoch));
                 self.dialling.retain(|(key, _)| key.epoch() >= Epoch(epoch));
             }
-            Step::Sweep => world.pool.sweep(|_, connection, _| connection.is_quiet()),
+            Step::Sweep => world.pool.sweep(|_, connection, _| connection.has_no_pending_input()),
             Step::Resize(max_backends) => {
                 let present = world.config.load().pool.clone();
                 world.set(Pooling {

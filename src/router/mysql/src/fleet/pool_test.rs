@@ -36,7 +36,7 @@ struct Connection {
 }
 
 impl Pooled for Connection {
-    fn is_quiet(&self) -> bool {
+    fn has_no_pending_input(&self) -> bool {
         self.quiet.load(Ordering::Relaxed)
     }
 }
@@ -51,8 +51,8 @@ type TestPlace = Permit<TestKey, Connection>;
 
 struct World {
     pool: Arc<Pool<TestKey, Connection>>,
-    config: Live,
-    floor: watch::Sender<Epoch>,
+    config: LiveConfig,
+    min_epoch: watch::Sender<Epoch>,
     living: Arc<AtomicUsize>,
 }
 
@@ -67,16 +67,16 @@ impl World {
             ..Pooling::default()
         };
         let config = Arc::new(ArcSwap::from_pointee(config));
-        let floor = watch::Sender::new(Epoch::ZERO);
+        let min_epoch = watch::Sender::new(Epoch::ZERO);
         Self {
             pool: Pool::new(
                 config.clone(),
-                floor.subscribe(),
+                min_epoch.subscribe(),
                 Arc::new(Metrics::new().unwrap()),
                 Clock,
             ),
             config,
-            floor,
+            min_epoch,
             living: Arc::default(),
         }
     }
@@ -95,14 +95,14 @@ impl World {
         match grant {
             Grant::Idle(place, connection) => {
                 assert_eq!(connection.key, *key);
-                assert!(connection.is_quiet());
+                assert!(connection.has_no_pending_input());
                 (place, connection)
             }
             Grant::Dial(dial) => (dial.succeeded(), self.dialled(key)),
         }
     }
 
-    fn try_take(&self, key: &TestKey) -> Result<Waiting<TestKey, Connection>, AcquireError> {
+    fn try_take(&self, key: &TestKey) -> Result<Acquisition<TestKey, Connection>, AcquireError> {
         self.pool.server_pool(key.node()).take(key)
     }
 
@@ -111,9 +111,9 @@ impl World {
         self.config.store(Arc::new(Config { pool, ..present }));
     }
 
-    fn cut(&self, floor: Epoch) {
-        self.floor.send_replace(floor);
-        self.pool.drop_ended_epochs(floor);
+    fn cut(&self, min_epoch: Epoch) {
+        self.min_epoch.send_replace(min_epoch);
+        self.pool.drop_ended_epochs(min_epoch);
     }
 }
 
@@ -121,9 +121,9 @@ fn key(node: &str, epoch: u64, user: u8) -> TestKey {
     TestKey(node.into(), Epoch(epoch), user)
 }
 
-fn granted(waiting: Result<Waiting<TestKey, Connection>, AcquireError>) -> Grant<TestKey, Connection> {
+fn granted(waiting: Result<Acquisition<TestKey, Connection>, AcquireError>) -> Grant<TestKey, Connection> {
     match waiting {
-        Ok(Waiting::Granted(grant)) => grant,
+        Ok(Acquisition::Granted(grant)) => grant,
         other => panic!("{other:?}"),
     }
 }
@@ -148,25 +148,26 @@ async fn who_waits_makes_others_give_back_and_is_served_in_order() {
     let world = World::new(1, 4, 8);
     let (ada, bob) = (key("m1", 1, 1), key("m1", 1, 2));
     let (place, connection) = world.connected(&ada, granted(world.try_take(&ada)));
-    assert!(!place.is_wanted());
-    let (Ok(Waiting::Queued(mut one)), Ok(Waiting::Queued(mut two))) = (world.try_take(&ada), world.try_take(&bob))
+    assert!(!place.has_waiters());
+    let (Ok(Acquisition::Queued(mut one)), Ok(Acquisition::Queued(mut two))) =
+        (world.try_take(&ada), world.try_take(&bob))
     else {
         panic!("there is only one place");
     };
-    assert!(place.is_wanted());
+    assert!(place.has_waiters());
     assert_eq!(world.pool.counts().read(), (0, 1, 2));
     world.pool.put(place, ada.clone(), connection);
     let Ok(Grant::Idle(place, connection)) = one.try_recv() else {
         panic!("handed over");
     };
-    assert!(two.try_recv().is_err() && place.is_wanted());
+    assert!(two.try_recv().is_err() && place.has_waiters());
     // The connection does not match the next session, which gets its permit instead.
     world.pool.put(place, ada, connection);
     let Ok(Grant::Dial(dial)) = two.try_recv() else {
         panic!("a place");
     };
     assert_eq!(world.living.load(Ordering::Relaxed), 0);
-    assert!(!dial.succeeded().is_wanted());
+    assert!(!dial.succeeded().has_waiters());
 }
 
 #[tokio::test]
@@ -174,21 +175,22 @@ async fn while_the_window_is_full_connections_that_come_back_serve_who_waits() {
     let world = World::new(100, 4, 8);
     let (ada, bob) = (key("m1", 1, 1), key("m1", 1, 2));
     let mut dialling: Vec<_> = (0..8).map(|_| granted(world.try_take(&ada))).collect();
-    let (Ok(Waiting::Queued(mut one)), Ok(Waiting::Queued(mut two)), Ok(Waiting::Queued(mut three))) =
+    let (Ok(Acquisition::Queued(mut one)), Ok(Acquisition::Queued(mut two)), Ok(Acquisition::Queued(mut three))) =
         (world.try_take(&bob), world.try_take(&ada), world.try_take(&ada))
     else {
         panic!("eight dials are under way");
     };
     // The first success lets two more dial, by the order in which they came.
     let (place, connection) = world.connected(&ada, dialling.pop().unwrap());
-    assert!(place.is_wanted());
+    assert!(place.has_waiters());
     assert!(matches!(one.try_recv(), Ok(Grant::Dial(_))));
     assert!(matches!(two.try_recv(), Ok(Grant::Dial(_))));
     // `one` and `two` were dropped: there is room for the third.
     assert!(matches!(three.try_recv(), Ok(Grant::Dial(_))));
     dialling.push(granted(world.try_take(&ada)));
     dialling.push(granted(world.try_take(&ada)));
-    let (Ok(Waiting::Queued(mut other)), Ok(Waiting::Queued(mut same))) = (world.try_take(&bob), world.try_take(&ada))
+    let (Ok(Acquisition::Queued(mut other)), Ok(Acquisition::Queued(mut same))) =
+        (world.try_take(&bob), world.try_take(&ada))
     else {
         panic!("nine dials are under way");
     };
@@ -200,7 +202,7 @@ async fn while_the_window_is_full_connections_that_come_back_serve_who_waits() {
     };
     failed.failed();
     assert!(other.try_recv().is_err(), "the window has shrunk");
-    assert_eq!(world.pool.dials(&"m1".into()), 4);
+    assert_eq!(world.pool.dial_window(&"m1".into()), 4);
     dialling.truncate(3);
     assert!(matches!(other.try_recv(), Ok(Grant::Dial(_))));
 }
@@ -210,7 +212,8 @@ async fn who_stops_waiting_loses_nothing_for_the_next() {
     let world = World::new(1, 4, 8);
     let ada = key("m1", 1, 1);
     let place = granted(world.try_take(&ada));
-    let (Ok(Waiting::Queued(gone)), Ok(Waiting::Queued(mut stays))) = (world.try_take(&ada), world.try_take(&ada))
+    let (Ok(Acquisition::Queued(gone)), Ok(Acquisition::Queued(mut stays))) =
+        (world.try_take(&ada), world.try_take(&ada))
     else {
         panic!("there is only one place");
     };
@@ -225,7 +228,7 @@ async fn waits_are_bounded_in_number_and_time_and_end_with_the_epoch() {
     let ada = key("m1", 1, 1);
     let _place = granted(world.try_take(&ada));
     let waiting: Vec<_> = (0..4).map(|_| world.try_take(&ada).unwrap()).collect();
-    assert_eq!(world.pool.take(&ada).await.unwrap_err(), AcquireError::Full(4));
+    assert_eq!(world.pool.take(&ada).await.unwrap_err(), AcquireError::QueueFull(4));
     drop(waiting);
     let patience = |wait_ms| Pooling {
         wait_ms,
@@ -233,15 +236,18 @@ async fn waits_are_bounded_in_number_and_time_and_end_with_the_epoch() {
         ..Pooling::default()
     };
     world.set(patience(1));
-    assert!(matches!(world.pool.take(&ada).await, Err(AcquireError::TooLong(_))));
+    assert!(matches!(world.pool.take(&ada).await, Err(AcquireError::TimedOut(_))));
     world.set(patience(3_600_000));
     let cut = async {
         tokio::task::yield_now().await;
         world.cut(Epoch(2));
     };
     let (taken, ()) = tokio::join!(world.pool.take(&ada), cut);
-    assert_eq!(taken.unwrap_err(), AcquireError::Ended(Epoch(1)));
-    assert_eq!(world.pool.take(&ada).await.unwrap_err(), AcquireError::Ended(Epoch(1)));
+    assert_eq!(taken.unwrap_err(), AcquireError::EpochEnded(Epoch(1)));
+    assert_eq!(
+        world.pool.take(&ada).await.unwrap_err(),
+        AcquireError::EpochEnded(Epoch(1))
+    );
 }
 
 #[tokio::test]
@@ -253,16 +259,16 @@ async fn a_server_with_too_many_connections_makes_sessions_wait_for_each_other()
         panic!("a place");
     };
     refused.server_full();
-    let Ok(Waiting::Queued(mut waits)) = world.try_take(&ada) else {
+    let Ok(Acquisition::Queued(mut waits)) = world.try_take(&ada) else {
         panic!("it would be refused again");
     };
-    assert!(place.is_wanted());
+    assert!(place.has_waiters());
     world.pool.put(place, ada.clone(), connection);
     let Ok(Grant::Idle(place, _)) = waits.try_recv() else {
         panic!("handed over");
     };
     // The next sweep allows another attempt.
-    let Ok(Waiting::Queued(mut tries)) = world.try_take(&ada) else {
+    let Ok(Acquisition::Queued(mut tries)) = world.try_take(&ada) else {
         panic!("still crowded");
     };
     world.pool.sweep(|_, _, _| true);
@@ -282,7 +288,7 @@ async fn idle_connections_end_with_their_epoch_their_server_and_the_router() {
         let (place, connection) = world.connected(&key, granted(world.try_take(&key)));
         world.pool.put(place, key, connection);
     }
-    world.floor.send_replace(Epoch(3));
+    world.min_epoch.send_replace(Epoch(3));
     while world.living.load(Ordering::Relaxed) > 1 {
         tokio::task::yield_now().await;
     }

@@ -20,7 +20,7 @@ pub(crate) trait Key: Eq + Clone + Send + Sync + 'static {
 /// A connection that can be pooled.
 pub(crate) trait Pooled: Send + 'static {
     /// Whether the server has sent nothing since its last reply. Any further input is an EOF or an error.
-    fn is_quiet(&self) -> bool;
+    fn has_no_pending_input(&self) -> bool;
 }
 
 /// Why the pool could not provide a connection.
@@ -28,11 +28,11 @@ pub(crate) trait Pooled: Send + 'static {
 pub(crate) enum AcquireError {
     /// The queue has `waiters_max` sessions already.
     #[error("{0} sessions wait for a connection already (`pool.waiters_max`)")]
-    Full(usize),
+    QueueFull(usize),
     /// The wait exceeded `wait_ms`.
     #[error("no connection became free or was accepted within {} ms (`pool.wait_ms`)", .0.as_millis())]
-    TooLong(Duration),
+    TimedOut(Duration),
     /// The epoch ended in the meantime.
     #[error("epoch {0} has ended")]
-    Ended(Epoch),
+    EpochEnded(Epoch),
 }

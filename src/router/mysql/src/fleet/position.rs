@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use quorate_model::{Epoch, Moment};
 
-use super::lag::{Heartbeat, Reading};
+use super::lag::{Heartbeat, PollSample};
 use crate::session::defaults::Defaults;
 
 /// Returns one row: the applied position, the binlog position, the latest heartbeat, and the defaults for new sessions.
@@ -29,7 +29,7 @@ pub(crate) enum Role {
 /// The parsed result of `POLL_QUERY`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PollResult {
-    pub(crate) reading: Reading,
+    pub(crate) reading: PollSample,
     pub(crate) defaults: Defaults,
 }
 
@@ -38,17 +38,19 @@ pub(crate) fn parse(rows: &[Vec<Option<Bytes>>], role: Role, sent_at: Moment) ->
     let [row] = rows else {
         return None;
     };
-    let [applied, logged, beat, defaults] = row.as_slice() else {
+    let [applied, logged, heartbeat, defaults] = row.as_slice() else {
         return None;
     };
     let position = match role {
         Role::Primary => logged,
         Role::Replica => applied,
     };
-    let reading = Reading {
+    let reading = PollSample {
         sent_at,
         sequence: sequence(text(position.as_ref())?),
-        beat: beat.as_ref().and_then(|beat| parse_beat(text(Some(beat))?)),
+        heartbeat: heartbeat
+            .as_ref()
+            .and_then(|heartbeat| parse_heartbeat(text(Some(heartbeat))?)),
     };
     Some(PollResult {
         reading,
@@ -69,11 +71,11 @@ pub(crate) fn sequence(position: &str) -> u64 {
         .unwrap_or_default()
 }
 
-fn parse_beat(text: &str) -> Option<Heartbeat> {
-    let (epoch, beat) = text.split_once(':')?;
+fn parse_heartbeat(text: &str) -> Option<Heartbeat> {
+    let (epoch, heartbeat) = text.split_once(':')?;
     Some(Heartbeat {
         epoch: Epoch(epoch.parse().ok()?),
-        written_ms: beat.parse().ok()?,
+        written_ms: heartbeat.parse().ok()?,
     })
 }
 
@@ -97,8 +99,8 @@ mod tests {
         let rows = row([Some("0-1-7"), Some("3-1-99,0-2-8"), Some("2:1234")]);
         let of = |role| parse(&rows, role, Moment::ZERO).unwrap().reading;
         assert_eq!((of(Role::Replica).sequence, of(Role::Primary).sequence), (7, 8));
-        let beat = of(Role::Replica).beat.unwrap();
-        assert_eq!((beat.epoch, beat.written_ms), (Epoch(2), 1234));
+        let heartbeat = of(Role::Replica).heartbeat.unwrap();
+        assert_eq!((heartbeat.epoch, heartbeat.written_ms), (Epoch(2), 1234));
         let answer = parse(&rows, Role::Primary, Moment::ZERO).unwrap();
         assert_eq!(answer.defaults, Defaults::with(&[]));
     }
@@ -106,7 +108,7 @@ mod tests {
     #[test]
     fn a_new_server_has_no_position_and_no_heartbeat() {
         let answer = parse(&row([Some(""), Some(""), None]), Role::Replica, Moment::ZERO).unwrap();
-        assert_eq!((answer.reading.sequence, answer.reading.beat), (0, None));
+        assert_eq!((answer.reading.sequence, answer.reading.heartbeat), (0, None));
         assert_eq!(parse(&row([None, Some(""), None]), Role::Replica, Moment::ZERO), None);
         assert_eq!(parse(&[], Role::Replica, Moment::ZERO), None);
     }

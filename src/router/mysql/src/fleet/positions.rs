@@ -32,21 +32,21 @@ const LAG_BITS: u32 = 24;
 /// All servers in the current route table.
 #[derive(Debug)]
 pub struct Fleet {
-    view: ArcSwap<View>,
-    pub(crate) index: ReadIndex,
+    view: ArcSwap<FleetView>,
+    pub(crate) read_index: ReadIndex,
     /// Has one receiver per connected supervisor.
     pub supervisors: watch::Sender<()>,
     /// Highest sequence number acknowledged to any session, or read on the primary.
     acknowledged: AtomicU64,
     /// Upper bound for commits whose sequence number could not be read. No server need have reached it.
-    read_barrier: AtomicU64,
+    unknown_commit_bound: AtomicU64,
     /// Incremented when a route table is applied or a replica's lag becomes known.
     changes: watch::Sender<u64>,
 }
 
 /// An immutable list of servers, replaced as a whole. The servers themselves are updated through atomics.
 #[derive(Debug, Default)]
-pub(crate) struct View {
+pub(crate) struct FleetView {
     pub(crate) epoch: Epoch,
     /// The primary, if the epoch is open.
     pub(crate) primary: Option<Arc<Server>>,
@@ -54,10 +54,10 @@ pub(crate) struct View {
     pub(crate) elected: Option<Arc<Server>>,
     /// Replicas that may be read.
     pub(crate) replicas: Vec<Arc<Server>>,
-    /// The supervisors name no primary, or report it as lost by listing it in `standby` too.
+    /// The supervisors name no primary, or report it as lost by listing it in `standby_count` too.
     pub(crate) primary_lost: bool,
     /// How many nodes serve no reads, a lost primary included.
-    pub(crate) standby: usize,
+    pub(crate) standby_count: usize,
     /// The names of all nodes, sorted.
     pub(crate) nodes: Vec<NodeId>,
 }
@@ -83,7 +83,7 @@ pub(crate) struct Load {
     latency_us: AtomicU64,
     avoid_until_us: AtomicU64,
     pub(crate) liveness: Arc<Liveness>,
-    pub(crate) silence: StallDetector,
+    pub(crate) stall_detector: StallDetector,
 }
 
 /// A lag and when it was measured.
@@ -102,10 +102,10 @@ impl Fleet {
     pub fn new() -> Arc<Self> {
         Arc::new(Self {
             view: ArcSwap::default(),
-            index: ReadIndex::default(),
+            read_index: ReadIndex::default(),
             supervisors: watch::Sender::new(()),
             acknowledged: AtomicU64::new(0),
-            read_barrier: AtomicU64::new(0),
+            unknown_commit_bound: AtomicU64::new(0),
             changes: watch::Sender::new(0),
         })
     }
@@ -117,12 +117,12 @@ impl Fleet {
     }
 
     /// The current servers; cheap enough for every statement. Do not hold the guard across an await.
-    pub(crate) fn view(&self) -> Guard<Arc<View>> {
+    pub(crate) fn view(&self) -> Guard<Arc<FleetView>> {
         self.view.load()
     }
 
     /// Applies a route table. Only one task may call this; a concurrent [`Fleet::invalidate`] is harmless.
-    pub fn follow(&self, table: &RouteTable) {
+    pub fn apply_route_table(&self, table: &RouteTable) {
         let endpoints = table.writable.iter().chain(&table.elected).chain(&table.readable);
         let nodes: BTreeSet<&NodeId> = endpoints.chain(&table.standby).map(|it| &it.node).collect();
         self.view.rcu(|view| {
@@ -134,7 +134,7 @@ impl Fleet {
                     None => Server::new(endpoint.clone(), Load::new()),
                 }
             };
-            View {
+            FleetView {
                 epoch: table.epoch,
                 primary: table.writable.as_ref().map(server),
                 elected: table.elected.as_ref().map(server),
@@ -143,7 +143,7 @@ impl Fleet {
                         .writable
                         .as_ref()
                         .is_none_or(|primary| table.standby.contains(primary)),
-                standby: table.standby.len(),
+                standby_count: table.standby.len(),
                 nodes: nodes.iter().copied().cloned().collect(),
                 replicas: table
                     .readable
@@ -158,7 +158,7 @@ impl Fleet {
                     .collect(),
             }
         });
-        self.changed();
+        self.notify_changed();
     }
 
     /// Replaces `server` with a new `Server` without a known position. Call it when the process may have been replaced:
@@ -175,22 +175,22 @@ impl Fleet {
                 known.clone()
             }
         };
-        self.view.rcu(|view| View {
+        self.view.rcu(|view| FleetView {
             epoch: view.epoch,
             primary: view.primary.as_ref().map(renew),
             elected: view.elected.as_ref().map(renew),
             primary_lost: view.primary_lost,
-            standby: view.standby,
+            standby_count: view.standby_count,
             nodes: view.nodes.clone(),
             replicas: view.replicas.iter().map(renew).collect(),
         });
     }
 
-    /// Waits until `fit` returns `Some` for the current view. Never resolves once the router is stopping.
-    pub(crate) async fn until<T>(&self, fit: impl Fn(&View) -> Option<T>) -> T {
+    /// Waits until `select` returns `Some` for the current view. Never resolves once the router is stopping.
+    pub(crate) async fn wait_until<T>(&self, select: impl Fn(&FleetView) -> Option<T>) -> T {
         let mut changes = self.changes();
         loop {
-            let found = fit(&self.view());
+            let found = select(&self.view());
             match found {
                 Some(found) => return found,
                 None if changes.changed().await.is_err() => std::future::pending().await,
@@ -201,22 +201,23 @@ impl Fleet {
 
     /// Waits for an epoch after `epoch`, open or not.
     pub(crate) async fn wait_for_epoch_after(&self, epoch: Epoch) {
-        self.until(|view| (view.epoch > epoch).then_some(())).await;
+        self.wait_until(|view| (view.epoch > epoch).then_some(())).await;
     }
 
     /// Waits for an open primary.
-    pub(crate) async fn open(&self) -> (Arc<Server>, Epoch) {
-        self.until(|view| Some((view.primary.clone()?, view.epoch))).await
+    pub(crate) async fn wait_for_open_primary(&self) -> (Arc<Server>, Epoch) {
+        self.wait_until(|view| Some((view.primary.clone()?, view.epoch))).await
     }
 
     /// Waits for an open or elected primary. An elected node's proxy holds connections until the epoch opens.
-    pub(crate) async fn leader(&self) -> (Arc<Server>, Epoch) {
-        let leader = |view: &View| view.primary.as_ref().or(view.elected.as_ref()).cloned();
-        self.until(|view| Some((leader(view)?, view.epoch))).await
+    pub(crate) async fn wait_for_primary(&self) -> (Arc<Server>, Epoch) {
+        let wait_for_primary = |view: &FleetView| view.primary.as_ref().or(view.elected.as_ref()).cloned();
+        self.wait_until(|view| Some((wait_for_primary(view)?, view.epoch)))
+            .await
     }
 
     /// Wakes the sessions that are waiting for an eligible server.
-    pub fn changed(&self) {
+    pub fn notify_changed(&self) {
         self.changes.send_modify(|changes| *changes = changes.wrapping_add(1));
     }
 
@@ -227,10 +228,10 @@ impl Fleet {
 
     /// Records a possible commit in `epoch` whose sequence number is unknown, and returns what a read must wait for
     /// instead: the start of the next epoch. A server that has reached it has all of this one.
-    pub(crate) fn acknowledged_within(&self, epoch: Epoch) -> u64 {
-        let barrier = epoch.next().first_seq();
-        self.read_barrier.fetch_max(barrier, Ordering::AcqRel);
-        barrier
+    pub(crate) fn record_unknown_commit(&self, epoch: Epoch) -> u64 {
+        let bound = epoch.next().first_seq();
+        self.unknown_commit_bound.fetch_max(bound, Ordering::AcqRel);
+        bound
     }
 
     /// The highest sequence number that a server has reported. Any write that is sent later gets a higher one.
@@ -240,12 +241,13 @@ impl Fleet {
 
     /// The sequence number that `global` causal reads wait for. It may lie in the future, so it is no lower bound for
     /// later writes.
-    pub(crate) fn watermark(&self) -> u64 {
-        self.highest_seen().max(self.read_barrier.load(Ordering::Acquire))
+    pub(crate) fn global_causal_position(&self) -> u64 {
+        self.highest_seen()
+            .max(self.unknown_commit_bound.load(Ordering::Acquire))
     }
 }
 
-impl View {
+impl FleetView {
     /// All servers, the primary first.
     pub(crate) fn servers(&self) -> impl Iterator<Item = &Arc<Server>> {
         self.primary.iter().chain(&self.elected).chain(&self.replicas)
@@ -324,7 +326,7 @@ impl Load {
             latency_us: AtomicU64::new(0),
             avoid_until_us: AtomicU64::new(0),
             liveness: Arc::default(),
-            silence: StallDetector::default(),
+            stall_detector: StallDetector::default(),
         })
     }
 
@@ -341,8 +343,8 @@ impl Load {
 
     /// Records the time to a statement's first reply. An update lost in a race only makes the average adapt more
     /// slowly.
-    pub(crate) fn record_latency(&self, within: Duration) {
-        let sample = u64::try_from(within.as_micros()).unwrap_or(u64::MAX).max(1);
+    pub(crate) fn record_latency(&self, latency: Duration) {
+        let sample = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX).max(1);
         let old = self.latency_us.load(Ordering::Relaxed);
         let new = if old == 0 {
             sample
@@ -360,8 +362,8 @@ impl Load {
 
     /// Records a failed or broken connection, so that the server is avoided for `FAILURE_BACKOFF`.
     pub(crate) fn failed(&self, now: Moment) {
-        let until = now.after(FAILURE_BACKOFF).as_micros();
-        self.avoid_until_us.fetch_max(until, Ordering::Relaxed);
+        let wait_until = now.after(FAILURE_BACKOFF).as_micros();
+        self.avoid_until_us.fetch_max(wait_until, Ordering::Relaxed);
     }
 
     /// Whether the server failed recently.

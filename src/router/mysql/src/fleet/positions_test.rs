@@ -30,10 +30,10 @@ fn server(fleet: &Fleet, node: &str) -> Arc<Server> {
 #[test]
 fn what_is_known_stays_while_the_node_stays() {
     let fleet = Fleet::new();
-    fleet.follow(&table(1, Some("m1"), &["m2", "m3"]));
+    fleet.apply_route_table(&table(1, Some("m1"), &["m2", "m3"]));
     server(&fleet, "m2").advance_applied(7);
     server(&fleet, "m2").advance_applied(5);
-    fleet.follow(&table(2, Some("m3"), &["m2"]));
+    fleet.apply_route_table(&table(2, Some("m3"), &["m2"]));
     assert_eq!(server(&fleet, "m2").applied(), 7);
     assert_eq!(fleet.view().primary.as_ref().unwrap().node().as_str(), "m3");
     assert_eq!(fleet.view().replicas.len(), 1);
@@ -42,11 +42,11 @@ fn what_is_known_stays_while_the_node_stays() {
 #[test]
 fn a_node_that_comes_back_is_a_stranger_even_to_what_is_still_learned_of_the_former() {
     let fleet = Fleet::new();
-    fleet.follow(&table(1, Some("m1"), &["m2", "m3"]));
+    fleet.apply_route_table(&table(1, Some("m1"), &["m2", "m3"]));
     let former = server(&fleet, "m2");
     former.advance_applied(70);
-    fleet.follow(&table(1, Some("m1"), &["m3"]));
-    fleet.follow(&table(1, Some("m1"), &["m2", "m3"]));
+    fleet.apply_route_table(&table(1, Some("m1"), &["m3"]));
+    fleet.apply_route_table(&table(1, Some("m1"), &["m2", "m3"]));
     former.advance_applied(80);
     assert_eq!(server(&fleet, "m2").applied(), 0);
 }
@@ -54,7 +54,7 @@ fn a_node_that_comes_back_is_a_stranger_even_to_what_is_still_learned_of_the_for
 #[test]
 fn a_doubted_server_starts_afresh_and_keeps_its_load() {
     let fleet = Fleet::new();
-    fleet.follow(&table(1, Some("m1"), &["m2"]));
+    fleet.apply_route_table(&table(1, Some("m1"), &["m2"]));
     let former = server(&fleet, "m2");
     former.advance_applied(70);
     former.set_lag(Some(Duration::ZERO), Moment::from_micros(5_000_000));
@@ -71,7 +71,7 @@ fn a_doubted_server_starts_afresh_and_keeps_its_load() {
 #[test]
 fn a_lag_is_kept_with_its_moment() {
     let fleet = Fleet::new();
-    fleet.follow(&table(1, None, &["m2"]));
+    fleet.apply_route_table(&table(1, None, &["m2"]));
     let m2 = server(&fleet, "m2");
     assert_eq!(m2.lag(), None);
     let at = Moment::from_micros(90 * 86_400 * 1_000_000);
@@ -87,7 +87,7 @@ fn a_lag_is_kept_with_its_moment() {
 #[test]
 fn latency_follows_slowly_and_outstanding_exactly() {
     let fleet = Fleet::new();
-    fleet.follow(&table(1, None, &["m2"]));
+    fleet.apply_route_table(&table(1, None, &["m2"]));
     let load = server(&fleet, "m2").load.clone();
     load.record_latency(Duration::from_micros(100));
     assert_eq!(load.latency(), Duration::from_micros(100));
@@ -102,18 +102,18 @@ fn latency_follows_slowly_and_outstanding_exactly() {
 #[tokio::test]
 async fn who_is_elected_leads_but_is_not_open() {
     let fleet = Fleet::new();
-    fleet.follow(&table(1, Some("m1"), &["m2", "m3"]));
+    fleet.apply_route_table(&table(1, Some("m1"), &["m2", "m3"]));
     let load = server(&fleet, "m2").load.clone();
-    fleet.follow(&RouteTable {
+    fleet.apply_route_table(&RouteTable {
         elected: Some(endpoint("m2")),
         ..table(2, None, &["m3"])
     });
     assert!(fleet.view().primary.is_none());
-    let (leader, epoch) = fleet.leader().await;
+    let (leader, epoch) = fleet.wait_for_primary().await;
     assert_eq!((leader.node().as_str(), epoch), ("m2", Epoch(2)));
     assert!(Arc::ptr_eq(&leader.load, &load), "the same node");
-    fleet.follow(&table(2, Some("m2"), &["m3"]));
-    assert!(Arc::ptr_eq(&fleet.open().await.0, &leader));
+    fleet.apply_route_table(&table(2, Some("m2"), &["m3"]));
+    assert!(Arc::ptr_eq(&fleet.wait_for_open_primary().await.0, &leader));
 }
 
 #[test]
@@ -121,11 +121,14 @@ fn an_unknown_position_delays_reads_but_does_not_bound_later_writes() {
     let fleet = Fleet::new();
     let (seen, next_epoch) = (Epoch(3).first_seq() + 7, Epoch(4).first_seq());
     fleet.acknowledged(seen);
-    assert_eq!(fleet.acknowledged_within(Epoch(3)), next_epoch);
-    assert_eq!((fleet.highest_seen(), fleet.watermark()), (seen, next_epoch));
+    assert_eq!(fleet.record_unknown_commit(Epoch(3)), next_epoch);
+    assert_eq!(
+        (fleet.highest_seen(), fleet.global_causal_position()),
+        (seen, next_epoch)
+    );
     fleet.acknowledged(next_epoch + 1);
     assert_eq!(
-        (fleet.highest_seen(), fleet.watermark()),
+        (fleet.highest_seen(), fleet.global_causal_position()),
         (next_epoch + 1, next_epoch + 1)
     );
 }

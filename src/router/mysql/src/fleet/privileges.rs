@@ -47,13 +47,13 @@ impl PrivilegeVersion {
     }
 
     /// Whether these privileges match the current hash of the account's grants.
-    pub(crate) const fn match_grants(self, now: u128) -> bool {
-        matches!(self, Self::Known { grants, .. } if grants == now)
+    pub(crate) const fn matches_grants(self, current: u128) -> bool {
+        matches!(self, Self::Known { grants, .. } if grants == current)
     }
 
     /// Whether a connection with these privileges can serve a session that needs `wanted`. A new login accepts any
     /// known privileges without a role.
-    pub(crate) fn fit(self, wanted: Self) -> bool {
+    pub(crate) fn satisfies(self, wanted: Self) -> bool {
         match wanted {
             Self::NotQueried => matches!(self, Self::Known { role: false, .. }),
             _ => self == wanted,
@@ -100,12 +100,15 @@ mod tests {
     #[test]
     fn a_login_takes_no_connection_with_a_role() {
         let known = |since, role| PrivilegeVersion::Known { since, grants: 1, role };
-        assert!(known(1, false).fit(known(1, false)) && known(1, true).fit(known(1, true)));
-        assert!(!known(1, false).fit(known(2, false)));
-        assert!(known(1, false).fit(PrivilegeVersion::NotQueried) && !known(1, true).fit(PrivilegeVersion::NotQueried));
+        assert!(known(1, false).satisfies(known(1, false)) && known(1, true).satisfies(known(1, true)));
+        assert!(!known(1, false).satisfies(known(2, false)));
         assert!(
-            !PrivilegeVersion::NotQueried.fit(PrivilegeVersion::NotQueried)
-                && !PrivilegeVersion::PasswordExpired.fit(PrivilegeVersion::NotQueried)
+            known(1, false).satisfies(PrivilegeVersion::NotQueried)
+                && !known(1, true).satisfies(PrivilegeVersion::NotQueried)
+        );
+        assert!(
+            !PrivilegeVersion::NotQueried.satisfies(PrivilegeVersion::NotQueried)
+                && !PrivilegeVersion::PasswordExpired.satisfies(PrivilegeVersion::NotQueried)
         );
     }
 

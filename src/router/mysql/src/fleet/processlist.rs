@@ -14,7 +14,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use quorate_model::{Moment, NodeId};
 
-use super::positions::View;
+use super::positions::FleetView;
 use super::session_info::{Backend, Snapshot};
 use crate::auth::rows::{ResultSet, Row};
 
@@ -53,7 +53,7 @@ pub(crate) struct Viewer<'a> {
 }
 
 /// The thread that an id names; none for a session id.
-pub(crate) fn server_thread(id: u64, view: &View) -> Option<Backend> {
+pub(crate) fn server_thread(id: u64, view: &FleetView) -> Option<Backend> {
     if id < u64::from(SESSION_IDS.start) {
         let node = view.primary.as_ref()?.node().clone();
         return Some(Backend { node, thread: id });
@@ -181,7 +181,7 @@ mod tests {
     proptest! {
         #[test]
         fn a_thread_id_names_its_node_and_thread(position in 0..3_usize, thread: u32) {
-            let view = View { nodes: nodes(), ..View::default() };
+            let view = FleetView { nodes: nodes(), ..FleetView::default() };
             let expected = Backend { node: view.nodes[position].clone(), thread: thread.into() };
             let id = thread_id(&expected.node, expected.thread, &view.nodes).unwrap();
             prop_assert!(id >= u64::from(SESSION_IDS.end));
@@ -193,9 +193,9 @@ mod tests {
     fn a_session_is_listed_once_with_its_running_statement() {
         let registry = Registry::new(SESSION_IDS.start);
         let [reading, idle, foreign] = ["app", "app", "other"].map(|user| {
-            let card = registry.register(LISTENER, ([127, 0, 0, 1], 5).into(), Moment::ZERO);
-            card.set_user(user);
-            card
+            let info = registry.register(LISTENER, ([127, 0, 0, 1], 5).into(), Moment::ZERO);
+            info.set_user(user);
+            info
         });
         for (side, node, thread) in [(Side::Primary, "m1", 10), (Side::Replica, "m2", 10)] {
             let node = node.into();

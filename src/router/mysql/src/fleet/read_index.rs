@@ -84,7 +84,7 @@ impl ReadIndex {
     }
 
     /// Follows the route table.
-    pub(crate) fn follow(&self, table: &RouteTable, now: Moment) {
+    pub(crate) fn apply_route_table(&self, table: &RouteTable, now: Moment) {
         self.enter((table.epoch, table.elected.is_some(), table.writable.is_some()), now);
     }
 

@@ -25,7 +25,7 @@ pub struct Registry {
 #[derive(Debug)]
 pub(crate) struct Registration {
     registry: Arc<Registry>,
-    card: Arc<SessionInfo>,
+    info: Arc<SessionInfo>,
 }
 
 impl Registry {
@@ -45,11 +45,11 @@ impl Registry {
             if shard.contains_key(&id) {
                 continue;
             }
-            let card = Arc::new(SessionInfo::new(id, listener, address, now));
-            shard.insert(id, card.clone());
+            let info = Arc::new(SessionInfo::new(id, listener, address, now));
+            shard.insert(id, info.clone());
             return Registration {
                 registry: self.clone(),
-                card,
+                info,
             };
         }
     }
@@ -61,7 +61,7 @@ impl Registry {
 
     /// The session that is using a server thread.
     pub(crate) fn owner(&self, thread: &Backend) -> Option<Arc<SessionInfo>> {
-        let owns = |card: &&Arc<SessionInfo>| card.backends().iter().flatten().any(|it| it == thread);
+        let owns = |info: &&Arc<SessionInfo>| info.backends().iter().flatten().any(|it| it == thread);
         self.shards
             .iter()
             .find_map(|shard| lock(shard).values().find(owns).cloned())
@@ -78,9 +78,9 @@ impl Registry {
             .shards
             .iter()
             .flat_map(|shard| lock(shard).values().cloned().collect::<Vec<_>>())
-            .map(|card| card.snapshot())
+            .map(|info| info.snapshot())
             .collect();
-        all.sort_by_key(|card| card.id);
+        all.sort_by_key(|info| info.id);
         all
     }
 
@@ -94,13 +94,13 @@ impl std::ops::Deref for Registration {
     type Target = Arc<SessionInfo>;
 
     fn deref(&self) -> &Self::Target {
-        &self.card
+        &self.info
     }
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        self.registry.shard(self.card.id).remove(&self.card.id);
+        self.registry.shard(self.info.id).remove(&self.info.id);
     }
 }
 

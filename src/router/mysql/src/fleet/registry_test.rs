@@ -30,9 +30,9 @@ async fn a_kill_reaches_its_session_once_and_the_end_of_a_session_stays() {
     registry.find(session.id).unwrap().kill(Kill::Query);
     assert_eq!(session.killed().await, Kill::Query);
     assert_eq!(session.take_kill(), None);
-    let card = registry.find(session.id).unwrap();
-    card.kill(Kill::Connection);
-    card.kill(Kill::Query);
+    let info = registry.find(session.id).unwrap();
+    info.kill(Kill::Connection);
+    info.kill(Kill::Query);
     assert_eq!(session.killed().await, Kill::Connection);
     assert_eq!(session.take_kill(), Some(Kill::Connection));
 }

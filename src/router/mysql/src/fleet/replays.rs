@@ -16,7 +16,7 @@ pub(crate) struct Replays(Arc<watch::Sender<usize>>);
 
 /// Counts one such session until dropped.
 #[derive(Debug)]
-pub(crate) struct Replaying(Arc<watch::Sender<usize>>);
+pub(crate) struct ReplayGuard(Arc<watch::Sender<usize>>);
 
 impl Default for Replays {
     fn default() -> Self {
@@ -26,13 +26,13 @@ impl Default for Replays {
 
 impl Replays {
     /// Counts a session with an open transaction.
-    pub(crate) fn enter(&self) -> Replaying {
+    pub(crate) fn enter(&self) -> ReplayGuard {
         self.0.send_modify(|count| *count = count.saturating_add(1));
-        Replaying(self.0.clone())
+        ReplayGuard(self.0.clone())
     }
 
     /// Waits until no replay is pending, for at most `PRIORITY_TIMEOUT`.
-    pub(crate) async fn settled(&self) {
+    pub(crate) async fn wait_until_done(&self) {
         if *self.0.borrow() > 0 {
             let mut count = self.0.subscribe();
             // A slower replay may find its ids taken; its client then has to retry the transaction.
@@ -41,7 +41,7 @@ impl Replays {
     }
 }
 
-impl Drop for Replaying {
+impl Drop for ReplayGuard {
     fn drop(&mut self) {
         self.0.send_modify(|count| *count = count.saturating_sub(1));
     }
@@ -58,7 +58,7 @@ mod tests {
         drop(first);
         assert_eq!(*replays.0.borrow(), 1);
         // The replay never finishes, so this wait must time out.
-        replays.settled().await;
+        replays.wait_until_done().await;
         drop(second);
         assert_eq!(*replays.0.borrow(), 0);
     }

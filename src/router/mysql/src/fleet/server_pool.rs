@@ -10,12 +10,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_model::{Epoch, Moment};
-use quorate_router_core::config::Live;
+use quorate_router_core::config::LiveConfig;
 use tokio::sync::{oneshot, watch};
 
 use super::permit::{Dial, Grant, Permit};
 use super::pooled::{AcquireError, Key, Pooled};
-use super::slow_start::{Dials, End};
+use super::slow_start::{DialOutcome, Dials};
 
 /// Waiters compared with the idle connections while no dial may start. This bounds the cost of a release when thousands
 /// are queued.
@@ -32,8 +32,8 @@ pub(crate) struct Counts {
 /// Pooled connections to one server.
 #[derive(Debug)]
 pub(crate) struct ServerPool<K: Key, B: Pooled> {
-    config: Live,
-    floor: watch::Receiver<Epoch>,
+    config: LiveConfig,
+    min_epoch: watch::Receiver<Epoch>,
     state: Mutex<State<K, B>>,
     /// The queue's length, readable without the lock.
     waiting: AtomicUsize,
@@ -67,7 +67,7 @@ struct Waiter<K: Key, B: Pooled> {
 
 /// An immediate or a pending grant.
 #[derive(Debug)]
-pub(super) enum Waiting<K: Key, B: Pooled> {
+pub(super) enum Acquisition<K: Key, B: Pooled> {
     Granted(Grant<K, B>),
     Queued(oneshot::Receiver<Grant<K, B>>),
 }
@@ -109,10 +109,10 @@ impl Counts {
 }
 
 impl<K: Key, B: Pooled> ServerPool<K, B> {
-    pub(super) fn new(config: Live, floor: watch::Receiver<Epoch>, counts: Arc<Counts>) -> Self {
+    pub(super) fn new(config: LiveConfig, min_epoch: watch::Receiver<Epoch>, counts: Arc<Counts>) -> Self {
         Self {
             config,
-            floor,
+            min_epoch,
             state: Mutex::new(State {
                 open: 0,
                 idle: Vec::new(),
@@ -126,7 +126,7 @@ impl<K: Key, B: Pooled> ServerPool<K, B> {
     }
 
     /// Grants a connection or a dial, or queues the request.
-    pub(super) fn take(self: &Arc<Self>, key: &K) -> Result<Waiting<K, B>, AcquireError> {
+    pub(super) fn take(self: &Arc<Self>, key: &K) -> Result<Acquisition<K, B>, AcquireError> {
         let config = self.config.load();
         let settings = &config.pool;
         let (sender, mut receiver) = oneshot::channel();
@@ -134,11 +134,11 @@ impl<K: Key, B: Pooled> ServerPool<K, B> {
         {
             let mut state = self.lock();
             state.queue.retain(|waiter| !waiter.sender.is_closed());
-            if key.epoch() < *self.floor.borrow() {
-                return Err(AcquireError::Ended(key.epoch()));
+            if key.epoch() < *self.min_epoch.borrow() {
+                return Err(AcquireError::EpochEnded(key.epoch()));
             }
             if state.queue.len() >= settings.waiters_max {
-                return Err(AcquireError::Full(state.queue.len()));
+                return Err(AcquireError::QueueFull(state.queue.len()));
             }
             state.queue.push_back(Waiter {
                 key: key.clone(),
@@ -148,8 +148,8 @@ impl<K: Key, B: Pooled> ServerPool<K, B> {
         }
         deferred.finish();
         Ok(match receiver.try_recv() {
-            Ok(grant) => Waiting::Granted(grant),
-            Err(_) => Waiting::Queued(receiver),
+            Ok(grant) => Acquisition::Granted(grant),
+            Err(_) => Acquisition::Queued(receiver),
         })
     }
 
@@ -166,7 +166,7 @@ impl<K: Key, B: Pooled> ServerPool<K, B> {
 
     /// The number of concurrent dials allowed.
     pub(super) fn dials(&self) -> u32 {
-        self.lock().dials.width()
+        self.lock().dials.window_size()
     }
 
     /// The current counters.
@@ -221,7 +221,7 @@ impl<K: Key, B: Pooled> ServerPool<K, B> {
         let mut deferred = Deferred::new();
         {
             let mut state = self.lock();
-            let usable = idle.key.epoch() >= *self.floor.borrow() && idle.connection.is_quiet();
+            let usable = idle.key.epoch() >= *self.min_epoch.borrow() && idle.connection.has_no_pending_input();
             state.idle.push(idle);
             self.counts.idle.fetch_add(1, Ordering::Relaxed);
             if !usable {
@@ -238,7 +238,7 @@ impl<K: Key, B: Pooled> ServerPool<K, B> {
     }
 
     /// Records that a dial is waiting for the agent's proxy to open.
-    pub(super) fn dial_waits(self: &Arc<Self>) {
+    pub(super) fn dial_awaits_admission(self: &Arc<Self>) {
         let mut deferred = Deferred::new();
         {
             let mut state = self.lock();
@@ -249,12 +249,12 @@ impl<K: Key, B: Pooled> ServerPool<K, B> {
     }
 
     /// Records the end of a dial, and releases its permit unless it succeeded.
-    pub(super) fn dialled(self: &Arc<Self>, how: End, waited: bool, server_full: bool) {
+    pub(super) fn dial_ended(self: &Arc<Self>, how: DialOutcome, waited: bool, server_full: bool) {
         let mut deferred = Deferred::new();
         {
             let mut state = self.lock();
             state.dials.end(how, waited);
-            if how != End::Succeeded {
+            if how != DialOutcome::Succeeded {
                 self.release_permits(&mut state, 1);
             }
             if server_full {
@@ -317,8 +317,8 @@ impl<K: Key, B: Pooled> ServerPool<K, B> {
         while let Some(at) = state.idle.iter().rposition(|idle| idle.key.fits(key)) {
             let idle = state.idle.remove(at);
             self.counts.idle.fetch_sub(1, Ordering::Relaxed);
-            if idle.connection.is_quiet() {
-                return Some(Grant::Idle(Permit::on(self.clone()), idle.connection));
+            if idle.connection.has_no_pending_input() {
+                return Some(Grant::Idle(Permit::new(self.clone()), idle.connection));
             }
             self.release_permits(state, 1);
             deferred.dropped.push(idle);
@@ -331,7 +331,7 @@ impl<K: Key, B: Pooled> ServerPool<K, B> {
         }
         state.open += 1;
         self.counts.open.fetch_add(1, Ordering::Relaxed);
-        Some(Grant::Dial(Dial::on(self.clone())))
+        Some(Grant::Dial(Dial::new(self.clone())))
     }
 
     /// Closes an idle connection.
@@ -350,9 +350,9 @@ impl<K: Key, B: Pooled> ServerPool<K, B> {
         true
     }
 
-    fn release_permits(&self, state: &mut State<K, B>, places: usize) {
-        state.open = state.open.saturating_sub(places);
-        self.counts.open.fetch_sub(places, Ordering::Relaxed);
+    fn release_permits(&self, state: &mut State<K, B>, permits: usize) {
+        state.open = state.open.saturating_sub(permits);
+        self.counts.open.fetch_sub(permits, Ordering::Relaxed);
     }
 
     fn lock(&self) -> MutexGuard<'_, State<K, B>> {

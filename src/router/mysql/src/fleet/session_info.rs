@@ -196,9 +196,9 @@ impl SessionInfo {
     pub(crate) async fn await_pending_kills(&self) -> Option<Kill> {
         loop {
             // Read the count first: a killer records its request before it drops its guard.
-            let under_way = self.kills_in_flight.load(Ordering::Acquire) > 0;
+            let in_flight = self.kills_in_flight.load(Ordering::Acquire) > 0;
             let kill = self.take_kill();
-            if kill.is_some() || !under_way {
+            if kill.is_some() || !in_flight {
                 return kill;
             }
             self.killed.notified().await;

@@ -7,12 +7,12 @@ use quorate_router_core::config::Reads;
 
 use super::choose::{ReadRequest, check_eligible};
 use super::pool::{Key, Pool, Pooled};
-use super::positions::{Fleet, Server, View};
+use super::positions::{Fleet, FleetView, Server};
 use super::registry::Registry;
 use super::session_info::{Backend, Pin, Snapshot};
 
 /// Columns and rows.
-pub(crate) type Shown = (Vec<&'static str>, Vec<Vec<String>>);
+pub(crate) type TextTable = (Vec<&'static str>, Vec<Vec<String>>);
 
 /// A summary of the router, as rows of name and value.
 pub(crate) fn status<K: Key, B: Pooled>(
@@ -22,10 +22,10 @@ pub(crate) fn status<K: Key, B: Pooled>(
     router: &str,
     reads: &Reads,
     now: Moment,
-) -> Shown {
+) -> TextTable {
     let view = fleet.view();
-    let request = ReadRequest::any(now, reads);
-    let fit = view
+    let request = ReadRequest::unconstrained(now, reads);
+    let eligible = view
         .replicas
         .iter()
         .filter(|server| check_eligible(server, &request).is_ok())
@@ -39,9 +39,9 @@ pub(crate) fn status<K: Key, B: Pooled>(
         ("epoch", view.epoch.to_string()),
         ("primary", primary.unwrap_or_else(|| "none is open".to_owned())),
         ("replicas", view.replicas.len().to_string()),
-        ("replicas_fit", fit.to_string()),
+        ("replicas_fit", eligible.to_string()),
         ("max_lag_ms", reads.max_lag_ms.to_string()),
-        ("acknowledged", format!("0-1-{}", fleet.watermark())),
+        ("acknowledged", format!("0-1-{}", fleet.global_causal_position())),
         ("sessions", sessions.len().to_string()),
         ("sessions_pinned", pinned.to_string()),
         ("backends_busy", open.saturating_sub(idle).to_string()),
@@ -53,7 +53,7 @@ pub(crate) fn status<K: Key, B: Pooled>(
 }
 
 /// Every server in the route table, whether it serves reads, and its limit on concurrent `dials`.
-pub(crate) fn routes(fleet: &Fleet, dials: impl Fn(&NodeId) -> u32, reads: &Reads, now: Moment) -> Shown {
+pub(crate) fn routes(fleet: &Fleet, dials: impl Fn(&NodeId) -> u32, reads: &Reads, now: Moment) -> TextTable {
     let view = fleet.view();
     let columns = vec![
         "node",
@@ -74,12 +74,12 @@ pub(crate) fn routes(fleet: &Fleet, dials: impl Fn(&NodeId) -> u32, reads: &Read
     (columns, view.servers().map(row).collect())
 }
 
-fn route(view: &View, server: &Server, reads: &Reads, now: Moment) -> Vec<String> {
+fn route(view: &FleetView, server: &Server, reads: &Reads, now: Moment) -> Vec<String> {
     let is = |leader: &Option<Arc<Server>>| leader.as_ref().is_some_and(|leader| leader.node() == server.node());
     let (is_primary, is_elected) = (is(&view.primary), is(&view.elected));
-    let read = match check_eligible(server, &ReadRequest::any(now, reads)) {
+    let read = match check_eligible(server, &ReadRequest::unconstrained(now, reads)) {
         Ok(()) => "yes".to_owned(),
-        Err(unfit) => format!("no: {unfit}"),
+        Err(ineligible) => format!("no: {ineligible}"),
     };
     vec![
         server.node().to_string(),
@@ -108,8 +108,8 @@ fn route(view: &View, server: &Server, reads: &Reads, now: Moment) -> Vec<String
 
 /// Every session and its pins.
 ///
-/// As in a server's process list, a user without the PROCESS privilege sees only its own sessions: those of `only`.
-pub(crate) fn sessions(registry: &Registry, only: Option<&str>, now: Moment) -> Shown {
+/// As in a server's process list, a user without the PROCESS privilege sees only its own sessions: those of `only_user`.
+pub(crate) fn sessions(registry: &Registry, only_user: Option<&str>, now: Moment) -> TextTable {
     let columns = vec![
         "id",
         "user",
@@ -128,7 +128,7 @@ pub(crate) fn sessions(registry: &Registry, only: Option<&str>, now: Moment) -> 
     let rows = registry
         .snapshot()
         .iter()
-        .filter(|session| only.is_none_or(|user| session.user == user))
+        .filter(|session| only_user.is_none_or(|user| session.user == user))
         .map(|session| session_row(session, now))
         .collect();
     (columns, rows)
@@ -206,7 +206,7 @@ mod tests {
             node: node.into(),
             door: format!("{node}:1"),
         };
-        fleet.follow(&RouteTable {
+        fleet.apply_route_table(&RouteTable {
             cluster: "lab".into(),
             epoch: Epoch(1),
             index: 1,

@@ -39,7 +39,7 @@ impl Window {
 
 /// How a dial ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum End {
+pub(super) enum DialOutcome {
     /// It succeeded, including the login.
     Succeeded,
     /// It failed in a way that more concurrent dials could worsen: a timeout, a refusal or no reply.
@@ -96,21 +96,21 @@ impl Dials {
     }
 
     /// Records the end of a dial. `waited` is whether `wait` was called for it.
-    pub(super) const fn end(&mut self, how: End, waited: bool) {
+    pub(super) const fn end(&mut self, outcome: DialOutcome, waited: bool) {
         if waited {
             self.waiting = self.waiting.saturating_sub(1);
         } else {
             self.handshaking = self.handshaking.saturating_sub(1);
         }
-        self.window = match how {
-            End::Succeeded => self.window.grown(),
-            End::Failed => self.window.shrunk(),
-            End::Abandoned => self.window,
+        self.window = match outcome {
+            DialOutcome::Succeeded => self.window.grown(),
+            DialOutcome::Failed => self.window.shrunk(),
+            DialOutcome::Abandoned => self.window,
         };
     }
 
     /// The number of concurrent handshakes allowed.
-    pub(super) const fn width(&self) -> u32 {
+    pub(super) const fn window_size(&self) -> u32 {
         self.window.0
     }
 

@@ -95,7 +95,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Dump<S> {
 
     /// The next event; none at the end.
     pub(super) async fn next(&mut self) -> Result<Option<RawEvent<'_>>, DumpError> {
-        let whole = self.packet().await?;
+        let full_len = self.packet().await?;
         match self.event.first() {
             Some(0xff) => Err(DumpError::Refused(
                 ServerError::parse(&self.event)
@@ -104,7 +104,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Dump<S> {
             Some(0xfe) if self.event.len() < 9 => Ok(None),
             _ => Ok(Some(RawEvent {
                 event: self.event.get(1..).unwrap_or_default(),
-                truncated: whole > self.event.len(),
+                truncated: full_len > self.event.len(),
             })),
         }
     }
@@ -112,7 +112,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Dump<S> {
     /// Reads one packet with its continuations, keeps at most `EVENT_MAX` bytes, and returns its full length.
     async fn packet(&mut self) -> Result<usize, DumpError> {
         self.event.clear();
-        let mut whole = 0_usize;
+        let mut full_len = 0_usize;
         loop {
             let len = loop {
                 if let Some((len, _)) = header(&self.buffer) {
@@ -122,7 +122,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Dump<S> {
             };
             self.buffer.advance(HEADER_BYTES);
             let mut left = len as usize;
-            whole = whole.saturating_add(left);
+            full_len = full_len.saturating_add(left);
             while left > 0 {
                 if self.buffer.is_empty() {
                     self.fill().await?;
@@ -135,7 +135,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Dump<S> {
                 left = left.saturating_sub(available);
             }
             if len < PACKET_MAX {
-                return Ok(whole);
+                return Ok(full_len);
             }
         }
     }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use quorate_api::binlog::{Key, MARKER_BYTES, leading_marker};
 
-use super::shape::Shape;
+use super::shape::ParsedDml;
 use super::words::{Word, Words};
 
 /// The longest statement that still fits in one packet with a marker. Longer ones get none.
@@ -17,9 +17,9 @@ pub(crate) struct Marker(u64);
 /// The table that a statement writes, as a hash of its name. Different tables may compare equal, but a table never
 /// differs from itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Target(Option<u32>);
+pub(crate) struct TargetTable(Option<u32>);
 
-impl Target {
+impl TargetTable {
     /// Matches every table. Used for several tables, a view, or an unknown table.
     pub(crate) const ANY: Self = Self(None);
 
@@ -30,7 +30,7 @@ impl Target {
 
     /// The table that a statement changes.
     pub(crate) fn of(sql: &[u8]) -> Self {
-        Shape::of_table(sql).map_or(Self::ANY, |shape| Self::named(shape.table))
+        ParsedDml::of_table(sql).map_or(Self::ANY, |shape| Self::named(shape.table))
     }
 
     /// Whether the two may be the same table.
@@ -41,7 +41,7 @@ impl Target {
 
 /// How a marked statement appears in the binlog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Mark {
+pub(crate) enum BinlogForm {
     /// As rows, annotated with the text and its marker.
     Rows,
     /// As text, including the marker.
@@ -93,28 +93,36 @@ impl fmt::Debug for Marker {
 }
 
 /// How a single statement appears in the binlog; not valid for a multi-statement. Each kind was measured (see
-/// docs/decisions/statement-outcome.md); all others are [`Mark::None`].
-pub(crate) fn mark_of(sql: &[u8]) -> Mark {
+/// docs/decisions/statement-outcome.md); all others are [`BinlogForm::None`].
+pub(crate) fn binlog_form_of(sql: &[u8]) -> BinlogForm {
     let mut words = Words::of(sql);
     let (Some(verb), Some(object)) = (words.next(), words.next()) else {
-        return Mark::None;
+        return BinlogForm::None;
     };
     let is_one_of = |word: Word<'_>, list: &[&str]| list.iter().any(|keyword| word.is(keyword));
     if is_one_of(verb, &["INSERT", "REPLACE", "UPDATE", "DELETE"]) {
         // Delayed rows are written by another thread, with its own text.
-        return if object.is("DELAYED") { Mark::None } else { Mark::Rows };
+        return if object.is("DELAYED") {
+            BinlogForm::None
+        } else {
+            BinlogForm::Rows
+        };
     }
     if verb.is("LOAD") && is_one_of(object, &["DATA", "XML"]) {
-        return Mark::Rows;
+        return BinlogForm::Rows;
     }
-    let kept = is_one_of(verb, &["GRANT", "REVOKE", "TRUNCATE"])
+    let keeps_marker = is_one_of(verb, &["GRANT", "REVOKE", "TRUNCATE"])
         || verb.is("ALTER") && object.is("TABLE")
         || verb.is("RENAME") && object.is("TABLE")
         || verb.is("DROP") && is_one_of(object, &["DATABASE", "SCHEMA", "VIEW", "USER"])
         || verb.is("CREATE") && is_one_of(object, &["DATABASE", "SCHEMA", "USER", "INDEX", "SEQUENCE"])
         // `CREATE TABLE … SELECT` is logged as rows, and the server may rewrite `CREATE TABLE … LIKE`.
         || verb.is("CREATE") && object.is("TABLE") && !words.any(|word| is_one_of(word, &REWRITTEN));
-    if kept { Mark::Text } else { Mark::None }
+    if keeps_marker {
+        BinlogForm::Text
+    } else {
+        BinlogForm::None
+    }
 }
 
 /// Keywords that may make the server rewrite a `CREATE TABLE` for the binlog.
@@ -144,26 +152,26 @@ mod tests {
     #[test]
     fn only_what_was_measured_is_marked() {
         for (sql, mark) in [
-            ("insert into t values (1)", Mark::Rows),
-            ("/* hint */ UPDATE t SET v = 1", Mark::Rows),
-            ("LOAD DATA LOCAL INFILE 'x' INTO TABLE t", Mark::Rows),
-            ("INSERT DELAYED INTO t VALUES (1)", Mark::None),
-            ("CREATE TABLE t (id INT)", Mark::Text),
-            ("CREATE TABLE t LIKE u", Mark::None),
-            ("CREATE TABLE t AS SELECT 1", Mark::None),
-            ("CREATE TEMPORARY TABLE t (id INT)", Mark::None),
-            ("ALTER TABLE t ADD v INT", Mark::Text),
-            ("DROP TABLE t", Mark::None),
-            ("CREATE VIEW v AS SELECT 1", Mark::None),
-            ("CALL p()", Mark::None),
-            ("EXECUTE s", Mark::None),
-            ("BEGIN NOT ATOMIC UPDATE t SET v = 1; END", Mark::None),
-            ("SELECT NEXTVAL(s)", Mark::None),
-            ("/*!50000 INSERT */ INTO t VALUES (1)", Mark::None),
-            ("SET PASSWORD = PASSWORD('x')", Mark::None),
-            ("", Mark::None),
+            ("insert into t values (1)", BinlogForm::Rows),
+            ("/* hint */ UPDATE t SET v = 1", BinlogForm::Rows),
+            ("LOAD DATA LOCAL INFILE 'x' INTO TABLE t", BinlogForm::Rows),
+            ("INSERT DELAYED INTO t VALUES (1)", BinlogForm::None),
+            ("CREATE TABLE t (id INT)", BinlogForm::Text),
+            ("CREATE TABLE t LIKE u", BinlogForm::None),
+            ("CREATE TABLE t AS SELECT 1", BinlogForm::None),
+            ("CREATE TEMPORARY TABLE t (id INT)", BinlogForm::None),
+            ("ALTER TABLE t ADD v INT", BinlogForm::Text),
+            ("DROP TABLE t", BinlogForm::None),
+            ("CREATE VIEW v AS SELECT 1", BinlogForm::None),
+            ("CALL p()", BinlogForm::None),
+            ("EXECUTE s", BinlogForm::None),
+            ("BEGIN NOT ATOMIC UPDATE t SET v = 1; END", BinlogForm::None),
+            ("SELECT NEXTVAL(s)", BinlogForm::None),
+            ("/*!50000 INSERT */ INTO t VALUES (1)", BinlogForm::None),
+            ("SET PASSWORD = PASSWORD('x')", BinlogForm::None),
+            ("", BinlogForm::None),
         ] {
-            assert_eq!(mark_of(sql.as_bytes()), mark, "{sql}");
+            assert_eq!(binlog_form_of(sql.as_bytes()), mark, "{sql}");
         }
     }
 }

@@ -51,8 +51,8 @@ fn conditions(text: &[u8]) -> Option<Vec<Vec<Word<'_>>>> {
     let mut depth = 0_u32;
     let mut words = with_qualified_names_quoted(text).skip_while(|word| {
         match word {
-            Word::Sign(b'(') => depth = depth.saturating_add(1),
-            Word::Sign(b')') => depth = depth.saturating_sub(1),
+            Word::Symbol(b'(') => depth = depth.saturating_add(1),
+            Word::Symbol(b')') => depth = depth.saturating_sub(1),
             _ => {}
         }
         depth > 0 || !word.is("WHERE")
@@ -64,14 +64,14 @@ fn conditions(text: &[u8]) -> Option<Vec<Vec<Word<'_>>>> {
     for word in words {
         let is_top = depth == 0;
         match word {
-            Word::Sign(b'(') => depth = depth.saturating_add(1),
-            Word::Sign(b')') => depth = depth.saturating_sub(1),
+            Word::Symbol(b'(') => depth = depth.saturating_add(1),
+            Word::Symbol(b')') => depth = depth.saturating_sub(1),
             Word::Unreadable => return None,
             // `:=` takes the rest of the clause as its operand.
-            Word::Sign(b'|' | b'&' | b':') if is_top => return None,
+            Word::Symbol(b'|' | b'&' | b':') if is_top => return None,
             word if is_top && ["OR", "XOR", "BETWEEN", "NOT"].iter().any(|it| word.is(it)) => return None,
             word if is_top && ["ORDER", "LIMIT"].iter().any(|it| word.is(it)) => break,
-            Word::Sign(b';') if is_top => break,
+            Word::Symbol(b';') if is_top => break,
             word if is_top && word.is("AND") => {
                 conditions.push(Vec::new());
                 continue;
@@ -91,37 +91,37 @@ fn conditions(text: &[u8]) -> Option<Vec<Vec<Word<'_>>>> {
 
 /// Whether `word` starts `CASE … END`, `INTERVAL … unit` or `{ name … }`, which may contain `AND` without parentheses.
 fn encloses_expressions(word: Word<'_>) -> bool {
-    word.is("CASE") || word.is("INTERVAL") || word == Word::Sign(b'{')
+    word.is("CASE") || word.is("INTERVAL") || word == Word::Symbol(b'{')
 }
 
 /// The statement's tokens. A word after a dot is a name even if it is reserved, as in `t.order`.
 fn with_qualified_names_quoted(text: &[u8]) -> impl Iterator<Item = Word<'_>> {
     let mut previous = None;
     Words::of(text).map(move |word| match (previous.replace(word), word) {
-        (Some(Word::Sign(b'.')), Word::Bare(name)) => Word::Quoted(name),
+        (Some(Word::Symbol(b'.')), Word::Bare(name)) => Word::Quoted(name),
         _ => word,
     })
 }
 
 /// Whether a condition is `column = constant`, optionally in parentheses.
 fn equates_to_constant(condition: &[Word<'_>], column: &KeyColumn) -> bool {
-    if let [Word::Sign(b'('), inside @ .., Word::Sign(b')')] = condition {
+    if let [Word::Symbol(b'('), inside @ .., Word::Symbol(b')')] = condition {
         return equates_to_constant(inside, column);
     }
-    let Some(equals) = condition.iter().position(|word| *word == Word::Sign(b'=')) else {
+    let Some(equals) = condition.iter().position(|word| *word == Word::Symbol(b'=')) else {
         return false;
     };
     let (name, constant) = condition.split_at(equals);
-    let names = match name {
-        [name] | [_, Word::Sign(b'.'), name] | [_, Word::Sign(b'.'), _, Word::Sign(b'.'), name] => {
+    let names_column = match name {
+        [name] | [_, Word::Symbol(b'.'), name] | [_, Word::Symbol(b'.'), _, Word::Symbol(b'.'), name] => {
             matches!(name, Word::Bare(name) | Word::Quoted(name) if name.eq_ignore_ascii_case(&column.name))
         }
         _ => false,
     };
-    names
+    names_column
         && match constant {
             [_, Word::Text] => column.kind != Kind::Other,
-            [_, Word::Bare(digits)] | [_, Word::Sign(b'-'), Word::Bare(digits)] => {
+            [_, Word::Bare(digits)] | [_, Word::Symbol(b'-'), Word::Bare(digits)] => {
                 column.kind == Kind::Integer && digits.iter().all(u8::is_ascii_digit)
             }
             _ => false,

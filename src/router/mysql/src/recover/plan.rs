@@ -7,9 +7,9 @@
 //! confirmed only after `Committed`.
 
 use super::failure::Failure;
-use super::marker::Mark;
+use super::marker::BinlogForm;
 use super::transaction::{ReplayBlocker, TransactionLog};
-use super::verdict::{Subject, Verdict};
+use super::verdict::{LookupKind, Verdict};
 
 /// The command in flight when the server was lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub(crate) enum InFlight {
     /// One statement that writes.
     Write {
         /// How it appears in the binlog.
-        mark: Mark,
+        binlog_form: BinlogForm,
         /// Whether the router can send it again in full. False once `LOAD DATA LOCAL` has consumed the client's file.
         repeatable: bool,
     },
@@ -55,7 +55,7 @@ pub(crate) struct LossContext<'a> {
     /// The command in flight.
     pub(crate) in_flight: InFlight,
     /// How much of its reply the client has received.
-    pub(crate) answered: ReplyProgress,
+    pub(crate) progress: ReplyProgress,
     /// The open transaction; also an empty one, while `autocommit` is off.
     pub(crate) transaction: Option<&'a TransactionLog>,
     /// The pin that prevents moving the session to another server, if any.
@@ -81,8 +81,8 @@ pub(crate) enum Action {
     Replay,
     /// Reply OK with no affected rows; no lookup is needed. The transaction has ended.
     AnswerOk,
-    /// Search the binlog, then call [`after`].
-    Resolve(Resolution),
+    /// Search the binlog, then call [`after_verdict`].
+    LookUpOutcome(OutcomeLookup),
     /// Return the error to the command in flight, or else to the next one. The transaction ends and the session
     /// continues.
     Fail(Failure),
@@ -92,9 +92,9 @@ pub(crate) enum Action {
 
 /// A binlog lookup, and the action for each verdict.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Resolution {
+pub(crate) struct OutcomeLookup {
     /// The kind of write to look up.
-    pub(crate) subject: Subject,
+    pub(crate) subject: LookupKind,
     committed: Committed,
     /// The action if the write did not commit.
     if_not_committed: Box<Action>,
@@ -117,7 +117,7 @@ enum Committed {
 
 /// The step that follows a verdict.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Next {
+pub(crate) enum NextStep {
     /// Reply OK with this result.
     Answer {
         /// Affected rows.
@@ -131,12 +131,12 @@ pub(crate) enum Next {
         /// If set, the next command gets this error and the session is closed.
         fatal: Option<Failure>,
     },
-    /// Continue with this action, which is never [`Action::Resolve`].
+    /// Continue with this action, which is never [`Action::LookUpOutcome`].
     Do(Action),
 }
 
 /// Chooses the action when the server is lost.
-pub(crate) fn at_loss(context: LossContext<'_>) -> Action {
+pub(crate) fn action_on_loss(context: LossContext<'_>) -> Action {
     let LossContext {
         pinned, transaction, ..
     } = context;
@@ -146,24 +146,24 @@ pub(crate) fn at_loss(context: LossContext<'_>) -> Action {
         (None, None) => outside_transaction(context),
     };
     match action {
-        Action::Resolve(_) if context.answered == ReplyProgress::PartialPacket => {
+        Action::LookUpOutcome(_) if context.progress == ReplyProgress::PartialPacket => {
             Action::Close(unknown("its reply was cut off"))
         }
-        Action::Fail(failure) if context.answered == ReplyProgress::PartialPacket => Action::Close(failure),
+        Action::Fail(failure) if context.progress == ReplyProgress::PartialPacket => Action::Close(failure),
         other => other,
     }
 }
 
 /// Chooses the step that follows a verdict.
-pub(crate) fn after(resolution: Resolution, verdict: Verdict) -> Next {
-    let Resolution {
+pub(crate) fn after_verdict(lookup: OutcomeLookup, verdict: Verdict) -> NextStep {
+    let OutcomeLookup {
         committed,
         if_not_committed,
         fatal,
         ..
-    } = resolution;
+    } = lookup;
     let failure = match (verdict, committed) {
-        (Verdict::NotCommitted, _) => return Next::Do(*if_not_committed),
+        (Verdict::NotCommitted, _) => return NextStep::Do(*if_not_committed),
         (
             Verdict::Committed {
                 affected,
@@ -173,7 +173,7 @@ pub(crate) fn after(resolution: Resolution, verdict: Verdict) -> Next {
             },
             Committed::Answer,
         ) => {
-            return Next::Answer {
+            return NextStep::Answer {
                 affected,
                 last_insert_id,
                 is_generated,
@@ -182,7 +182,7 @@ pub(crate) fn after(resolution: Resolution, verdict: Verdict) -> Next {
             };
         }
         (Verdict::Committed { seq, .. } | Verdict::CommittedUnknownResult { seq, .. }, Committed::RepeatOutside) => {
-            return Next::Do(Action::RepeatOutside { seq });
+            return NextStep::Do(Action::RepeatOutside { seq });
         }
         (Verdict::Committed { seq, .. } | Verdict::CommittedUnknownResult { seq, .. }, Committed::Partially) => {
             Failure::Unknown {
@@ -196,24 +196,31 @@ pub(crate) fn after(resolution: Resolution, verdict: Verdict) -> Next {
         (Verdict::CommittedUnknownResult { seq, why }, _) => Failure::ResultLost { seq, why },
         (Verdict::Unprovable { why }, _) => Failure::Unknown { why },
     };
-    Next::Do(give_up(failure, fatal.as_ref()))
+    NextStep::Do(give_up(failure, fatal.as_ref()))
 }
 
 /// Recovery of an unpinned session outside a transaction.
 fn outside_transaction(context: LossContext<'_>) -> Action {
-    let nothing_delivered = context.answered == ReplyProgress::Nothing;
+    let nothing_delivered = context.progress == ReplyProgress::Nothing;
     match context.in_flight {
         InFlight::Idle => Action::Reattach,
         InFlight::Repeatable | InFlight::ImplicitCommit if nothing_delivered => Action::Repeat,
-        InFlight::Repeatable | InFlight::ImplicitCommit => Action::Fail(cut_off()),
-        InFlight::Write { mark: Mark::None, .. } | InFlight::Other => Action::Fail(untraceable()),
-        InFlight::Write { mark, repeatable } => {
+        InFlight::Repeatable | InFlight::ImplicitCommit => Action::Fail(reply_truncated()),
+        InFlight::Write {
+            binlog_form: BinlogForm::None,
+            ..
+        }
+        | InFlight::Other => Action::Fail(untraceable()),
+        InFlight::Write {
+            binlog_form,
+            repeatable,
+        } => {
             let if_not_committed = if nothing_delivered && repeatable {
                 Action::Repeat
             } else {
-                Action::Fail(cut_off())
+                Action::Fail(reply_truncated())
             };
-            resolve_write(context, mark, if_not_committed, None)
+            resolve_write(context, binlog_form, if_not_committed, None)
         }
         // Nothing to commit or to roll back.
         InFlight::Commit | InFlight::Rollback => Action::AnswerOk,
@@ -225,41 +232,44 @@ fn outside_transaction(context: LossContext<'_>) -> Action {
 
 /// Recovery of an unpinned session in a transaction.
 fn in_transaction(context: LossContext<'_>, log: &TransactionLog) -> Action {
-    let nothing_delivered = context.answered == ReplyProgress::Nothing;
+    let nothing_delivered = context.progress == ReplyProgress::Nothing;
     let replay_or_fail = || match log.replay() {
         Ok(_) => Action::Replay,
-        Err(obstacle) => Action::Fail(not_replayed(obstacle)),
+        Err(blocker) => Action::Fail(not_replayed(blocker)),
     };
     match context.in_flight {
         InFlight::Idle if log.is_empty() => Action::Reattach,
         InFlight::Idle => replay_or_fail(),
         InFlight::Repeatable if nothing_delivered => replay_or_fail(),
-        InFlight::Repeatable => Action::Fail(restart("a result was cut off")),
+        InFlight::Repeatable => Action::Fail(retry_transaction("a result was cut off")),
         // The transaction is uncommitted, but a write to a non-transactional table may be in the binlog already.
         InFlight::Write {
-            mark: Mark::Rows,
+            binlog_form: BinlogForm::Rows,
             repeatable,
-        } => Action::Resolve(Resolution {
-            subject: Subject::Statement {
+        } => Action::LookUpOutcome(OutcomeLookup {
+            subject: LookupKind::Statement {
                 found_rows: context.found_rows,
             },
             committed: Committed::Partially,
             if_not_committed: Box::new(if nothing_delivered && repeatable {
                 replay_or_fail()
             } else {
-                Action::Fail(restart("a reply was cut off"))
+                Action::Fail(retry_transaction("a reply was cut off"))
             }),
             fatal: None,
         }),
         // DDL commits the preceding statements, and the lookup covers only the DDL itself.
-        InFlight::Write { mark: Mark::Text, .. } if !log.wrote() => outside_transaction(context),
+        InFlight::Write {
+            binlog_form: BinlogForm::Text,
+            ..
+        } if !log.wrote() => outside_transaction(context),
         InFlight::Write { .. } | InFlight::Other => Action::Fail(untraceable()),
         InFlight::ImplicitCommit if log.is_empty() => Action::Repeat,
         InFlight::ImplicitCommit if !log.wrote() => Action::RepeatOutside { seq: 0 },
         InFlight::ImplicitCommit => commit(log, Committed::RepeatOutside, replay_or_fail(), None),
         InFlight::Commit => commit(log, Committed::Answer, replay_or_fail(), None),
         InFlight::Rollback => Action::AnswerOk,
-        InFlight::Fetch => Action::Fail(restart("the cursor was lost with its server")),
+        InFlight::Fetch => Action::Fail(retry_transaction("the cursor was lost with its server")),
     }
 }
 
@@ -268,10 +278,29 @@ fn while_pinned(context: LossContext<'_>, pin: &str) -> Action {
     let lost = Failure::StateLost { why: pin.to_owned() };
     let close = Action::Close(lost.clone());
     match (context.in_flight, context.transaction) {
-        (InFlight::Write { mark: Mark::None, .. } | InFlight::Other, _) => Action::Close(untraceable()),
-        (InFlight::Write { mark: Mark::Text, .. }, Some(log)) if log.wrote() => Action::Close(untraceable()),
-        (InFlight::Write { mark: Mark::Rows, .. }, Some(_)) => close,
-        (InFlight::Write { mark, .. }, _) => resolve_write(context, mark, close, Some(lost)),
+        (
+            InFlight::Write {
+                binlog_form: BinlogForm::None,
+                ..
+            }
+            | InFlight::Other,
+            _,
+        ) => Action::Close(untraceable()),
+        (
+            InFlight::Write {
+                binlog_form: BinlogForm::Text,
+                ..
+            },
+            Some(log),
+        ) if log.wrote() => Action::Close(untraceable()),
+        (
+            InFlight::Write {
+                binlog_form: BinlogForm::Rows,
+                ..
+            },
+            Some(_),
+        ) => close,
+        (InFlight::Write { binlog_form, .. }, _) => resolve_write(context, binlog_form, close, Some(lost)),
         (InFlight::Commit | InFlight::ImplicitCommit, Some(log)) if log.wrote() => {
             commit(log, Committed::Answer, close, Some(lost))
         }
@@ -301,26 +330,31 @@ fn commit(log: &TransactionLog, committed: Committed, if_not_committed: Action, 
     } else {
         if_not_committed
     };
-    Action::Resolve(Resolution {
-        subject: Subject::Transaction,
+    Action::LookUpOutcome(OutcomeLookup {
+        subject: LookupKind::Transaction,
         committed,
         if_not_committed: Box::new(if_not_committed),
         fatal,
     })
 }
 
-fn resolve_write(context: LossContext<'_>, mark: Mark, if_not_committed: Action, fatal: Option<Failure>) -> Action {
-    let subject = match mark {
-        Mark::Text => Subject::Ddl,
-        Mark::Rows | Mark::None => Subject::Statement {
+fn resolve_write(
+    context: LossContext<'_>,
+    binlog_form: BinlogForm,
+    if_not_committed: Action,
+    fatal: Option<Failure>,
+) -> Action {
+    let subject = match binlog_form {
+        BinlogForm::Text => LookupKind::Ddl,
+        BinlogForm::Rows | BinlogForm::None => LookupKind::Statement {
             found_rows: context.found_rows,
         },
     };
-    let committed = match context.answered {
+    let committed = match context.progress {
         ReplyProgress::Nothing => Committed::Answer,
         ReplyProgress::Packets | ReplyProgress::PartialPacket => Committed::ResultLost,
     };
-    Action::Resolve(Resolution {
+    Action::LookUpOutcome(OutcomeLookup {
         subject,
         committed,
         if_not_committed: Box::new(if_not_committed),
@@ -337,7 +371,7 @@ fn give_up(failure: Failure, fatal: Option<&Failure>) -> Action {
     }
 }
 
-const fn cut_off() -> Failure {
+const fn reply_truncated() -> Failure {
     Failure::Interrupted {
         why: "its server was lost before the reply was complete",
     }
@@ -351,13 +385,13 @@ fn unknown(why: &str) -> Failure {
     Failure::Unknown { why: why.to_owned() }
 }
 
-fn restart(why: &str) -> Failure {
+fn retry_transaction(why: &str) -> Failure {
     Failure::Retry { why: why.to_owned() }
 }
 
-fn not_replayed(obstacle: ReplayBlocker) -> Failure {
+fn not_replayed(blocker: ReplayBlocker) -> Failure {
     Failure::Retry {
-        why: format!("the primary was lost and the transaction cannot be replayed: {obstacle}"),
+        why: format!("the primary was lost and the transaction cannot be replayed: {blocker}"),
     }
 }
 

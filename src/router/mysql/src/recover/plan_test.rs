@@ -1,20 +1,20 @@
 use super::*;
-use crate::recover::transaction::{Completed, TRANSACTION_BYTES};
+use crate::recover::transaction::{CompletedCommand, TRANSACTION_BYTES};
 
 const ROWS: InFlight = InFlight::Write {
-    mark: Mark::Rows,
+    binlog_form: BinlogForm::Rows,
     repeatable: true,
 };
 const LOCAL_FILE: InFlight = InFlight::Write {
-    mark: Mark::Rows,
+    binlog_form: BinlogForm::Rows,
     repeatable: false,
 };
 const TEXT: InFlight = InFlight::Write {
-    mark: Mark::Text,
+    binlog_form: BinlogForm::Text,
     repeatable: true,
 };
 const UNMARKED: InFlight = InFlight::Write {
-    mark: Mark::None,
+    binlog_form: BinlogForm::None,
     repeatable: true,
 };
 const ALL: [InFlight; 11] = [
@@ -34,7 +34,7 @@ const ALL: [InFlight; 11] = [
 fn standing<'a>(in_flight: InFlight, transaction: Option<&'a TransactionLog>) -> LossContext<'a> {
     LossContext {
         in_flight,
-        answered: ReplyProgress::Nothing,
+        progress: ReplyProgress::Nothing,
         transaction,
         pinned: None,
         found_rows: false,
@@ -42,14 +42,14 @@ fn standing<'a>(in_flight: InFlight, transaction: Option<&'a TransactionLog>) ->
 }
 
 /// A transaction with BEGIN and one statement for each of these.
-fn log(writes: &[Option<Mark>]) -> TransactionLog {
+fn log(writes: &[Option<BinlogForm>]) -> TransactionLog {
     let mut log = TransactionLog::new(TRANSACTION_BYTES);
     let mut completed = |write, begins| {
-        log.completed(Completed {
+        log.completed(CompletedCommand {
             command: b"\x03x",
             last_insert_id: 0,
             previous_insert_id: 0,
-            variables: false,
+            uses_variables: false,
             reply: Some(1),
             write,
             begins,
@@ -74,13 +74,13 @@ fn told(standing: LossContext<'_>) -> String {
         Action::Close(_) => "close, told".to_owned(),
         other => format!("{other:?}").to_lowercase(),
     };
-    let Action::Resolve(then) = at_loss(standing) else {
-        return action(&at_loss(standing));
+    let Action::LookUpOutcome(then) = action_on_loss(standing) else {
+        return action(&action_on_loss(standing));
     };
-    let next = |verdict| match after(then.clone(), verdict) {
-        Next::Answer { fatal: None, .. } => "ok".to_owned(),
-        Next::Answer { fatal: Some(_), .. } => "ok, then close".to_owned(),
-        Next::Do(next) => action(&next),
+    let next = |verdict| match after_verdict(then.clone(), verdict) {
+        NextStep::Answer { fatal: None, .. } => "ok".to_owned(),
+        NextStep::Answer { fatal: Some(_), .. } => "ok, then close".to_owned(),
+        NextStep::Do(next) => action(&next),
     };
     let committed = Verdict::Committed {
         affected: 1,
@@ -102,9 +102,9 @@ fn told(standing: LossContext<'_>) -> String {
 fn a_statement_by_itself_is_repeated_only_if_it_has_not_happened() {
     let mut partly = standing(InFlight::Repeatable, None);
     assert_eq!(told(partly), "repeat");
-    partly.answered = ReplyProgress::Packets;
+    partly.progress = ReplyProgress::Packets;
     assert_eq!(told(partly), "interrupted");
-    partly.answered = ReplyProgress::PartialPacket;
+    partly.progress = ReplyProgress::PartialPacket;
     assert_eq!(told(partly), "close, told");
     for (in_flight, expected) in [
         (InFlight::Idle, "reattach"),
@@ -120,16 +120,16 @@ fn a_statement_by_itself_is_repeated_only_if_it_has_not_happened() {
         assert_eq!(told(standing(in_flight, None)), expected, "{in_flight:?}");
     }
     let mut returning = standing(ROWS, None);
-    returning.answered = ReplyProgress::Packets;
+    returning.progress = ReplyProgress::Packets;
     assert_eq!(told(returning), "? result lost / interrupted / unknown");
-    returning.answered = ReplyProgress::PartialPacket;
+    returning.progress = ReplyProgress::PartialPacket;
     assert_eq!(told(returning), "close, unknown");
 }
 
 /// A transaction: before the first write, after writes, during COMMIT and ROLLBACK, and with DDL.
 #[test]
 fn a_transaction_is_replayed_and_its_commit_resolved() {
-    let (fresh, wrote) = (log(&[]), log(&[Some(Mark::Rows)]));
+    let (fresh, wrote) = (log(&[]), log(&[Some(BinlogForm::Rows)]));
     for (in_flight, before, later) in [
         (InFlight::Idle, "replay", "replay"),
         (InFlight::Repeatable, "replay", "replay"),
@@ -163,19 +163,19 @@ fn a_transaction_is_replayed_and_its_commit_resolved() {
 
 #[test]
 fn a_commit_is_only_denied_if_all_its_rows_could_be_found() {
-    let both = log(&[Some(Mark::Rows), Some(Mark::None)]);
+    let both = log(&[Some(BinlogForm::Rows), Some(BinlogForm::None)]);
     assert_eq!(
         told(standing(InFlight::Commit, Some(&both))),
         "? ok / unknown / unknown"
     );
-    let called = log(&[None, Some(Mark::None)]);
+    let called = log(&[None, Some(BinlogForm::None)]);
     assert_eq!(told(standing(InFlight::Commit, Some(&called))), "unknown");
     assert_eq!(told(standing(InFlight::Commit, Some(&log(&[None])))), "answerok");
 }
 
 #[test]
 fn what_cannot_be_replayed_is_restarted_by_the_client() {
-    let mut long = log(&[Some(Mark::Rows)]);
+    let mut long = log(&[Some(BinlogForm::Rows)]);
     long.mark_unreplayable(ReplayBlocker::TooLong { bytes_max: 1 });
     for (in_flight, expected) in [
         (InFlight::Idle, "restart"),
@@ -191,7 +191,7 @@ fn what_cannot_be_replayed_is_restarted_by_the_client() {
 /// A lost user lock is always reported, and the command in flight is still resolved.
 #[test]
 fn lost_state_ends_the_session_after_what_was_under_way() {
-    let wrote = log(&[Some(Mark::Rows)]);
+    let wrote = log(&[Some(BinlogForm::Rows)]);
     for (in_flight, alone, within) in [
         (InFlight::Idle, "close", "close"),
         (InFlight::Repeatable, "close", "close"),
@@ -220,7 +220,12 @@ fn lost_state_ends_the_session_after_what_was_under_way() {
 #[test]
 fn never_twice_and_never_a_wrong_ok() {
     let mut logs = vec![None, Some(TransactionLog::new(TRANSACTION_BYTES))];
-    let marks = [None, Some(Mark::Rows), Some(Mark::Text), Some(Mark::None)];
+    let marks = [
+        None,
+        Some(BinlogForm::Rows),
+        Some(BinlogForm::Text),
+        Some(BinlogForm::None),
+    ];
     for first in marks {
         for second in marks {
             logs.push(Some(log(&[first, second])));
@@ -232,14 +237,14 @@ fn never_twice_and_never_a_wrong_ok() {
     for in_flight in ALL {
         for transaction in &logs {
             for pinned in [None, Some("user lock")] {
-                for answered in [
+                for progress in [
                     ReplyProgress::Nothing,
                     ReplyProgress::Packets,
                     ReplyProgress::PartialPacket,
                 ] {
                     let standing = LossContext {
                         in_flight,
-                        answered,
+                        progress,
                         transaction: transaction.as_ref(),
                         pinned,
                         found_rows: true,
@@ -249,7 +254,7 @@ fn never_twice_and_never_a_wrong_ok() {
                         in_flight,
                         InFlight::Idle | InFlight::ImplicitCommit | InFlight::Commit | InFlight::Rollback
                     );
-                    if has_parts || answered == ReplyProgress::Nothing {
+                    if has_parts || progress == ReplyProgress::Nothing {
                         check(standing);
                     }
                 }
@@ -265,7 +270,7 @@ fn check(standing: LossContext<'_>) {
         InFlight::Commit | InFlight::ImplicitCommit => wrote,
         InFlight::Idle | InFlight::Repeatable | InFlight::Rollback | InFlight::Fetch => false,
     };
-    let action = at_loss(standing);
+    let action = action_on_loss(standing);
     let again = |action: &Action| matches!(action, Action::Repeat | Action::Replay | Action::RepeatOutside { .. });
     assert!(
         !(may_have_happened && (again(&action) || action == Action::AnswerOk)),
@@ -276,44 +281,44 @@ fn check(standing: LossContext<'_>) {
         "{standing:?}: {action:?}"
     );
     assert!(
-        !(standing.answered != ReplyProgress::Nothing && again(&action)),
+        !(standing.progress != ReplyProgress::Nothing && again(&action)),
         "{standing:?}: {action:?}"
     );
-    let may_go_on = standing.pinned.is_none() && standing.answered != ReplyProgress::PartialPacket;
+    let may_go_on = standing.pinned.is_none() && standing.progress != ReplyProgress::PartialPacket;
     assert!(
-        may_go_on || matches!(action, Action::Close(_) | Action::Resolve(_)),
+        may_go_on || matches!(action, Action::Close(_) | Action::LookUpOutcome(_)),
         "{standing:?}: {action:?}"
     );
     if let Action::Replay = action {
         assert!(standing.transaction.is_some_and(|log| log.replay().is_ok()));
     }
-    if let Action::Resolve(then) = action {
+    if let Action::LookUpOutcome(then) = action {
         check_verdicts(standing, &then, may_go_on);
     }
 }
 
-fn check_verdicts(standing: LossContext<'_>, then: &Resolution, may_go_on: bool) {
+fn check_verdicts(standing: LossContext<'_>, then: &OutcomeLookup, may_go_on: bool) {
     let again = |action: &Action| matches!(action, Action::Repeat | Action::Replay);
-    assert!(standing.answered != ReplyProgress::PartialPacket, "{standing:?}");
+    assert!(standing.progress != ReplyProgress::PartialPacket, "{standing:?}");
     for verdict in [
         Verdict::CommittedUnknownResult { seq: 1, why: "" },
         Verdict::Unprovable { why: String::new() },
     ] {
         let committed = matches!(verdict, Verdict::CommittedUnknownResult { .. });
-        let next = after(then.clone(), verdict);
+        let next = after_verdict(then.clone(), verdict);
         if committed && may_go_on && standing.in_flight == InFlight::ImplicitCommit {
             assert_eq!(
                 next,
-                Next::Do(Action::RepeatOutside { seq: 1 }),
+                NextStep::Do(Action::RepeatOutside { seq: 1 }),
                 "its result is that of what comes next"
             );
             continue;
         }
         assert!(
-            may_go_on || matches!(next, Next::Do(Action::Close(_))),
+            may_go_on || matches!(next, NextStep::Do(Action::Close(_))),
             "{standing:?}: {next:?}"
         );
-        let Next::Do(Action::Fail(failure) | Action::Close(failure)) = next else {
+        let NextStep::Do(Action::Fail(failure) | Action::Close(failure)) = next else {
             panic!("{standing:?} claims what is not known");
         };
         assert!(
@@ -321,21 +326,21 @@ fn check_verdicts(standing: LossContext<'_>, then: &Resolution, may_go_on: bool)
             "{standing:?}: {failure}"
         );
     }
-    let denied = after(then.clone(), Verdict::NotCommitted);
+    let denied = after_verdict(then.clone(), Verdict::NotCommitted);
     assert!(
-        !matches!(denied, Next::Answer { .. }),
+        !matches!(denied, NextStep::Answer { .. }),
         "{standing:?} confirms what is not there"
     );
-    if let Next::Do(next) = denied {
+    if let NextStep::Do(next) = denied {
         assert!(
-            !matches!(next, Action::Resolve(_) | Action::AnswerOk),
+            !matches!(next, Action::LookUpOutcome(_) | Action::AnswerOk),
             "{standing:?}: {next:?}"
         );
         assert!(may_go_on || matches!(next, Action::Close(_)), "{standing:?}: {next:?}");
-        let sound = standing.pinned.is_none() && standing.answered == ReplyProgress::Nothing;
+        let sound = standing.pinned.is_none() && standing.progress == ReplyProgress::Nothing;
         assert!(sound || !again(&next), "{standing:?}: {next:?}");
     }
-    let confirmed = after(
+    let confirmed = after_verdict(
         then.clone(),
         Verdict::Committed {
             affected: 0,
@@ -345,7 +350,7 @@ fn check_verdicts(standing: LossContext<'_>, then: &Resolution, may_go_on: bool)
         },
     );
     assert!(
-        !matches!(&confirmed, Next::Do(next) if again(next)),
+        !matches!(&confirmed, NextStep::Do(next) if again(next)),
         "{standing:?} does it twice"
     );
 }

@@ -13,7 +13,7 @@ pub(crate) trait Primary: Send + Sync + 'static {
     type Stream: AsyncRead + AsyncWrite + Send + Unpin;
 
     /// Waits until a primary is open, and returns its epoch.
-    fn open(&self) -> impl Future<Output = Epoch> + Send;
+    fn wait_until_open(&self) -> impl Future<Output = Epoch> + Send;
 
     /// Opens a connection to the current primary with the service account.
     fn dial(&self) -> impl Future<Output = io::Result<Self::Stream>> + Send;

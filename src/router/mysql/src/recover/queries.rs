@@ -7,9 +7,9 @@ use quorate_model::mariadb::Gtid;
 use quorate_sql::quote::hex_lower;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::binlog::binlog_search::{BinlogSearch, Logged};
+use super::binlog::binlog_search::{BinlogSearch, LoggedAs};
 use super::binlog::tally::{AutoIncrementColumn, TableInfo};
-use super::marker::Target;
+use super::marker::TargetTable;
 use super::one_row::{KeyColumn, Kind};
 use super::verdict::OutcomeQuery;
 use crate::auth::rows::{QueryError, Row, query};
@@ -24,7 +24,7 @@ pub(super) struct Position {
 }
 
 /// The table definitions looked up in this round, or why each is unavailable.
-pub(super) type Columns = BTreeMap<Key, Result<TableInfo, &'static str>>;
+pub(super) type TableDefinitions = BTreeMap<Key, Result<TableInfo, &'static str>>;
 /// A table's schema, name and column count.
 pub(super) type Key = (Vec<u8>, Vec<u8>, usize);
 
@@ -34,8 +34,8 @@ pub(super) const COLUMNS_MISMATCH: &str =
 
 /// The `threads` that still exist on the server; `None` if the account lacks the PROCESS privilege. The query reports
 /// that privilege as an extra id of 0.
-pub(super) async fn running<S: AsyncRead + AsyncWrite + Unpin>(
-    control: &mut S,
+pub(super) async fn running_threads<S: AsyncRead + AsyncWrite + Unpin>(
+    connection: &mut S,
     threads: &[u32],
 ) -> Result<Option<Vec<u64>>, QueryError> {
     let threads: Vec<_> = threads.iter().map(u32::to_string).collect();
@@ -45,14 +45,18 @@ pub(super) async fn running<S: AsyncRead + AsyncWrite + Unpin>(
          AND REPLACE(GRANTEE, '''', '') = CURRENT_USER()",
         threads.join(",")
     );
-    let rows = query(control, &sql).await?;
+    let rows = query(connection, &sql).await?;
     let ids: Vec<u64> = rows.iter().filter_map(|row| text(row, 0)?.parse().ok()).collect();
     Ok(ids.contains(&0).then_some(ids))
 }
 
 /// The end of the binlog, and the last sequence number of each server that wrote to it.
-pub(super) async fn position<S: AsyncRead + AsyncWrite + Unpin>(control: &mut S) -> Result<Position, QueryError> {
-    let rows = query(control, "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.gtid_binlog_state").await?;
+pub(super) async fn position<S: AsyncRead + AsyncWrite + Unpin>(connection: &mut S) -> Result<Position, QueryError> {
+    let rows = query(
+        connection,
+        "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.gtid_binlog_state",
+    )
+    .await?;
     let gtids = |column| {
         rows.first()
             .and_then(|row| text(row, column))
@@ -67,33 +71,34 @@ pub(super) async fn position<S: AsyncRead + AsyncWrite + Unpin>(control: &mut S)
 /// Whether the last sequence number is beyond the range of the newest epoch, which is `epoch` or later. Sequence
 /// numbers then do not identify their epoch.
 pub(super) async fn has_foreign_sequence_numbers<S: AsyncRead + AsyncWrite + Unpin>(
-    control: &mut S,
+    connection: &mut S,
     position: &Position,
     epoch: Epoch,
 ) -> Result<bool, QueryError> {
     if position.last < epoch.next().first_seq() {
         return Ok(false);
     }
-    let rows = query(control, "SELECT MAX(epoch) FROM quorate.epoch").await?;
+    let rows = query(connection, "SELECT MAX(epoch) FROM quorate.epoch").await?;
     let newest = rows.first().and_then(|row| text(row, 0)?.parse().ok()).map(Epoch);
     Ok(newest.is_some_and(|newest| position.last >= newest.next().first_seq()))
 }
 
 /// Looks up the definitions of the tables that are needed to reconstruct results.
-pub(super) async fn look_up<S: AsyncRead + AsyncWrite + Unpin>(
-    control: &mut S,
-    hunt: &BinlogSearch,
+pub(super) async fn look_up_tables<S: AsyncRead + AsyncWrite + Unpin>(
+    connection: &mut S,
+    search: &BinlogSearch,
     ready: &[OutcomeQuery],
-) -> Result<Columns, QueryError> {
-    let mut columns = Columns::new();
+) -> Result<TableDefinitions, QueryError> {
+    let mut columns = TableDefinitions::new();
     for question in ready {
-        let Some(Logged::Rows(tally)) = hunt.found(question.marker()).and_then(|found| found.logged.as_ref()) else {
+        let Some(LoggedAs::Rows(tally)) = search.found(question.marker()).and_then(|found| found.logged.as_ref())
+        else {
             continue;
         };
-        let Some((schema, name, count)) = tally.table_to_look_up(question.counts_matches()) else {
+        let Some((schema, name, count)) = tally.table_to_look_up(question.counts_matched_rows()) else {
             continue;
         };
-        let key = owned((schema, name, count));
+        let key = table_key((schema, name, count));
         if columns.contains_key(&key) {
             continue;
         }
@@ -104,7 +109,7 @@ pub(super) async fn look_up<S: AsyncRead + AsyncWrite + Unpin>(
             hex_lower(schema),
             hex_lower(name)
         );
-        let rows = query(control, &sql).await?;
+        let rows = query(connection, &sql).await?;
         columns.insert(key, table_info(&rows, count));
     }
     Ok(columns)
@@ -126,7 +131,7 @@ fn table_info(rows: &[Row], count: usize) -> Result<TableInfo, &'static str> {
     let unique = of("UNI").map(|column| vec![column]);
     let primary: Vec<KeyColumn> = of("PRI").collect();
     Ok(TableInfo {
-        generated: auto_increment_column.map(|(column, row)| AutoIncrementColumn {
+        auto_increment: auto_increment_column.map(|(column, row)| AutoIncrementColumn {
             column,
             name: name(row),
             unsigned: text(row, 2).and_then(unsigned),
@@ -181,24 +186,24 @@ fn text(row: &Row, column: usize) -> Option<&str> {
     std::str::from_utf8(row.get(column)?.as_deref()?).ok()
 }
 
-pub(super) fn owned((schema, name, count): (&[u8], &[u8], usize)) -> Key {
+pub(super) fn table_key((schema, name, count): (&[u8], &[u8], usize)) -> Key {
     (schema.to_vec(), name.to_vec(), count)
 }
 
 /// The names of all base tables, and of views and other objects that resemble tables.
 #[derive(Debug, Default)]
 pub(super) struct TableNames {
-    tables: BTreeSet<Target>,
-    views: BTreeSet<Target>,
+    tables: BTreeSet<TargetTable>,
+    views: BTreeSet<TargetTable>,
 }
 
 impl TableNames {
     /// Reads all names. Needed only if the search found an ambiguous group.
-    pub(super) async fn read<S: AsyncRead + AsyncWrite + Unpin>(control: &mut S) -> Result<Self, QueryError> {
+    pub(super) async fn read<S: AsyncRead + AsyncWrite + Unpin>(connection: &mut S) -> Result<Self, QueryError> {
         let sql = "SELECT TABLE_NAME, TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') FROM information_schema.TABLES";
         let mut names = Self::default();
-        for row in query(control, sql).await? {
-            let target = Target::named(row.first().and_then(Option::as_deref).unwrap_or_default());
+        for row in query(connection, sql).await? {
+            let target = TargetTable::named(row.first().and_then(Option::as_deref).unwrap_or_default());
             if text(&row, 1) == Some("1") {
                 names.tables.insert(target);
             } else {
@@ -208,13 +213,13 @@ impl TableNames {
         Ok(names)
     }
 
-    /// Keeps `target` if it names a base table and no view. Otherwise returns `Target::ANY`, since a view writes tables
+    /// Keeps `target` if it names a base table and no view. Otherwise returns `TargetTable::ANY`, since a view writes tables
     /// with other names.
-    pub(super) fn resolve_target(&self, target: Target) -> Target {
+    pub(super) fn resolve_target(&self, target: TargetTable) -> TargetTable {
         if self.tables.contains(&target) && !self.views.contains(&target) {
             target
         } else {
-            Target::ANY
+            TargetTable::ANY
         }
     }
 }
@@ -258,12 +263,12 @@ mod tests {
         };
         let rows = [row("a", "0"), row("id", "1")];
         let found = table_info(&rows, 2).unwrap();
-        let generated = found.generated.unwrap();
+        let generated = found.auto_increment.unwrap();
         assert_eq!((generated.column, generated.name.as_slice()), (1, &b"id"[..]));
         assert_eq!((generated.unsigned, unsigned("int(11)")), (Some(16), None));
         let keys = found.keys.iter().map(|key| (key.len(), key[0].kind));
         assert_eq!(keys.collect::<Vec<_>>(), [(1, Kind::Integer), (1, Kind::Integer)]);
         assert_eq!(table_info(&rows, 3), Err(COLUMNS_MISMATCH));
-        assert_eq!(table_info(&[row("a", "0")], 1).unwrap().generated, None);
+        assert_eq!(table_info(&[row("a", "0")], 1).unwrap().auto_increment, None);
     }
 }

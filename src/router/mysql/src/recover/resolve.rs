@@ -19,7 +19,7 @@ const QUESTIONS_MAX: usize = 1024;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The initial backoff after the primary could not be queried; it doubles up to [`POLL_INTERVAL`]. It is short because the
 /// agent's proxy opens a few milliseconds after the route table changes, and clients are waiting.
-const RETRY: Duration = Duration::from_millis(2);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(2);
 
 /// A handle to the resolver task; cheap to clone.
 #[derive(Debug, Clone)]
@@ -44,72 +44,72 @@ impl Resolver {
     /// Waits for the verdict. Dropping the future withdraws the question.
     pub(crate) async fn resolve(&self, question: OutcomeQuery) -> Verdict {
         let (answer, receiver) = oneshot::channel();
-        let gone = || Verdict::Unprovable {
+        let shutting_down = || Verdict::Unprovable {
             why: "the router is shutting down".to_owned(),
         };
         if self.questions.send(ResolveRequest { question, answer }).await.is_err() {
-            return gone();
+            return shutting_down();
         }
-        receiver.await.unwrap_or_else(|_| gone())
+        receiver.await.unwrap_or_else(|_| shutting_down())
     }
 }
 
 /// Runs rounds while questions are pending, and otherwise sleeps.
 async fn serve<P: Primary>(primary: P, limits: Limits, mut asked: mpsc::Receiver<ResolveRequest>) {
     let mut pending: Vec<Pending> = Vec::new();
-    let pend = |ResolveRequest { question, answer }| Pending {
+    let to_pending = |ResolveRequest { question, answer }| Pending {
         question,
         answer,
         until: Instant::now() + limits.timeout,
         why: "no primary was open, or there was no time to read its binlog".to_owned(),
     };
-    let (mut pause, mut before) = (RETRY, None);
+    let (mut backoff, mut previous_epoch) = (INITIAL_BACKOFF, None);
     loop {
         if pending.is_empty() {
             let Some(first) = asked.recv().await else {
                 return;
             };
-            pending.push(pend(first));
+            pending.push(to_pending(first));
         }
-        let first_end = pending.iter().map(|pending| pending.until).min();
+        let first_deadline = pending.iter().map(|pending| pending.until).min();
         let epoch = tokio::select! {
             biased;
-            epoch = primary.open() => Some(epoch),
+            epoch = primary.wait_until_open() => Some(epoch),
             Some(next) = asked.recv(), if pending.len() < QUESTIONS_MAX => {
-                pending.push(pend(next));
+                pending.push(to_pending(next));
                 continue;
             }
-            () = sleep_until(first_end.unwrap_or_else(Instant::now)) => None,
+            () = sleep_until(first_deadline.unwrap_or_else(Instant::now)) => None,
         };
         while pending.len() < QUESTIONS_MAX
             && let Ok(next) = asked.try_recv()
         {
-            pending.push(pend(next));
+            pending.push(to_pending(next));
         }
         pending.retain(|pending| !pending.answer.is_closed());
-        if epoch != before {
-            (pause, before) = (RETRY, epoch);
+        if epoch != previous_epoch {
+            (backoff, previous_epoch) = (INITIAL_BACKOFF, epoch);
         }
-        let mut rest = POLL_INTERVAL;
+        let mut delay = POLL_INTERVAL;
         if let Some(epoch) = epoch {
             // Use only a third of the timeout, so that a hung connection leaves time for another attempt.
             let asked = timeout(limits.timeout / 3, round(&primary, epoch, limits, &mut pending)).await;
             if let Err(why) = asked.unwrap_or_else(|_| Err("reading the binlog took too long".to_owned())) {
-                (rest, pause) = (pause, (pause * 2).min(POLL_INTERVAL));
+                (delay, backoff) = (backoff, (backoff * 2).min(POLL_INTERVAL));
                 for pending in &mut pending {
                     pending.why.clone_from(&why);
                 }
             }
         }
         let now = Instant::now();
-        for late in pending.extract_if(.., |pending| pending.until <= now) {
-            let why = late.why;
-            let _withdrawn = late.answer.send(Verdict::Unprovable { why });
+        for expired in pending.extract_if(.., |pending| pending.until <= now) {
+            let why = expired.why;
+            let _withdrawn = expired.answer.send(Verdict::Unprovable { why });
         }
         if pending.is_empty() {
-            pause = RETRY;
+            backoff = INITIAL_BACKOFF;
         } else if epoch.is_some() {
-            sleep(rest).await;
+            sleep(delay).await;
         }
     }
 }

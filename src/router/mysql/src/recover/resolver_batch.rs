@@ -16,15 +16,16 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::binlog::binlog_search::{BinlogSearch, Found, Logged};
+use super::binlog::binlog_search::{BinlogSearch, LoggedAs, MarkerMatch};
 use super::binlog::tally::{InsertId, TableInfo};
 use super::dump::{Dump, DumpError};
-use super::marker::Target;
+use super::marker::TargetTable;
 use super::primary::{Binlog, Limits, Primary};
 use super::queries::{
-    COLUMNS_MISMATCH, Columns, Position, TableNames, has_foreign_sequence_numbers, look_up, owned, position, running,
+    COLUMNS_MISMATCH, Position, TableDefinitions, TableNames, has_foreign_sequence_numbers, look_up_tables, position,
+    running_threads, table_key,
 };
-use super::verdict::{OutcomeQuery, Subject, Verdict};
+use super::verdict::{LookupKind, OutcomeQuery, Verdict};
 use crate::auth::rows::QueryError;
 
 /// A question that has no verdict yet.
@@ -42,7 +43,7 @@ const NO_PROCESS_PRIVILEGE: &str =
     "the router's account does not see whether the old connection is gone (it needs PROCESS)";
 const PARTIAL: &str = "it changed a non-transactional table, possibly only in part";
 const FAILED: &str = "it failed after being partially applied";
-const FOREIGN: &str =
+const FOREIGN_SEQUENCE_NUMBERS: &str =
     "another cluster's binlog was imported, and its sequence numbers hide to which epoch a transaction belongs";
 const BOUND_BEYOND_EPOCH: &str = "the last position known before it was sent lies in a later epoch";
 const OTHER_FORM: &str = "it is logged in another form than expected";
@@ -60,17 +61,17 @@ pub(super) async fn round<P: Primary>(
     let failed = |error: QueryError| format!("the current primary cannot be queried ({error})");
     // In a later epoch the primary is another server, where the thread id is meaningless.
     let is_current_epoch = |question: &OutcomeQuery| question.epoch >= epoch;
-    let is_later = pending.iter().any(|pending| !is_current_epoch(&pending.question));
-    let (mut control, preopened) = connect(primary, is_later).await?;
-    let within: Vec<_> = pending
+    let has_failed_over = pending.iter().any(|pending| !is_current_epoch(&pending.question));
+    let (mut control, preopened) = connect(primary, has_failed_over).await?;
+    let current_threads: Vec<_> = pending
         .iter()
         .map(|pending| pending.question)
         .filter(is_current_epoch)
         .map(|question| question.thread)
         .collect();
-    let running = match within.as_slice() {
+    let running = match current_threads.as_slice() {
         [] => Some(Vec::new()),
-        threads => running(&mut control, threads).await.map_err(failed)?,
+        threads => running_threads(&mut control, threads).await.map_err(failed)?,
     };
     // Read after the thread list, so that the position includes every commit of a thread that was already gone.
     let position = position(&mut control).await.map_err(failed)?;
@@ -78,7 +79,7 @@ pub(super) async fn round<P: Primary>(
         .await
         .map_err(failed)?
     {
-        give_up(pending, FOREIGN);
+        give_up(pending, FOREIGN_SEQUENCE_NUMBERS);
         return Ok(());
     }
     let is_gone = |thread: u32| running.as_ref().is_some_and(|ids| !ids.contains(&u64::from(thread)));
@@ -92,10 +93,10 @@ pub(super) async fn round<P: Primary>(
         .collect();
     let lowest = ready.iter().map(|question| question.after).min();
     let (search, scanned) = search_for(&ready, primary, preopened, limits, &position).await;
-    let columns = look_up(&mut control, &search, &ready).await.map_err(failed)?;
+    let columns = look_up_tables(&mut control, &search, &ready).await.map_err(failed)?;
     let is_ambiguous = |question: &&OutcomeQuery| {
         search
-            .ambiguity_between(question.after, until(question), Target::ANY)
+            .ambiguity_between(question.after, until(question), TargetTable::ANY)
             .is_some()
     };
     let names = match ready.iter().find(is_ambiguous) {
@@ -168,7 +169,7 @@ fn decide(
     question: &OutcomeQuery,
     position: &Position,
     replicated: u64,
-    (columns, names): (&Columns, &TableNames),
+    (columns, names): (&TableDefinitions, &TableNames),
 ) -> Result<Verdict, String> {
     let until = until(question);
     // The search ignores markers up to `after`, so it has covered none of the write's epoch.
@@ -176,7 +177,7 @@ fn decide(
         let why = BOUND_BEYOND_EPOCH.to_owned();
         return Ok(Verdict::Unprovable { why });
     }
-    let epoch_has_ended = binlog_search.last() >= until;
+    let epoch_has_ended = binlog_search.last_seq() >= until;
     if let Some(found) = binlog_search.found(question.marker()).filter(|found| found.seq < until) {
         // The next epoch's first transaction was acknowledged, which makes everything before it durable.
         return if epoch_has_ended || replicated >= found.seq {
@@ -185,8 +186,9 @@ fn decide(
             Err(format!("sequence number {} is on no replica yet", found.seq))
         };
     }
-    let is_read = epoch_has_ended || position.last < until && binlog_search.last().max(question.after) >= position.last;
-    if !is_read || position.last < question.after {
+    let is_fully_scanned =
+        epoch_has_ended || position.last < until && binlog_search.last_seq().max(question.after) >= position.last;
+    if !is_fully_scanned || position.last < question.after {
         return Err(format!(
             "the primary's binlog ends at sequence number {}, before the next epoch",
             position.last
@@ -201,26 +203,26 @@ fn decide(
 }
 
 /// The verdict for a write whose marker was found, with its result if that can be reconstructed.
-fn confirm(found: &Found, question: &OutcomeQuery, columns: &Columns) -> Verdict {
+fn confirm(found: &MarkerMatch, question: &OutcomeQuery, columns: &TableDefinitions) -> Verdict {
     let seq = found.seq;
-    let is_array = matches!(&found.logged, Some(Logged::Rows(tally)) if tally.may_be_several());
-    if matches!(question.subject, Subject::Statement { .. }) && (is_array || found.is_repeated) {
+    let may_be_bulk = matches!(&found.logged, Some(LoggedAs::Rows(tally)) if tally.may_span_transactions());
+    if matches!(question.kind, LookupKind::Statement { .. }) && (may_be_bulk || found.is_repeated) {
         return Verdict::Unprovable {
             why: format!("it was carried out row by row from sequence number {seq}, and some rows may be missing"),
         };
     }
-    let result = match (question.subject, &found.logged) {
-        (Subject::Transaction, _) => Ok((0, InsertId::default())),
-        _ if !found.transactional && !matches!(found.logged, Some(Logged::Text { .. })) => Err(PARTIAL),
-        (Subject::Ddl, Some(Logged::Text { error: 0, affected })) => Ok((*affected, InsertId::default())),
-        (Subject::Statement { found_rows }, Some(Logged::Rows(tally))) => {
-            let known = tally.table_to_look_up(found_rows).map_or_else(
+    let result = match (question.kind, &found.logged) {
+        (LookupKind::Transaction, _) => Ok((0, InsertId::default())),
+        _ if !found.transactional && !matches!(found.logged, Some(LoggedAs::Text { .. })) => Err(PARTIAL),
+        (LookupKind::Ddl, Some(LoggedAs::Text { error: 0, affected })) => Ok((*affected, InsertId::default())),
+        (LookupKind::Statement { found_rows }, Some(LoggedAs::Rows(tally))) => {
+            let table_info = tally.table_to_look_up(found_rows).map_or_else(
                 || Ok(TableInfo::default()),
-                |key| columns.get(&owned(key)).cloned().unwrap_or(Err(COLUMNS_MISMATCH)),
+                |key| columns.get(&table_key(key)).cloned().unwrap_or(Err(COLUMNS_MISMATCH)),
             );
-            known.and_then(|known| tally.result(found_rows, &known))
+            table_info.and_then(|table_info| tally.result(found_rows, &table_info))
         }
-        (_, Some(Logged::Text { error, .. })) if *error != 0 => Err(FAILED),
+        (_, Some(LoggedAs::Text { error, .. })) if *error != 0 => Err(FAILED),
         _ => Err(OTHER_FORM),
     };
     match result {
@@ -255,7 +257,7 @@ async fn scan<P: Primary>(
         match read(from, search, limits.scan_bytes_max, binlog_search).await {
             Ok(()) => return Ok(()),
             // The primary does not have this GTID, and nothing has been read: try the next candidate.
-            Err(DumpError::Refused(server)) if binlog_search.last() == 0 => why = server,
+            Err(DumpError::Refused(server)) if binlog_search.last_seq() == 0 => why = server,
             Err(error) => return Err(error.to_string()),
         }
     }
@@ -269,8 +271,8 @@ async fn read<S: AsyncRead + AsyncWrite + Unpin>(
     binlog_search: &mut BinlogSearch,
 ) -> Result<(), DumpError> {
     let mut dump = Dump::of(from, search).await?;
-    while let Some(piece) = dump.next().await? {
-        binlog_search.take(piece.event, piece.truncated)?;
+    while let Some(raw) = dump.next().await? {
+        binlog_search.process_event(raw.event, raw.truncated)?;
         if dump.bytes() > bytes_max {
             return Err(DumpError::TooLong { bytes_max });
         }
@@ -304,8 +306,8 @@ mod tests {
         let question = OutcomeQuery {
             key: Key::new(1),
             after,
-            subject: Subject::Transaction,
-            target: Target::ANY,
+            kind: LookupKind::Transaction,
+            target: TargetTable::ANY,
             epoch: Epoch(3),
             thread: 1,
         };
@@ -314,13 +316,13 @@ mod tests {
         // The event's header, sequence number, domain and flags.
         let gtid_event = [&[0, 0, 0, 0, 162][..], &[0; 14], &position.last.to_le_bytes(), &[0; 5]].concat();
         let mut search = BinlogSearch::new([(question.marker(), after)]);
-        search.take(&gtid_event, false).unwrap();
+        search.process_event(&gtid_event, false).unwrap();
         decide(
             &search,
             &question,
             &position,
             0,
-            (&Columns::new(), &TableNames::default()),
+            (&TableDefinitions::new(), &TableNames::default()),
         )
     }
 

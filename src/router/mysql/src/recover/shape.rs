@@ -18,7 +18,7 @@ pub(super) enum Verb {
 
 /// A statement that changes one table.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Shape<'a> {
+pub(super) struct ParsedDml<'a> {
     pub(super) verb: Verb,
     /// The table's name without its schema.
     pub(super) table: &'a [u8],
@@ -27,31 +27,31 @@ pub(super) struct Shape<'a> {
     /// The columns that the text lists.
     pub(super) columns: Option<Vec<&'a [u8]>>,
     /// The column of a single-column `RETURNING` clause.
-    pub(super) returns: Option<&'a [u8]>,
+    pub(super) returning: Option<&'a [u8]>,
 }
 
 /// A reason why the result cannot be reconstructed from the text and the rows.
 pub(super) const UNCLEAR: &str = "the statement's form is not understood";
-const SEVERAL: &str = "it changes several tables";
-const ARRAY: &str = "it has an array of parameters";
+const SEVERAL_TABLES: &str = "it changes several tables";
+const PARAMETER_ARRAY: &str = "it has an array of parameters";
 pub(super) const RETURNING: &str = "it returns rows";
 const LAST_INSERT_ID: &str = "it uses LAST_INSERT_ID";
 
 type Text<'a> = Peekable<Words<'a>>;
 
-impl<'a> Shape<'a> {
+impl<'a> ParsedDml<'a> {
     /// Parses a statement whose result is to be reconstructed.
     ///
     /// # Errors
     /// The reason why it cannot be.
     pub(super) fn of(text: &'a [u8]) -> Result<Self, &'static str> {
-        if let Some(why) = Words::of(text).find_map(obstacle) {
+        if let Some(why) = Words::of(text).find_map(unsupported_reason) {
             return Err(why);
         }
-        let returns = Words::of(text).any(|word| word.is("RETURNING"));
+        let returning = Words::of(text).any(|word| word.is("RETURNING"));
         match Self::of_table(text) {
-            Ok(shape) if !returns || shape.returns.is_some() => Ok(shape),
-            Err(why) if !returns => Err(why),
+            Ok(dml) if !returning || dml.returning.is_some() => Ok(dml),
+            Err(why) if !returning => Err(why),
             _ => Err(RETURNING),
         }
     }
@@ -77,12 +77,12 @@ impl<'a> Shape<'a> {
             (Verb::Update, |word| word.is("SET"))
         } else if verb.is("DELETE") && skip(&mut words, &["FROM"]) {
             (Verb::Delete, |word| {
-                word.is("WHERE") || word.is("ORDER") || word.is("LIMIT") || word == Word::Sign(b';')
+                word.is("WHERE") || word.is("ORDER") || word.is("LIMIT") || word == Word::Symbol(b';')
             })
         } else if verb.is("LOAD") {
             return load(words);
         } else {
-            return Err(SEVERAL);
+            return Err(SEVERAL_TABLES);
         };
         let table = name(&mut words)?;
         let mut end = words.next();
@@ -95,40 +95,40 @@ impl<'a> Shape<'a> {
         match end {
             None if verb == Verb::Delete => {}
             Some(word) if ends(word) => {}
-            _ => return Err(SEVERAL),
+            _ => return Err(SEVERAL_TABLES),
         }
         Ok(Self {
             verb,
             table,
             rows: None,
             columns: None,
-            returns: None,
+            returning: None,
         })
     }
 }
 
 /// The name of the one table that a statement changes, without its schema.
 pub(crate) fn table_of(text: &[u8]) -> Option<&[u8]> {
-    Shape::of_table(text).ok().map(|shape| shape.table)
+    ParsedDml::of_table(text).ok().map(|dml| dml.table)
 }
 
 /// The only column that an insert returns, if it does.
 pub(crate) fn returned_column(text: &[u8]) -> Option<&[u8]> {
-    Shape::of(text).ok()?.returns
+    ParsedDml::of(text).ok()?.returning
 }
 
 /// Whether a statement may have run as several transactions. With an array of parameters, the server runs only an
-/// insert with a row list as one statement, and anything else row by row. `whole` is whether `text` is complete.
-pub(super) fn may_be_several(text: &[u8], whole: bool) -> bool {
-    let is_array = !whole || Words::of(text).any(|word| word == Word::Sign(b'?'));
-    is_array && Shape::of_table(text).map_or(true, |shape| shape.rows.is_none())
+/// insert with a row list as one statement, and anything else row by row. `is_complete` is whether `text` is complete.
+pub(super) fn may_span_transactions(text: &[u8], is_complete: bool) -> bool {
+    let is_array = !is_complete || Words::of(text).any(|word| word == Word::Symbol(b'?'));
+    is_array && ParsedDml::of_table(text).map_or(true, |dml| dml.rows.is_none())
 }
 
-fn obstacle(word: Word<'_>) -> Option<&'static str> {
+fn unsupported_reason(word: Word<'_>) -> Option<&'static str> {
     match word {
         Word::Unreadable => Some(UNCLEAR),
         // Other parameters are logged with their values.
-        Word::Sign(b'?') => Some(ARRAY),
+        Word::Symbol(b'?') => Some(PARAMETER_ARRAY),
         word if word.is("LAST_INSERT_ID") => Some(LAST_INSERT_ID),
         word if word.is("PARTITION") => Some(UNCLEAR),
         _ => None,
@@ -149,7 +149,7 @@ fn name<'a>(words: &mut Text<'a>) -> Result<&'a [u8], &'static str> {
         _ => Err(UNCLEAR),
     };
     let first = part()?;
-    if words.next_if_eq(&Word::Sign(b'.')).is_none() {
+    if words.next_if_eq(&Word::Symbol(b'.')).is_none() {
         return Ok(first);
     }
     match words.next() {
@@ -159,22 +159,22 @@ fn name<'a>(words: &mut Text<'a>) -> Result<&'a [u8], &'static str> {
     }
 }
 
-fn insert<'a>(verb: Verb, mut words: Text<'a>) -> Result<Shape<'a>, &'static str> {
+fn insert<'a>(verb: Verb, mut words: Text<'a>) -> Result<ParsedDml<'a>, &'static str> {
     let table = name(&mut words)?;
-    let columns = words.next_if_eq(&Word::Sign(b'(')).and_then(|_| columns(&mut words));
+    let columns = words.next_if_eq(&Word::Symbol(b'(')).and_then(|_| columns(&mut words));
     let rows = match words.next() {
-        Some(word) if word.is("VALUES") || word.is("VALUE") => Some(lists(&mut words)),
+        Some(word) if word.is("VALUES") || word.is("VALUE") => Some(count_row_lists(&mut words)),
         Some(word) if word.is("SET") => Some(1),
         _ => None,
     };
-    let returns = returned(words.clone()).filter(|_| verb == Verb::Insert && rows == Some(1));
+    let returning = returned(words.clone()).filter(|_| verb == Verb::Insert && rows == Some(1));
     let upserts = verb == Verb::Insert && words.any(|word| word.is("DUPLICATE"));
-    Ok(Shape {
+    Ok(ParsedDml {
         verb: if upserts { Verb::Upsert } else { verb },
         table,
         rows,
         columns,
-        returns: returns.filter(|_| !upserts),
+        returning: returning.filter(|_| !upserts),
     })
 }
 
@@ -182,7 +182,7 @@ fn insert<'a>(verb: Verb, mut words: Text<'a>) -> Result<Shape<'a>, &'static str
 fn returned<'a>(mut words: Text<'a>) -> Option<&'a [u8]> {
     words.find(|word| word.is("RETURNING"))?;
     let column = name(&mut words).ok()?;
-    matches!(words.next(), None | Some(Word::Sign(b';'))).then_some(column)
+    matches!(words.next(), None | Some(Word::Symbol(b';'))).then_some(column)
 }
 
 /// Parses the rest of a column list; `None` if the parentheses hold a query.
@@ -191,8 +191,8 @@ fn columns<'a>(words: &mut Text<'a>) -> Option<Vec<&'a [u8]>> {
     for word in words {
         match word {
             Word::Bare(name) | Word::Quoted(name) => columns.push(name),
-            Word::Sign(b',') => {}
-            Word::Sign(b')') => return Some(columns),
+            Word::Symbol(b',') => {}
+            Word::Symbol(b')') => return Some(columns),
             _ => return None,
         }
     }
@@ -200,22 +200,22 @@ fn columns<'a>(words: &mut Text<'a>) -> Option<Vec<&'a [u8]>> {
 }
 
 /// Counts the row lists after `VALUES`.
-fn lists(words: &mut Text<'_>) -> u64 {
-    let (mut lists, mut depth) = (0_u64, 0_u32);
-    while let Some(word) = words.next_if(|word| depth > 0 || matches!(word, Word::Sign(b'(' | b','))) {
+fn count_row_lists(words: &mut Text<'_>) -> u64 {
+    let (mut count_row_lists, mut depth) = (0_u64, 0_u32);
+    while let Some(word) = words.next_if(|word| depth > 0 || matches!(word, Word::Symbol(b'(' | b','))) {
         match word {
-            Word::Sign(b'(') => {
-                lists = lists.saturating_add(u64::from(depth == 0));
+            Word::Symbol(b'(') => {
+                count_row_lists = count_row_lists.saturating_add(u64::from(depth == 0));
                 depth = depth.saturating_add(1);
             }
-            Word::Sign(b')') => depth = depth.saturating_sub(1),
+            Word::Symbol(b')') => depth = depth.saturating_sub(1),
             _ => {}
         }
     }
-    lists
+    count_row_lists
 }
 
-fn load(mut words: Text<'_>) -> Result<Shape<'_>, &'static str> {
+fn load(mut words: Text<'_>) -> Result<ParsedDml<'_>, &'static str> {
     loop {
         let word = words.next().ok_or(UNCLEAR)?;
         if word.is("REPLACE") {
@@ -225,12 +225,12 @@ fn load(mut words: Text<'_>) -> Result<Shape<'_>, &'static str> {
             break;
         }
     }
-    Ok(Shape {
+    Ok(ParsedDml {
         verb: Verb::Insert,
         table: name(&mut words)?,
         rows: None,
         columns: None,
-        returns: None,
+        returning: None,
     })
 }
 
@@ -241,15 +241,10 @@ mod tests {
     /// With the number of columns.
     type Told<'a> = (Verb, &'a str, Option<u64>, Option<usize>);
 
-    fn shape(text: &str) -> Result<Told<'_>, &'static str> {
-        Shape::of(text.as_bytes()).map(|shape| {
-            let table = std::str::from_utf8(shape.table).unwrap();
-            (
-                shape.verb,
-                table,
-                shape.rows,
-                shape.columns.map(|columns| columns.len()),
-            )
+    fn dml(text: &str) -> Result<Told<'_>, &'static str> {
+        ParsedDml::of(text.as_bytes()).map(|dml| {
+            let table = std::str::from_utf8(dml.table).unwrap();
+            (dml.verb, table, dml.rows, dml.columns.map(|columns| columns.len()))
         })
     }
 
@@ -296,30 +291,30 @@ mod tests {
                 None,
             ),
         ] {
-            assert_eq!(shape(text), Ok((verb, "t", rows, columns)), "{text}");
+            assert_eq!(dml(text), Ok((verb, "t", rows, columns)), "{text}");
         }
     }
 
     #[test]
     fn what_is_not_understood_is_said_to_be_so() {
         for (text, why) in [
-            ("UPDATE t, u SET t.x = 1", SEVERAL),
-            ("UPDATE t JOIN u SET t.x = 1", SEVERAL),
-            ("UPDATE t b, u SET t.x = 1", SEVERAL),
-            ("DELETE t, u FROM t JOIN u", SEVERAL),
-            ("DELETE FROM t USING t JOIN u", SEVERAL),
+            ("UPDATE t, u SET t.x = 1", SEVERAL_TABLES),
+            ("UPDATE t JOIN u SET t.x = 1", SEVERAL_TABLES),
+            ("UPDATE t b, u SET t.x = 1", SEVERAL_TABLES),
+            ("DELETE t, u FROM t JOIN u", SEVERAL_TABLES),
+            ("DELETE FROM t USING t JOIN u", SEVERAL_TABLES),
             ("INSERT INTO t VALUES (1) RETURNING id, v", RETURNING),
             ("INSERT INTO t VALUES (1) RETURNING id AS i", RETURNING),
             ("INSERT INTO t VALUES (1), (2) RETURNING id", RETURNING),
             ("DELETE FROM t RETURNING id", RETURNING),
-            ("INSERT INTO t VALUES (?)", ARRAY),
+            ("INSERT INTO t VALUES (?)", PARAMETER_ARRAY),
             ("UPDATE t SET x = LAST_INSERT_ID(x + 1)", LAST_INSERT_ID),
             ("UPDATE t PARTITION (p) SET x = 1", UNCLEAR),
             ("INSERT INTO t VALUES (1) /*!99999 x */", UNCLEAR),
             ("LOAD DATA INFILE 'x' REPLACE INTO TABLE t", UNCLEAR),
             ("INSERT INTO `a``b` VALUES (1)", UNCLEAR),
         ] {
-            assert_eq!(shape(text), Err(why), "{text}");
+            assert_eq!(dml(text), Err(why), "{text}");
         }
     }
 
@@ -339,16 +334,16 @@ mod tests {
             "INSERT INTO t SELECT ?",
             "UPDATE t, u SET t.v = ?",
         ] {
-            assert!(may_be_several(text.as_bytes(), true), "{text}");
+            assert!(may_span_transactions(text.as_bytes(), true), "{text}");
         }
         for text in [
             "REPLACE INTO t VALUES (?)",
             "INSERT INTO t SET v = ?",
             "UPDATE t SET v = '?' /* ? */",
         ] {
-            assert!(!may_be_several(text.as_bytes(), true), "{text}");
+            assert!(!may_span_transactions(text.as_bytes(), true), "{text}");
         }
-        assert!(may_be_several(b"UPDATE t SET v = 'beginning of", false));
-        assert!(!may_be_several(b"INSERT INTO t VALUES (1), (2", false));
+        assert!(may_span_transactions(b"UPDATE t SET v = 'beginning of", false));
+        assert!(!may_span_transactions(b"INSERT INTO t VALUES (1), (2", false));
     }
 }

@@ -10,7 +10,7 @@ use std::fmt;
 use bytes::Bytes;
 
 use super::failure::Failure;
-use super::marker::Mark;
+use super::marker::BinlogForm;
 use super::words::Words;
 
 /// The default limit on one transaction's log, in bytes.
@@ -19,7 +19,7 @@ pub(crate) const TRANSACTION_BYTES: usize = 1024 * 1024;
 /// The bytes charged for a logged statement in addition to its text.
 const STATEMENT_OVERHEAD: usize = 64;
 
-/// The longest command that `mentions` searches. Longer ones are assumed to contain the id.
+/// The longest command that `may_contain_id` searches. Longer ones are assumed to contain the id.
 const SEARCHED_MAX: usize = 4096;
 
 /// One transaction's statements, in order. Also an empty one, while `autocommit` is off and nothing was sent yet.
@@ -27,8 +27,8 @@ const SEARCHED_MAX: usize = 4096;
 pub(crate) struct TransactionLog {
     bytes_max: usize,
     bytes: usize,
-    statements: Vec<Logged>,
-    obstacle: Option<ReplayBlocker>,
+    statements: Vec<LoggedCommand>,
+    blocker: Option<ReplayBlocker>,
     wrote_marked: bool,
     wrote_unmarked: bool,
     used_variables: bool,
@@ -37,7 +37,7 @@ pub(crate) struct TransactionLog {
 
 /// One statement with its complete reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Logged {
+pub(crate) struct LoggedCommand {
     /// The command's payload as the client sent it, with the router's own statement ids.
     pub(crate) command: Bytes,
     /// The checksum of its reply; `None` for commands without one, such as `COM_STMT_SEND_LONG_DATA`.
@@ -48,19 +48,19 @@ pub(crate) struct Logged {
 
 /// A command whose reply is complete.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Completed<'a> {
-    /// As in [`Logged::command`].
+pub(crate) struct CompletedCommand<'a> {
+    /// As in [`LoggedCommand::command`].
     pub(crate) command: &'a [u8],
-    /// As in [`Logged::reply`].
+    /// As in [`LoggedCommand::reply`].
     pub(crate) reply: Option<u128>,
-    /// As in [`Logged::last_insert_id`].
+    /// As in [`LoggedCommand::last_insert_id`].
     pub(crate) last_insert_id: u64,
     /// The value of `LAST_INSERT_ID()` before the command.
     pub(crate) previous_insert_id: u64,
     /// How it appears in the binlog, if it may write.
-    pub(crate) write: Option<Mark>,
+    pub(crate) write: Option<BinlogForm>,
     /// Whether its text may refer to user variables.
-    pub(crate) variables: bool,
+    pub(crate) uses_variables: bool,
     /// Whether it begins a transaction, and ends one that was open.
     pub(crate) begins: bool,
     /// Whether its reply carried a GTID, which means that something was committed.
@@ -90,7 +90,7 @@ impl TransactionLog {
             bytes_max,
             bytes: 0,
             statements: Vec::new(),
-            obstacle: None,
+            blocker: None,
             wrote_marked: false,
             wrote_unmarked: false,
             used_variables: false,
@@ -99,7 +99,7 @@ impl TransactionLog {
     }
 
     /// Records a completed command. Commands outside a transaction leave the log empty.
-    pub(crate) fn completed(&mut self, done: Completed<'_>) {
+    pub(crate) fn completed(&mut self, done: CompletedCommand<'_>) {
         if done.begins || !done.open {
             self.reset();
         } else if done.committed {
@@ -112,11 +112,11 @@ impl TransactionLog {
             self.last_insert_id = done.previous_insert_id;
         }
         match done.write {
-            Some(Mark::Rows) => self.wrote_marked = true,
-            Some(Mark::Text | Mark::None) => self.wrote_unmarked = true,
+            Some(BinlogForm::Rows) => self.wrote_marked = true,
+            Some(BinlogForm::Text | BinlogForm::None) => self.wrote_unmarked = true,
             None => {}
         }
-        self.used_variables |= done.variables && done.write.is_some();
+        self.used_variables |= done.uses_variables && done.write.is_some();
         self.keep(done);
     }
 
@@ -128,8 +128,8 @@ impl TransactionLog {
     }
 
     /// Marks the transaction as not replayable and frees its statements. The first reason is kept.
-    pub(crate) fn mark_unreplayable(&mut self, obstacle: ReplayBlocker) {
-        self.obstacle.get_or_insert(obstacle);
+    pub(crate) fn mark_unreplayable(&mut self, blocker: ReplayBlocker) {
+        self.blocker.get_or_insert(blocker);
         self.statements = Vec::new();
         self.bytes = 0;
     }
@@ -151,8 +151,8 @@ impl TransactionLog {
     ///
     /// # Errors
     /// The reason why the transaction cannot be replayed.
-    pub(crate) fn replay(&self) -> Result<&[Logged], ReplayBlocker> {
-        self.obstacle.map_or(Ok(&self.statements), Err)
+    pub(crate) fn replay(&self) -> Result<&[LoggedCommand], ReplayBlocker> {
+        self.blocker.map_or(Ok(&self.statements), Err)
     }
 
     /// The value of `LAST_INSERT_ID()` before the first statement.
@@ -199,11 +199,11 @@ impl TransactionLog {
 
     /// Whether nothing was sent in it yet.
     pub(crate) const fn is_empty(&self) -> bool {
-        self.statements.is_empty() && self.obstacle.is_none()
+        self.statements.is_empty() && self.blocker.is_none()
     }
 
-    fn keep(&mut self, done: Completed<'_>) {
-        if self.obstacle.is_some() {
+    fn keep(&mut self, done: CompletedCommand<'_>) {
+        if self.blocker.is_some() {
             return;
         }
         let cost = done.command.len().saturating_add(STATEMENT_OVERHEAD);
@@ -212,7 +212,7 @@ impl TransactionLog {
             let bytes_max = self.bytes_max;
             return self.mark_unreplayable(ReplayBlocker::TooLong { bytes_max });
         }
-        self.statements.push(Logged {
+        self.statements.push(LoggedCommand {
             command: Bytes::copy_from_slice(done.command),
             reply: done.reply,
             last_insert_id: done.last_insert_id,
@@ -221,13 +221,13 @@ impl TransactionLog {
 }
 
 /// Whether a statement is an INSERT or REPLACE, which may generate ids.
-pub(crate) fn inserts(sql: &[u8]) -> bool {
+pub(crate) fn is_insert(sql: &[u8]) -> bool {
     let verb = Words::of(sql).next();
     verb.is_some_and(|verb| verb.is("INSERT") || verb.is("REPLACE"))
 }
 
 /// Whether a command may contain `id`, as text or as a parameter. If so, the client may have supplied that id itself.
-pub(crate) fn mentions(command: &[u8], id: u64) -> bool {
+pub(crate) fn may_contain_id(command: &[u8], id: u64) -> bool {
     let digits = id.to_string();
     let bytes = id.to_le_bytes();
     // Clients send integers in four bytes or in eight.
@@ -254,29 +254,29 @@ impl fmt::Display for ReplayBlocker {
 mod tests {
     use super::*;
 
-    const READ: Completed<'static> = Completed {
+    const READ: CompletedCommand<'static> = CompletedCommand {
         command: b"\x03SELECT NOW()",
         reply: Some(7),
         last_insert_id: 0,
         previous_insert_id: 0,
         write: None,
-        variables: false,
+        uses_variables: false,
         begins: false,
         committed: false,
         open: true,
     };
-    const BEGIN: Completed<'static> = Completed {
+    const BEGIN: CompletedCommand<'static> = CompletedCommand {
         command: b"\x03BEGIN",
         begins: true,
         ..READ
     };
-    const WRITE: Completed<'static> = Completed {
+    const WRITE: CompletedCommand<'static> = CompletedCommand {
         command: b"\x03UPDATE t SET v = 1",
-        write: Some(Mark::Rows),
+        write: Some(BinlogForm::Rows),
         ..READ
     };
 
-    fn log(completed: &[Completed<'_>]) -> TransactionLog {
+    fn log(completed: &[CompletedCommand<'_>]) -> TransactionLog {
         let mut log = TransactionLog::new(TRANSACTION_BYTES);
         completed.iter().for_each(|done| log.completed(*done));
         log
@@ -300,7 +300,7 @@ mod tests {
 
     #[test]
     fn the_last_id_before_a_transaction_is_kept() {
-        let at = |previous_insert_id, done| Completed {
+        let at = |previous_insert_id, done| CompletedCommand {
             previous_insert_id,
             ..done
         };
@@ -310,7 +310,7 @@ mod tests {
 
     #[test]
     fn commands_without_a_reply_are_kept_and_not_compared() {
-        let piece = Completed { reply: None, ..READ };
+        let piece = CompletedCommand { reply: None, ..READ };
         let log = log(&[BEGIN, piece]);
         assert_eq!(log.verify(1, 0), Ok(()));
     }
@@ -318,7 +318,7 @@ mod tests {
     /// COMMIT, ROLLBACK and implicit commits clear the log.
     #[test]
     fn the_end_of_a_transaction_empties_the_log() {
-        let end = Completed {
+        let end = CompletedCommand {
             committed: true,
             open: false,
             ..READ
@@ -326,7 +326,7 @@ mod tests {
         let ended = log(&[BEGIN, WRITE, end]);
         assert!(ended.is_empty() && !ended.wrote());
         // BEGIN within a transaction commits it and begins another.
-        let again = Completed {
+        let again = CompletedCommand {
             committed: true,
             ..BEGIN
         };
@@ -339,7 +339,7 @@ mod tests {
 
     #[test]
     fn a_part_that_is_committed_by_itself_forbids_a_replay() {
-        let apart = Completed {
+        let apart = CompletedCommand {
             committed: true,
             ..WRITE
         };
@@ -352,24 +352,24 @@ mod tests {
 
     #[test]
     fn an_id_is_found_in_a_command() {
-        assert!(mentions(b"\x03INSERT INTO t VALUES (500, 'x')", 500));
-        assert!(!mentions(b"\x03INSERT INTO t VALUES (NULL, 'x')", 500));
+        assert!(may_contain_id(b"\x03INSERT INTO t VALUES (500, 'x')", 500));
+        assert!(!may_contain_id(b"\x03INSERT INTO t VALUES (NULL, 'x')", 500));
         let execute = |value: &[u8]| [b"\x17\x01\0\0\0\0\x01\0\0\0\0\x01\x08\0", value].concat();
-        assert!(mentions(&execute(&500_u32.to_le_bytes()), 500));
-        assert!(mentions(&execute(&(1_u64 << 40).to_le_bytes()), 1 << 40));
-        assert!(!mentions(&execute(&501_u64.to_le_bytes()), 500));
+        assert!(may_contain_id(&execute(&500_u32.to_le_bytes()), 500));
+        assert!(may_contain_id(&execute(&(1_u64 << 40).to_le_bytes()), 1 << 40));
+        assert!(!may_contain_id(&execute(&501_u64.to_le_bytes()), 500));
     }
 
     /// `SET time_zone` after an insert of a TIMESTAMP, `USE` after one without a schema.
     #[test]
     fn a_write_under_other_settings_forbids_a_replay() {
-        let changed = |completed: &[Completed<'_>], variable| {
+        let changed = |completed: &[CompletedCommand<'_>], variable| {
             let mut log = log(completed);
             log.settings_changed(variable);
             log.replay().is_err()
         };
-        let with_variables = Completed {
-            variables: true,
+        let with_variables = CompletedCommand {
+            uses_variables: true,
             ..WRITE
         };
         assert!(!changed(&[BEGIN, READ], false), "a read is told by its result");

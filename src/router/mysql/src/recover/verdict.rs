@@ -3,11 +3,11 @@
 use quorate_api::binlog::Key;
 use quorate_model::Epoch;
 
-use super::marker::{Marker, Target};
+use super::marker::{Marker, TargetTable};
 
 /// The kind of write to look up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Subject {
+pub(crate) enum LookupKind {
     /// A statement whose result is also needed, as in autocommit mode.
     Statement {
         /// Whether the session has `CLIENT_FOUND_ROWS`. It then counts matched rows, which the binlog does not record.
@@ -27,10 +27,10 @@ pub(crate) struct OutcomeQuery {
     /// The highest sequence number that the router had seen, from any session, when it sent the statement.
     pub(crate) after: u64,
     /// The kind of write.
-    pub(crate) subject: Subject,
-    /// The statement's table, from [`Target::of`]. For a transaction or an unavailable text it is [`Target::ANY`], and
+    pub(crate) kind: LookupKind,
+    /// The statement's table, from [`TargetTable::of`]. For a transaction or an unavailable text it is [`TargetTable::ANY`], and
     /// a trigger on any table may then make the outcome unprovable.
-    pub(crate) target: Target,
+    pub(crate) target: TargetTable,
     /// The epoch in which it was sent.
     pub(crate) epoch: Epoch,
     /// The server thread id of its connection. Within the same epoch, no verdict is final until that thread is gone.
@@ -39,8 +39,8 @@ pub(crate) struct OutcomeQuery {
 
 impl OutcomeQuery {
     /// Whether the client counts matched rows instead of changed rows.
-    pub(crate) const fn counts_matches(&self) -> bool {
-        matches!(self.subject, Subject::Statement { found_rows: true })
+    pub(crate) const fn counts_matched_rows(&self) -> bool {
+        matches!(self.kind, LookupKind::Statement { found_rows: true })
     }
 
     /// The marker that the statement starts with.

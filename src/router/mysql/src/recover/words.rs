@@ -12,7 +12,7 @@ pub(super) enum Word<'a> {
     /// A string in single or double quotes; its contents are not needed.
     Text,
     /// Any other byte.
-    Sign(u8),
+    Symbol(u8),
     /// An executable comment or an unterminated string, after which parsing is unreliable.
     Unreadable,
 }
@@ -37,12 +37,12 @@ impl<'a> Words<'a> {
         let words = Self {
             lexer: Some(Lexer::new(text, Dialect::default())),
         };
-        let mut behind = words.clone();
-        let sets = ["SET", "STATEMENT"]
+        let mut after_prefix = words.clone();
+        let is_set_statement = ["SET", "STATEMENT"]
             .iter()
-            .all(|keyword| behind.next().is_some_and(|word| word.is(keyword)));
-        if sets && behind.any(|word| word.is("FOR")) {
-            behind
+            .all(|keyword| after_prefix.next().is_some_and(|word| word.is(keyword)));
+        if is_set_statement && after_prefix.any(|word| word.is("FOR")) {
+            after_prefix
         } else {
             words
         }
@@ -65,7 +65,7 @@ impl<'a> Iterator for Words<'a> {
             // A literal with a prefix, such as `X'31'`, may be a number.
             (Kind::Word | Kind::Number | Kind::Text, _) => Word::Bare(token.text),
             (Kind::Quoted, _) => Word::Quoted(token.name()?),
-            (_, first) => Word::Sign(first),
+            (_, first) => Word::Symbol(first),
         })
     }
 }
@@ -85,19 +85,24 @@ mod tests {
             Word::Bare(b"INSERT"),
             Word::Bare(b"INTO"),
             Word::Quoted(b"a``b"),
-            Word::Sign(b'.'),
+            Word::Symbol(b'.'),
             Word::Bare(b"t"),
             Word::Bare(b"VALUES"),
-            Word::Sign(b'('),
+            Word::Symbol(b'('),
             Word::Text,
-            Word::Sign(b','),
+            Word::Symbol(b','),
             Word::Text,
-            Word::Sign(b')'),
+            Word::Symbol(b')'),
         ];
         assert_eq!(words(text), expected);
         assert_eq!(
             words("1--1"),
-            [Word::Bare(b"1"), Word::Sign(b'-'), Word::Sign(b'-'), Word::Bare(b"1")]
+            [
+                Word::Bare(b"1"),
+                Word::Symbol(b'-'),
+                Word::Symbol(b'-'),
+                Word::Bare(b"1")
+            ]
         );
     }
 

@@ -10,7 +10,7 @@ use super::defaults::Defaults;
 use super::journal::Entry;
 use super::route::Side;
 use super::state::SessionState;
-use super::statements::{Context, OnServer};
+use super::statements::{ParseContext, ServerStatement};
 use crate::wire::command::Command;
 use crate::wire::ok::Status;
 use crate::wire::reply::Outcome;
@@ -42,13 +42,13 @@ pub(crate) struct BackendState {
     pub(crate) journal_version: u64,
     pub(crate) database: Option<Box<str>>,
     /// The session's prepared statements, by the router's id.
-    pub(crate) statements: BTreeMap<u32, OnServer>,
+    pub(crate) statements: BTreeMap<u32, ServerStatement>,
     pub(crate) role: Role,
     setup: Setup,
     /// Commands that have not been sent.
     pub(crate) outbound: BytesMut,
     /// Replies that precede the one to the client's command.
-    pub(crate) internal: VecDeque<InternalReply>,
+    pub(crate) internal_replies: VecDeque<InternalReply>,
 }
 
 /// The setup that a connection needs before its next command.
@@ -93,7 +93,7 @@ impl BackendState {
             role: Role::No,
             setup: Setup::New,
             outbound: BytesMut::new(),
-            internal: VecDeque::new(),
+            internal_replies: VecDeque::new(),
         }
     }
 
@@ -107,7 +107,7 @@ impl BackendState {
         self.journal_version = 0;
         self.statements.clear();
         self.outbound.clear();
-        self.internal.clear();
+        self.internal_replies.clear();
     }
 
     /// The server has been reset.
@@ -118,11 +118,11 @@ impl BackendState {
 
     /// Whether the previous session may have left a role enabled; true only once.
     pub(crate) fn take_possible_role(&mut self) -> bool {
-        let perhaps = self.role == Role::Maybe;
-        if perhaps {
+        let maybe_enabled = self.role == Role::Maybe;
+        if maybe_enabled {
             self.role = Role::No;
         }
-        perhaps
+        maybe_enabled
     }
 
     /// Queues the session state that the connection lacks. Returns false if the server may refuse some of it.
@@ -148,10 +148,10 @@ impl BackendState {
             }
         }
         self.journal_version = session.journal.version();
-        let announced = session.journal.transaction_characteristics();
-        if setup != Setup::Done && is_primary && !announced.is_empty() {
+        let characteristics = session.journal.transaction_characteristics();
+        if setup != Setup::Done && is_primary && !characteristics.is_empty() {
             self.queue(TRACK_TRANSACTIONS);
-            announced.iter().for_each(|sql| self.queue(sql));
+            characteristics.iter().for_each(|sql| self.queue(sql));
         }
         cannot_fail
     }
@@ -179,7 +179,7 @@ impl BackendState {
     }
 
     /// Queues a switch of the settings under which a text is parsed.
-    pub(crate) fn change_context(&mut self, from: &Context, to: &Context) {
+    pub(crate) fn change_context(&mut self, from: &ParseContext, to: &ParseContext) {
         if let Some(database) = to.database.as_ref().filter(|_| from.database != to.database) {
             self.select_database(database);
         }
@@ -200,7 +200,7 @@ impl BackendState {
     /// Queues an internal statement that must succeed.
     pub(crate) fn queue(&mut self, sql: &str) {
         put_query(&mut self.outbound, sql);
-        self.internal.push_back(InternalReply::Setup);
+        self.internal_replies.push_back(InternalReply::Setup);
     }
 
     /// Queues a wait for a position, with a server-side timeout.
@@ -217,21 +217,21 @@ impl BackendState {
 
     fn queue_command(&mut self, parts: &[&[u8]], reply: InternalReply) {
         put_command(&mut self.outbound, 0, parts);
-        self.internal.push_back(reply);
+        self.internal_replies.push_back(reply);
     }
 
     /// Queues COM_STMT_CLOSE, which has no reply.
     pub(crate) fn close_statement(&mut self, id: u32) {
-        if let Some(known) = self.statements.remove(&id) {
-            let id = known.id.to_le_bytes();
+        if let Some(server_statement) = self.statements.remove(&id) {
+            let id = server_statement.id.to_le_bytes();
             put_command(&mut self.outbound, 0, &[&[Command::StmtClose.byte()], &id]);
         }
     }
 
     /// The reply to an execution did not reach the client, so neither did its column definitions.
     pub(crate) fn reply_withheld(&mut self, id: u32, outcome: &Outcome) {
-        if let Some(known) = self.statements.get_mut(&id).filter(|_| !outcome.definitions.is_empty()) {
-            known.columns = None;
+        if let Some(server_statement) = self.statements.get_mut(&id).filter(|_| !outcome.definitions.is_empty()) {
+            server_statement.columns = None;
         }
     }
 }

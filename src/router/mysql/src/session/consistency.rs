@@ -27,7 +27,7 @@ pub(crate) struct ReplicaRead {
 
 /// The next step of such a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum ReadStep {
     /// Run it once the replica has applied this sequence number.
     Read(u64),
     /// There is no read index yet.
@@ -49,22 +49,22 @@ impl ReplicaRead {
         }
     }
 
-    pub(crate) fn next(&self, index: &IndexState, now: Moment) -> Step {
+    pub(crate) fn next(&self, index: &IndexState, now: Moment) -> ReadStep {
         // A lost primary's last position may include transactions that no replica will ever get.
         let covers = |moment| index.sent > moment && (index.outage.is_none() || self.applied >= index.sequence);
         match self.as_of() {
-            None => return Step::Read(0),
-            Some(moment) if covers(moment) => return Step::Read(index.sequence),
+            None => return ReadStep::Read(0),
+            Some(moment) if covers(moment) => return ReadStep::Read(index.sequence),
             Some(_) => {}
         }
         let overdue = index
             .outage
             .is_some_and(|outage| now.since(outage.since.min(self.began)) >= self.grace);
         if !overdue || self.level == Causal::Strict {
-            return Step::Wait;
+            return ReadStep::Wait;
         }
         let unproven = self.observed_elsewhere.filter(|moment| !covers(*moment));
-        unproven.map_or(Step::Fallback, Step::FallbackToNewest)
+        unproven.map_or(ReadStep::Fallback, ReadStep::FallbackToNewest)
     }
 }
 
@@ -83,7 +83,7 @@ mod tests {
     const AT: fn(u64) -> Moment = Moment::from_micros;
 
     /// A read that began at 100, with a grace period of 50, on a replica at position 5.
-    fn step(level: Causal, observed: Option<u64>, index: &IndexState, now: u64) -> Step {
+    fn step(level: Causal, observed: Option<u64>, index: &IndexState, now: u64) -> ReadStep {
         let read = ReplicaRead {
             level,
             began: AT(100),
@@ -107,36 +107,36 @@ mod tests {
     #[test]
     fn with_a_primary_only_an_index_requested_after_the_read_began_counts() {
         for level in [Causal::Cluster, Causal::Strict] {
-            assert_eq!(step(level, None, &index(100, 9, None), 9999), Step::Wait);
-            assert_eq!(step(level, None, &index(101, 9, None), 102), Step::Read(9));
+            assert_eq!(step(level, None, &index(100, 9, None), 9999), ReadStep::Wait);
+            assert_eq!(step(level, None, &index(101, 9, None), 102), ReadStep::Read(9));
         }
     }
 
     #[test]
     fn weaker_levels_need_an_index_only_after_reading_elsewhere() {
         let index = index(80, 9, None);
-        assert_eq!(step(Causal::None, Some(90), &index, 101), Step::Read(0));
+        assert_eq!(step(Causal::None, Some(90), &index, 101), ReadStep::Read(0));
         for level in [Causal::Session, Causal::Global] {
-            assert_eq!(step(level, None, &index, 101), Step::Read(0));
-            assert_eq!(step(level, Some(70), &index, 101), Step::Read(9));
-            assert_eq!(step(level, Some(90), &index, 101), Step::Wait);
+            assert_eq!(step(level, None, &index, 101), ReadStep::Read(0));
+            assert_eq!(step(level, Some(70), &index, 101), ReadStep::Read(9));
+            assert_eq!(step(level, Some(90), &index, 101), ReadStep::Wait);
         }
     }
 
     #[test]
     fn without_a_primary_the_default_falls_back_after_the_grace_period_and_strict_never() {
         let index = index(80, 5, Some(90));
-        assert_eq!(step(Causal::Cluster, None, &index, 139), Step::Wait);
-        assert_eq!(step(Causal::Cluster, None, &index, 140), Step::Fallback);
-        assert_eq!(step(Causal::Strict, None, &index, 9999), Step::Wait);
+        assert_eq!(step(Causal::Cluster, None, &index, 139), ReadStep::Wait);
+        assert_eq!(step(Causal::Cluster, None, &index, 140), ReadStep::Fallback);
+        assert_eq!(step(Causal::Strict, None, &index, 9999), ReadStep::Wait);
     }
 
     #[test]
     fn a_fallback_never_loses_what_the_session_observed() {
         let fall_back = |observed, sequence| step(Causal::Cluster, Some(observed), &index(80, sequence, Some(90)), 200);
-        assert_eq!(fall_back(70, 5), Step::Fallback);
-        assert_eq!(fall_back(85, 5), Step::FallbackToNewest(AT(85)));
-        assert_eq!(fall_back(70, 6), Step::FallbackToNewest(AT(70)));
+        assert_eq!(fall_back(70, 5), ReadStep::Fallback);
+        assert_eq!(fall_back(85, 5), ReadStep::FallbackToNewest(AT(85)));
+        assert_eq!(fall_back(70, 6), ReadStep::FallbackToNewest(AT(70)));
     }
 
     #[test]

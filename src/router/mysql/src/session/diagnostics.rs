@@ -35,7 +35,7 @@ impl SavedDiagnostics {
     }
 
     /// Records that the router returned a result set, which sets `ROW_COUNT()` to -1.
-    pub(crate) fn answered(&mut self) {
+    pub(crate) fn reset_row_count(&mut self) {
         if let Some(row_count) = self.counters.get_mut(Counter::RowCount as usize) {
             *row_count = Some(Bytes::from_static(b"-1"));
         }

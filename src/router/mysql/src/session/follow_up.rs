@@ -1,10 +1,10 @@
 //! Decides which internal query must follow a reply that left part of the session's state unreported.
 
-use super::needs::{Effect, Place};
+use super::needs::{Effect, Placement};
 use super::request::{ClientCommand, find};
 use super::route::Side;
 use super::state::SessionState;
-use crate::sql::set::values::unscoped;
+use crate::sql::set::values::unscoped_assignments;
 use crate::sql::verdict::Facts;
 use crate::wire::command::Command;
 use crate::wire::ok::Status;
@@ -27,28 +27,28 @@ pub(crate) enum FollowUp {
     Diagnostics,
 }
 
-pub(crate) fn required(
+pub(crate) fn required_follow_up(
     state: &SessionState,
     command: &ClientCommand<'_>,
     side: Side,
     outcome: &Outcome,
 ) -> Option<FollowUp> {
     let request = command.request;
-    let (needs, failed) = (&request.needs, outcome.end != End::Ok);
-    let may_set_variables = match needs.effect {
+    let (profile, failed) = (&request.profile, outcome.end != End::Ok);
+    let may_set_variables = match profile.effect {
         Effect::Session => true,
         Effect::Unknown => outcome.state_changed || !outcome.changes.is_empty() || failed,
         _ => false,
     };
-    if may_set_variables && names_tracking(command.text()) {
+    if may_set_variables && mentions_tracking(command.text()) {
         return Some(FollowUp::Tracking);
     }
     if side == Side::Primary && failed && request.executes() {
         let autocommits = state.transaction.is_none();
-        let may_have_effects = match needs.effect {
+        let may_have_effects = match profile.effect {
             Effect::Unknown | Effect::Ddl | Effect::Session => true,
             Effect::Dml | Effect::DmlReturning | Effect::Load(_) => autocommits,
-            Effect::Read => needs.facts.has(Facts::MAY_WRITE) && autocommits,
+            Effect::Read => profile.facts.has(Facts::MAY_WRITE) && autocommits,
             _ => false,
         };
         return may_have_effects.then_some(FollowUp::Failure);
@@ -57,15 +57,17 @@ pub(crate) fn required(
         // In a transaction, the COMMIT reports it.
         return (!state.status.any(Status::IN_TRANS)).then_some(FollowUp::Position);
     }
-    match needs.effect {
-        Effect::Session | Effect::Unknown if request.executes() => unscoped(command.text(), state.dialect)
+    match profile.effect {
+        Effect::Session | Effect::Unknown if request.executes() => unscoped_assignments(command.text(), state.dialect)
             .next()
             .map(|_| FollowUp::Unscoped),
         // Such statements are rare. After others, the id is read when the session leaves its connection.
         Effect::DmlReturning | Effect::Read if side == Side::Primary && state.last_insert_id.was_set_by(command) => {
             Some(FollowUp::LastInsertId)
         }
-        Effect::Read if needs.place == Place::WhereLast && needs.facts.has(Facts::SETS_USER_VARIABLES) => {
+        Effect::Read
+            if profile.placement == Placement::SameAsPrevious && profile.facts.has(Facts::SETS_USER_VARIABLES) =>
+        {
             Some(FollowUp::Diagnostics)
         }
         _ => None,
@@ -73,6 +75,6 @@ pub(crate) fn required(
 }
 
 /// Whether a statement may change session tracking.
-pub(crate) fn names_tracking(text: &[u8]) -> bool {
+pub(crate) fn mentions_tracking(text: &[u8]) -> bool {
     find(text, b"session_track_").is_some()
 }

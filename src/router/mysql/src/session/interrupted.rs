@@ -6,10 +6,10 @@
 use super::needs::Effect;
 use super::request::{ClientCommand, Request};
 use super::state::{DeferredError, SessionState};
-use super::transaction_log::binlog_mark;
+use super::transaction_log::binlog_form;
 use crate::recover::failure::Failure;
-use crate::recover::marker::Target;
-use crate::recover::plan::{Action, InFlight, LossContext, ReplyProgress, at_loss};
+use crate::recover::marker::TargetTable;
+use crate::recover::plan::{Action, InFlight, LossContext, ReplyProgress, action_on_loss};
 use crate::wire::command::Command;
 
 /// The error for a fetch, outside a transaction, from a replica that was lost.
@@ -21,12 +21,12 @@ pub(crate) const CURSOR_LOST: Failure = Failure::Interrupted {
 pub(crate) fn on_primary(
     state: &SessionState,
     command: &ClientCommand<'_>,
-    answered: ReplyProgress,
+    progress: ReplyProgress,
     found_rows: bool,
 ) -> Action {
-    at_loss(LossContext {
+    action_on_loss(LossContext {
         in_flight: in_flight(command),
-        answered,
+        progress,
         transaction: state.transaction.as_ref(),
         pinned: state.pins.first_essential().map(|pin| pin.name()),
         found_rows,
@@ -35,9 +35,9 @@ pub(crate) fn on_primary(
 
 /// The primary was lost between two commands.
 pub(crate) fn while_idle(state: &mut SessionState) {
-    let action = at_loss(LossContext {
+    let action = action_on_loss(LossContext {
         in_flight: InFlight::Idle,
-        answered: ReplyProgress::Nothing,
+        progress: ReplyProgress::Nothing,
         transaction: state.transaction.as_ref(),
         pinned: state.pins.first_essential().map(|pin| pin.name()),
         found_rows: false,
@@ -53,19 +53,19 @@ pub(crate) fn while_idle(state: &mut SessionState) {
         | Action::RepeatOutside { .. }
         | Action::Replay
         | Action::AnswerOk
-        | Action::Resolve(_) => return,
+        | Action::LookUpOutcome(_) => return,
     };
-    state.deferred = Some(DeferredError { failure, ends_session });
+    state.deferred_error = Some(DeferredError { failure, ends_session });
 }
 
 /// A replica was lost during a command.
-pub(crate) fn on_replica(request: &Request, answered: ReplyProgress, in_transaction: bool) -> Action {
+pub(crate) fn on_replica(request: &Request, progress: ReplyProgress, in_transaction: bool) -> Action {
     let why = "the replica was lost while it answered";
-    match answered {
+    match progress {
         ReplyProgress::PartialPacket => Action::Close(Failure::Interrupted { why }),
         _ if in_transaction => Action::Fail(read_only_transaction_lost()),
         ReplyProgress::Nothing if request.command == Command::StmtFetch => Action::Fail(CURSOR_LOST),
-        ReplyProgress::Nothing if request.whole => Action::Repeat,
+        ReplyProgress::Nothing if request.fully_buffered => Action::Repeat,
         ReplyProgress::Nothing | ReplyProgress::Packets => Action::Fail(Failure::Interrupted { why }),
     }
 }
@@ -77,37 +77,39 @@ pub(crate) fn read_only_transaction_lost() -> Failure {
 }
 
 /// The table to look for in the binlog; any, for the end of a transaction.
-pub(crate) fn target(state: &SessionState, command: &ClientCommand<'_>) -> Target {
-    if command.request.needs.effect == Effect::Commit || state.transaction.is_some() || command.text().is_empty() {
-        return Target::ANY;
+pub(crate) fn target(state: &SessionState, command: &ClientCommand<'_>) -> TargetTable {
+    if command.request.profile.effect == Effect::Commit || state.transaction.is_some() || command.text().is_empty() {
+        return TargetTable::ANY;
     }
-    Target::of(command.text())
+    TargetTable::of(command.text())
 }
 
 /// Whether the command commits an open transaction, explicitly or implicitly.
 pub(crate) fn commits(command: &ClientCommand<'_>) -> bool {
-    command.request.needs.effect == Effect::Ddl
+    command.request.profile.effect == Effect::Ddl
         || matches!(in_flight(command), InFlight::Commit | InFlight::ImplicitCommit)
 }
 
 fn in_flight(command: &ClientCommand<'_>) -> InFlight {
     let request = command.request;
-    let (needs, whole) = (&request.needs, request.whole);
-    match (request.command, needs.effect) {
+    let (profile, fully_buffered) = (&request.profile, request.fully_buffered);
+    match (request.command, profile.effect) {
         (Command::StmtFetch, _) => InFlight::Fetch,
-        _ if needs.may_hide_writes() => InFlight::Other,
+        _ if profile.may_hide_writes() => InFlight::Other,
         (_, Effect::Commit) => InFlight::Commit,
         (_, Effect::Rollback) => InFlight::Rollback,
-        (_, Effect::Read) if whole && (needs.is_repeatable() || needs.facts.only_takes_sequence_values()) => {
+        (_, Effect::Read)
+            if fully_buffered && (profile.is_repeatable() || profile.facts.only_takes_sequence_values()) =>
+        {
             InFlight::Repeatable
         }
-        (_, Effect::Begin) if whole => InFlight::ImplicitCommit,
-        (_, Effect::Session) if whole && command.mentions(b"autocommit") => InFlight::ImplicitCommit,
-        (_, Effect::Savepoint | Effect::Session) if whole => InFlight::Repeatable,
-        _ => match binlog_mark(request) {
-            Some(mark) if needs.is_marked() => InFlight::Write {
-                mark,
-                repeatable: whole && needs.effect != Effect::Load(true),
+        (_, Effect::Begin) if fully_buffered => InFlight::ImplicitCommit,
+        (_, Effect::Session) if fully_buffered && command.mentions(b"autocommit") => InFlight::ImplicitCommit,
+        (_, Effect::Savepoint | Effect::Session) if fully_buffered => InFlight::Repeatable,
+        _ => match binlog_form(request) {
+            Some(mark) if profile.is_marked() => InFlight::Write {
+                binlog_form: mark,
+                repeatable: fully_buffered && profile.effect != Effect::Load(true),
             },
             _ => InFlight::Other,
         },

@@ -4,7 +4,7 @@
 
 use super::needs::Effect;
 use super::request::{ClientCommand, find};
-use crate::recover::transaction::{inserts, mentions};
+use crate::recover::transaction::{is_insert, may_contain_id};
 
 const FUNCTION: &[u8] = b"LAST_INSERT_ID";
 
@@ -12,11 +12,11 @@ const FUNCTION: &[u8] = b"LAST_INSERT_ID";
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct LastInsertId {
     pub(crate) value: u64,
-    pub(crate) accuracy: Accuracy,
+    pub(crate) freshness: Freshness,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Accuracy {
+pub(crate) enum Freshness {
     #[default]
     Current,
     /// Only the server knows it, and is queried before the session leaves the connection.
@@ -29,17 +29,17 @@ impl LastInsertId {
     pub(crate) const fn current(value: u64) -> Self {
         Self {
             value,
-            accuracy: Accuracy::Current,
+            freshness: Freshness::Current,
         }
     }
 
     /// Updates the value after a statement on the primary whose reply has this id.
     pub(crate) fn replied(&mut self, command: &ClientCommand<'_>, id: u64) {
         let text = command.text();
-        let is_current = match command.request.needs.effect {
+        let is_current = match command.request.profile.effect {
             _ if !command.request.executes() => return,
             Effect::Dml if id == 0 => return,
-            Effect::Dml if inserts(text) => is_generated(command, id),
+            Effect::Dml if is_insert(text) => is_generated(command, id),
             // `UPDATE … SET id=LAST_INSERT_ID(id+1)`.
             Effect::Dml => true,
             Effect::DmlReturning | Effect::Load(_) | Effect::Unknown => false,
@@ -49,7 +49,7 @@ impl LastInsertId {
         if is_current {
             *self = Self::current(id);
         } else {
-            self.accuracy = Accuracy::OnServer;
+            self.freshness = Freshness::OnServer;
         }
     }
 
@@ -57,40 +57,40 @@ impl LastInsertId {
     /// whether the server generated it.
     pub(crate) fn recovered(&mut self, command: &ClientCommand<'_>, logged: Option<(u64, bool)>) {
         let text = command.text();
-        match (command.request.needs.effect, logged) {
+        match (command.request.profile.effect, logged) {
             _ if !command.request.executes() => {}
             (Effect::Dml, Some((0, _))) => {}
             (Effect::Dml, Some((id, true))) => *self = Self::current(id),
-            (Effect::Dml, _) if !inserts(text) && !sets_value(text) => {}
+            (Effect::Dml, _) if !is_insert(text) && !sets_value(text) => {}
             (Effect::Dml | Effect::DmlReturning | Effect::Load(_), Some((id, _))) if is_generated(command, id) => {
                 *self = Self::current(id);
             }
-            (Effect::Dml | Effect::DmlReturning | Effect::Load(_), _) => self.accuracy = Accuracy::Lost,
+            (Effect::Dml | Effect::DmlReturning | Effect::Load(_), _) => self.freshness = Freshness::Lost,
             _ => {}
         }
     }
 
     pub(crate) fn connection_lost(&mut self) {
-        if self.accuracy == Accuracy::OnServer {
-            self.accuracy = Accuracy::Lost;
+        if self.freshness == Freshness::OnServer {
+            self.freshness = Freshness::Lost;
         }
     }
 
     /// Whether this command has set a value that its reply does not contain.
     pub(crate) fn was_set_by(self, command: &ClientCommand<'_>) -> bool {
-        self.accuracy == Accuracy::OnServer
-            && (command.request.needs.effect == Effect::DmlReturning || sets_value(command.text()))
+        self.freshness == Freshness::OnServer
+            && (command.request.profile.effect == Effect::DmlReturning || sets_value(command.text()))
     }
 
     /// Whether a command reads a value that was lost with its server.
     pub(crate) fn is_missing_for(self, command: &ClientCommand<'_>) -> bool {
-        self.accuracy == Accuracy::Lost && command.request.executes() && reads_value(command.text())
+        self.freshness == Freshness::Lost && command.request.executes() && reads_value(command.text())
     }
 }
 
 /// False if the client may have supplied the id, or the row may have existed.
 fn is_generated(command: &ClientCommand<'_>, id: u64) -> bool {
-    !mentions(command.payload(), id) && !command.mentions(b"DUPLICATE")
+    !may_contain_id(command.payload(), id) && !command.mentions(b"DUPLICATE")
 }
 
 /// For each occurrence of the function, whether it has an argument, which sets the value instead of reading it.

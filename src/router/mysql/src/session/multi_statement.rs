@@ -1,6 +1,6 @@
 //! Classifies a multi-statement sent while a read-only transaction is open on a replica.
 
-use super::needs::{Effect, InReadOnlyTransaction, Needs};
+use super::needs::{Effect, InReadOnlyTransaction, StatementProfile};
 use crate::sql::classify::classify;
 use crate::sql::lex::{Dialect, Kind, Lexer};
 
@@ -18,26 +18,27 @@ pub(crate) enum MultiStatementKind {
 /// Classifies each statement. A compound statement (`BEGIN NOT ATOMIC … END`) is split into fragments, but is then
 /// never classified as `Read`. `chained` is whether each COMMIT begins another transaction.
 pub(crate) fn classify_multi_statement(text: &[u8], dialect: Dialect, chained: bool) -> MultiStatementKind {
-    let mut needs = pieces(text, dialect).map(|piece| Needs::of(piece, &classify(piece, dialect)));
-    let Some(first) = needs.next() else {
+    let mut profile =
+        split_statements(text, dialect).map(|piece| StatementProfile::of(piece, &classify(piece, dialect)));
+    let Some(first) = profile.next() else {
         return MultiStatementKind::Mixed;
     };
     let ends = matches!(first.effect, Effect::Commit | Effect::Rollback) && !chained;
-    if ends || first.within == InReadOnlyTransaction::End {
+    if ends || first.in_read_only_transaction == InReadOnlyTransaction::End {
         MultiStatementKind::EndFirst
-    } else if reads(&first) && needs.all(|next| reads(&next)) {
+    } else if is_plain_read(&first) && profile.all(|next| is_plain_read(&next)) {
         MultiStatementKind::Read
     } else {
         MultiStatementKind::Mixed
     }
 }
 
-fn reads(needs: &Needs) -> bool {
-    needs.effect == Effect::Read && needs.pin.is_none()
+fn is_plain_read(profile: &StatementProfile) -> bool {
+    profile.effect == Effect::Read && profile.pin.is_none()
 }
 
 /// The text between semicolons.
-fn pieces(text: &[u8], dialect: Dialect) -> impl Iterator<Item = &[u8]> {
+fn split_statements(text: &[u8], dialect: Dialect) -> impl Iterator<Item = &[u8]> {
     let mut lexer = Lexer::new(text, dialect);
     std::iter::from_fn(move || {
         let rest = lexer.rest();
@@ -67,7 +68,7 @@ mod tests {
     #[test]
     fn a_text_is_cut_at_its_semicolons() {
         let cut = |text: &'static str| -> Vec<&str> {
-            pieces(text.as_bytes(), Dialect::default())
+            split_statements(text.as_bytes(), Dialect::default())
                 .map(|piece| std::str::from_utf8(piece).unwrap())
                 .collect()
         };

@@ -5,19 +5,19 @@ use std::time::Duration;
 
 use quorate_router_core::config::CausalLevel;
 
-use crate::recover::marker::{Mark, mark_of};
+use crate::recover::marker::{BinlogForm, binlog_form_of};
 use crate::session::pins::Pin;
 use crate::session::resource_change::ResourceChange;
 use crate::sql::hint::{Causal, RouteTo};
-use crate::sql::verdict::{Class, Completion, Facts, Verdict, WriteKind, Xa};
+use crate::sql::verdict::{Class, Classification, Completion, Facts, WriteKind, Xa};
 
 /// Where a statement may run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Placement {
     /// On a replica, or the primary.
     Anywhere,
     /// On the server that ran the previous statement.
-    WhereLast,
+    SameAsPrevious,
     /// On the primary.
     Primary,
 }
@@ -53,7 +53,7 @@ pub(crate) enum Effect {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum InReadOnlyTransaction {
     /// It belongs to the transaction.
-    Part,
+    Inside,
     /// It ends the transaction implicitly and may then write, so the replica's transaction can be dropped.
     End,
     /// It runs on the primary, outside the transaction: global settings, accounts, server administration.
@@ -66,13 +66,13 @@ pub(crate) enum InReadOnlyTransaction {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct RoutingHints {
     /// The requested server.
-    pub(crate) place: Option<HintTarget>,
+    pub(crate) placement: Option<HintTarget>,
     /// The maximum replica lag.
     pub(crate) max_lag: Option<Duration>,
     /// The causal level.
     pub(crate) causal: Option<Causal>,
     /// A sequence number that the read must see.
-    pub(crate) token: Option<u64>,
+    pub(crate) causal_position: Option<u64>,
 }
 
 /// The server that a hint requests.
@@ -97,89 +97,89 @@ pub(crate) fn node_hash(name: &[u8]) -> u64 {
 
 /// A statement's routing requirements and effects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Needs {
-    pub(crate) place: Place,
+pub(crate) struct StatementProfile {
+    pub(crate) placement: Placement,
     pub(crate) effect: Effect,
     /// How it appears in the binlog when it has a marker.
-    pub(crate) mark: Mark,
+    pub(crate) binlog_form: BinlogForm,
     pub(crate) facts: Facts,
-    /// See [`Verdict::sees_data`].
-    pub(crate) sees_data: bool,
+    /// See [`Classification::reads_data`].
+    pub(crate) reads_data: bool,
     /// Sets characteristics of the next transaction.
-    pub(crate) next_transaction: bool,
+    pub(crate) sets_next_transaction: bool,
     /// Starts a read-only transaction.
     pub(crate) read_only: bool,
     /// Its handling inside a read-only transaction on a replica.
-    pub(crate) within: InReadOnlyTransaction,
+    pub(crate) in_read_only_transaction: InReadOnlyTransaction,
     /// `KILL` by the router's ids.
-    pub(crate) kills: bool,
+    pub(crate) is_kill: bool,
     /// The connection-scoped resource that it acquires or releases.
-    pub(crate) hold: ResourceChange,
+    pub(crate) resource_change: ResourceChange,
     /// The pin that it sets.
     pub(crate) pin: Option<Pin>,
-    /// The reason for `place`, for display.
+    /// The reason for `placement`, for display.
     pub(crate) why: &'static str,
     /// Hash of the statement's digest.
-    pub(crate) shape: u64,
+    pub(crate) digest_hash: u64,
     pub(crate) hints: RoutingHints,
 }
 
-impl Needs {
+impl StatementProfile {
     /// Whether it calls a routine, or could not be parsed.
     pub(crate) fn may_run_stored_code(&self) -> bool {
-        self.hold == ResourceChange::Opaque || self.facts.has(Facts::CALLS_ROUTINE)
+        self.resource_change == ResourceChange::Opaque || self.facts.has(Facts::CALLS_ROUTINE)
     }
 
     /// The profile of an unclassified statement.
     pub(crate) const UNKNOWN: Self = Self {
-        place: Place::Primary,
+        placement: Placement::Primary,
         effect: Effect::Unknown,
-        mark: Mark::None,
+        binlog_form: BinlogForm::None,
         facts: Facts::NONE,
-        sees_data: true,
-        next_transaction: false,
+        reads_data: true,
+        sets_next_transaction: false,
         read_only: false,
-        within: InReadOnlyTransaction::Part,
-        kills: false,
-        hold: ResourceChange::None,
+        in_read_only_transaction: InReadOnlyTransaction::Inside,
+        is_kill: false,
+        resource_change: ResourceChange::None,
         pin: None,
         why: "not understood",
-        shape: 0,
+        digest_hash: 0,
         hints: RoutingHints {
-            place: None,
+            placement: None,
             max_lag: None,
             causal: None,
-            token: None,
+            causal_position: None,
         },
     };
 
     /// The profile of a classified statement.
-    pub(crate) fn of(text: &[u8], verdict: &Verdict<'_>) -> Self {
-        let place = match verdict.class {
-            Class::Read => Place::Anywhere,
-            Class::ReadLast => Place::WhereLast,
-            _ => Place::Primary,
+    pub(crate) fn of(text: &[u8], verdict: &Classification<'_>) -> Self {
+        let placement = match verdict.class {
+            Class::Read => Placement::Anywhere,
+            Class::ReadOnPreviousServer => Placement::SameAsPrevious,
+            _ => Placement::Primary,
         };
         let read_only = matches!(verdict.class, Class::Begin(begin) if begin.read_only == Some(true));
         let effect = effect(&verdict.class);
-        let mark = match effect {
-            Effect::Dml | Effect::DmlReturning | Effect::Load(_) | Effect::Ddl => mark_of(text),
-            _ => Mark::None,
+        let binlog_form = match effect {
+            Effect::Dml | Effect::DmlReturning | Effect::Load(_) | Effect::Ddl => binlog_form_of(text),
+            _ => BinlogForm::None,
         };
         Self {
-            place,
+            placement,
             effect,
-            mark,
+            binlog_form,
             facts: verdict.facts,
-            sees_data: verdict.sees_data,
-            next_transaction: matches!(verdict.class, Class::SetNextTransaction),
+            reads_data: verdict.accesses_data,
+            sets_next_transaction: matches!(verdict.class, Class::SetNextTransaction),
             read_only,
-            within: within(verdict),
-            kills: matches!(verdict.class, Class::Kill(_)),
-            hold: hold(verdict),
+            in_read_only_transaction: in_read_only_transaction(verdict),
+            is_kill: matches!(verdict.class, Class::Kill(_)),
+            resource_change: resource_change(verdict),
             pin: pin(verdict),
             why: verdict.why,
-            shape: verdict.shape,
+            digest_hash: verdict.digest,
             hints: hints(verdict),
         }
     }
@@ -187,14 +187,14 @@ impl Needs {
     /// Drops the marker, for a session in which it would prove nothing.
     pub(crate) fn unmarked(self) -> Self {
         Self {
-            mark: Mark::None,
+            binlog_form: BinlogForm::None,
             ..self
         }
     }
 
     /// Whether a marker is put before its text.
     pub(crate) const fn is_marked(&self) -> bool {
-        !matches!(self.mark, Mark::None)
+        !matches!(self.binlog_form, BinlogForm::None)
     }
 
     /// Whether closing the connection undoes all its effects.
@@ -221,21 +221,21 @@ impl Needs {
 
 fn effect(class: &Class<'_>) -> Effect {
     match class {
-        Class::Read | Class::ReadPrimary | Class::ReadLast => Effect::Read,
+        Class::Read | Class::ReadPrimary | Class::ReadOnPreviousServer => Effect::Read,
         Class::Write(WriteKind::Dml(_)) => Effect::Dml,
         Class::Write(WriteKind::DmlReturning(_)) => Effect::DmlReturning,
         Class::Write(WriteKind::Load { local }) => Effect::Load(*local),
         Class::Write(WriteKind::Ddl) | Class::SetPassword => Effect::Ddl,
         Class::Begin(_) => Effect::Begin,
-        Class::Commit(then) if is_plain(then) => Effect::Commit,
-        Class::Rollback(then) if is_plain(then) => Effect::Rollback,
+        Class::Commit(completion) if is_plain(completion) => Effect::Commit,
+        Class::Rollback(completion) if is_plain(completion) => Effect::Rollback,
         Class::Savepoint(_) => Effect::Savepoint,
         Class::Session | Class::Use(_) | Class::SetNextTransaction => Effect::Session,
         _ => Effect::Unknown,
     }
 }
 
-fn within(verdict: &Verdict<'_>) -> InReadOnlyTransaction {
+fn in_read_only_transaction(verdict: &Classification<'_>) -> InReadOnlyTransaction {
     // DDL on temporary tables does not commit implicitly.
     let temporary = [Facts::CREATES_TEMPORARY, Facts::DROPS_TEMPORARY];
     match verdict.class {
@@ -245,7 +245,7 @@ fn within(verdict: &Verdict<'_>) -> InReadOnlyTransaction {
         }
         Class::SetGlobal | Class::SetPassword | Class::Write(WriteKind::Other) => InReadOnlyTransaction::Outside,
         Class::Multi => InReadOnlyTransaction::MultiStatement,
-        _ => InReadOnlyTransaction::Part,
+        _ => InReadOnlyTransaction::Inside,
     }
 }
 
@@ -254,7 +254,7 @@ fn is_plain(completion: &Completion) -> bool {
     completion.chain != Some(true) && completion.release != Some(true)
 }
 
-fn pin(verdict: &Verdict<'_>) -> Option<Pin> {
+fn pin(verdict: &Classification<'_>) -> Option<Pin> {
     let facts = verdict.facts;
     match verdict.class {
         Class::TextPrepare { .. } => Some(Pin::PreparedText),
@@ -263,16 +263,16 @@ fn pin(verdict: &Verdict<'_>) -> Option<Pin> {
         _ if facts.has(Facts::CREATES_TEMPORARY) => Some(Pin::TemporaryTable),
         _ if facts.has(Facts::TAKES_USER_LOCK) => Some(Pin::UserLock),
         _ if facts.has(Facts::OPENS_HANDLER) => Some(Pin::Handler),
-        _ if facts.has(Facts::FLUSHES_STATUS) => Some(Pin::Measurements),
+        _ if facts.has(Facts::FLUSHES_STATUS) => Some(Pin::Profiling),
         // User variables assigned by SET are read from the text (see `effects`); those assigned by GET DIAGNOSTICS are
         // queried.
-        Class::Session | Class::ReadLast => None,
+        Class::Session | Class::ReadOnPreviousServer => None,
         _ if facts.has(Facts::SETS_USER_VARIABLES) => Some(Pin::UserVariable),
         _ => None,
     }
 }
 
-fn hold(verdict: &Verdict<'_>) -> ResourceChange {
+fn resource_change(verdict: &Classification<'_>) -> ResourceChange {
     let facts = verdict.facts;
     match verdict.class {
         Class::UnlockTables => ResourceChange::UnlockTables,
@@ -287,7 +287,7 @@ fn hold(verdict: &Verdict<'_>) -> ResourceChange {
         _ if facts.has(Facts::OPENS_HANDLER) => ResourceChange::OpenHandler,
         _ if facts.has(Facts::CLOSES_HANDLER) => ResourceChange::CloseHandler,
         // For writes, see `SessionResources::ran`.
-        Class::Read | Class::ReadPrimary | Class::ReadLast | Class::Session | Class::SetGlobal
+        Class::Read | Class::ReadPrimary | Class::ReadOnPreviousServer | Class::Session | Class::SetGlobal
             if facts.has(Facts::CALLS_ROUTINE) =>
         {
             ResourceChange::Opaque
@@ -296,21 +296,21 @@ fn hold(verdict: &Verdict<'_>) -> ResourceChange {
     }
 }
 
-fn hints(verdict: &Verdict<'_>) -> RoutingHints {
+fn hints(verdict: &Classification<'_>) -> RoutingHints {
     let Some(hint) = verdict.hint else {
         return RoutingHints::default();
     };
-    let place = hint.route.map(|route| match route {
+    let placement = hint.route.map(|route| match route {
         RouteTo::Primary => HintTarget::Primary,
         RouteTo::Replica => HintTarget::Replica,
         RouteTo::Node(name) => HintTarget::Node(node_hash(name)),
         RouteTo::Last => HintTarget::Last,
     });
     RoutingHints {
-        place,
+        placement,
         max_lag: hint.max_lag,
         causal: hint.causal,
-        token: hint.token,
+        causal_position: hint.causal_position,
     }
 }
 

@@ -10,7 +10,7 @@ use crate::fleet::positions::Server;
 
 /// Tracks the data that a session has read, beyond its own commits.
 #[derive(Debug, Default)]
-pub(crate) struct Observed {
+pub(crate) struct ReadHistory {
     /// The last time it saw data.
     at: Option<Moment>,
     /// The replica known to have all data that the session has seen.
@@ -20,20 +20,20 @@ pub(crate) struct Observed {
     pub(crate) ahead_of_primary: Option<Moment>,
 }
 
-impl Observed {
+impl ReadHistory {
     pub(crate) fn on_primary(&mut self, now: Moment) {
         (self.at, self.replica) = (Some(now), None);
     }
 
     /// `caught_up` if the replica was made to apply everything that the session had seen before.
     pub(crate) fn on_replica(&mut self, server: &Arc<Server>, caught_up: bool, now: Moment) {
-        let has_all = caught_up || self.elsewhere(server).is_none();
+        let has_all = caught_up || self.last_read_elsewhere(server).is_none();
         self.replica = has_all.then(|| server.clone());
         (self.at, self.ahead_of_primary) = (Some(now), Some(now));
     }
 
     /// When the session last saw data that `server` may lack.
-    pub(crate) fn elsewhere(&self, server: &Arc<Server>) -> Option<Moment> {
+    pub(crate) fn last_read_elsewhere(&self, server: &Arc<Server>) -> Option<Moment> {
         let same = self
             .replica
             .as_ref()

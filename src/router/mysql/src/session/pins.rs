@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// The longest statement digest kept as a pin's cause.
-const SHAPE_MAX: usize = 120;
+const DIGEST_BYTES_MAX: usize = 120;
 
 /// Why a session cannot share its connection, or cannot be moved to another one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,10 +25,10 @@ pub(crate) enum Pin {
     /// `HANDLER … OPEN`.
     Handler,
     /// `SET insert_id`, which applies only to the next generated id.
-    NextId,
+    InsertId,
     /// `FLUSH STATUS`, `profiling`, `optimizer_trace`: the connection collects statistics that the client will read
     /// later.
-    Measurements,
+    Profiling,
     /// Too many settings to replay, or settings whose values change by themselves.
     Settings,
     /// State that the server reported and that no statement explains.
@@ -45,8 +45,8 @@ impl Pin {
         Self::Cursor,
         Self::XaTransaction,
         Self::Handler,
-        Self::NextId,
-        Self::Measurements,
+        Self::InsertId,
+        Self::Profiling,
         Self::Settings,
         Self::Unexplained,
     ];
@@ -62,8 +62,8 @@ impl Pin {
             Self::Cursor => "cursor",
             Self::XaTransaction => "xa transaction",
             Self::Handler => "handler",
-            Self::NextId => "next id",
-            Self::Measurements => "measurements",
+            Self::InsertId => "next id",
+            Self::Profiling => "measurements",
             Self::Settings => "settings",
             Self::Unexplained => "unexplained state",
         }
@@ -75,7 +75,7 @@ impl Pin {
             Self::LockedTables
             | Self::XaTransaction
             | Self::Handler
-            | Self::Measurements
+            | Self::Profiling
             | Self::Settings
             | Self::Unexplained => true,
             // Only the reads that mention the temporary table, prepared statement or variable go to the primary.
@@ -84,7 +84,7 @@ impl Pin {
             | Self::UserLock
             | Self::UserVariable
             | Self::Cursor
-            | Self::NextId => false,
+            | Self::InsertId => false,
         }
     }
 
@@ -109,16 +109,16 @@ pub(crate) struct Pins {
 
 impl Pins {
     /// Sets a pin. `digest` is the statement without its literals. The first cause is kept.
-    pub(crate) fn set(&mut self, pin: Pin, shape: &str) {
+    pub(crate) fn set(&mut self, pin: Pin, digest: &str) {
         if self.has(pin) {
             return;
         }
         self.set |= pin.bit();
-        let mut end = shape.len().min(SHAPE_MAX);
-        while !shape.is_char_boundary(end) {
+        let mut end = digest.len().min(DIGEST_BYTES_MAX);
+        while !digest.is_char_boundary(end) {
             end = end.saturating_sub(1);
         }
-        self.causes.push((pin, shape.get(..end).unwrap_or_default().into()));
+        self.causes.push((pin, digest.get(..end).unwrap_or_default().into()));
     }
 
     /// Clears a pin.
@@ -139,12 +139,12 @@ impl Pins {
     }
 
     /// Whether no pin is set, so that the connection can be shared between statements.
-    pub(crate) const fn none(&self) -> bool {
+    pub(crate) const fn is_empty(&self) -> bool {
         self.set == 0
     }
 
     /// The first pin for which reads must go to the primary.
-    pub(crate) fn holding_reads(&self) -> Option<Pin> {
+    pub(crate) fn first_forcing_primary(&self) -> Option<Pin> {
         if self.set == 0 {
             return None;
         }
@@ -163,12 +163,12 @@ impl Pins {
     pub(crate) fn first_essential(&self) -> Option<Pin> {
         Pin::ALL
             .into_iter()
-            .find(|pin| self.has(*pin) && *pin != Pin::Measurements)
+            .find(|pin| self.has(*pin) && *pin != Pin::Profiling)
     }
 
     /// Every pin with its cause.
     pub(crate) fn causes(&self) -> impl Iterator<Item = (Pin, &str)> {
-        self.causes.iter().map(|(pin, shape)| (*pin, &**shape))
+        self.causes.iter().map(|(pin, digest)| (*pin, &**digest))
     }
 }
 
@@ -179,25 +179,29 @@ mod tests {
     #[test]
     fn the_first_cause_is_kept_until_the_pin_is_taken_off() {
         let mut pins = Pins::default();
-        assert!(pins.none() && pins.first().is_none());
+        assert!(pins.is_empty() && pins.first().is_none());
         pins.set(Pin::UserLock, "SELECT GET_LOCK(?, ?)");
         pins.set(Pin::UserLock, "SELECT GET_LOCK(?, ?), 2");
         assert_eq!(
             pins.causes().collect::<Vec<_>>(),
             [(Pin::UserLock, "SELECT GET_LOCK(?, ?)")]
         );
-        assert_eq!(pins.holding_reads(), None, "a lock does not change what a read sees");
+        assert_eq!(
+            pins.first_forcing_primary(),
+            None,
+            "a lock does not change what a read sees"
+        );
         pins.set(Pin::LockedTables, &"ü".repeat(100));
-        assert_eq!(pins.holding_reads(), Some(Pin::LockedTables));
+        assert_eq!(pins.first_forcing_primary(), Some(Pin::LockedTables));
         assert_eq!(pins.first_essential(), Some(Pin::UserLock));
         pins.clear(Pin::LockedTables);
         pins.clear(Pin::UserLock);
-        pins.set(Pin::Measurements, "FLUSH STATUS");
+        pins.set(Pin::Profiling, "FLUSH STATUS");
         assert_eq!(
-            (pins.holding_reads(), pins.first_essential()),
-            (Some(Pin::Measurements), None)
+            (pins.first_forcing_primary(), pins.first_essential()),
+            (Some(Pin::Profiling), None)
         );
-        pins.clear(Pin::Measurements);
-        assert!(pins.none() && pins.causes().next().is_none());
+        pins.clear(Pin::Profiling);
+        assert!(pins.is_empty() && pins.causes().next().is_none());
     }
 }

@@ -18,12 +18,12 @@ pub(crate) enum Admission {
 }
 
 pub(crate) fn admit(state: &SessionState, command: &ClientCommand<'_>) -> Admission {
-    let needs = &command.request.needs;
-    match needs.within {
+    let profile = &command.request.profile;
+    match profile.in_read_only_transaction {
         InReadOnlyTransaction::End => return Admission::LeaveReplica,
-        InReadOnlyTransaction::Part | InReadOnlyTransaction::Outside => {}
+        InReadOnlyTransaction::Inside | InReadOnlyTransaction::Outside => {}
         InReadOnlyTransaction::MultiStatement => {
-            return match classify_multi_statement(command.text(), state.dialect, state.chains) {
+            return match classify_multi_statement(command.text(), state.dialect, state.commit_chains) {
                 MultiStatementKind::Read => Admission::Run,
                 MultiStatementKind::EndFirst => Admission::LeaveReplica,
                 MultiStatementKind::Mixed => Admission::Refuse(
@@ -34,11 +34,11 @@ pub(crate) fn admit(state: &SessionState, command: &ClientCommand<'_>) -> Admiss
             };
         }
     }
-    let computes_variable = needs.effect == Effect::Session
+    let computes_variable = profile.effect == Effect::Session
         && effects(command.text(), state.dialect)
             .any(|it| matches!(it.target, Target::User(_)) && (!it.literal || it.depends_on_dialect()));
     // Profiling applies to the primary's connection, outside the transaction.
-    let pin = needs.pin.filter(|pin| *pin != Pin::Measurements);
+    let pin = profile.pin.filter(|pin| *pin != Pin::Profiling);
     match pin.or_else(|| computes_variable.then_some(Pin::UserVariable)) {
         None => Admission::Run,
         Some(pin) => Admission::Refuse(format!(

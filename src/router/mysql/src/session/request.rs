@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::needs::Needs;
+use super::needs::StatementProfile;
 use crate::recover::marker::MARKED_BYTES_MAX;
 use crate::wire::command::{Command, ReplyShape};
 use crate::wire::packet::HEADER_BYTES;
@@ -17,8 +17,8 @@ pub(crate) struct Request {
     /// Its bytes in the buffer, headers included.
     pub(crate) len: usize,
     /// Whether all of it is in the buffer, and stays there until the reply.
-    pub(crate) whole: bool,
-    pub(crate) needs: Needs,
+    pub(crate) fully_buffered: bool,
+    pub(crate) profile: StatementProfile,
     pub(crate) encoding: Encoding,
 }
 
@@ -45,19 +45,19 @@ pub(crate) struct ClientCommand<'a> {
 
 impl Request {
     /// A command that only the primary may run, sent unchanged.
-    pub(crate) const fn opaque(command: Command, len: usize, whole: bool) -> Self {
+    pub(crate) const fn unclassified(command: Command, len: usize, fully_buffered: bool) -> Self {
         Self {
             command,
             len,
-            whole,
-            needs: Needs::UNKNOWN,
+            fully_buffered,
+            profile: StatementProfile::UNKNOWN,
             encoding: Encoding::Verbatim,
         }
     }
 
     /// The encoding of a text query: marked if it is a traceable write, fully buffered and short enough.
-    pub(crate) const fn text_encoding(&self, needs: &Needs) -> Encoding {
-        if self.whole && needs.is_marked() && self.len < MARKED_BYTES_MAX {
+    pub(crate) const fn text_encoding(&self, profile: &StatementProfile) -> Encoding {
+        if self.fully_buffered && profile.is_marked() && self.len < MARKED_BYTES_MAX {
             Encoding::Marked
         } else {
             Encoding::Verbatim
@@ -80,7 +80,7 @@ impl Request {
         )
     }
 
-    pub(crate) const fn shape(&self) -> ReplyShape {
+    pub(crate) const fn reply_shape(&self) -> ReplyShape {
         self.command.reply_shape()
     }
 }

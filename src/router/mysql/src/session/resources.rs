@@ -4,13 +4,13 @@
 //! Only a successful statement that provably acquires or releases one resource is counted. If a statement may have
 //! acquired one invisibly, the count is unreliable and the pin stays.
 
-use super::needs::{Effect, Needs};
+use super::needs::{Effect, StatementProfile};
 use super::pins::Pin;
 use super::resource_change::ResourceChange;
 use crate::sql::verdict::Facts;
 
 /// The most text-prepared statements tracked by name. Beyond that, their pin stays.
-const TEXTS_MAX: usize = 64;
+const TEXT_STATEMENTS_MAX: usize = 64;
 
 /// One session's resource counts.
 #[expect(clippy::struct_excessive_bools, reason = "independent kinds of state")]
@@ -21,8 +21,8 @@ pub(crate) struct SessionResources {
     locks_unsure: bool,
     handlers: u32,
     handlers_unsure: bool,
-    texts: Vec<Text>,
-    texts_unsure: bool,
+    text_statements: Vec<TextStatement>,
+    text_statements_unsure: bool,
     /// Rows were changed since the last check for fired triggers.
     triggers_unchecked: bool,
     /// The connection has a value for `LASTVAL()`.
@@ -31,7 +31,7 @@ pub(crate) struct SessionResources {
 
 /// A statement prepared as text.
 #[derive(Debug)]
-struct Text {
+struct TextStatement {
     name: Box<[u8]>,
     /// Executing it may acquire resources that its text does not show.
     opaque: bool,
@@ -39,11 +39,11 @@ struct Text {
 
 impl SessionResources {
     /// A statement has run on the primary, with or without success.
-    pub(crate) const fn ran(&mut self, needs: &Needs) {
-        let changes_rows = matches!(needs.effect, Effect::Dml | Effect::DmlReturning | Effect::Load(_));
+    pub(crate) const fn record_statement(&mut self, profile: &StatementProfile) {
+        let changes_rows = matches!(profile.effect, Effect::Dml | Effect::DmlReturning | Effect::Load(_));
         self.triggers_unchecked |= changes_rows;
-        self.locks_unsure |= changes_rows && needs.facts.has(Facts::CALLS_ROUTINE);
-        self.used_sequence |= needs.facts.has(Facts::TAKES_SEQUENCE_VALUES);
+        self.locks_unsure |= changes_rows && profile.facts.has(Facts::CALLS_ROUTINE);
+        self.used_sequence |= profile.facts.has(Facts::TAKES_SEQUENCE_VALUES);
     }
 
     /// Whether stored code may have taken user locks that no statement shows.
@@ -72,8 +72,8 @@ impl SessionResources {
     }
 
     /// Records a successful statement and the first value of its result. Returns the pin that ends, if any.
-    pub(crate) fn done(&mut self, hold: ResourceChange, value: Option<i64>) -> Option<Pin> {
-        match hold {
+    pub(crate) fn apply_change(&mut self, change: ResourceChange, value: Option<i64>) -> Option<Pin> {
+        match change {
             ResourceChange::TakeLock(true) if value.is_some() => {
                 self.locks = self.locks.saturating_add(u32::from(value == Some(1)));
                 return (self.locks == 0 && !self.locks_unsure).then_some(Pin::UserLock);
@@ -106,28 +106,36 @@ impl SessionResources {
 
     /// A statement was prepared as text.
     pub(crate) fn prepared(&mut self, name: &[u8], opaque: bool) {
-        if let Some(text) = self.texts.iter_mut().find(|text| text.name.eq_ignore_ascii_case(name)) {
+        if let Some(text) = self
+            .text_statements
+            .iter_mut()
+            .find(|text| text.name.eq_ignore_ascii_case(name))
+        {
             text.opaque = opaque;
-        } else if self.texts.len() < TEXTS_MAX {
+        } else if self.text_statements.len() < TEXT_STATEMENTS_MAX {
             let name = name.into();
-            self.texts.push(Text { name, opaque });
+            self.text_statements.push(TextStatement { name, opaque });
         } else {
-            self.texts_unsure = true;
+            self.text_statements_unsure = true;
         }
     }
 
     /// Records an `EXECUTE`.
     pub(crate) fn executed(&mut self, name: &[u8]) {
-        let known = self.texts.iter().find(|text| text.name.eq_ignore_ascii_case(name));
+        let known = self
+            .text_statements
+            .iter()
+            .find(|text| text.name.eq_ignore_ascii_case(name));
         if known.is_none_or(|text| text.opaque) {
-            self.done(ResourceChange::Opaque, None);
+            self.apply_change(ResourceChange::Opaque, None);
         }
     }
 
     /// Records a `DEALLOCATE PREPARE`. Returns the pin that ends, if any.
     pub(crate) fn deallocated(&mut self, name: &[u8]) -> Option<Pin> {
-        self.texts.retain(|text| !text.name.eq_ignore_ascii_case(name));
-        (self.texts.is_empty() && !self.texts_unsure).then_some(Pin::PreparedText)
+        self.text_statements
+            .retain(|text| !text.name.eq_ignore_ascii_case(name));
+        (self.text_statements.is_empty() && !self.text_statements_unsure).then_some(Pin::PreparedText)
     }
 }
 
@@ -138,22 +146,29 @@ mod tests {
     #[test]
     fn the_last_lock_that_is_given_back_ends_the_pin() {
         let mut held = SessionResources::default();
-        assert_eq!(held.done(ResourceChange::TakeLock(true), Some(1)), None);
+        assert_eq!(held.apply_change(ResourceChange::TakeLock(true), Some(1)), None);
         assert_eq!(
-            held.done(ResourceChange::TakeLock(true), Some(1)),
+            held.apply_change(ResourceChange::TakeLock(true), Some(1)),
             None,
             "twice, or another one"
         );
         assert_eq!(
-            held.done(ResourceChange::TakeLock(true), Some(0)),
+            held.apply_change(ResourceChange::TakeLock(true), Some(0)),
             None,
             "others are held"
         );
-        assert_eq!(held.done(ResourceChange::ReleaseLock, Some(1)), None);
-        assert_eq!(held.done(ResourceChange::ReleaseLock, Some(0)), None, "somebody else's");
-        assert_eq!(held.done(ResourceChange::ReleaseLock, Some(1)), Some(Pin::UserLock));
+        assert_eq!(held.apply_change(ResourceChange::ReleaseLock, Some(1)), None);
         assert_eq!(
-            held.done(ResourceChange::TakeLock(true), Some(0)),
+            held.apply_change(ResourceChange::ReleaseLock, Some(0)),
+            None,
+            "somebody else's"
+        );
+        assert_eq!(
+            held.apply_change(ResourceChange::ReleaseLock, Some(1)),
+            Some(Pin::UserLock)
+        );
+        assert_eq!(
+            held.apply_change(ResourceChange::TakeLock(true), Some(0)),
             Some(Pin::UserLock),
             "not got"
         );
@@ -167,25 +182,38 @@ mod tests {
             ResourceChange::Opaque,
         ] {
             let mut held = SessionResources::default();
-            held.done(ResourceChange::TakeLock(true), Some(1));
-            held.done(unseen, None);
-            assert_eq!(held.done(ResourceChange::ReleaseLock, Some(1)), None, "{unseen:?}");
-            assert_eq!(held.done(ResourceChange::ReleaseLocks, None), Some(Pin::UserLock));
-            held.done(ResourceChange::TakeLock(true), Some(1));
-            assert_eq!(held.done(ResourceChange::ReleaseLock, Some(1)), Some(Pin::UserLock));
+            held.apply_change(ResourceChange::TakeLock(true), Some(1));
+            held.apply_change(unseen, None);
+            assert_eq!(
+                held.apply_change(ResourceChange::ReleaseLock, Some(1)),
+                None,
+                "{unseen:?}"
+            );
+            assert_eq!(
+                held.apply_change(ResourceChange::ReleaseLocks, None),
+                Some(Pin::UserLock)
+            );
+            held.apply_change(ResourceChange::TakeLock(true), Some(1));
+            assert_eq!(
+                held.apply_change(ResourceChange::ReleaseLock, Some(1)),
+                Some(Pin::UserLock)
+            );
         }
     }
 
     #[test]
     fn handlers_are_counted() {
         let mut held = SessionResources::default();
-        held.done(ResourceChange::OpenHandler, None);
-        held.done(ResourceChange::OpenHandler, None);
-        assert_eq!(held.done(ResourceChange::CloseHandler, None), None);
-        assert_eq!(held.done(ResourceChange::CloseHandler, None), Some(Pin::Handler));
-        held.done(ResourceChange::OpenHandler, None);
-        held.done(ResourceChange::Opaque, None);
-        assert_eq!(held.done(ResourceChange::CloseHandler, None), None);
+        held.apply_change(ResourceChange::OpenHandler, None);
+        held.apply_change(ResourceChange::OpenHandler, None);
+        assert_eq!(held.apply_change(ResourceChange::CloseHandler, None), None);
+        assert_eq!(
+            held.apply_change(ResourceChange::CloseHandler, None),
+            Some(Pin::Handler)
+        );
+        held.apply_change(ResourceChange::OpenHandler, None);
+        held.apply_change(ResourceChange::Opaque, None);
+        assert_eq!(held.apply_change(ResourceChange::CloseHandler, None), None);
     }
 
     #[test]
@@ -194,22 +222,25 @@ mod tests {
         held.prepared(b"a", false);
         held.prepared(b"A", true);
         held.prepared(b"b", false);
-        held.done(ResourceChange::TakeLock(true), Some(1));
+        held.apply_change(ResourceChange::TakeLock(true), Some(1));
         held.executed(b"b");
-        assert_eq!(held.done(ResourceChange::ReleaseLock, Some(1)), Some(Pin::UserLock));
-        held.executed(b"a");
-        held.done(ResourceChange::TakeLock(true), Some(1));
         assert_eq!(
-            held.done(ResourceChange::ReleaseLock, Some(1)),
+            held.apply_change(ResourceChange::ReleaseLock, Some(1)),
+            Some(Pin::UserLock)
+        );
+        held.executed(b"a");
+        held.apply_change(ResourceChange::TakeLock(true), Some(1));
+        assert_eq!(
+            held.apply_change(ResourceChange::ReleaseLock, Some(1)),
             None,
             "it may have taken another"
         );
         assert_eq!((held.deallocated(b"a"), held.deallocated(b"x")), (None, None));
         assert_eq!(held.deallocated(b"B"), Some(Pin::PreparedText));
-        for nth in 0..=TEXTS_MAX {
+        for nth in 0..=TEXT_STATEMENTS_MAX {
             held.prepared(nth.to_string().as_bytes(), false);
         }
-        for nth in 0..=TEXTS_MAX {
+        for nth in 0..=TEXT_STATEMENTS_MAX {
             assert_eq!(held.deallocated(nth.to_string().as_bytes()), None, "one was not kept");
         }
     }

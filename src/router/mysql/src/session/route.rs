@@ -1,9 +1,9 @@
 //! Decides whether a statement runs on the primary or a replica; `EXPLAIN ROUTE` uses the same function.
 //!
-//! Inputs: the statement's `Needs`, and the session's transaction state and pins. Rule: transaction state outranks
+//! Inputs: the statement's `StatementProfile`, and the session's transaction state and pins. Rule: transaction state outranks
 //! hints, and hints outrank the classifier. Invariant: no hint sends a write to a replica.
 
-use super::needs::{Effect, HintTarget, InReadOnlyTransaction, Needs, Place};
+use super::needs::{Effect, HintTarget, InReadOnlyTransaction, Placement, StatementProfile};
 use super::pins::{Pin, Pins};
 use crate::sql::verdict::Facts;
 
@@ -20,21 +20,21 @@ pub(crate) enum Side {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RoutingState<'a> {
     /// A transaction is open on the primary.
-    pub(crate) writing: bool,
+    pub(crate) in_primary_transaction: bool,
     /// A read-only transaction is open on a replica.
-    pub(crate) reading: bool,
+    pub(crate) in_replica_transaction: bool,
     /// When off, every statement is in a transaction.
     pub(crate) autocommit: bool,
     /// `SET TRANSACTION` ran on the primary, and the transaction that it applies to has not ended.
     pub(crate) has_characteristics: bool,
     pub(crate) pins: &'a Pins,
     /// Where the last statement ran.
-    pub(crate) last: Side,
+    pub(crate) last_side: Side,
 }
 
 /// A routing decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Decision {
+pub(crate) struct RouteDecision {
     pub(crate) side: Side,
     /// A node by the hash of its name, if a hint named one.
     pub(crate) node: Option<u64>,
@@ -43,29 +43,29 @@ pub(crate) struct Decision {
 }
 
 /// Routes one statement by the rule in the module documentation.
-pub(crate) fn decide(needs: &Needs, routing_state: &RoutingState<'_>) -> Decision {
-    let primary = |why| Decision {
+pub(crate) fn decide_route(profile: &StatementProfile, routing_state: &RoutingState<'_>) -> RouteDecision {
+    let primary = |why| RouteDecision {
         side: Side::Primary,
         node: None,
         why,
     };
-    let replica = |why| Decision {
+    let replica = |why| RouteDecision {
         side: Side::Replica,
         node: None,
         why,
     };
-    if routing_state.reading {
-        return match needs.within {
+    if routing_state.in_replica_transaction {
+        return match profile.in_read_only_transaction {
             InReadOnlyTransaction::End => primary("ends the read-only transaction on the replica"),
             InReadOnlyTransaction::Outside => {
                 primary("runs on the primary, outside the read-only transaction on the replica")
             }
-            InReadOnlyTransaction::Part | InReadOnlyTransaction::MultiStatement => {
+            InReadOnlyTransaction::Inside | InReadOnlyTransaction::MultiStatement => {
                 replica("a read-only transaction is open on a replica")
             }
         };
     }
-    if routing_state.writing {
+    if routing_state.in_primary_transaction {
         return primary("a transaction is open");
     }
     if !routing_state.autocommit {
@@ -74,57 +74,63 @@ pub(crate) fn decide(needs: &Needs, routing_state: &RoutingState<'_>) -> Decisio
     if routing_state.has_characteristics {
         return primary("SET TRANSACTION waits there for its transaction");
     }
-    if let Some(place) = needs.hints.place {
-        return route_by_hint(place, needs, routing_state);
+    if let Some(placement) = profile.hints.placement {
+        return route_by_hint(placement, profile, routing_state);
     }
-    match needs.place {
-        Place::WhereLast if routing_state.last == Side::Replica && reads_pinned_variable(needs, routing_state.pins) => {
+    match profile.placement {
+        Placement::SameAsPrevious
+            if routing_state.last_side == Side::Replica && reads_pinned_variable(profile, routing_state.pins) =>
+        {
             primary(Pin::UserVariable.name())
         }
-        Place::Primary if needs.effect == Effect::Begin && needs.read_only => match routing_state.pins.first() {
-            // Any statement of the transaction may use or release the pinned state.
-            Some(pin) => primary(pin.name()),
-            None => replica("a read-only transaction"),
-        },
-        Place::Primary => primary(needs.why),
-        Place::WhereLast => Decision {
-            side: routing_state.last,
+        Placement::Primary if profile.effect == Effect::Begin && profile.read_only => {
+            match routing_state.pins.first() {
+                // Any statement of the transaction may use or release the pinned state.
+                Some(pin) => primary(pin.name()),
+                None => replica("a read-only transaction"),
+            }
+        }
+        Placement::Primary => primary(profile.why),
+        Placement::SameAsPrevious => RouteDecision {
+            side: routing_state.last_side,
             node: None,
-            why: needs.why,
+            why: profile.why,
         },
-        Place::Anywhere => match blocking_pin(needs, routing_state.pins) {
+        Placement::Anywhere => match blocking_pin(profile, routing_state.pins) {
             Some(pin) => primary(pin.name()),
-            None => replica(needs.why),
+            None => replica(profile.why),
         },
     }
 }
 
 /// The pin for which a read must go to the primary.
-fn blocking_pin(needs: &Needs, pins: &Pins) -> Option<Pin> {
-    if pins.none() {
+fn blocking_pin(profile: &StatementProfile, pins: &Pins) -> Option<Pin> {
+    if pins.is_empty() {
         return None;
     }
-    pins.holding_reads()
-        .or_else(|| reads_pinned_variable(needs, pins).then_some(Pin::UserVariable))
+    pins.first_forcing_primary()
+        .or_else(|| reads_pinned_variable(profile, pins).then_some(Pin::UserVariable))
 }
 
 /// Whether it may read a user variable that exists only on the primary; elsewhere it would be NULL.
-fn reads_pinned_variable(needs: &Needs, pins: &Pins) -> bool {
-    pins.has(Pin::UserVariable) && needs.facts.has(Facts::READS_USER_VARIABLES)
+fn reads_pinned_variable(profile: &StatementProfile, pins: &Pins) -> bool {
+    pins.has(Pin::UserVariable) && profile.facts.has(Facts::READS_USER_VARIABLES)
 }
 
-fn route_by_hint(place: HintTarget, needs: &Needs, routing_state: &RoutingState<'_>) -> Decision {
-    let reads = needs.effect == Effect::Read || needs.effect == Effect::Begin && needs.read_only;
-    let writes = !reads || needs.facts.has(Facts::MAY_WRITE);
-    let to = |side, node, why| Decision { side, node, why };
-    let begins = needs.effect == Effect::Begin;
-    match place {
+fn route_by_hint(placement: HintTarget, profile: &StatementProfile, routing_state: &RoutingState<'_>) -> RouteDecision {
+    let reads = profile.effect == Effect::Read || profile.effect == Effect::Begin && profile.read_only;
+    let writes = !reads || profile.facts.has(Facts::MAY_WRITE);
+    let to = |side, node, why| RouteDecision { side, node, why };
+    let begins = profile.effect == Effect::Begin;
+    match placement {
         HintTarget::Primary => to(Side::Primary, None, "requested by a hint"),
-        _ if begins && !routing_state.pins.none() => to(Side::Primary, None, "a pin applies to the whole transaction"),
-        _ if reads_pinned_variable(needs, routing_state.pins) => to(Side::Primary, None, Pin::UserVariable.name()),
+        _ if begins && !routing_state.pins.is_empty() => {
+            to(Side::Primary, None, "a pin applies to the whole transaction")
+        }
+        _ if reads_pinned_variable(profile, routing_state.pins) => to(Side::Primary, None, Pin::UserVariable.name()),
         _ if writes => to(Side::Primary, None, "a hint cannot send a write to a replica"),
         HintTarget::Replica => to(Side::Replica, None, "requested by a hint"),
-        HintTarget::Last => to(routing_state.last, None, "requested by a hint"),
+        HintTarget::Last => to(routing_state.last_side, None, "requested by a hint"),
         HintTarget::Node(node) => to(Side::Replica, Some(node), "a hint names the node"),
     }
 }

@@ -8,18 +8,18 @@ use crate::sql::lex::Dialect;
 /// The state of a new session.
 fn rested(pins: &Pins) -> RoutingState<'_> {
     RoutingState {
-        writing: false,
-        reading: false,
+        in_primary_transaction: false,
+        in_replica_transaction: false,
         autocommit: true,
         has_characteristics: false,
         pins,
-        last: Side::Primary,
+        last_side: Side::Primary,
     }
 }
 
-fn decided(text: &str, standing: &RoutingState<'_>) -> Decision {
+fn decided(text: &str, standing: &RoutingState<'_>) -> RouteDecision {
     let verdict = classify(text.as_bytes(), Dialect::default());
-    decide(&Needs::of(text.as_bytes(), &verdict), standing)
+    decide_route(&StatementProfile::of(text.as_bytes(), &verdict), standing)
 }
 
 fn side(text: &str, standing: &RoutingState<'_>) -> Side {
@@ -81,7 +81,7 @@ fn a_read_only_transaction_stays_on_one_replica_with_all_that_is_in_it() {
     let primary = "/* quorate route to primary */ START TRANSACTION READ ONLY";
     assert_eq!(side(primary, &rested(&pins)), Side::Primary);
     let inside = RoutingState {
-        reading: true,
+        in_replica_transaction: true,
         ..rested(&pins)
     };
     // The server refuses the write with its own error.
@@ -144,7 +144,7 @@ fn a_variable_that_only_the_primary_knows_is_asked_for_there() {
     let mut pins = Pins::default();
     pins.set(Pin::UserVariable, "");
     let standing = RoutingState {
-        last: Side::Replica,
+        last_side: Side::Replica,
         ..rested(&pins)
     };
     for text in [
@@ -165,8 +165,8 @@ fn a_variable_that_only_the_primary_knows_is_asked_for_there() {
 fn a_transaction_that_writes_stays_on_the_primary() {
     let pins = Pins::default();
     let inside = RoutingState {
-        writing: true,
-        last: Side::Replica,
+        in_primary_transaction: true,
+        last_side: Side::Replica,
         ..rested(&pins)
     };
     for text in [
@@ -208,7 +208,7 @@ fn reads_that_may_write_or_lock_go_to_the_primary() {
 fn hints_say_where() {
     let pins = Pins::default();
     let last = RoutingState {
-        last: Side::Replica,
+        last_side: Side::Replica,
         ..rested(&pins)
     };
     for (text, expected) in [

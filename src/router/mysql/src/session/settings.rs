@@ -1,4 +1,4 @@
-//! The part of an [`Update`] that records settings in the journal, from the server's report and from the statement's text.
+//! The part of an [`StateUpdate`] that records settings in the journal, from the server's report and from the statement's text.
 
 use super::backend_state::{READ_ONLY, ROLE_KEY, Role};
 use super::journal::{changes_results, set_variable};
@@ -6,10 +6,10 @@ use super::last_insert_id::LastInsertId;
 use super::needs::Effect;
 use super::pins::Pin;
 use super::route::Side;
-use super::update::Update;
-use crate::sql::hint::parse_token;
+use super::update::StateUpdate;
+use crate::sql::hint::parse_causal_position;
 use crate::sql::lex::unquote_or_same;
-use crate::sql::set::values::{Clock, Value, clock, value_of};
+use crate::sql::set::values::{Clock, VariableBehaviour, behaviour_of, clock};
 use crate::sql::set::{Target, causal_value, effects};
 use crate::sql::verdict::Facts;
 use crate::wire::reply::{Change, Outcome};
@@ -24,7 +24,7 @@ const NOT_REPLAYED: [&[u8]; 6] = [
     b"pseudo_thread_id",
 ];
 
-impl Update<'_> {
+impl StateUpdate<'_> {
     /// Records the variables and the database that the server reports.
     pub(crate) fn tracked_changes(&mut self, outcome: &Outcome) {
         let temporary = self.sets_for_one_statement();
@@ -34,8 +34,8 @@ impl Update<'_> {
                 Change::Schema(name) if name.is_empty() && self.backend.side == Side::Replica => {}
                 Change::Schema(name) => self.database((!name.is_empty()).then_some(name)),
                 Change::Variable { .. } if temporary => {}
-                Change::Variable { name, value } if value_of(name) != Value::Constant => {
-                    self.volatile_variable(value_of(name), value);
+                Change::Variable { name, value } if behaviour_of(name) != VariableBehaviour::Constant => {
+                    self.volatile_variable(behaviour_of(name), value);
                 }
                 Change::Variable { name, .. } if NOT_REPLAYED.contains(&&**name) => {}
                 Change::Variable { name, value } => self.variable(&String::from_utf8_lossy(name), value),
@@ -53,9 +53,9 @@ impl Update<'_> {
     fn variable(&mut self, name: &str, value: &[u8]) {
         self.state.variable_changed(name, value);
         match name {
-            "profiling" if value == b"ON" => self.state.pin_for(Pin::Measurements, self.command),
+            "profiling" if value == b"ON" => self.state.pin_for(Pin::Profiling, self.command),
             "optimizer_trace" if value.starts_with(b"enabled=on") => {
-                self.state.pin_for(Pin::Measurements, self.command);
+                self.state.pin_for(Pin::Profiling, self.command);
             }
             // Set within a read-only transaction; it must not apply to the replica.
             "tx_read_only" if self.backend.side == Side::Replica => self.backend.queue(READ_ONLY),
@@ -68,16 +68,16 @@ impl Update<'_> {
     }
 
     /// Records a variable that does not keep the reported value, or pins the session if it cannot be restored.
-    pub(crate) fn volatile_variable(&mut self, kind: Value, value: &[u8]) {
+    pub(crate) fn volatile_variable(&mut self, kind: VariableBehaviour, value: &[u8]) {
         match kind {
-            Value::Constant => {}
-            Value::LastInsertId => {
+            VariableBehaviour::Constant => {}
+            VariableBehaviour::LastInsertId => {
                 let value = std::str::from_utf8(value).ok().and_then(|value| value.parse().ok());
                 self.state.last_insert_id = LastInsertId::current(value.unwrap_or_default());
             }
-            Value::ForOneRow => self.state.pin_for(Pin::NextId, self.command),
-            Value::Seed => self.state.pin_for(Pin::Settings, self.command),
-            Value::Clock => {
+            VariableBehaviour::ForOneRow => self.state.pin_for(Pin::InsertId, self.command),
+            VariableBehaviour::Seed => self.state.pin_for(Pin::Settings, self.command),
+            VariableBehaviour::Clock => {
                 let clock = clock(self.command.text(), self.state.dialect);
                 if clock == Clock::Unclear {
                     self.state.pin_for(Pin::Settings, self.command);
@@ -95,12 +95,12 @@ impl Update<'_> {
     /// Servers report what `SET STATEMENT` sets, but not its end. In a multi-statement that can hide a lasting change, so the session
     /// is pinned.
     fn sets_for_one_statement(&mut self) -> bool {
-        let needs = &self.command.request.needs;
-        let in_multi_statement = needs.effect == Effect::Unknown && self.command.mentions(b"STATEMENT");
+        let profile = &self.command.request.profile;
+        let in_multi_statement = profile.effect == Effect::Unknown && self.command.mentions(b"STATEMENT");
         if in_multi_statement {
             self.state.pin_for(Pin::Settings, self.command);
         }
-        in_multi_statement || needs.facts.has(Facts::SET_STATEMENT)
+        in_multi_statement || profile.facts.has(Facts::SET_STATEMENT)
     }
 
     /// Journals a setting that this connection already has.
@@ -130,9 +130,9 @@ impl Update<'_> {
                 Target::CausalReads => {
                     self.state.causal = causal_value(effect.value, dialect).unwrap_or(self.state.default_causal);
                 }
-                Target::Token => {
-                    let token = parse_token(&unquote_or_same(effect.value, dialect)).unwrap_or_default();
-                    self.state.token = self.state.token.max(token);
+                Target::CausalPosition => {
+                    let position = parse_causal_position(&unquote_or_same(effect.value, dialect)).unwrap_or_default();
+                    self.state.causal_position = self.state.causal_position.max(position);
                 }
                 Target::User(_) | Target::Role | Target::Names | Target::Charset
                     if effect.literal && !effect.depends_on_dialect() =>

@@ -9,8 +9,8 @@ use super::defaults::Defaults;
 use super::diagnostics::Diagnostics;
 use super::journal::Journal;
 use super::last_insert_id::LastInsertId;
-use super::needs::{Effect, Needs, Place};
-use super::observed::Observed;
+use super::needs::{Effect, Placement, StatementProfile};
+use super::observed::ReadHistory;
 use super::pins::{Pin, Pins};
 use super::request::{ClientCommand, Encoding, Request};
 use super::resources::SessionResources;
@@ -23,8 +23,8 @@ use crate::sql::digest;
 use crate::sql::hint::Causal;
 use crate::sql::lex::Dialect;
 use crate::sql::names::TemporaryTables;
-use crate::sql::schemas::{PER_CONNECTION_REASON, TableScope, may_describe};
-use crate::sql::verdict::{Facts, Verdict};
+use crate::sql::schemas::{PER_CONNECTION_REASON, TableScope, unqualified_table_scope};
+use crate::sql::verdict::{Classification, Facts};
 use crate::wire::checksum::Checksum;
 use crate::wire::command::ReplyShape;
 use crate::wire::ok::Status;
@@ -36,19 +36,19 @@ pub(crate) struct SessionState {
     pub(crate) defaults: Arc<Defaults>,
     pub(crate) journal: Journal,
     pub(crate) pins: Pins,
-    pub(crate) holdings: SessionResources,
+    pub(crate) resources: SessionResources,
     pub(crate) statements: Statements,
     /// The default database.
     pub(crate) database: Option<Box<str>>,
     /// The pins or the database have changed since they were published for `SHOW QUORATE SESSIONS`.
-    pub(crate) is_unpublished: bool,
+    pub(crate) registry_is_stale: bool,
     pub(crate) dialect: Dialect,
     pub(crate) causal: Causal,
     /// The configured level.
     pub(crate) default_causal: Causal,
     /// Highest sequence number that was acknowledged to this session. Its causal reads wait for it.
-    pub(crate) token: u64,
-    pub(crate) observed: Observed,
+    pub(crate) causal_position: u64,
+    pub(crate) read_history: ReadHistory,
     /// The isolation level is `READ COMMITTED` or weaker.
     pub(crate) read_committed: bool,
     /// When the server started the last command, after any wait for a position.
@@ -56,36 +56,36 @@ pub(crate) struct SessionState {
     /// The server's flags after the last command.
     pub(crate) status: Status,
     /// Where the last statement ran.
-    pub(crate) last: Side,
+    pub(crate) last_side: Side,
     /// When the session last moved from one replica to another.
-    pub(crate) moved: Option<Moment>,
+    pub(crate) last_replica_switch: Option<Moment>,
     /// Where a cursor is open, or long data waits for its execution.
-    pub(crate) cursor: Option<Side>,
+    pub(crate) cursor_side: Option<Side>,
     /// Prepended to every traceable write.
     pub(crate) marker: Marker,
     /// Proves that a marker is this session's.
-    pub(crate) key: Key,
+    pub(crate) marker_key: Key,
     /// The open transaction on the primary.
     pub(crate) transaction: Option<TransactionLog>,
     /// Reused for every reply that needs one.
     pub(crate) checksum: Option<Box<Checksum>>,
     /// The id of the statement that is being prepared.
-    pub(crate) reserved: u32,
-    pub(crate) temporary: TemporaryTables,
+    pub(crate) reserved_statement_id: u32,
+    pub(crate) temporary_tables: TemporaryTables,
     pub(crate) last_insert_id: LastInsertId,
     /// `sql_auto_is_null`: `WHERE id IS NULL` finds the last inserted row.
     pub(crate) auto_is_null: bool,
     /// Session tracking that a client without DEPRECATE_EOF gets with its next OK.
-    pub(crate) carried: Vec<u8>,
+    pub(crate) pending_tracking: Vec<u8>,
     /// The session has changed its binlog settings, so a missing marker proves nothing.
-    pub(crate) unmarked: bool,
+    pub(crate) markers_disabled: bool,
     /// `completion_type` makes every COMMIT begin another transaction, or end the session.
-    pub(crate) chains: bool,
+    pub(crate) commit_chains: bool,
     /// The next statement depends on the connection of the last one, as after `SQL_CALC_FOUND_ROWS`.
-    pub(crate) awaits_follow_up: bool,
+    pub(crate) needs_same_connection: bool,
     pub(crate) diagnostics: Diagnostics,
     /// The error for the next command, set when something is lost between commands.
-    pub(crate) deferred: Option<DeferredError>,
+    pub(crate) deferred_error: Option<DeferredError>,
 }
 
 /// An error that waits for the next command.
@@ -98,45 +98,45 @@ pub(crate) struct DeferredError {
 impl DeferredError {
     /// A rollback is reported to a statement: drivers ignore errors of `PREPARE` and pings, and would commit the rest.
     pub(crate) const fn applies_to(&self, request: &Request) -> bool {
-        !matches!(request.shape(), ReplyShape::None) && (self.ends_session || !request.is_auxiliary())
+        !matches!(request.reply_shape(), ReplyShape::None) && (self.ends_session || !request.is_auxiliary())
     }
 }
 
 impl SessionState {
-    pub(crate) fn new(key: Key, database: Option<Box<str>>, causal: Causal) -> Self {
+    pub(crate) fn new(marker_key: Key, database: Option<Box<str>>, causal: Causal) -> Self {
         Self {
             defaults: Arc::default(),
             journal: Journal::default(),
             pins: Pins::default(),
-            holdings: SessionResources::default(),
+            resources: SessionResources::default(),
             statements: Statements::default(),
             database,
-            is_unpublished: true,
+            registry_is_stale: true,
             dialect: Dialect::default(),
             causal,
             default_causal: causal,
-            token: 0,
-            observed: Observed::default(),
+            causal_position: 0,
+            read_history: ReadHistory::default(),
             read_committed: false,
             running_since: Moment::ZERO,
             status: Status::AUTOCOMMIT,
-            last: Side::Primary,
-            moved: None,
-            cursor: None,
-            marker: Marker::of(key),
-            key,
+            last_side: Side::Primary,
+            last_replica_switch: None,
+            cursor_side: None,
+            marker: Marker::of(marker_key),
+            marker_key,
             transaction: None,
             checksum: None,
-            reserved: 0,
-            temporary: TemporaryTables::default(),
+            reserved_statement_id: 0,
+            temporary_tables: TemporaryTables::default(),
             last_insert_id: LastInsertId::default(),
             auto_is_null: false,
-            carried: Vec::new(),
-            unmarked: false,
-            chains: false,
-            awaits_follow_up: false,
+            pending_tracking: Vec::new(),
+            markers_disabled: false,
+            commit_chains: false,
+            needs_same_connection: false,
             diagnostics: Diagnostics::Clean,
-            deferred: None,
+            deferred_error: None,
         }
     }
 
@@ -145,15 +145,15 @@ impl SessionState {
         self.journal.clear();
         self.statements.clear();
         self.pins.clear_all();
-        self.is_unpublished = true;
-        self.holdings = SessionResources::default();
-        self.cursor = None;
+        self.registry_is_stale = true;
+        self.resources = SessionResources::default();
+        self.cursor_side = None;
         self.transaction = None;
-        self.temporary.clear();
+        self.temporary_tables.clear();
         self.last_insert_id = LastInsertId::default();
-        self.awaits_follow_up = false;
+        self.needs_same_connection = false;
         self.diagnostics = Diagnostics::Clean;
-        self.unmarked = false;
+        self.markers_disabled = false;
         (self.causal, self.default_causal) = (causal, causal);
     }
 
@@ -161,7 +161,7 @@ impl SessionState {
     pub(crate) fn start_with(&mut self, defaults: Arc<Defaults>, collation: u8) {
         self.dialect = Dialect::default().with_collation(collation);
         self.dialect.no_backslash_escapes = self.status.any(Status::NO_BACKSLASH_ESCAPES);
-        (self.auto_is_null, self.read_committed, self.chains) = (false, false, false);
+        (self.auto_is_null, self.read_committed, self.commit_chains) = (false, false, false);
         for (name, value) in defaults.values() {
             self.variable_changed(name, value.as_bytes());
         }
@@ -174,7 +174,7 @@ impl SessionState {
             "sql_mode" => self.dialect = self.dialect.with_sql_mode(value),
             "character_set_client" => self.dialect = self.dialect.with_charset(value),
             "sql_auto_is_null" => self.auto_is_null = matches!(value, b"ON" | b"1"),
-            "completion_type" => self.chains = value != b"NO_CHAIN",
+            "completion_type" => self.commit_chains = value != b"NO_CHAIN",
             "tx_isolation" | "transaction_isolation" => {
                 self.read_committed = matches!(value, b"READ-COMMITTED" | b"READ-UNCOMMITTED");
             }
@@ -201,92 +201,106 @@ impl SessionState {
     }
 
     /// A statement's profile in this session.
-    pub(crate) fn needs(&self, text: &[u8], verdict: &Verdict<'_>) -> Needs {
-        let needs = Needs::of(text, verdict);
-        match self.required_place(&needs, text) {
-            Some((place, why)) => Needs { place, why, ..needs },
-            None => needs,
+    pub(crate) fn profile(&self, text: &[u8], verdict: &Classification<'_>) -> StatementProfile {
+        let profile = StatementProfile::of(text, verdict);
+        match self.required_placement(&profile, text) {
+            Some((placement, why)) => StatementProfile {
+                placement,
+                why,
+                ..profile
+            },
+            None => profile,
         }
     }
 
     /// Completes the request for a COM_QUERY.
-    pub(crate) fn query(&self, request: Request, text: &[u8], verdict: &Verdict<'_>) -> Request {
-        let mut needs = self.needs(text, verdict);
-        if self.unmarked {
-            needs = needs.unmarked();
+    pub(crate) fn classify_query(&self, request: Request, text: &[u8], verdict: &Classification<'_>) -> Request {
+        let mut profile = self.profile(text, verdict);
+        if self.markers_disabled {
+            profile = profile.unmarked();
         }
-        let keeps_conditions = !needs.sees_data && !needs.facts.has(Facts::READS_SERVER_SETTING);
-        if needs.place == Place::Anywhere && keeps_conditions && matches!(self.diagnostics, Diagnostics::Conditions) {
-            (needs.place, needs.why) = (Place::WhereLast, "a statement without a table keeps the warnings");
+        let keeps_conditions = !profile.reads_data && !profile.facts.has(Facts::READS_SERVER_SETTING);
+        if profile.placement == Placement::Anywhere
+            && keeps_conditions
+            && matches!(self.diagnostics, Diagnostics::Conditions)
+        {
+            (profile.placement, profile.why) = (
+                Placement::SameAsPrevious,
+                "a statement without a table keeps the warnings",
+            );
         }
-        if self.chains && matches!(needs.effect, Effect::Commit | Effect::Rollback) {
-            needs.effect = Effect::Unknown;
+        if self.commit_chains && matches!(profile.effect, Effect::Commit | Effect::Rollback) {
+            profile.effect = Effect::Unknown;
         }
-        if !request.whole {
+        if !request.fully_buffered {
             // The rest may hold anything, further statements included.
-            (needs.place, needs.sees_data) = (Place::Primary, true);
-            if !needs.is_marked() {
-                needs.effect = Effect::Unknown;
+            (profile.placement, profile.reads_data) = (Placement::Primary, true);
+            if !profile.is_marked() {
+                profile.effect = Effect::Unknown;
             }
         }
         Request {
-            needs,
-            encoding: request.text_encoding(&needs),
+            profile,
+            encoding: request.text_encoding(&profile),
             ..request
         }
     }
 
     /// Where this session must run a read that other sessions could run anywhere, and why.
-    pub(crate) fn required_place(&self, needs: &Needs, text: &[u8]) -> Option<(Place, &'static str)> {
-        if needs.place != Place::Anywhere {
+    pub(crate) fn required_placement(
+        &self,
+        profile: &StatementProfile,
+        text: &[u8],
+    ) -> Option<(Placement, &'static str)> {
+        if profile.placement != Placement::Anywhere {
             return None;
         }
-        if self.temporary.mentioned_in(text, self.dialect) {
-            return Some((Place::Primary, "mentions a temporary table"));
+        if self.temporary_tables.mentioned_in(text, self.dialect) {
+            return Some((Placement::Primary, "mentions a temporary table"));
         }
-        if self.auto_is_null && needs.facts.has(Facts::SEEKS_NULL) {
-            return Some((Place::Primary, "under sql_auto_is_null a NULL may be the last id"));
+        if self.auto_is_null && profile.facts.has(Facts::TESTS_IS_NULL) {
+            return Some((Placement::Primary, "under sql_auto_is_null a NULL may be the last id"));
         }
-        match may_describe(self.database.as_deref()?, text, self.dialect) {
+        match unqualified_table_scope(self.database.as_deref()?, text, self.dialect) {
             TableScope::Data => None,
-            TableScope::Server => Some((Place::Primary, "the default database describes each server")),
-            TableScope::Connection => Some((Place::WhereLast, PER_CONNECTION_REASON)),
+            TableScope::Server => Some((Placement::Primary, "the default database describes each server")),
+            TableScope::Connection => Some((Placement::SameAsPrevious, PER_CONNECTION_REASON)),
         }
     }
 
     /// The input of the routing decision, given which connections are in a transaction.
     pub(crate) fn routing_state(&self, on_primary: bool, on_replica: bool) -> RoutingState<'_> {
         RoutingState {
-            writing: on_primary || self.transaction.is_some(),
-            reading: on_replica,
+            in_primary_transaction: on_primary || self.transaction.is_some(),
+            in_replica_transaction: on_replica,
             autocommit: self.status.any(Status::AUTOCOMMIT),
             has_characteristics: !self.journal.transaction_characteristics().is_empty(),
             pins: &self.pins,
-            last: self.last,
+            last_side: self.last_side,
         }
     }
 
     /// Whether the connection on this side has state that cannot be restored on another.
     pub(crate) fn is_bound_to(&self, side: Side) -> bool {
-        side == Side::Primary && (!self.pins.none() || !self.journal.transaction_characteristics().is_empty())
-            || self.cursor == Some(side)
-            || self.awaits_follow_up && self.last == side
+        side == Side::Primary && (!self.pins.is_empty() || !self.journal.transaction_characteristics().is_empty())
+            || self.cursor_side == Some(side)
+            || self.needs_same_connection && self.last_side == side
     }
 
     /// The connection on this side was closed or returned to the pool.
     pub(crate) fn detached(&mut self, side: Side) {
         if side == Side::Primary {
             self.last_insert_id.connection_lost();
-            self.holdings.connection_lost();
-        } else if self.cursor == Some(Side::Replica) {
-            self.statements.cut_off();
+            self.resources.connection_lost();
+        } else if self.cursor_side == Some(Side::Replica) {
+            self.statements.server_state_lost();
             self.cursor_closed();
         }
     }
 
     /// Sets a pin; the first cause is kept.
     pub(crate) fn pin(&mut self, pin: Pin, cause: &str) {
-        self.is_unpublished |= !self.pins.has(pin);
+        self.registry_is_stale |= !self.pins.has(pin);
         self.pins.set(pin, cause);
     }
 
@@ -298,14 +312,14 @@ impl SessionState {
     }
 
     pub(crate) fn unpin(&mut self, pin: Pin) {
-        self.is_unpublished |= self.pins.has(pin);
+        self.registry_is_stale |= self.pins.has(pin);
         self.pins.clear(pin);
     }
 
     /// Clears the cursor pin unless another statement has a cursor or long data.
     pub(crate) fn cursor_closed(&mut self) {
-        if !self.statements.any_held() {
-            self.cursor = None;
+        if !self.statements.any_has_server_state() {
+            self.cursor_side = None;
             self.unpin(Pin::Cursor);
         }
     }
@@ -319,7 +333,7 @@ impl SessionState {
             log.settings_changed(false);
         }
         self.database = name;
-        self.is_unpublished = true;
+        self.registry_is_stale = true;
     }
 
     /// Whether the open transaction has statements that another primary would have to replay.
@@ -337,7 +351,7 @@ impl SessionState {
     /// A fresh checksum for the next reply, if the command may be part of a transaction on the primary.
     pub(crate) fn checksum_for(&mut self, request: &Request) -> Option<Box<Checksum>> {
         let autocommit = self.status.any(Status::AUTOCOMMIT);
-        if request.needs.effect != Effect::Begin && self.transaction.is_none() && autocommit {
+        if request.profile.effect != Effect::Begin && self.transaction.is_none() && autocommit {
             return None;
         }
         let mut checksum = self.checksum.take().unwrap_or_else(|| Box::new(Checksum::new()));

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use thiserror::Error;
 
 use super::journal::Journal;
-use super::needs::Needs;
+use super::needs::StatementProfile;
 use crate::wire::checksum::Checksum;
 
 /// The id by which clients refer to the most recently prepared statement.
@@ -34,13 +34,13 @@ const PARSING_SETTINGS: [&str; 4] = [
 /// The settings under which a statement was prepared. Servers bind them to the statement, so they must be restored to
 /// prepare it again.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Context {
+pub(crate) struct ParseContext {
     /// The default database.
     pub(crate) database: Option<Box<str>>,
     settings: [Option<Box<str>>; PARSING_SETTINGS.len()],
 }
 
-impl Context {
+impl ParseContext {
     /// The session's current context.
     pub(crate) fn of(database: Option<&str>, journal: &Journal) -> Self {
         Self {
@@ -69,9 +69,9 @@ pub(crate) struct Statement {
     /// As the client sent it.
     pub(crate) text: Bytes,
     /// The context of its preparation, shared by most statements of a session.
-    pub(crate) context: Arc<Context>,
+    pub(crate) context: Arc<ParseContext>,
     /// Where it may run.
-    pub(crate) needs: Needs,
+    pub(crate) profile: StatementProfile,
     /// Number of parameters.
     pub(crate) parameters: u16,
     /// The parameter types that the client last sent. It sends them again only when they change.
@@ -82,9 +82,9 @@ pub(crate) struct Statement {
     /// the client caches them (`CACHE_METADATA`).
     pub(crate) columns: Option<u128>,
     /// It has long data or an open cursor, so its next command must go to the same server.
-    pub(crate) held: bool,
+    pub(crate) has_server_state: bool,
     /// That server was lost, and the client has not been notified yet.
-    pub(crate) cut_off: bool,
+    pub(crate) server_state_lost: bool,
 }
 
 impl Statement {
@@ -101,7 +101,7 @@ impl Statement {
 #[derive(Debug, Default)]
 pub(crate) struct Statements {
     by_id: BTreeMap<u32, Statement>,
-    context: Arc<Context>,
+    context: Arc<ParseContext>,
     /// Statements that the client has closed, but that a replay of the open transaction may need.
     closed: BTreeMap<u32, Statement>,
     closed_bytes: usize,
@@ -121,7 +121,7 @@ pub(crate) enum Full {
 
 /// A prepared statement's state on one connection.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct OnServer {
+pub(crate) struct ServerStatement {
     /// The server's id.
     pub(crate) id: u32,
     /// The version of the parameter types sent to the server; 0 for none.
@@ -132,17 +132,21 @@ pub(crate) struct OnServer {
     pub(crate) unsent_definitions: Box<[u8]>,
 }
 
-impl OnServer {
+impl ServerStatement {
     /// A statement just prepared with these column definitions. `client_columns` is the checksum of those that the client has
     /// cached.
     pub(crate) fn new(id: u32, definitions: Vec<u8>, client_columns: Option<u128>) -> Self {
         let columns = columns(&definitions);
-        let lacks = client_columns.is_some() && client_columns != columns;
+        let client_lacks = client_columns.is_some() && client_columns != columns;
         Self {
             id,
             types_version: 0,
             columns,
-            unsent_definitions: if lacks { definitions.into() } else { Box::default() },
+            unsent_definitions: if client_lacks {
+                definitions.into()
+            } else {
+                Box::default()
+            },
         }
     }
 
@@ -184,7 +188,7 @@ impl Statements {
     }
 
     /// Shares one allocation among consecutive statements with the same context.
-    pub(crate) fn share(&mut self, context: Context) -> Arc<Context> {
+    pub(crate) fn intern_context(&mut self, context: ParseContext) -> Arc<ParseContext> {
         if *self.context != context {
             self.context = Arc::new(context);
         }
@@ -199,14 +203,14 @@ impl Statements {
     }
 
     /// Whether any statement has long data or an open cursor.
-    pub(crate) fn any_held(&self) -> bool {
-        self.by_id.values().any(|statement| statement.held)
+    pub(crate) fn any_has_server_state(&self) -> bool {
+        self.by_id.values().any(|statement| statement.has_server_state)
     }
 
     /// Records the loss of the server that had the long data and cursors.
-    pub(crate) fn cut_off(&mut self) {
-        for statement in self.by_id.values_mut().filter(|statement| statement.held) {
-            (statement.held, statement.cut_off) = (false, true);
+    pub(crate) fn server_state_lost(&mut self) {
+        for statement in self.by_id.values_mut().filter(|statement| statement.has_server_state) {
+            (statement.has_server_state, statement.server_state_lost) = (false, true);
         }
     }
 
@@ -253,14 +257,14 @@ impl Statements {
     }
 
     /// Reopens the closed statements for a replay, and returns their ids for [`Self::close_again`].
-    pub(crate) fn open_again(&mut self) -> Vec<u32> {
+    pub(crate) fn reopen_closed(&mut self) -> Vec<u32> {
         let closed = std::mem::take(&mut self.closed);
         let ids = closed.keys().copied().collect();
         self.by_id.extend(closed);
         ids
     }
 
-    /// Undoes [`Self::open_again`].
+    /// Undoes [`Self::reopen_closed`].
     pub(crate) fn close_again(&mut self, ids: &[u32]) {
         let statements = ids.iter().filter_map(|id| Some((*id, self.by_id.remove(id)?)));
         self.closed.extend(statements);
@@ -283,13 +287,13 @@ mod tests {
         Statement {
             text: Bytes::from_static(text.as_bytes()),
             context: Arc::default(),
-            needs: Needs::UNKNOWN,
+            profile: StatementProfile::UNKNOWN,
             parameters: 0,
             types: None,
             types_version: 0,
             columns: None,
-            held: false,
-            cut_off: false,
+            has_server_state: false,
+            server_state_lost: false,
         }
     }
 
@@ -310,19 +314,19 @@ mod tests {
     #[test]
     fn a_text_is_read_as_it_was_when_it_was_prepared() {
         let (mut journal, mut statements) = (Journal::default(), Statements::default());
-        let first = Context::of(Some("a"), &journal);
+        let first = ParseContext::of(Some("a"), &journal);
         journal.record("var:sql_mode", "SET SESSION sql_mode='ANSI'").unwrap();
         journal
             .record("var:wait_timeout", "SET SESSION wait_timeout=9")
             .unwrap();
-        let second = Context::of(Some("a"), &journal);
-        let sql = |from: &Context, to: &Context| from.settings_for(to).map(str::to_owned).collect::<Vec<_>>();
+        let second = ParseContext::of(Some("a"), &journal);
+        let sql = |from: &ParseContext, to: &ParseContext| from.settings_for(to).map(str::to_owned).collect::<Vec<_>>();
         assert_eq!(sql(&first, &second), ["SET SESSION sql_mode='ANSI'"]);
         assert_eq!(sql(&second, &first), ["SET SESSION sql_mode=DEFAULT"]);
-        let shared = statements.share(second);
+        let shared = statements.intern_context(second);
         assert!(Arc::ptr_eq(
             &shared,
-            &statements.share(Context::of(Some("a"), &journal))
+            &statements.intern_context(ParseContext::of(Some("a"), &journal))
         ));
     }
 
@@ -352,13 +356,13 @@ mod tests {
         statements.insert(id, statement("SELECT 1"));
         let closed = statements.remove(id).unwrap();
         assert!(statements.keep_closed(id, closed) && statements.get(id).is_none());
-        let again = statements.open_again();
+        let again = statements.reopen_closed();
         assert_eq!((&*again, statements.get(id).is_some()), (&[id][..], true));
         statements.close_again(&again);
-        assert!(statements.get(id).is_none() && statements.open_again() == [id]);
+        assert!(statements.get(id).is_none() && statements.reopen_closed() == [id]);
         statements.close_again(&again);
         statements.forget_closed();
-        assert!(statements.open_again().is_empty());
+        assert!(statements.reopen_closed().is_empty());
     }
 
     #[test]
@@ -367,7 +371,7 @@ mod tests {
         let text = "x".repeat(CLOSED_BYTES_MAX / 2).leak();
         assert!(statements.keep_closed(1, statement(text)));
         assert!(!statements.keep_closed(2, statement(text)));
-        assert!(statements.open_again().is_empty() && statements.closed_bytes == 0);
+        assert!(statements.reopen_closed().is_empty() && statements.closed_bytes == 0);
     }
 
     #[test]

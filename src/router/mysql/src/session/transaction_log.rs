@@ -2,13 +2,13 @@
 
 use bytes::BytesMut;
 
-use super::needs::{Effect, Needs};
+use super::needs::{Effect, StatementProfile};
 use super::pins::Pin;
 use super::request::{ClientCommand, Encoding, Request};
 use super::state::SessionState;
 use super::statements::Statement;
-use crate::recover::marker::Mark;
-use crate::recover::transaction::{Completed, ReplayBlocker, TRANSACTION_BYTES, TransactionLog};
+use crate::recover::marker::BinlogForm;
+use crate::recover::transaction::{CompletedCommand, ReplayBlocker, TRANSACTION_BYTES, TransactionLog};
 use crate::sql::classify::classify;
 use crate::sql::verdict::Class;
 use crate::wire::checksum::Checksum;
@@ -38,41 +38,41 @@ pub(super) fn record(
         End::Err { code, .. } => state.transaction.is_some() && !matches!(code, DEADLOCK | CHECK_READ),
     };
     // A sequence value stays allocated even if the transaction is lost, so it is not replayed.
-    let only_takes_number =
-        request.needs.facts.only_takes_sequence_values() && !text.is_empty() && !command.mentions(b"FROM");
-    if !open && state.transaction.is_none() || open && only_takes_number {
+    let only_takes_sequence_value =
+        request.profile.facts.only_takes_sequence_values() && !text.is_empty() && !command.mentions(b"FROM");
+    if !open && state.transaction.is_none() || open && only_takes_sequence_value {
         return;
     }
-    let (failed, write) = (outcome.end != End::Ok, binlog_mark(request));
-    let chains = !failed && request.needs.effect == Effect::Unknown && {
+    let (failed, write) = (outcome.end != End::Ok, binlog_form(request));
+    let chains = !failed && request.profile.effect == Effect::Unknown && {
         let class = classify(text, state.dialect).class;
-        matches!(class, Class::Commit(then) | Class::Rollback(then) if then.chain == Some(true))
+        matches!(class, Class::Commit(completion) | Class::Rollback(completion) if completion.chain == Some(true))
     };
     let rewritten = self_contained(state, command);
     let log = state
         .transaction
         .get_or_insert_with(|| TransactionLog::new(TRANSACTION_BYTES));
-    if open && !request.whole {
+    if open && !request.fully_buffered {
         log.mark_unreplayable(ReplayBlocker::Unrepeatable("a statement of more than 1 MiB"));
     }
     // A replay puts internal statements between the client's.
     if write.is_some() && (command.mentions(b"ROW_COUNT") || command.mentions(b"FOUND_ROWS")) {
         log.mark_unreplayable(ReplayBlocker::Unrepeatable("ROW_COUNT() in a write"));
     }
-    if let Some(what) = unrepeatable(&request.needs, request.command) {
+    if let Some(what) = unrepeatable(&request.profile, request.command) {
         log.mark_unreplayable(ReplayBlocker::Unrepeatable(what));
     }
     let packet = rewritten.as_deref().unwrap_or(command.packet);
-    log.completed(Completed {
+    log.completed(CompletedCommand {
         command: packet.get(HEADER_BYTES..).unwrap_or_default(),
         reply: checksum.map(Checksum::digest),
         last_insert_id: outcome.last_insert_id,
         previous_insert_id: id_before,
-        variables: text.contains(&b'@'),
+        uses_variables: text.contains(&b'@'),
         write: write.filter(|_| !chains),
-        begins: request.needs.effect == Effect::Begin || chains,
+        begins: request.profile.effect == Effect::Begin || chains,
         // DDL commits what preceded it, and may then fail.
-        committed: outcome.gtid.is_some() || failed && request.needs.effect == Effect::Ddl,
+        committed: outcome.gtid.is_some() || failed && request.profile.effect == Effect::Ddl,
         open,
     });
     if !open {
@@ -87,17 +87,17 @@ pub(crate) fn record_long_data(state: &mut SessionState, command: &ClientCommand
     let Some(log) = state.transaction.as_mut().filter(|log| !log.is_empty()) else {
         return;
     };
-    if !command.request.whole {
+    if !command.request.fully_buffered {
         log.mark_unreplayable(ReplayBlocker::Unrepeatable("a parameter of more than 1 MiB"));
     }
     let packet = rewritten.as_deref().unwrap_or(command.packet);
-    log.completed(Completed {
+    log.completed(CompletedCommand {
         command: packet.get(HEADER_BYTES..).unwrap_or_default(),
         reply: None,
         last_insert_id: 0,
         previous_insert_id: state.last_insert_id.value,
         write: None,
-        variables: false,
+        uses_variables: false,
         begins: false,
         committed: false,
         open: true,
@@ -117,14 +117,14 @@ pub(crate) fn retain_closed(state: &mut SessionState, id: u32, statement: Statem
 }
 
 /// How a statement appears in the binlog; none if it writes nothing.
-pub(crate) const fn binlog_mark(request: &Request) -> Option<Mark> {
-    match request.needs.effect {
+pub(crate) const fn binlog_form(request: &Request) -> Option<BinlogForm> {
+    match request.profile.effect {
         Effect::Dml | Effect::DmlReturning | Effect::Load(_) | Effect::Ddl => match request.encoding {
-            Encoding::Marked | Encoding::Statement(_) => Some(request.needs.mark),
-            Encoding::Verbatim => Some(Mark::None),
+            Encoding::Marked | Encoding::Statement(_) => Some(request.profile.binlog_form),
+            Encoding::Verbatim => Some(BinlogForm::None),
         },
-        Effect::Unknown => Some(Mark::None),
-        Effect::Read | Effect::Session if request.needs.may_hide_writes() => Some(Mark::None),
+        Effect::Unknown => Some(BinlogForm::None),
+        Effect::Read | Effect::Session if request.profile.may_hide_writes() => Some(BinlogForm::None),
         Effect::Read | Effect::Begin | Effect::Commit | Effect::Rollback | Effect::Savepoint | Effect::Session => None,
     }
 }
@@ -134,7 +134,9 @@ fn self_contained(state: &SessionState, command: &ClientCommand<'_>) -> Option<B
     let Encoding::Statement(id) = command.request.encoding else {
         return None;
     };
-    let sent_id = statement_id(command.payload()).ok().filter(|_| command.request.whole)?;
+    let sent_id = statement_id(command.payload())
+        .ok()
+        .filter(|_| command.request.fully_buffered)?;
     let mut rewritten = state.statements.get(id).and_then(|it| with_types(it, command));
     if sent_id != id {
         let copy = rewritten.get_or_insert_with(|| BytesMut::from(command.packet));
@@ -161,10 +163,10 @@ fn with_types(statement: &Statement, command: &ClientCommand<'_>) -> Option<Byte
 }
 
 /// The reason why a command cannot be replayed, if any.
-fn unrepeatable(needs: &Needs, command: Command) -> Option<&'static str> {
-    match (needs.effect, command) {
+fn unrepeatable(profile: &StatementProfile, command: Command) -> Option<&'static str> {
+    match (profile.effect, command) {
         (Effect::Load(true), _) => Some("LOAD DATA LOCAL"),
         (_, Command::StmtFetch) => Some("an open cursor"),
-        _ => needs.pin.map(Pin::name),
+        _ => profile.pin.map(Pin::name),
     }
 }

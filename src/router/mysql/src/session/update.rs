@@ -2,7 +2,7 @@
 
 use super::backend_state::{BackendState, Role};
 use super::diagnostics::Diagnostics;
-use super::needs::{Effect, Needs, Place};
+use super::needs::{Effect, Placement, StatementProfile};
 use super::pins::Pin;
 use super::request::ClientCommand;
 use super::resource_change::ResourceChange;
@@ -18,19 +18,19 @@ use crate::wire::codes::SYNTAX;
 use crate::wire::reply::{End, Outcome};
 
 /// A command that a connection has executed, and the state that it may have changed.
-pub(crate) struct Update<'a> {
+pub(crate) struct StateUpdate<'a> {
     pub(crate) state: &'a mut SessionState,
     pub(crate) backend: &'a mut BackendState,
     pub(crate) command: &'a ClientCommand<'a>,
 }
 
-impl Update<'_> {
+impl StateUpdate<'_> {
     /// Applies the reply that the client has received.
-    pub(crate) fn reply(&mut self, outcome: &Outcome, checksum: Option<Box<Checksum>>) {
+    pub(crate) fn apply_reply(&mut self, outcome: &Outcome, checksum: Option<Box<Checksum>>) {
         let (request, side) = (self.command.request, self.backend.side);
-        let (state, needs) = (&mut *self.state, &request.needs);
+        let (state, profile) = (&mut *self.state, &request.profile);
         if request.executes() {
-            state.last = side;
+            state.last_side = side;
         }
         if let Some(status) = outcome.status.filter(|_| !request.is_auxiliary()) {
             state.status = match side {
@@ -40,25 +40,25 @@ impl Update<'_> {
             };
         }
         if let Some(gtid) = outcome.gtid {
-            state.token = state.token.max(gtid.sequence);
+            state.causal_position = state.causal_position.max(gtid.sequence);
         }
-        state.carried.clone_from(&outcome.carried);
+        state.pending_tracking.clone_from(&outcome.pending_tracking);
         let id_before = state.last_insert_id.value;
         if side == Side::Primary {
             state.last_insert_id.replied(self.command, outcome.last_insert_id);
             if outcome.last_insert_id != 0 {
-                state.unpin(Pin::NextId);
+                state.unpin(Pin::InsertId);
             }
         }
-        state.unmarked |= needs.facts.has(Facts::CHANGES_BINLOGGING);
+        state.markers_disabled |= profile.facts.has(Facts::CHANGES_BINLOGGING);
         self.diagnostics(outcome);
         if !outcome.changes.is_empty() || outcome.state_changed {
             self.tracked_changes(outcome);
         }
-        if outcome.end == End::Ok && needs.effect == Effect::Session {
+        if outcome.end == End::Ok && profile.effect == Effect::Session {
             self.untracked_assignments();
         }
-        if needs.effect == Effect::Unknown {
+        if profile.effect == Effect::Unknown {
             self.backend.role = self.backend.role.max(Role::Maybe);
         }
         if side == Side::Primary {
@@ -71,11 +71,11 @@ impl Update<'_> {
     fn diagnostics(&mut self, outcome: &Outcome) {
         let (state, request) = (&mut *self.state, self.command.request);
         // A query about the previous statement leaves its results in place.
-        let keeps_previous = !request.executes() || request.needs.place == Place::WhereLast;
-        state.awaits_follow_up = keeps_previous && state.awaits_follow_up
+        let keeps_previous = !request.executes() || request.profile.placement == Placement::SameAsPrevious;
+        state.needs_same_connection = keeps_previous && state.needs_same_connection
             || state.auto_is_null && outcome.last_insert_id != 0
-            || state.pins.has(Pin::Measurements)
-            || request.needs.facts.has(Facts::CALCULATES_FOUND_ROWS);
+            || state.pins.has(Pin::Profiling)
+            || request.profile.facts.has(Facts::CALCULATES_FOUND_ROWS);
         if outcome.warnings > 0 || outcome.end != End::Ok {
             state.diagnostics = Diagnostics::Conditions;
         } else if !keeps_previous {
@@ -86,31 +86,31 @@ impl Update<'_> {
     /// Updates the state that exists only on the primary's connection.
     fn connection_state(&mut self, outcome: &Outcome) {
         let request = self.command.request;
-        let needs = &request.needs;
+        let profile = &request.profile;
         if let Some(characteristics) = &outcome.characteristics {
             self.state.journal.set_transaction_characteristics(characteristics);
         }
         // A failing statement may already have taken a lock or assigned a variable.
-        let took_effect = outcome.end == End::Ok || matches!(needs.hold, ResourceChange::TakeLock(false));
-        if needs.pin == Some(Pin::UserVariable) || took_effect && (needs.pin.is_some() || outcome.state_changed) {
+        let took_effect = outcome.end == End::Ok || matches!(profile.resource_change, ResourceChange::TakeLock(false));
+        if profile.pin == Some(Pin::UserVariable) || took_effect && (profile.pin.is_some() || outcome.state_changed) {
             self.pin(outcome);
         }
         if !request.executes() {
             return;
         }
         if let End::Err { code, sqlstate } = outcome.end
-            && may_have_assigned(needs, code, sqlstate)
+            && may_have_assigned(profile, code, sqlstate)
         {
             self.state.pin_for(Pin::UserVariable, self.command);
         }
-        self.state.holdings.ran(needs);
-        if took_effect || needs.hold == ResourceChange::Opaque {
-            let holdings = &mut self.state.holdings;
-            let released = match needs.hold {
+        self.state.resources.record_statement(profile);
+        if took_effect || profile.resource_change == ResourceChange::Opaque {
+            let resources = &mut self.state.resources;
+            let released = match profile.resource_change {
                 ResourceChange::PrepareText | ResourceChange::ExecuteText | ResourceChange::DeallocateText => {
-                    named_statement(holdings, self.command.text(), self.state.dialect)
+                    named_statement(resources, self.command.text(), self.state.dialect)
                 }
-                hold => holdings.done(hold, outcome.first.and_then(|first| first.number_or_zero())),
+                change => resources.apply_change(change, outcome.first_value.and_then(|first| first.number_or_zero())),
             };
             if let Some(pin) = released {
                 self.state.unpin(pin);
@@ -120,50 +120,52 @@ impl Update<'_> {
 
     /// Pins the session if the statement has created state that cannot be restored.
     pub(crate) fn pin(&mut self, outcome: &Outcome) {
-        let needs = &self.command.request.needs;
+        let profile = &self.command.request.profile;
         // A stored function or a trigger can set a variable or create a table too.
-        let may_run_stored_code = match needs.effect {
+        let may_run_stored_code = match profile.effect {
             Effect::Unknown | Effect::Dml | Effect::DmlReturning | Effect::Load(_) => {
-                needs.hold != ResourceChange::DeallocateText
+                profile.resource_change != ResourceChange::DeallocateText
             }
-            Effect::Read => needs.facts.has(Facts::MAY_WRITE),
+            Effect::Read => profile.facts.has(Facts::MAY_WRITE),
             _ => false,
         };
         // Servers report what `SET STATEMENT` sets, but not its end.
-        let changed = outcome.state_changed && !needs.facts.has(Facts::SET_STATEMENT);
+        let changed = outcome.state_changed && !profile.facts.has(Facts::SET_STATEMENT);
         let unexplained = (changed && may_run_stored_code).then_some(Pin::Unexplained);
-        let Some(pin) = needs.pin.or(unexplained) else {
+        let Some(pin) = profile.pin.or(unexplained) else {
             return;
         };
         if pin == Pin::TemporaryTable {
-            self.state.temporary.observe(self.command.text(), self.state.dialect);
+            self.state
+                .temporary_tables
+                .observe(self.command.text(), self.state.dialect);
         }
         self.state.pin_for(pin, self.command);
     }
 }
 
 /// Tracks `PREPARE`, `EXECUTE` and `DEALLOCATE`. Returns the pin that ends, if any.
-fn named_statement(holdings: &mut SessionResources, text: &[u8], dialect: Dialect) -> Option<Pin> {
+fn named_statement(resources: &mut SessionResources, text: &[u8], dialect: Dialect) -> Option<Pin> {
     match classify(text, dialect).class {
         Class::TextPrepare { name, literal } => {
             let opaque = literal.is_none_or(|literal| {
                 let inner = unquote_or_same(literal, dialect);
-                Needs::of(&inner, &classify(&inner, dialect)).hold != ResourceChange::None
+                StatementProfile::of(&inner, &classify(&inner, dialect)).resource_change != ResourceChange::None
             });
-            holdings.prepared(name, opaque);
+            resources.prepared(name, opaque);
         }
-        Class::TextExecute { name } => holdings.executed(name),
-        Class::TextDeallocate { name } => return holdings.deallocated(name),
+        Class::TextExecute { name } => resources.executed(name),
+        Class::TextDeallocate { name } => return resources.deallocated(name),
         _ => {}
     }
     None
 }
 
 /// Whether stored code may have assigned user variables before the statement failed. Servers do not report that.
-fn may_have_assigned(needs: &Needs, code: u16, sqlstate: [u8; 5]) -> bool {
-    match needs.effect {
+fn may_have_assigned(profile: &StatementProfile, code: u16, sqlstate: [u8; 5]) -> bool {
+    match profile.effect {
         Effect::Unknown => code != SYNTAX,
-        Effect::Read => needs.facts.has(Facts::MAY_WRITE),
+        Effect::Read => profile.facts.has(Facts::MAY_WRITE),
         // `SIGNAL` occurs only in stored programs.
         _ => sqlstate.starts_with(b"45"),
     }

@@ -5,35 +5,35 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_model::Moment;
-use quorate_router_core::hold::Ticket;
+use quorate_router_core::hold::HoldGuard;
 use quorate_router_core::metrics::Refused;
 use quorate_router_core::route::seconds;
 
 use super::failover::{ATTEMPTS_MAX, Replayed};
-use super::reads::Reader;
+use super::reads::ReadTarget;
 use super::session::Session;
 use crate::exchange::error::SessionEnd;
 use crate::fleet::registry::Kill;
 use crate::recover::failure::Failure;
 use crate::session::request::Request;
-use crate::session::route::{Decision, Side};
+use crate::session::route::{RouteDecision, Side};
 
 impl Session {
     /// Attaches a server, and returns its side and the sequence number to wait for. None if the client has received an error.
     pub(super) async fn attach(
         &mut self,
-        decision: &Decision,
+        decision: &RouteDecision,
         request: &Request,
     ) -> Result<Option<(Side, Option<u64>)>, SessionEnd> {
         if decision.side == Side::Replica {
-            let began = self.split.clock.now();
-            let reader = match self.reads().attach(decision, &request.needs, began).await {
-                Some(reader) => Some(reader),
+            let began = self.listener.clock.now();
+            let target = match self.read_router().attach(decision, &request.profile, began).await {
+                Some(target) => Some(target),
                 None => Box::pin(self.hold_read(decision, request, began)).await?,
             };
-            match reader {
-                Some(Reader::Replica { wait }) => return Ok(Some((Side::Replica, wait))),
-                Some(Reader::Primary) => {}
+            match target {
+                Some(ReadTarget::Replica { wait }) => return Ok(Some((Side::Replica, wait))),
+                Some(ReadTarget::Primary) => {}
                 None => return Ok(None),
             }
         }
@@ -44,34 +44,34 @@ impl Session {
     /// Holds a read until some server may run it. During a failover, replicas are often ready first.
     async fn hold_read(
         &mut self,
-        decision: &Decision,
+        decision: &RouteDecision,
         request: &Request,
         began: Moment,
-    ) -> Result<Option<Reader>, SessionEnd> {
-        let (split, card, needs) = (self.split.clone(), Arc::clone(&self.info), &request.needs);
-        let mut reads = self.reads();
-        let Some(ticket) = split.hold.enter() else {
-            let reader = reads.attach_consistent(decision, needs, began, Duration::ZERO).await;
-            if reader.is_none() {
-                split.metrics.refused(Refused::HoldFull);
-                self.send_unavailable(&split.why_hold_is_full()).await?;
+    ) -> Result<Option<ReadTarget>, SessionEnd> {
+        let (listener, info, profile) = (self.listener.clone(), Arc::clone(&self.info), &request.profile);
+        let mut reads = self.read_router();
+        let Some(ticket) = listener.hold_queue.enter() else {
+            let target = reads.attach_consistent(decision, profile, began, Duration::ZERO).await;
+            if target.is_none() {
+                listener.metrics.refused(Refused::HoldFull);
+                self.send_unavailable(&listener.why_hold_is_full()).await?;
             }
-            return Ok(reader);
+            return Ok(target);
         };
         let kill = tokio::select! {
             biased;
-            kill = card.killed() => Some(kill),
-            reader = reads.wait_for_server(decision, needs, began) => return Ok(Some(reader)),
+            kill = info.killed() => Some(kill),
+            target = reads.wait_for_server(decision, profile, began) => return Ok(Some(target)),
             () = ticket.expired() => None,
-            () = split.stopped.cancelled() => return Err(SessionEnd::Stopped),
+            () = listener.stopped.cancelled() => return Err(SessionEnd::Stopped),
         };
         if let Some(kill) = kill {
             return self.send_killed(kill).await.map(|()| None);
         }
-        split.metrics.refused(Refused::HoldExpired);
+        listener.metrics.refused(Refused::HoldExpired);
         let why = format!(
             "{}; gave up after {}",
-            reads.why_no_server(needs),
+            reads.why_no_server(profile),
             seconds(ticket.waited())
         );
         self.send_unavailable(&why).await.map(|()| None)
@@ -79,22 +79,22 @@ impl Session {
 
     /// Attaches the primary, and replays the open transaction there if `with_replay` is set. False if the client has
     /// received an error.
-    pub(super) async fn attach_primary(&mut self, replays: bool) -> Result<bool, SessionEnd> {
-        if self.backends.has(Side::Primary) && (!replays || self.backends.has_transaction_of(&self.state)) {
+    pub(super) async fn attach_primary(&mut self, with_replay: bool) -> Result<bool, SessionEnd> {
+        if self.backends.has(Side::Primary) && (!with_replay || self.backends.has_transaction_of(&self.state)) {
             return Ok(true);
         }
-        let attached = Box::pin(self.hold_for_primary(replays)).await?;
+        let attached = Box::pin(self.hold_for_primary(with_replay)).await?;
         if self.client.has_hung_up() {
             return Err(SessionEnd::Client(None));
         }
         Ok(attached)
     }
 
-    async fn hold_for_primary(&mut self, replays: bool) -> Result<bool, SessionEnd> {
-        let Some(ticket) = self.split.hold.enter() else {
-            self.split.metrics.refused(Refused::HoldFull);
+    async fn hold_for_primary(&mut self, with_replay: bool) -> Result<bool, SessionEnd> {
+        let Some(ticket) = self.listener.hold_queue.enter() else {
+            self.listener.metrics.refused(Refused::HoldFull);
             return self
-                .send_unavailable(&self.split.why_hold_is_full())
+                .send_unavailable(&self.listener.why_hold_is_full())
                 .await
                 .map(|()| false);
         };
@@ -103,7 +103,7 @@ impl Session {
             if !self.backends.has(Side::Primary) && !self.connect_primary(&ticket).await? {
                 return Ok(false);
             }
-            let replayed = if !replays || self.backends.has_transaction_of(&self.state) {
+            let replayed = if !with_replay || self.backends.has_transaction_of(&self.state) {
                 Replayed::Done
             } else {
                 self.replay().await?
@@ -111,8 +111,8 @@ impl Session {
             match replayed {
                 Replayed::Done => {
                     // The next statement may generate ids, which must not collide with those of other replays.
-                    self.replaying = None;
-                    self.split.replays.settled().await;
+                    self.replay_guard = None;
+                    self.listener.replays.wait_until_done().await;
                     return Ok(true);
                 }
                 Replayed::Lost if self.pending_kill().await == Some(Kill::Connection) => {
@@ -127,12 +127,12 @@ impl Session {
     }
 
     /// Connects for as long as the ticket allows. False if the client has received an error.
-    async fn connect_primary(&mut self, ticket: &Ticket) -> Result<bool, SessionEnd> {
+    async fn connect_primary(&mut self, ticket: &HoldGuard) -> Result<bool, SessionEnd> {
         let mut problem = None;
         let connected = loop {
             self.backends.close_ended_replica(&mut self.state);
             let database = self.state.database.as_deref();
-            let connecting = pin!(self.split.connect_primary(&self.identity, database, &mut problem));
+            let connecting = pin!(self.listener.connect_primary(&self.identity, database, &mut problem));
             tokio::select! {
                 biased;
                 kill = self.info.killed() => break Err(Some(kill)),
@@ -141,7 +141,7 @@ impl Session {
                 connected = connecting => break Ok(connected),
                 () = ticket.expired() => break Err(None),
                 () = self.backends.replica_epoch_ended() => {}
-                () = self.split.stopped.cancelled() => return Err(SessionEnd::Stopped),
+                () = self.listener.stopped.cancelled() => return Err(SessionEnd::Stopped),
             }
         };
         match connected {
@@ -156,8 +156,8 @@ impl Session {
             }
             Err(Some(kill)) => self.send_killed(kill).await?,
             Err(None) => {
-                self.split.metrics.refused(Refused::HoldExpired);
-                let (why, waited) = (self.split.why_no_primary(problem), seconds(ticket.waited()));
+                self.listener.metrics.refused(Refused::HoldExpired);
+                let (why, waited) = (self.listener.why_no_primary(problem), seconds(ticket.waited()));
                 self.send_unavailable(&format!("{why}; gave up after {waited}")).await?;
             }
         }

@@ -5,7 +5,7 @@ use super::{kill, local};
 use crate::exchange::error::SessionEnd;
 use crate::relay::relay;
 use crate::session::diagnostics::Diagnostics;
-use crate::session::needs::{Effect, Place};
+use crate::session::needs::{Effect, Placement};
 use crate::session::pins::Pin;
 use crate::session::request::Request;
 use crate::session::route::Side;
@@ -36,10 +36,10 @@ impl Session {
             Command::Ping if !self.backends.has(Side::Primary) => {
                 Ok(self.client.send_status(self.state.status).await?)
             }
-            Command::ChangeUser if request.whole => self.change_user(request.len).await,
+            Command::ChangeUser if request.fully_buffered => self.change_user(request.len).await,
             Command::ResetConnection => self.reset(request).await,
-            Command::ProcessInfo if request.whole => local::processlist(self, b"SHOW PROCESSLIST").await,
-            Command::ProcessKill if request.whole => match process_kill(self.client.payload(request.len)) {
+            Command::ProcessInfo if request.fully_buffered => local::processlist(self, b"SHOW PROCESSLIST").await,
+            Command::ProcessKill if request.fully_buffered => match process_kill(self.client.payload(request.len)) {
                 Ok(id) => kill::run(self, kill::KillRequest::connection(u64::from(id)), request).await,
                 Err(_) => self.send_malformed().await,
             },
@@ -51,15 +51,15 @@ impl Session {
     async fn query(&mut self, request: Request) -> Result<(), SessionEnd> {
         let (text, dialect) = (self.client.body(request.len), self.state.dialect);
         let verdict = classify(text, dialect);
-        let request = self.state.query(request, text, &verdict);
+        let request = self.state.classify_query(request, text, &verdict);
         match verdict.class {
-            _ if !request.whole => {}
+            _ if !request.fully_buffered => {}
             Class::ExplainRoute(_) | Class::ShowQuorate(_) | Class::ConnectionId { .. } => {
                 return Box::pin(local::answer(self, request.len)).await;
             }
             Class::Kill(target) => {
-                let order = kill::KillRequest::of(&target, &verdict, dialect, self.info.id);
-                return Box::pin(kill::run(self, order, request)).await;
+                let kill_request = kill::KillRequest::of(&target, &verdict, dialect, self.info.id);
+                return Box::pin(kill::run(self, kill_request, request)).await;
             }
             _ if verdict.facts.has(Facts::LISTS_PROCESSES) => {
                 let text = text.to_vec();
@@ -67,7 +67,7 @@ impl Session {
             }
             _ => {}
         }
-        if request.needs.place == Place::WhereLast
+        if request.profile.placement == Placement::SameAsPrevious
             && matches!(self.state.diagnostics, Diagnostics::Saved(_))
             && Box::pin(local::saved_diagnostics(self, request.len)).await?
         {
@@ -83,15 +83,15 @@ impl Session {
             command,
             Command::Ping | Command::InitDb | Command::Statistics | Command::FieldList | Command::SetOption
         ) {
-            request.needs.effect = Effect::Read;
+            request.profile.effect = Effect::Read;
         }
-        request.needs.pin = (command == Command::RegisterReplica).then_some(Pin::Unexplained);
-        request.needs.why = "only the primary answers it";
+        request.profile.pin = (command == Command::RegisterReplica).then_some(Pin::Unexplained);
+        request.profile.why = "only the primary answers it";
         let reply = self.dispatch(&request).await?;
         let name = self.client.body(request.len);
         // Non-ASCII names are taken from the server's report, which is UTF-8 whatever the client's character set.
         if let Some((side, outcome)) = reply
-            && (command, request.whole, outcome.end) == (Command::InitDb, true, End::Ok)
+            && (command, request.fully_buffered, outcome.end) == (Command::InitDb, true, End::Ok)
             && name.is_ascii()
         {
             let name: Box<str> = String::from_utf8_lossy(name).into();
@@ -119,11 +119,11 @@ impl Session {
             return Err(lost());
         }
         self.client.send(&connection.inbound.split()).await?;
-        let (metrics, epoch_end) = (&self.split.metrics, connection.epoch_end.clone());
+        let (metrics, epoch_end) = (&self.listener.metrics, connection.epoch_end.clone());
         tokio::select! {
             biased;
             () = epoch_end.cancelled() => {}
-            () = self.split.stopped.cancelled() => {}
+            () = self.listener.stopped.cancelled() => {}
             _closed = relay(&mut self.client.stream, &mut connection.stream, &metrics.bytes_up, &metrics.bytes_down) => {}
         }
         self.backends.close(Side::Primary, &mut self.state);

@@ -16,11 +16,11 @@ use crate::exchange::relay::{Exchange, Response};
 use crate::fleet::registry::Kill;
 use crate::recover::failure::Failure;
 use crate::recover::plan::ReplyProgress;
-use crate::session::follow_up::required;
+use crate::session::follow_up::required_follow_up;
 use crate::session::read_only::{Admission, admit};
 use crate::session::request::Request;
-use crate::session::route::{Side, decide};
-use crate::session::update::Update;
+use crate::session::route::{Side, decide_route};
+use crate::session::update::StateUpdate;
 use crate::sql::verdict::Facts;
 use crate::stats::digests::{RanOn, Sample};
 use crate::stats::slow::SlowStatement;
@@ -41,54 +41,58 @@ impl Session {
         if self.backends.in_transaction(Side::Replica) && !Box::pin(self.admit_to_read_only(request)).await? {
             return Ok(None);
         }
-        let (mut request, mut only_primary, mut behind) = (*request, false, false);
+        let (mut request, mut only_primary, mut replicas_behind) = (*request, false, false);
         let mut left_unresponsive = false;
         for _ in 0..ATTEMPTS_MAX {
-            let mut decision = decide(&request.needs, &self.backends.standing(&self.state));
+            let mut decision = decide_route(&request.profile, &self.backends.routing_state(&self.state));
             if only_primary {
                 decision.side = Side::Primary;
             }
             // Leave an unresponsive replica only once, so that slow replicas cannot use up the attempts.
-            let is_movable = !left_unresponsive && self.reads().is_movable(&decision, &request.needs);
-            let began = self.split.clock.now();
+            let can_retry_elsewhere =
+                !left_unresponsive && self.read_router().can_retry_elsewhere(&decision, &request.profile);
+            let began = self.listener.clock.now();
             let Some((side, wait)) = self.attach(&decision, &request).await? else {
                 return Ok(None);
             };
-            self.reads().await_primary(side, &request).await;
-            let had_primary = wait.is_some() && self.split.fleet.index.state().outage.is_none();
+            self.read_router().await_primary(side, &request).await;
+            let had_primary = wait.is_some() && self.listener.fleet.read_index.state().outage.is_none();
             // Read before the command is sent: it is the lower bound of a later binlog search for this write.
-            let seen = self.split.fleet.highest_seen();
-            match self.exchange(side, &request, wait, is_movable).await {
+            let highest_seen = self.listener.fleet.highest_seen();
+            match self.exchange(side, &request, wait, can_retry_elsewhere).await {
                 Ok(Response::Delivered {
                     outcome,
                     checksum,
                     started,
                 }) => {
-                    let now = self.split.clock.now();
+                    let now = self.listener.clock.now();
                     self.state.running_since = started;
-                    self.reads().observe(&request, side, &outcome, now);
+                    self.read_router().record_reply(&request, side, &outcome, now);
                     self.record(&request, side, &outcome, now.since(began));
                     self.apply(&request, side, &outcome, checksum).await?;
                     return Ok(Some((side, outcome)));
                 }
                 Ok(Response::None) => return Ok(None),
-                Ok(Response::Behind) if self.reads().only_replicas(&request.needs) => behind = true,
+                Ok(Response::ReplicaBehind) if self.read_router().only_replicas(&request.profile) => {
+                    replicas_behind = true
+                }
                 // The primary was lost during the wait, perhaps with a transaction that no replica will get.
-                Ok(Response::Behind) if had_primary && self.split.fleet.index.state().outage.is_some() => {}
-                Ok(Response::Behind) => {
-                    self.split.metrics.sessions.causal_fallback();
+                Ok(Response::ReplicaBehind)
+                    if had_primary && self.listener.fleet.read_index.state().outage.is_some() => {}
+                Ok(Response::ReplicaBehind) => {
+                    self.listener.metrics.sessions.causal_fallback();
                     only_primary = true;
                 }
-                Ok(Response::Declined { writes }) => {
+                Ok(Response::RetryOnPrimary { writes }) => {
                     only_primary = true;
                     request
-                        .needs
+                        .profile
                         .facts
                         .add(if writes { Facts::MAY_WRITE } else { Facts::NONE });
                 }
                 Ok(Response::Killed) => return self.send_killed(Kill::Query).await.map(|()| None),
                 Ok(Response::ReadOnly) => return Box::pin(self.refuse_write()).await.map(|()| None),
-                Ok(Response::Locked(delivered)) => return Err(Box::pin(self.refuse_lock(delivered)).await),
+                Ok(Response::TookUserLock(delivered)) => return Err(Box::pin(self.refuse_lock(delivered)).await),
                 Ok(Response::StateRefused(why)) if side == Side::Primary || only_primary => {
                     let failure = Failure::StateLost { why };
                     self.send_failure(&failure).await?;
@@ -97,19 +101,19 @@ impl Session {
                 Ok(Response::StateRefused(_)) => only_primary = true,
                 Err(ExchangeError::Client(error)) => return Err(error.into()),
                 Err(ExchangeError::Server(lost, delivered)) => {
-                    left_unresponsive |= matches!(lost, ConnectionLost::Silent);
-                    if Box::pin(self.recover(&request, side, (lost, delivered), seen)).await? == Retry::No {
+                    left_unresponsive |= matches!(lost, ConnectionLost::Unresponsive);
+                    if Box::pin(self.recover(&request, side, (lost, delivered), highest_seen)).await? == Retry::No {
                         return Ok(None);
                     }
                 }
             }
         }
-        self.give_up(behind).await.map(|()| None)
+        self.give_up(replicas_behind).await.map(|()| None)
     }
 
-    /// Sends the error after the last attempt. `behind` if replicas were reached, but had not caught up.
-    async fn give_up(&mut self, behind: bool) -> Result<(), SessionEnd> {
-        if behind {
+    /// Sends the error after the last attempt. `replicas_behind` if replicas were reached, but had not caught up.
+    async fn give_up(&mut self, replicas_behind: bool) -> Result<(), SessionEnd> {
+        if replicas_behind {
             return self.send_unavailable(NONE_CAUGHT_UP).await;
         }
         self.state.end_transaction();
@@ -123,39 +127,40 @@ impl Session {
         side: Side,
         request: &Request,
         wait: Option<u64>,
-        is_movable: bool,
+        can_retry_elsewhere: bool,
     ) -> Result<Response, ExchangeError> {
         let backend = self.backends.get_mut(side);
         let backend = backend.ok_or(ConnectionLost::Closed)?;
         let (_outstanding, connection) = (backend.server.load.begin(), &mut backend.connection);
-        let timed_wait = wait.map(|sequence| (sequence, self.split.live().reads.causal_wait()));
+        let timed_wait = wait.map(|sequence| (sequence, self.listener.config().reads.causal_wait()));
         let command = self.state.command(request, &self.client.inbound);
-        let response = match encode(connection, &mut self.state, &command, self.client.dialect, timed_wait).await {
+        let response = match encode(connection, &mut self.state, &command, self.client.protocol, timed_wait).await {
             Ok(reply) => {
                 let exchange = Exchange {
                     client: &mut self.client,
                     connection,
                     request,
-                    fleet: &self.split.fleet,
-                    silence: (is_movable && side == Side::Replica).then_some(&backend.server.load.silence),
+                    fleet: &self.listener.fleet,
+                    stall_detector: (can_retry_elsewhere && side == Side::Replica)
+                        .then_some(&backend.server.load.stall_detector),
                 };
-                exchange.run(reply, self.split.clock).await?
+                exchange.run(reply, self.listener.clock).await?
             }
             Err(EncodeError::Lost(lost)) => return Err(lost.into()),
-            Err(EncodeError::State(why)) => Response::StateRefused(why),
+            Err(EncodeError::StateRefused(why)) => Response::StateRefused(why),
             Err(EncodeError::Rejected((code, text))) => {
                 let sent = self.client.send_error(code, &text).await;
                 return sent.map(|()| Response::None).map_err(ExchangeError::Client);
             }
         };
         match (&response, wait) {
-            (Response::Delivered { .. } | Response::Declined { .. }, Some(sequence)) => {
+            (Response::Delivered { .. } | Response::RetryOnPrimary { .. }, Some(sequence)) => {
                 backend.server.advance_applied(sequence);
             }
             // A `START TRANSACTION` pipelined after the wait has run and would keep the session on this replica, so
             // that case closes below.
-            (Response::Behind, _) if !backend.connection.state.in_transaction() => {}
-            (Response::Behind | Response::Killed | Response::Locked(_) | Response::StateRefused(_), _) => {
+            (Response::ReplicaBehind, _) if !backend.connection.state.in_transaction() => {}
+            (Response::ReplicaBehind | Response::Killed | Response::TookUserLock(_) | Response::StateRefused(_), _) => {
                 self.backends.close(side, &mut self.state);
             }
             _ => {}
@@ -173,15 +178,15 @@ impl Session {
     ) -> Result<(), SessionEnd> {
         let command = self.state.command(request, &self.client.inbound);
         if let Ok(connection) = self.backends.connection(side) {
-            let mut update = Update {
+            let mut update = StateUpdate {
                 state: &mut self.state,
                 backend: &mut connection.state,
                 command: &command,
             };
-            update.reply(outcome, checksum);
+            update.apply_reply(outcome, checksum);
         }
-        let follow_up = required(&self.state, &command, side, outcome);
-        self.publish();
+        let follow_up = required_follow_up(&self.state, &command, side, outcome);
+        self.update_registry();
         if let Some(follow_up) = follow_up {
             Box::pin(follow_up::run(self, follow_up, request, side, outcome)).await;
         }
@@ -198,7 +203,7 @@ impl Session {
 
     /// Adds a reply to the statistics.
     fn record(&self, request: &Request, side: Side, outcome: &Outcome, took: Duration) {
-        let (split, Some(backend)) = (&self.split, self.backends.get(side)) else {
+        let (listener, Some(backend)) = (&self.listener, self.backends.get(side)) else {
             return;
         };
         backend.server.load.record_latency(took);
@@ -206,28 +211,28 @@ impl Session {
             return;
         }
         let sample = Sample {
-            shape: request.needs.shape,
+            digest_hash: request.profile.digest_hash,
             took,
             rows: outcome.rows.max(outcome.affected_rows),
             failed: outcome.end != End::Ok,
             ran_on: match side {
                 Side::Primary => RanOn::Primary,
-                Side::Replica => RanOn::Replica(backend.number),
+                Side::Replica => RanOn::Replica(backend.node_number),
             },
-            at: Duration::from_millis(split.clock.unix().0),
+            at: Duration::from_millis(listener.clock.unix().0),
         };
         let digest = || self.state.digest(&self.state.command(request, &self.client.inbound));
-        let live = split.live();
-        let thread = usize::try_from(self.info.id).unwrap_or_default() % live.threads.max(1);
-        split.digests.record(thread, &sample, || digest().into());
-        if took >= live.limits.slow_statement() {
-            split.slow.record(SlowStatement {
+        let config = listener.config();
+        let thread = usize::try_from(self.info.id).unwrap_or_default() % config.threads.max(1);
+        listener.digests.record(thread, &sample, || digest().into());
+        if took >= config.limits.slow_statement() {
+            listener.slow_statements.record(SlowStatement {
                 at: sample.at,
                 took,
                 rows: sample.rows,
                 session: u64::from(self.info.id),
                 node: backend.node().as_str().into(),
-                shape: sample.shape,
+                digest_hash: sample.digest_hash,
                 text: digest().into(),
             });
         }
@@ -239,7 +244,7 @@ impl Session {
             Admission::Run => {}
             Admission::LeaveReplica => self.backends.close(Side::Replica, &mut self.state),
             Admission::Refuse(why) => {
-                let router = self.split.name();
+                let router = self.listener.name();
                 let text = format!("quorate router {router}: a read-only transaction is on a replica, and {why}");
                 self.client.send_error(NOT_SUPPORTED, &text).await?;
                 return Ok(false);
@@ -251,10 +256,10 @@ impl Session {
     /// The statement fails, and the session ends, because its stored code may have changed session state too.
     async fn refuse_lock(&mut self, delivered: Delivered) -> SessionEnd {
         let failure = Failure::LocksOnReplica;
-        if delivered.answered == ReplyProgress::PartialPacket {
+        if delivered.progress == ReplyProgress::PartialPacket {
             return SessionEnd::Truncated(failure.to_string());
         }
-        self.client.sequence = delivered.next;
+        self.client.sequence = delivered.next_sequence;
         let sent = self.send_failure(&failure).await;
         sent.err().unwrap_or_else(|| SessionEnd::Reported(failure.to_string()))
     }
@@ -264,9 +269,9 @@ impl Session {
         if let Ok(replica) = self.backends.connection(Side::Replica)
             && replica.query(REFUSE_WRITE).await.is_err()
         {
-            self.backends.lose(Side::Replica, &mut self.state);
+            self.backends.close_lost(Side::Replica, &mut self.state);
         }
-        self.state.last = Side::Replica;
+        self.state.last_side = Side::Replica;
         Ok(self.client.send_error(READ_ONLY_TRANSACTION, WRITE_REFUSED).await?)
     }
 }

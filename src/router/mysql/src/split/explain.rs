@@ -1,30 +1,30 @@
 //! Builds the result of `EXPLAIN ROUTE`.
 
-use quorate_router_core::fleet_metrics::OnPrimary;
+use quorate_router_core::fleet_metrics::PrimaryReadReason;
 
 use super::reads::ReadRouter;
 use crate::fleet::choose::{Choice, evaluate_replicas};
-use crate::fleet::show::Shown;
-use crate::session::route::{Side, decide};
+use crate::fleet::show::TextTable;
+use crate::session::route::{Side, decide_route};
 use crate::sql::classify::classify;
 use crate::sql::verdict::Facts;
 
 /// Where a statement would be routed at present, and why each replica is or is not eligible.
-pub(super) fn explain(reads: &ReadRouter<'_>, statement: &[u8]) -> Shown {
+pub(super) fn explain(reads: &ReadRouter<'_>, statement: &[u8]) -> TextTable {
     let verdict = classify(statement, reads.state.dialect);
-    let needs = reads.state.needs(statement, &verdict);
-    let decision = decide(&needs, &reads.backends.standing(reads.state));
-    let live = reads.split.live();
-    let view = reads.split.fleet.view();
-    let request = reads.requirements(&needs, &live, 0);
+    let profile = reads.state.profile(statement, &verdict);
+    let decision = decide_route(&profile, &reads.backends.routing_state(reads.state));
+    let config = reads.listener.config();
+    let view = reads.listener.fleet.view();
+    let request = reads.requirements(&profile, &config, 0);
     let choice = match decision.side {
         Side::Primary => None,
-        Side::Replica => Some(match reads.required_replica(&decision, &needs) {
+        Side::Replica => Some(match reads.required_replica(&decision, &profile) {
             Some(backend) => Choice::Replica {
                 server: backend.server.clone(),
-                covers: true,
+                caught_up: true,
             },
-            None => reads.choose(&view, &request, &decision, &needs),
+            None => reads.choose(&view, &request, &decision, &profile),
         }),
     };
     let mut rows: Vec<Vec<String>> = Vec::new();
@@ -38,28 +38,29 @@ pub(super) fn explain(reads: &ReadRouter<'_>, statement: &[u8]) -> Shown {
     if let Some(refused) = verdict.hint.and_then(|hint| hint.refused) {
         row("hint", refused.to_owned());
     }
-    let preferred = reads.prefers_primary(&needs);
-    let preferred = preferred.filter(|_| view.primary.is_some() && reads.required_replica(&decision, &needs).is_none());
+    let preferred = reads.prefers_primary(&profile);
+    let preferred =
+        preferred.filter(|_| view.primary.is_some() && reads.required_replica(&decision, &profile).is_none());
     let target = match &choice {
-        Some(Choice::Replica { .. }) if preferred == Some(OnPrimary::Light) => {
+        Some(Choice::Replica { .. }) if preferred == Some(PrimaryReadReason::ShortStatement) => {
             "primary, since that is faster than waiting for a replica (`reads.light_ms`)".to_owned()
         }
-        Some(Choice::Replica { .. }) if preferred.is_some() && needs.facts.has(Facts::READS_SERVER_SETTING) => {
+        Some(Choice::Replica { .. }) if preferred.is_some() && profile.facts.has(Facts::READS_SERVER_SETTING) => {
             "primary, since it reads a server setting".to_owned()
         }
         Some(Choice::Replica { .. }) if preferred.is_some() => {
             "primary, since the isolation level is below REPEATABLE READ".to_owned()
         }
-        Some(Choice::Replica { server, covers }) => {
-            let wait = if *covers {
+        Some(Choice::Replica { server, caught_up }) => {
+            let wait = if *caught_up {
                 ""
             } else {
                 ", after a wait for the session's position"
             };
             format!("replica {}{wait}", server.node())
         }
-        Some(Choice::Primary(because)) => format!("primary, since {}", because.text()),
-        Some(Choice::Unavailable) if reads.only_replicas(&needs) => {
+        Some(Choice::Primary(reason)) => format!("primary, since {}", reason.text()),
+        Some(Choice::Unavailable) if reads.only_replicas(&profile) => {
             "held until a replica is fit, since `reads.primary` is `never`".to_owned()
         }
         Some(Choice::Unavailable) | None => "primary".to_owned(),
@@ -73,10 +74,10 @@ pub(super) fn explain(reads: &ReadRouter<'_>, statement: &[u8]) -> Shown {
     row("epoch", view.epoch.to_string());
     row(
         "causal reads",
-        format!("{}, must see 0-1-{}", reads.state.causal.name(), request.token),
+        format!("{}, must see 0-1-{}", reads.state.causal.name(), request.min_sequence),
     );
-    for finding in evaluate_replicas(&view, &request) {
-        row(&format!("replica {}", finding.node), finding.to_string());
+    for evaluation in evaluate_replicas(&view, &request) {
+        row(&format!("replica {}", evaluation.node), evaluation.to_string());
     }
     (vec!["item", "value"], rows)
 }

@@ -14,7 +14,7 @@ use crate::exchange::error::{Delivered, SessionEnd};
 use crate::fleet::positions::Server;
 use crate::fleet::registry::Kill;
 use crate::recover::failure::Failure;
-use crate::recover::plan::{Action, Next, ReplyProgress};
+use crate::recover::plan::{Action, NextStep, ReplyProgress};
 use crate::recover::shape::returned_column;
 use crate::recover::verdict::OutcomeQuery;
 use crate::session::interrupted;
@@ -49,20 +49,20 @@ pub(super) enum Replayed {
 }
 
 /// The server, epoch and thread of a lost connection.
-struct Origin {
+struct LostBackend {
     server: Arc<Server>,
     epoch: Epoch,
     thread: u32,
 }
 
 impl Session {
-    /// Handles a loss during a command. `seen` is the highest sequence number known when it was sent.
+    /// Handles a loss during a command. `highest_seen` is the highest sequence number known when it was sent.
     pub(super) async fn recover(
         &mut self,
         request: &Request,
         side: Side,
         (lost, delivered): (ConnectionLost, Delivered),
-        seen: u64,
+        highest_seen: u64,
     ) -> Result<Retry, SessionEnd> {
         tracing::debug!(
             session = self.info.id,
@@ -74,81 +74,84 @@ impl Session {
         if !epoch_ended && self.pending_kill().await == Some(Kill::Connection) {
             return Err(SessionEnd::Killed);
         }
-        let (in_transaction, origin) = (self.backends.in_transaction(side), self.origin(side));
+        let (in_transaction, lost_backend) = (self.backends.in_transaction(side), self.lost_backend(side));
         self.backends.close(side, &mut self.state);
         self.claim_replay_priority();
-        self.end_if_killed(origin.as_ref(), &lost).await?;
-        if let Some(Origin { server, .. }) = origin.as_ref().filter(|_| !epoch_ended) {
-            server.load.failed(self.split.clock.now());
-            self.split.fleet.invalidate(server);
+        self.end_if_killed(lost_backend.as_ref(), &lost).await?;
+        if let Some(LostBackend { server, .. }) = lost_backend.as_ref().filter(|_| !epoch_ended) {
+            server.load.failed(self.listener.clock.now());
+            self.listener.fleet.invalidate(server);
         }
-        if side == Side::Primary && request.is_auxiliary() && delivered.answered == ReplyProgress::Nothing {
+        if side == Side::Primary && request.is_auxiliary() && delivered.progress == ReplyProgress::Nothing {
             // Drivers ignore errors of such commands, so the next statement reports the transaction's outcome.
             interrupted::while_idle(&mut self.state);
             return Ok(Retry::Yes);
         }
         if side == Side::Primary && interrupted::commits(&self.state.command(request, &self.client.inbound)) {
-            Box::pin(self.reveal_hidden_writes()).await;
+            Box::pin(self.detect_hidden_writes()).await;
         }
         let command = self.state.command(request, &self.client.inbound);
         let found_rows = self.identity.capabilities().has(Capabilities::FOUND_ROWS);
         let action = match side {
-            Side::Primary => interrupted::on_primary(&self.state, &command, delivered.answered, found_rows),
-            Side::Replica => interrupted::on_replica(request, delivered.answered, in_transaction),
+            Side::Primary => interrupted::on_primary(&self.state, &command, delivered.progress, found_rows),
+            Side::Replica => interrupted::on_replica(request, delivered.progress, in_transaction),
         };
-        let retry = if let Action::Resolve(resolution) = action {
-            let (epoch, thread) = origin.map(|it| (it.epoch, it.thread)).unwrap_or_default();
+        let retry = if let Action::LookUpOutcome(lookup) = action {
+            let (epoch, thread) = lost_backend.map(|it| (it.epoch, it.thread)).unwrap_or_default();
             let question = OutcomeQuery {
-                key: self.state.key,
-                after: seen,
-                subject: resolution.subject,
+                key: self.state.marker_key,
+                after: highest_seen,
+                kind: lookup.subject,
                 target: interrupted::target(&self.state, &command),
                 epoch,
                 thread,
             };
-            let next = outcome::look_up(self, resolution, question).await?;
-            self.conclude(request, next, delivered).await?
+            let next = outcome::look_up(self, lookup, question).await?;
+            self.apply_verdict(request, next, delivered).await?
         } else {
-            self.act(action, delivered).await?
+            self.apply_action(action, delivered).await?
         };
-        if retry == Retry::Yes && self.replaying.is_none() {
-            self.split.replays.settled().await;
+        if retry == Retry::Yes && self.replay_guard.is_none() {
+            self.listener.replays.wait_until_done().await;
         }
         Ok(retry)
     }
 
     /// Handles a loss between two commands, which matters only if the connection had state.
     pub(super) async fn lost_while_idle(&mut self, side: Side, lost: Option<ConnectionLost>) -> Result<(), SessionEnd> {
-        let origin = self.origin(side);
-        self.backends.lose(side, &mut self.state);
-        let had_state = side == Side::Primary && self.state.has_logged_statements() || self.state.deferred.is_some();
+        let lost_backend = self.lost_backend(side);
+        self.backends.close_lost(side, &mut self.state);
+        let had_state =
+            side == Side::Primary && self.state.has_logged_statements() || self.state.deferred_error.is_some();
         match lost {
-            Some(lost) if had_state => self.end_if_killed(origin.as_ref(), &lost).await,
+            Some(lost) if had_state => self.end_if_killed(lost_backend.as_ref(), &lost).await,
             _ => Ok(()),
         }
     }
 
-    fn origin(&self, side: Side) -> Option<Origin> {
-        self.backends.get(side).map(|backend| Origin {
+    fn lost_backend(&self, side: Side) -> Option<LostBackend> {
+        self.backends.get(side).map(|backend| LostBackend {
             server: backend.server.clone(),
             epoch: backend.connection.epoch,
-            thread: backend.thread(),
+            thread: backend.thread_id(),
         })
     }
 
     /// Ends the session if a server that is still running closed the connection: it was killed or timed out, as on a
     /// single server. Close the connection before this wait, or it would keep its epoch from ending.
-    async fn end_if_killed(&self, origin: Option<&Origin>, lost: &ConnectionLost) -> Result<(), SessionEnd> {
-        let (Some(Origin { server, epoch, .. }), ConnectionLost::Closed, split) = (origin, lost, &self.split) else {
+    async fn end_if_killed(&self, lost_backend: Option<&LostBackend>, lost: &ConnectionLost) -> Result<(), SessionEnd> {
+        let (Some(LostBackend { server, epoch, .. }), ConnectionLost::Closed, listener) =
+            (lost_backend, lost, &self.listener)
+        else {
             return Ok(());
         };
         let is_running = tokio::select! {
             biased;
-            () = split.stopped.cancelled() => return Err(SessionEnd::Stopped),
-            () = split.fleet.wait_for_epoch_after(*epoch) => false,
-            is_running = server.load.liveness.is_still_running(split.clock) => is_running,
+            () = listener.stopped.cancelled() => return Err(SessionEnd::Stopped),
+            () = listener.fleet.wait_for_epoch_after(*epoch) => false,
+            is_running = server.load.liveness.is_still_running(listener.clock) => is_running,
         };
-        if is_running && split.fleet.view().epoch == *epoch {
+        if is_running && listener.fleet.view().epoch == *epoch {
             return Err(SessionEnd::Killed);
         }
         Ok(())
@@ -162,14 +165,19 @@ impl Session {
     }
 
     /// Acts on the binlog's verdict about an interrupted write.
-    async fn conclude(&mut self, request: &Request, next: Next, delivered: Delivered) -> Result<Retry, SessionEnd> {
+    async fn apply_verdict(
+        &mut self,
+        request: &Request,
+        next: NextStep,
+        delivered: Delivered,
+    ) -> Result<Retry, SessionEnd> {
         let command = self.state.command(request, &self.client.inbound);
-        self.split
+        self.listener
             .metrics
             .sessions
-            .resolved(matches!(next, Next::Answer { .. }));
+            .resolved(matches!(next, NextStep::Answer { .. }));
         let (affected_rows, last_insert_id, seq, fatal) = match next {
-            Next::Answer {
+            NextStep::Answer {
                 affected,
                 last_insert_id,
                 is_generated,
@@ -180,16 +188,16 @@ impl Session {
                 self.state.last_insert_id.recovered(&command, logged);
                 (affected, last_insert_id, seq, fatal)
             }
-            Next::Do(action) => {
+            NextStep::Do(action) => {
                 if matches!(action, Action::Fail(Failure::ResultLost { .. })) {
                     self.state.last_insert_id.recovered(&command, None);
                 }
-                return self.act(action, delivered).await;
+                return self.apply_action(action, delivered).await;
             }
         };
         let returned = returned_column(command.text()).map(|name| String::from_utf8_lossy(name).into_owned());
         self.transaction_ended(seq);
-        self.client.sequence = delivered.next;
+        self.client.sequence = delivered.next_sequence;
         match returned {
             Some(column) if request.command == Command::Query => {
                 self.client.sequence = 1;
@@ -210,20 +218,20 @@ impl Session {
             }
         }
         // A variable that the statement has also set is lost with its server.
-        let state_lost = request.needs.pin.map(|pin| Failure::StateLost {
+        let state_lost = request.profile.pin.map(|pin| Failure::StateLost {
             why: pin.name().to_owned(),
         });
         if let Some(failure) = fatal.or(state_lost) {
             let ends_session = true;
-            self.state.deferred = Some(DeferredError { failure, ends_session });
+            self.state.deferred_error = Some(DeferredError { failure, ends_session });
         }
         Ok(Retry::No)
     }
 
-    async fn act(&mut self, action: Action, delivered: Delivered) -> Result<Retry, SessionEnd> {
+    async fn apply_action(&mut self, action: Action, delivered: Delivered) -> Result<Retry, SessionEnd> {
         match action {
             // The next attempt on the primary first replays an open transaction.
-            Action::Reattach | Action::Repeat | Action::Replay | Action::Resolve(_) => {}
+            Action::Reattach | Action::Repeat | Action::Replay | Action::LookUpOutcome(_) => {}
             Action::RepeatOutside { seq } => self.transaction_ended(seq),
             Action::AnswerOk => {
                 self.transaction_ended(0);
@@ -232,11 +240,11 @@ impl Session {
             }
             Action::Fail(failure) => {
                 self.state.end_transaction();
-                self.client.sequence = delivered.next;
+                self.client.sequence = delivered.next_sequence;
                 return self.send_failure(&failure).await.map(|()| Retry::No);
             }
             Action::Close(failure) => {
-                self.client.sequence = delivered.next;
+                self.client.sequence = delivered.next_sequence;
                 self.send_failure(&failure).await?;
                 return Err(SessionEnd::Reported(failure.to_string()));
             }
@@ -251,14 +259,14 @@ impl Session {
     fn transaction_ended(&mut self, committed: u64) {
         self.state.end_transaction();
         self.state.status = self.state.status.without(Status::IN_TRANS);
-        self.state.token = self.state.token.max(committed);
-        self.split.fleet.acknowledged(committed);
+        self.state.causal_position = self.state.causal_position.max(committed);
+        self.listener.fleet.acknowledged(committed);
     }
 
     /// If this session has a transaction to replay, sessions without one wait for it at a new primary.
     pub(super) fn claim_replay_priority(&mut self) {
-        if self.replaying.is_none() && !self.backends.has_transaction_of(&self.state) {
-            self.replaying = Some(self.split.replays.enter());
+        if self.replay_guard.is_none() && !self.backends.has_transaction_of(&self.state) {
+            self.replay_guard = Some(self.listener.replays.enter());
         }
     }
 
@@ -268,17 +276,17 @@ impl Session {
             return Ok(Replayed::Lost);
         };
         let Err(error) = replay(connection, &mut self.state).await else {
-            self.split.metrics.sessions.replayed(true);
+            self.listener.metrics.sessions.replayed(true);
             return Ok(Replayed::Done);
         };
-        let (kill, origin) = (self.pending_kill().await, self.origin(Side::Primary));
+        let (kill, lost_backend) = (self.pending_kill().await, self.lost_backend(Side::Primary));
         // Closing the connection rolls back what was replayed.
         self.backends.close(Side::Primary, &mut self.state);
         match (error, kill) {
             (_, Some(kill)) => self.send_killed(kill).await.map(|()| Replayed::Failed),
             (ReplayError::Failed(failure), None) => self.abandon_replay(&failure).await,
             (ReplayError::Lost(lost), None) => {
-                self.end_if_killed(origin.as_ref(), &lost).await?;
+                self.end_if_killed(lost_backend.as_ref(), &lost).await?;
                 Ok(Replayed::Lost)
             }
         }
@@ -286,7 +294,7 @@ impl Session {
 
     /// Reports to the client that its transaction was rolled back.
     pub(super) async fn abandon_replay(&mut self, failure: &Failure) -> Result<Replayed, SessionEnd> {
-        self.split.metrics.sessions.replayed(false);
+        self.listener.metrics.sessions.replayed(false);
         self.backends.close(Side::Primary, &mut self.state);
         self.transaction_ended(0);
         self.send_failure(failure).await.map(|()| Replayed::Failed)

@@ -6,17 +6,17 @@ use super::session::Session;
 use crate::backend::connection::{Connection, ConnectionLost, Stream};
 use crate::recover::transaction::{ReplayBlocker, TRANSACTION_BYTES, TransactionLog};
 use crate::session::backend_state::TRACKING;
-use crate::session::follow_up::{FollowUp, names_tracking};
+use crate::session::follow_up::{FollowUp, mentions_tracking};
 use crate::session::needs::Effect;
 use crate::session::pins::Pin;
 use crate::session::request::{ClientCommand, Request};
 use crate::session::route::Side;
 use crate::session::state::SessionState;
-use crate::session::update::Update;
+use crate::session::update::StateUpdate;
 use crate::sql::lex::{Kind, Lexer};
-use crate::sql::set::values::{Value, unscoped, value_of};
+use crate::sql::set::values::{VariableBehaviour, behaviour_of, unscoped_assignments};
 use crate::sql::set::{Target, effects};
-use crate::wire::capabilities::Track;
+use crate::wire::capabilities::TrackingLevel;
 use crate::wire::ok::Status;
 use crate::wire::reply::{End, Outcome};
 
@@ -33,9 +33,9 @@ struct Queries<'a, S> {
 }
 
 pub(super) async fn run(session: &mut Session, follow_up: FollowUp, request: &Request, side: Side, outcome: &Outcome) {
-    if follow_up == FollowUp::Tracking && session.client.dialect.track == Track::Default {
+    if follow_up == FollowUp::Tracking && session.client.protocol.tracking == TrackingLevel::Default {
         // The client has enabled tracking itself, so it gets every report and ignores those that it did not request.
-        session.client.dialect.track = Track::Everything;
+        session.client.protocol.tracking = TrackingLevel::Everything;
     }
     let command = session.state.command(request, &session.client.inbound);
     let Ok(connection) = session.backends.connection(side) else {
@@ -57,22 +57,22 @@ pub(super) async fn run(session: &mut Session, follow_up: FollowUp, request: &Re
     if result.is_ok() && matches!(follow_up, FollowUp::Position | FollowUp::Failure) {
         let position = queries.position().await;
         let sequence = if let Ok(sequence) = position {
-            session.split.fleet.acknowledged(sequence);
+            session.listener.fleet.acknowledged(sequence);
             sequence
         } else {
-            session.split.fleet.acknowledged_within(queries.connection.epoch)
+            session.listener.fleet.record_unknown_commit(queries.connection.epoch)
         };
-        session.state.token = session.state.token.max(sequence);
+        session.state.causal_position = session.state.causal_position.max(sequence);
         result = position.map(drop);
     }
     if result.is_err() {
-        session.backends.lose(side, &mut session.state);
+        session.backends.close_lost(side, &mut session.state);
     }
 }
 
 impl<S: Stream> Queries<'_, S> {
-    const fn update(&mut self) -> Update<'_> {
-        Update {
+    const fn update(&mut self) -> StateUpdate<'_> {
+        StateUpdate {
             state: self.state,
             backend: &mut self.connection.state,
             command: self.command,
@@ -82,7 +82,7 @@ impl<S: Stream> Queries<'_, S> {
     async fn last_insert_id(&mut self) -> Result<(), ConnectionLost> {
         read_last_insert_id(self.connection, self.state).await?;
         if let Some(log) = &mut self.state.transaction
-            && self.command.request.needs.effect == Effect::DmlReturning
+            && self.command.request.profile.effect == Effect::DmlReturning
         {
             log.set_last_insert_id(self.state.last_insert_id.value);
         }
@@ -94,7 +94,7 @@ impl<S: Stream> Queries<'_, S> {
     async fn changed_variables(&mut self) -> Result<(), ConnectionLost> {
         if let Ok(mut outcome) = self.connection.query(TRACKING.as_bytes()).await? {
             outcome.state_changed = false;
-            self.apply_leftovers(&outcome);
+            self.apply_late_changes(&outcome);
         }
         Ok(())
     }
@@ -104,12 +104,15 @@ impl<S: Stream> Queries<'_, S> {
         let Ok(outcome) = self.connection.query(POSITION).await? else {
             return Ok(0);
         };
-        self.apply_leftovers(&outcome);
-        Ok(outcome.first.and_then(|first| first.unsigned()).unwrap_or_default())
+        self.apply_late_changes(&outcome);
+        Ok(outcome
+            .first_value
+            .and_then(|first| first.unsigned())
+            .unwrap_or_default())
     }
 
     /// Applies the effects of the client's statement that an internal reply reports.
-    fn apply_leftovers(&mut self, outcome: &Outcome) {
+    fn apply_late_changes(&mut self, outcome: &Outcome) {
         if !outcome.changes.is_empty() {
             self.update().tracked_changes(outcome);
         }
@@ -133,7 +136,7 @@ impl<S: Stream> Queries<'_, S> {
     /// they are reported.
     async fn restore_tracking(&mut self, succeeded: bool) -> Result<(), ConnectionLost> {
         let names = effects(self.command.text(), self.state.dialect).filter_map(|effect| match effect.target {
-            Target::Variable(name) if succeeded && !names_tracking(name) && is_reported(name) => Some(name),
+            Target::Variable(name) if succeeded && !mentions_tracking(name) && is_reported(name) => Some(name),
             _ => None,
         });
         let assignments: String = names.map(|name| format!(",{}", self_assignment(name))).collect();
@@ -152,11 +155,11 @@ impl<S: Stream> Queries<'_, S> {
 
     async fn unscoped_variables(&mut self) -> Result<(), ConnectionLost> {
         let (command, mut assignments) = (self.command, Vec::new());
-        for name in unscoped(command.text(), self.state.dialect) {
+        for name in unscoped_assignments(command.text(), self.state.dialect) {
             if is_reported(name) {
                 assignments.push(self_assignment(name));
             } else {
-                self.update().volatile_variable(value_of(name), b"");
+                self.update().volatile_variable(behaviour_of(name), b"");
             }
         }
         if assignments.is_empty() {
@@ -197,7 +200,10 @@ impl<S: Stream> Queries<'_, S> {
 /// Whether a variable can be assigned to itself, so that the server reports it. No such name needs quotes.
 fn is_reported(name: &[u8]) -> bool {
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
-    matches!(value_of(name), Value::Constant | Value::LastInsertId) && name.iter().all(is_plain)
+    matches!(
+        behaviour_of(name),
+        VariableBehaviour::Constant | VariableBehaviour::LastInsertId
+    ) && name.iter().all(is_plain)
 }
 
 fn self_assignment(name: &[u8]) -> String {

@@ -22,12 +22,12 @@ const SHARED: &[u8] = b"LOCK IN SHARE MODE";
 
 impl Session {
     /// Records a write in the open transaction unless all its reads are shown to write nothing.
-    pub(super) async fn reveal_hidden_writes(&mut self) {
+    pub(super) async fn detect_hidden_writes(&mut self) {
         let has_only_reads = self.state.transaction.as_ref().is_some_and(|log| !log.wrote());
         if !has_only_reads || self.state.status.any(Status::IN_TRANS_READONLY) {
             return;
         }
-        let limit = self.split.live().limits.hold_wait();
+        let limit = self.listener.config().limits.hold_wait();
         let is_read_only = match probes(&mut self.state) {
             Some(probes) => probes.is_empty() || timeout(limit, self.are_accepted(&probes)).await == Ok(true),
             None => false,
@@ -42,7 +42,7 @@ impl Session {
         self.backends.close(Side::Replica, &mut self.state);
         for _ in 0..ATTEMPTS_MAX {
             let database = self.state.database.as_deref();
-            let Ok(mut backend) = self.split.connect_primary(&self.identity, database, &mut None).await else {
+            let Ok(mut backend) = self.listener.connect_primary(&self.identity, database, &mut None).await else {
                 return false;
             };
             backend.connection.state.restore(&self.state);
@@ -66,7 +66,7 @@ async fn run<S: Stream>(connection: &mut Connection<S>, probes: &BTreeSet<String
 
 /// A `PREPARE` for each logged statement that can name a view. None if the statements were not kept.
 fn probes(state: &mut SessionState) -> Option<BTreeSet<String>> {
-    let closed = state.statements.open_again();
+    let closed = state.statements.reopen_closed();
     let logged = state.transaction.as_ref().and_then(|log| log.replay().ok());
     let probes = logged.map(|logged| {
         let texts = logged

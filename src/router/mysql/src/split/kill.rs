@@ -10,13 +10,13 @@ use crate::backend::internal::Refusal;
 use crate::exchange::error::SessionEnd;
 use crate::fleet::processlist::server_thread;
 use crate::fleet::registry::{Backend as Thread, Kill as Signal, SessionInfo};
-use crate::session::needs::Needs;
+use crate::session::needs::StatementProfile;
 use crate::session::request::Request;
 use crate::session::route::Side;
 use crate::sql::classify::classify;
 use crate::sql::kill::evaluation_query;
 use crate::sql::lex::Dialect;
-use crate::sql::verdict::{Class, Facts, Kill, KillTarget, Verdict};
+use crate::sql::verdict::{Class, Classification, Facts, Kill, KillTarget};
 use crate::wire::codes::{NO_SUCH_THREAD, NOT_OWNER, NOT_SUPPORTED, QUERY_INTERRUPTED, UNKNOWN_ERROR};
 use crate::wire::statement::{Types, execute_types, only_integer};
 
@@ -51,7 +51,7 @@ impl KillRequest {
     }
 
     /// Converts a classified `KILL`. `own` is the id of the session that sent it.
-    pub(super) fn of(kill: &Kill<'_>, verdict: &Verdict<'_>, dialect: Dialect, own: u32) -> Self {
+    pub(super) fn of(kill: &Kill<'_>, verdict: &Classification<'_>, dialect: Dialect, own: u32) -> Self {
         let side_effects = [
             Facts::MAY_WRITE,
             Facts::SETS_USER_VARIABLES,
@@ -110,12 +110,12 @@ pub(super) async fn run(
                 let command = session.state.command(&request, &session.client.inbound);
                 query_replicas(session, command.text()).await;
             }
-            request.needs = Needs::UNKNOWN;
+            request.profile = StatementProfile::UNKNOWN;
             return session.dispatch(&request).await.map(drop);
         }
     };
-    let registry = &session.split.registry;
-    let thread = server_thread(id, &session.split.fleet.view());
+    let registry = &session.listener.registry;
+    let thread = server_thread(id, &session.listener.fleet.view());
     let info = u32::try_from(id).ok().and_then(|id| registry.find(id));
     let result = match (info.or_else(|| registry.owner(thread.as_ref()?)), thread) {
         (Some(info), _) if info.id == session.info.id => return session.send_killed(kill_request.signal()).await,
@@ -188,7 +188,10 @@ async fn kill_session(
 
 /// Kills another user's session that has no server connection. No server can check the privilege, so the router does.
 async fn kill_unattached(session: &Session, info: &SessionInfo, kill_request: &KillRequest) -> Result<(), Refusal> {
-    if !super::local::account(session).await.is_some_and(|it| it.kills_others) {
+    if !super::local::account(session)
+        .await
+        .is_some_and(|it| it.has_connection_admin)
+    {
         return Err((NOT_OWNER, String::new()));
     }
     info.kill(kill_request.signal());
@@ -201,15 +204,15 @@ async fn kill_thread(
     session: &mut Session,
     thread: &Thread,
     kill_request: &KillRequest,
-    due: impl Fn() -> bool + Sync,
+    still_needed: impl Fn() -> bool + Sync,
 ) -> Result<(), Refusal> {
     let sql = kill_request.statement(thread);
     let Some(side) = side_of(session, &thread.node) else {
-        return query_server(session, &thread.node, sql.as_bytes(), &due)
+        return query_server(session, &thread.node, sql.as_bytes(), &still_needed)
             .await
             .map(drop);
     };
-    if !due() {
+    if !still_needed() {
         return Ok(());
     }
     if let Ok(connection) = session.backends.connection(side) {
@@ -218,7 +221,7 @@ async fn kill_thread(
             return result.map(drop);
         }
     }
-    session.backends.lose(side, &mut session.state);
+    session.backends.close_lost(side, &mut session.state);
     Err((UNKNOWN_ERROR, format!("{} was lost", thread.node)))
 }
 
@@ -237,10 +240,14 @@ async fn evaluate(session: &mut Session, sql: &[u8]) -> Result<Option<u64>, Sess
     };
     connection.state.restore(&session.state);
     let (code, text) = match connection.query(sql).await {
-        Ok(Ok(outcome)) => return Ok(Some(outcome.first.and_then(|it| it.unsigned()).unwrap_or_default())),
+        Ok(Ok(outcome)) => {
+            return Ok(Some(
+                outcome.first_value.and_then(|it| it.unsigned()).unwrap_or_default(),
+            ));
+        }
         Ok(Err(refusal)) => refusal,
         Err(_) => {
-            session.backends.lose(Side::Primary, &mut session.state);
+            session.backends.close_lost(Side::Primary, &mut session.state);
             let text = "the primary was lost before it identified the target connection; nothing was killed";
             (QUERY_INTERRUPTED, text.to_owned())
         }

@@ -10,7 +10,7 @@ pub(super) async fn read_last_insert_id<S: Stream>(
     state: &mut SessionState,
 ) -> Result<(), ConnectionLost> {
     if let Ok(outcome) = connection.query(b"SELECT LAST_INSERT_ID()").await? {
-        let id = outcome.first.and_then(|first| first.unsigned());
+        let id = outcome.first_value.and_then(|first| first.unsigned());
         state.last_insert_id = LastInsertId::current(id.unwrap_or_default());
     }
     Ok(())

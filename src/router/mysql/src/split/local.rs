@@ -16,7 +16,7 @@ use crate::backend::connector::Target;
 use crate::backend::internal::Refusal;
 use crate::exchange::error::SessionEnd;
 use crate::fleet::processlist::{Listing, Viewer, merge};
-use crate::fleet::show::{self, Shown};
+use crate::fleet::show::{self, TextTable};
 use crate::session::diagnostics::Diagnostics;
 use crate::session::pins::Pin;
 use crate::session::route::Side;
@@ -25,7 +25,7 @@ use crate::sql::diagnostics::{self, DiagnosticsQuery};
 use crate::sql::verdict::{Class, ShowQuorate};
 use crate::stats::table::Table;
 use crate::wire::codes::{NO_SUCH_THREAD, QUERY_INTERRUPTED, UNKNOWN_ERROR};
-use crate::wire::write::Values;
+use crate::wire::write::ColumnType;
 
 /// A replica that takes longer is left out of the process list.
 const REPLICA_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,10 +34,10 @@ const REPLICA_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) async fn answer(session: &mut Session, len: usize) -> Result<(), SessionEnd> {
     let text = session.client.body(len).to_vec();
     let (columns, rows) = match classify(&text, session.state.dialect).class {
-        Class::ExplainRoute(statement) => explain(&session.reads(), statement),
+        Class::ExplainRoute(statement) => explain(&session.read_router(), statement),
         Class::ShowQuorate(what) => {
-            let only = visible_user(session).await;
-            show(session, what, only)
+            let only_user = visible_user(session).await;
+            show(session, what, only_user)
         }
         Class::ConnectionId { column } => {
             return send_number(session, &String::from_utf8_lossy(column), u64::from(session.info.id)).await;
@@ -46,7 +46,7 @@ pub(super) async fn answer(session: &mut Session, len: usize) -> Result<(), Sess
     };
     let sent = session
         .client
-        .send_table((&columns, Values::Strings), &rows, session.state.status);
+        .send_table((&columns, ColumnType::Strings), &rows, session.state.status);
     Ok(sent.await?)
 }
 
@@ -55,7 +55,7 @@ pub(super) async fn send_number(session: &mut Session, column: &str, number: u64
     let (columns, rows) = ([column], [vec![number.to_string()]]);
     let sent = session
         .client
-        .send_table((&columns, Values::Numbers), &rows, session.state.status);
+        .send_table((&columns, ColumnType::Numbers), &rows, session.state.status);
     Ok(sent.await?)
 }
 
@@ -78,12 +78,12 @@ pub(super) async fn saved_diagnostics(session: &mut Session, len: usize) -> Resu
             let value = String::from_utf8_lossy(&saved.counter(counter).unwrap_or_default()).into_owned();
             let (column, rows) = (String::from_utf8_lossy(column), [vec![value]]);
             let columns = [&*column];
-            let header = (&columns[..], Values::SignedNumbers);
+            let header = (&columns[..], ColumnType::SignedNumbers);
             session.client.send_table(header, &rows, status).await?;
         }
         None => return Ok(false),
     }
-    saved.answered();
+    saved.reset_row_count();
     Ok(true)
 }
 
@@ -102,7 +102,7 @@ pub(super) async fn processlist(session: &mut Session, sql: &[u8]) -> Result<(),
         backend.connection.state.restore(&session.state);
         match backend.connection.rows(sql).await {
             Ok(result) => primary = result.map(|result| Listing { node, result }),
-            Err(_) => session.backends.lose(Side::Primary, &mut session.state),
+            Err(_) => session.backends.close_lost(Side::Primary, &mut session.state),
         }
     }
     let primary = match primary {
@@ -111,16 +111,22 @@ pub(super) async fn processlist(session: &mut Session, sql: &[u8]) -> Result<(),
     };
     let viewer = Viewer {
         only_user: visible_user(session).await,
-        now: session.split.clock.now(),
+        now: session.listener.clock.now(),
     };
-    let sessions = session.split.registry.snapshot();
-    let merged = merge(primary, replicas, &sessions, &session.split.fleet.view().nodes, &viewer);
+    let sessions = session.listener.registry.snapshot();
+    let merged = merge(
+        primary,
+        replicas,
+        &sessions,
+        &session.listener.fleet.view().nodes,
+        &viewer,
+    );
     Ok(session.client.send_rows(&merged, session.state.status).await?)
 }
 
 /// Runs a statement on every replica, and returns the results of those that answer in time.
 pub(super) async fn query_replicas(session: &Session, sql: &[u8]) -> Vec<Listing> {
-    let view = Arc::clone(&session.split.fleet.view());
+    let view = Arc::clone(&session.listener.fleet.view());
     let queries = view.replicas.iter().map(|server| async move {
         let node = server.node().clone();
         let answered = timeout(REPLICA_TIMEOUT, query_server(session, &node, sql, &|| true)).await;
@@ -140,9 +146,9 @@ pub(super) async fn query_server(
     session: &Session,
     node: &NodeId,
     sql: &[u8],
-    due: &(dyn Fn() -> bool + Sync),
+    still_needed: &(dyn Fn() -> bool + Sync),
 ) -> Result<(ResultSet, u32), Refusal> {
-    let (connector, view) = (&session.split.connector, Arc::clone(&session.split.fleet.view()));
+    let (connector, view) = (&session.listener.connector, Arc::clone(&session.listener.fleet.view()));
     let Some(server) = view.server(node) else {
         return Err((NO_SUCH_THREAD, format!("{node} is not in the route table")));
     };
@@ -156,13 +162,13 @@ pub(super) async fn query_server(
     let connected = connector.connect(&session.identity, target).await;
     let mut backend = Box::new(connected.map_err(|error| (UNKNOWN_ERROR, error.to_string()))?);
     let mut result = ResultSet::default();
-    if due() {
+    if still_needed() {
         backend.connection.state.restore(&session.state);
         let answered = backend.connection.rows(sql).await;
         result = answered.map_err(|_| (UNKNOWN_ERROR, format!("{node} was lost")))??;
     }
-    let thread = backend.thread();
-    if backend.connection.is_at_rest() {
+    let thread = backend.thread_id();
+    if backend.connection.is_idle_and_clean() {
         connector.release(backend);
     }
     Ok((result, thread))
@@ -170,8 +176,8 @@ pub(super) async fn query_server(
 
 /// The session's account, as the router last read it.
 pub(super) async fn account(session: &Session) -> Option<Arc<Account>> {
-    let front = &session.split.front;
-    let accounts = front.accounts.any(front.lookup_timeout()).await.ok()?;
+    let handshake = &session.listener.handshake;
+    let accounts = handshake.accounts.latest(handshake.lookup_timeout()).await.ok()?;
     accounts
         .find(&session.identity.login.user, &session.peer.origin)
         .cloned()
@@ -179,32 +185,41 @@ pub(super) async fn account(session: &Session) -> Option<Arc<Account>> {
 
 /// The only user whose sessions this one may see; none with the PROCESS privilege.
 async fn visible_user(session: &Session) -> Option<&str> {
-    let sees_all = account(session).await.is_some_and(|account| account.sees_processes);
+    let sees_all = account(session)
+        .await
+        .is_some_and(|account| account.has_process_privilege);
     (!sees_all).then_some(&session.identity.login.user)
 }
 
-fn show(session: &Session, what: ShowQuorate, only: Option<&str>) -> Shown {
-    let (split, state) = (&session.split, &session.state);
-    let (pool, live, now) = (&split.connector.pool, split.live(), split.clock.now());
-    let shown = |table: Table| (table.columns.to_vec(), table.rows);
+fn show(session: &Session, what: ShowQuorate, only_user: Option<&str>) -> TextTable {
+    let (listener, state) = (&session.listener, &session.state);
+    let (pool, config, now) = (&listener.connector.pool, listener.config(), listener.clock.now());
+    let to_text_table = |table: Table| (table.columns.to_vec(), table.rows);
     match what {
-        ShowQuorate::Status => show::status(&split.fleet, &split.registry, pool, split.name(), &live.reads, now),
-        ShowQuorate::Routes => show::routes(&split.fleet, |node| pool.dials(node), &live.reads, now),
-        ShowQuorate::Sessions => show::sessions(&split.registry, only, now),
-        ShowQuorate::Digests => shown(split.digests.table(|number| split.connector.node_name(number))),
-        ShowQuorate::Slow => shown(split.slow.table()),
-        ShowQuorate::Token => {
-            let row = vec![format!("0-1-{}", state.token), state.causal.name().to_owned()];
+        ShowQuorate::Status => show::status(
+            &listener.fleet,
+            &listener.registry,
+            pool,
+            listener.name(),
+            &config.reads,
+            now,
+        ),
+        ShowQuorate::Routes => show::routes(&listener.fleet, |node| pool.dial_window(node), &config.reads, now),
+        ShowQuorate::Sessions => show::sessions(&listener.registry, only_user, now),
+        ShowQuorate::Digests => to_text_table(listener.digests.table(|number| listener.connector.node_name(number))),
+        ShowQuorate::Slow => to_text_table(listener.slow_statements.table()),
+        ShowQuorate::CausalPosition => {
+            let row = vec![format!("0-1-{}", state.causal_position), state.causal.name().to_owned()];
             (vec!["token", "causal_reads"], vec![row])
         }
         ShowQuorate::Pins => {
             let row = |(pin, cause): (Pin, &str)| {
-                let held = if pin.forces_reads_to_primary() {
+                let scope = if pin.forces_reads_to_primary() {
                     "everything"
                 } else {
                     "its connection to the primary"
                 };
-                vec![pin.name().to_owned(), cause.to_owned(), held.to_owned()]
+                vec![pin.name().to_owned(), cause.to_owned(), scope.to_owned()]
             };
             (
                 vec!["pin", "statement", "holds"],

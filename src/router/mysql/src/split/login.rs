@@ -6,7 +6,7 @@ use quorate_router_core::route::Access;
 
 use super::session::Session;
 use crate::auth::greet::change;
-use crate::auth::handshake_budget::GreetError;
+use crate::auth::handshake_budget::ClientHandshakeError;
 use crate::backend::connector::Target;
 use crate::exchange::error::SessionEnd;
 use crate::fleet::choose::{ReadRequest, check_eligible};
@@ -14,7 +14,7 @@ use crate::fleet::privileges::PrivilegeVersion;
 use crate::session::needs::Effect;
 use crate::session::request::Request;
 use crate::session::route::Side;
-use crate::wire::capabilities::Dialect;
+use crate::wire::capabilities::ClientProtocol;
 use crate::wire::codes::UNKNOWN_COMMAND;
 use crate::wire::reply::End;
 use crate::wire::write::OkFields;
@@ -26,8 +26,8 @@ impl Session {
     /// Logs an authenticated client in on a server, which makes the final decision, and sends the result.
     pub(super) async fn log_in(&mut self) -> Result<(), SessionEnd> {
         self.info.set_user(&self.identity.login.user);
-        self.publish();
-        self.identity.rights = PrivilegeVersion::NotQueried;
+        self.update_registry();
+        self.identity.privilege_version = PrivilegeVersion::NotQueried;
         let side = if self.log_in_at_replica().await {
             Side::Replica
         } else if self.attach_primary(false).await? {
@@ -36,15 +36,21 @@ impl Session {
             return Err(SessionEnd::Reported("no primary for the login".to_owned()));
         };
         self.start_state(side);
-        let tls = self.split.front.tls.as_ref().filter(|_| self.client.stream.is_tls());
-        let proof = tls.and_then(|tls| tls.proof(&self.identity.login.secret.stored_hash()?, &self.scramble));
+        let tls = self
+            .listener
+            .handshake
+            .tls
+            .as_ref()
+            .filter(|_| self.client.stream.is_tls());
+        let proof =
+            tls.and_then(|tls| tls.fingerprint_proof(&self.identity.login.secret.stored_hash()?, &self.scramble));
         let ok = OkFields {
             info: proof.as_deref().unwrap_or_default(),
             status: self.state.status,
             ..OkFields::default()
         };
         self.client.send_ok(&ok).await?;
-        self.identify().await;
+        self.read_privileges().await;
         Ok(())
     }
 
@@ -59,19 +65,24 @@ impl Session {
     }
 
     /// Reads the login's privileges and variable values from the primary, while the client processes its OK.
-    async fn identify(&mut self) {
+    async fn read_privileges(&mut self) {
         let Some(primary) = self.backends.get_mut(Side::Primary) else {
             return;
         };
         let epoch = primary.connection.epoch;
-        if let Ok(rights) = self.split.connector.identify(&self.identity, primary).await {
-            self.identity.rights = rights;
+        if let Ok(privileges) = self
+            .listener
+            .connector
+            .read_privilege_version(&self.identity, primary)
+            .await
+        {
+            self.identity.privilege_version = privileges;
             return self.start_state(Side::Primary);
         }
-        self.backends.lose(Side::Primary, &mut self.state);
+        self.backends.close_lost(Side::Primary, &mut self.state);
         // The grants are unknown. A server that has reached the next epoch has all of this one, and using the session
         // id as the hash keeps other sessions off these connections.
-        self.identity.rights = PrivilegeVersion::Known {
+        self.identity.privilege_version = PrivilegeVersion::Known {
             since: epoch.next().first_seq(),
             grants: u128::from(self.info.id),
             role: false,
@@ -80,9 +91,9 @@ impl Session {
 
     /// Logs in at a replica if the primary is lost and the failover is overdue. A replica's refusal is not final.
     async fn log_in_at_replica(&mut self) -> bool {
-        let grace = self.reads().failover_grace();
-        let (split, view) = (&self.split, Arc::clone(&self.split.fleet.view()));
-        let (now, outage) = (split.clock.now(), split.fleet.index.state().outage);
+        let grace = self.read_router().failover_grace();
+        let (listener, view) = (&self.listener, Arc::clone(&self.listener.fleet.view()));
+        let (now, outage) = (listener.clock.now(), listener.fleet.read_index.state().outage);
         if !view.primary_lost || outage.is_none_or(|outage| now.since(outage.since) < grace) {
             return false;
         }
@@ -93,11 +104,14 @@ impl Session {
                 access: Access::Read,
                 database: self.state.database.as_deref(),
             };
-            if check_eligible(server, &ReadRequest::any(now, &split.live().reads)).is_ok()
-                && let Ok(mut backend) = split.connector.connect(&self.identity, target).await
-                && let Ok(rights) = split.connector.identify(&self.identity, &mut backend).await
+            if check_eligible(server, &ReadRequest::unconstrained(now, &listener.config().reads)).is_ok()
+                && let Ok(mut backend) = listener.connector.connect(&self.identity, target).await
+                && let Ok(privileges) = listener
+                    .connector
+                    .read_privilege_version(&self.identity, &mut backend)
+                    .await
             {
-                self.identity.rights = rights;
+                self.identity.privilege_version = privileges;
                 self.backends.attach(backend, &mut self.identity);
                 return true;
             }
@@ -108,12 +122,12 @@ impl Session {
     /// COM_RESET_CONNECTION.
     pub(super) async fn reset(&mut self, mut request: Request) -> Result<(), SessionEnd> {
         self.state.transaction = None;
-        self.state.deferred = None;
+        self.state.deferred_error = None;
         // An open read-only transaction would route the command to its replica.
         if self.backends.in_transaction(Side::Replica) {
             self.backends.close(Side::Replica, &mut self.state);
         }
-        request.needs.effect = Effect::Rollback;
+        request.profile.effect = Effect::Rollback;
         let reply = self.dispatch(&request).await?;
         if reply.is_none_or(|(_, outcome)| outcome.end != End::Ok) {
             return Ok(());
@@ -129,14 +143,14 @@ impl Session {
         let read = primary.read_defaults().await;
         self.start_state(Side::Primary);
         if read.is_err() {
-            self.backends.lose(Side::Primary, &mut self.state);
+            self.backends.close_lost(Side::Primary, &mut self.state);
         }
         Ok(())
     }
 
     fn forget_state(&mut self) {
-        self.state.reset(self.split.live().reads.causal.into());
-        self.client.dialect = Dialect::of(self.identity.capabilities());
+        self.state.reset(self.listener.config().reads.causal.into());
+        self.client.protocol = ClientProtocol::of(self.identity.capabilities());
     }
 
     /// COM_CHANGE_USER: a new login, on new connections.
@@ -145,29 +159,29 @@ impl Session {
             return Ok(self.client.send_error(UNKNOWN_COMMAND, "Unknown command").await?);
         }
         let packet = self.client.payload(len).to_vec();
-        let (front, before) = (&self.split.front, &self.identity.login);
+        let (handshake, previous_login) = (&self.listener.handshake, &self.identity.login);
         let changed = change(
             &mut self.client.stream,
-            front,
+            handshake,
             &self.peer,
             &packet,
-            before,
+            previous_login,
             &self.scramble,
         );
         let (login, sequence) = match changed.await {
             Ok(changed) => changed,
-            Err(GreetError::Refused(_)) => {
+            Err(ClientHandshakeError::Refused(_)) => {
                 self.refused_logins = self.refused_logins.saturating_add(1);
                 return Ok(());
             }
-            Err(GreetError::AccountsUnavailable(_)) => return Ok(()),
+            Err(ClientHandshakeError::AccountsUnavailable(_)) => return Ok(()),
             Err(error) => return Err(SessionEnd::Reported(error.to_string())),
         };
         for side in [Side::Primary, Side::Replica] {
             self.backends.close(side, &mut self.state);
         }
         self.forget_state();
-        self.state.token = 0;
+        self.state.causal_position = 0;
         self.state.set_database(login.database.as_deref().map(Box::from));
         self.identity.login = login;
         self.client.sequence = sequence;

@@ -31,4 +31,4 @@ mod session;
 mod shared;
 pub mod start;
 
-pub use self::shared::Split;
+pub use self::shared::ReadWriteListener;

@@ -4,13 +4,13 @@
 use std::pin::{Pin, pin};
 
 use quorate_model::Epoch;
-use quorate_router_core::hold::Ticket;
+use quorate_router_core::hold::HoldGuard;
 
 use super::session::Session;
 use crate::backend::pooled::Backend;
 use crate::exchange::error::SessionEnd;
 use crate::fleet::registry::Kill;
-use crate::recover::plan::{Action, Next, Resolution, after};
+use crate::recover::plan::{Action, NextStep, OutcomeLookup, after_verdict};
 use crate::recover::verdict::OutcomeQuery;
 use crate::session::route::Side;
 
@@ -26,18 +26,18 @@ enum Attempt {
 /// Waits for the verdict and returns the next step.
 pub(super) async fn look_up(
     session: &mut Session,
-    resolution: Resolution,
+    resolution: OutcomeLookup,
     question: OutcomeQuery,
-) -> Result<Next, SessionEnd> {
-    let (split, epoch) = (session.split.clone(), question.epoch);
-    let mut lookup = pin!(async { after(resolution, split.resolver.resolve(question).await) });
+) -> Result<NextStep, SessionEnd> {
+    let (listener, epoch) = (session.listener.clone(), question.epoch);
+    let mut lookup = pin!(async { after_verdict(resolution, listener.resolver.resolve(question).await) });
     // A pinned session ends here and needs no other server.
     let mut ticket = session
         .state
         .pins
         .first_essential()
         .is_none()
-        .then(|| split.hold.enter())
+        .then(|| listener.hold_queue.enter())
         .flatten();
     let mut next = None;
     loop {
@@ -46,8 +46,8 @@ pub(super) async fn look_up(
         if let Some(next) = next.take_if(|next| connecting.is_none() || !needs_server(next)) {
             return Ok(next);
         }
-        if let Some(held) = connecting {
-            match connect(session, held, epoch, lookup.as_mut(), &mut next).await? {
+        if let Some(hold_ticket) = connecting {
+            match connect(session, hold_ticket, epoch, lookup.as_mut(), &mut next).await? {
                 Attempt::Connected(backend) => session.backends.attach(*backend, &mut session.identity),
                 Attempt::Interrupted => {}
                 Attempt::Failed => ticket = None,
@@ -56,7 +56,7 @@ pub(super) async fn look_up(
         }
         tokio::select! {
             biased;
-            () = split.stopped.cancelled() => return Err(SessionEnd::Stopped),
+            () = listener.stopped.cancelled() => return Err(SessionEnd::Stopped),
             Kill::Connection = session.info.killed() => return Err(SessionEnd::Killed),
             decided = &mut lookup => next = Some(decided),
             side = session.backends.unusable() => session.backends.close(side, &mut session.state),
@@ -68,26 +68,26 @@ pub(super) async fn look_up(
 /// not dialled, because it is probably failing.
 async fn connect(
     session: &Session,
-    ticket: &Ticket,
+    ticket: &HoldGuard,
     epoch: Epoch,
-    mut lookup: Pin<&mut impl Future<Output = Next>>,
-    next: &mut Option<Next>,
+    mut lookup: Pin<&mut impl Future<Output = NextStep>>,
+    next: &mut Option<NextStep>,
 ) -> Result<Attempt, SessionEnd> {
-    let (split, is_decided) = (&session.split, next.is_some());
+    let (listener, is_decided) = (&session.listener, next.is_some());
     let mut connecting = pin!(async {
         if !is_decided {
-            split.fleet.wait_for_epoch_after(epoch).await;
+            listener.fleet.wait_for_epoch_after(epoch).await;
         }
         let database = session.state.database.as_deref();
-        split.connect_primary(&session.identity, database, &mut None).await
+        listener.connect_primary(&session.identity, database, &mut None).await
     });
     loop {
         tokio::select! {
             biased;
-            () = split.stopped.cancelled() => return Err(SessionEnd::Stopped),
+            () = listener.stopped.cancelled() => return Err(SessionEnd::Stopped),
             Kill::Connection = session.info.killed() => return Err(SessionEnd::Killed),
             decided = &mut lookup, if next.is_none() => {
-                if !needs_server(next.insert(decided)) || split.fleet.view().epoch <= epoch {
+                if !needs_server(next.insert(decided)) || listener.fleet.view().epoch <= epoch {
                     return Ok(Attempt::Interrupted);
                 }
             }
@@ -98,6 +98,6 @@ async fn connect(
     }
 }
 
-const fn needs_server(next: &Next) -> bool {
-    matches!(next, Next::Do(Action::Reattach | Action::Repeat | Action::Replay))
+const fn needs_server(next: &NextStep) -> bool {
+    matches!(next, NextStep::Do(Action::Reattach | Action::Repeat | Action::Replay))
 }

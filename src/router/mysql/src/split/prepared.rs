@@ -7,12 +7,12 @@ use super::session::Session;
 use crate::exchange::encode::prepare;
 use crate::exchange::error::SessionEnd;
 use crate::session::interrupted::CURSOR_LOST;
-use crate::session::needs::{Effect, Needs, Place, RoutingHints};
+use crate::session::needs::{Effect, Placement, RoutingHints, StatementProfile};
 use crate::session::pins::Pin;
 use crate::session::request::{Encoding, Request};
 use crate::session::resource_change::ResourceChange;
 use crate::session::route::Side;
-use crate::session::statements::{Context, OnServer, Statement, columns};
+use crate::session::statements::{ParseContext, ServerStatement, Statement, columns};
 use crate::session::transaction_log::{record_long_data, retain_closed};
 use crate::sql::classify::classify;
 use crate::wire::codes::{NO_OPEN_CURSOR, TOO_MANY_STATEMENTS, UNKNOWN_ERROR, UNKNOWN_STATEMENT};
@@ -30,22 +30,25 @@ impl Session {
         if let Err(full) = self.state.statements.check_capacity(request.len) {
             return Ok(self.client.send_error(TOO_MANY_STATEMENTS, &full.to_string()).await?);
         }
-        if !request.whole {
+        if !request.fully_buffered {
             let text = "a statement of more than 1 MiB cannot be prepared through the router; send it as text";
             return self.abort_stream(text).await;
         }
         let text = Bytes::copy_from_slice(self.client.body(request.len));
-        let needs = Needs::of(&text, &classify(&text, self.state.dialect));
+        let profile = StatementProfile::of(&text, &classify(&text, self.state.dialect));
         let id = self.state.statements.reserve();
-        self.state.reserved = id;
-        request.encoding = request.text_encoding(&needs);
+        self.state.reserved_statement_id = id;
+        request.encoding = request.text_encoding(&profile);
         // Preparing only reads the catalogue, whatever the statement does.
-        request.needs = Needs {
+        request.profile = StatementProfile {
             effect: Effect::Read,
-            place: self.state.required_place(&needs, &text).map_or(needs.place, |it| it.0),
+            placement: self
+                .state
+                .required_placement(&profile, &text)
+                .map_or(profile.placement, |it| it.0),
             pin: None,
-            hold: ResourceChange::None,
-            ..needs
+            resource_change: ResourceChange::None,
+            ..profile
         };
         let Some((side, outcome)) = self.dispatch(&request).await? else {
             return Ok(());
@@ -53,22 +56,22 @@ impl Session {
         let (End::Ok, Some(prepared)) = (outcome.end, outcome.prepared) else {
             return Ok(());
         };
-        let known = OnServer::new(prepared.id, outcome.definitions, None);
-        let context = Context::of(self.state.database.as_deref(), &self.state.journal);
+        let server_statement = ServerStatement::new(prepared.id, outcome.definitions, None);
+        let context = ParseContext::of(self.state.database.as_deref(), &self.state.journal);
         let statement = Statement {
             text,
-            context: self.state.statements.share(context),
-            needs,
+            context: self.state.statements.intern_context(context),
+            profile,
             parameters: prepared.params,
             types: None,
             types_version: 0,
-            columns: known.columns,
-            held: false,
-            cut_off: false,
+            columns: server_statement.columns,
+            has_server_state: false,
+            server_state_lost: false,
         };
         self.state.statements.insert(id, statement);
         if let Ok(connection) = self.backends.connection(side) {
-            connection.state.statements.insert(id, known);
+            connection.state.statements.insert(id, server_statement);
         }
         Ok(())
     }
@@ -82,29 +85,33 @@ impl Session {
         let Some(statement) = self.state.statements.get(id) else {
             return self.send_unknown_statement(id, request.command).await;
         };
-        if request.command == Command::StmtFetch && statement.cut_off {
+        if request.command == Command::StmtFetch && statement.server_state_lost {
             return self.send_failure(&CURSOR_LOST).await;
         }
-        if request.command == Command::StmtFetch && !statement.held {
+        if request.command == Command::StmtFetch && !statement.has_server_state {
             // The server's own message would contain its own id.
             let text = format!("The statement ({id}) has no open cursor");
             return Ok(self.client.send_error(NO_OPEN_CURSOR, &text).await?);
         }
-        let mut needs = statement.needs;
-        if let Some((place, _)) = self.state.required_place(&needs, &statement.text) {
-            needs.place = place;
+        let mut profile = statement.profile;
+        if let Some((placement, _)) = self.state.required_placement(&profile, &statement.text) {
+            profile.placement = placement;
         }
-        if self.state.cursor.is_some() && statement.held {
-            needs.place = Place::WhereLast;
+        if self.state.cursor_side.is_some() && statement.has_server_state {
+            profile.placement = Placement::SameAsPrevious;
         }
-        request.needs = if self.state.unmarked { needs.unmarked() } else { needs };
+        request.profile = if self.state.markers_disabled {
+            profile.unmarked()
+        } else {
+            profile
+        };
         request.encoding = Encoding::Statement(id);
-        let is_kill = needs.kills && request.command == Command::StmtExecute && request.whole;
+        let is_kill = profile.is_kill && request.command == Command::StmtExecute && request.fully_buffered;
         if is_kill && Box::pin(kill::run_prepared(self, id, request)).await? {
             return Ok(());
         }
-        if !request.whole {
-            (request.needs.place, request.needs.hints) = (Place::Primary, RoutingHints::default());
+        if !request.fully_buffered {
+            (request.profile.placement, request.profile.hints) = (Placement::Primary, RoutingHints::default());
             Box::pin(self.prepare_for_streaming(id)).await?;
         }
         let reply = self.dispatch(&request).await?;
@@ -122,16 +129,16 @@ impl Session {
         {
             statement.columns = sent;
             let connection = self.backends.connection(*side).ok();
-            if let Some(known) = connection.and_then(|it| it.state.statements.get_mut(&id)) {
-                known.columns = sent;
+            if let Some(server_statement) = connection.and_then(|it| it.state.statements.get_mut(&id)) {
+                server_statement.columns = sent;
             }
         }
         let status = reply.and_then(|(_, outcome)| outcome.status).unwrap_or_default();
         let is_open = status.any(Status::CURSOR_EXISTS) && !status.any(Status::LAST_ROW_SENT);
-        statement.cut_off = false;
-        let was_open = std::mem::replace(&mut statement.held, is_open);
+        statement.server_state_lost = false;
+        let was_open = std::mem::replace(&mut statement.has_server_state, is_open);
         if is_open {
-            self.state.cursor = Some(self.state.last);
+            self.state.cursor_side = Some(self.state.last_side);
             self.state.pin(Pin::Cursor, "an open cursor");
         } else if was_open {
             self.state.cursor_closed();
@@ -145,19 +152,19 @@ impl Session {
             return Ok(());
         };
         match self.state.statements.get_mut(id) {
-            Some(statement) => statement.held = true,
-            None if request.whole => return Ok(()),
+            Some(statement) => statement.has_server_state = true,
+            None if request.fully_buffered => return Ok(()),
             None => return Err(SessionEnd::Truncated("long data for an unknown statement".to_owned())),
         }
-        if !request.whole {
+        if !request.fully_buffered {
             self.prepare_for_streaming(id).await?;
         }
         // The data and the execution must reach the same server, and only the primary can run anything.
-        (request.needs.pin, request.encoding) = (Some(Pin::Cursor), Encoding::Statement(id));
+        (request.profile.pin, request.encoding) = (Some(Pin::Cursor), Encoding::Statement(id));
         self.dispatch(&request).await?;
         let command = self.state.command(&request, &self.client.inbound);
         record_long_data(&mut self.state, &command);
-        (self.state.cursor, self.state.last) = (Some(Side::Primary), Side::Primary);
+        (self.state.cursor_side, self.state.last_side) = (Some(Side::Primary), Side::Primary);
         self.state.pin(Pin::Cursor, "parameters sent in pieces");
         Ok(())
     }
@@ -174,10 +181,10 @@ impl Session {
             };
             connection.state.close_statement(id);
             if connection.state.outbound.len() > CLOSES_BYTES_MAX && connection.flush().await.is_err() {
-                self.backends.lose(side, &mut self.state);
+                self.backends.close_lost(side, &mut self.state);
             }
         }
-        let was_open = statement.held;
+        let was_open = statement.has_server_state;
         retain_closed(&mut self.state, id, statement);
         if was_open {
             self.state.cursor_closed();
@@ -192,11 +199,11 @@ impl Session {
         let Some(statement) = self.state.statements.get_mut(id) else {
             return self.send_unknown_statement(id, request.command).await;
         };
-        if !std::mem::take(&mut statement.held) {
+        if !std::mem::take(&mut statement.has_server_state) {
             // No server has a cursor or long data for it.
             return Ok(self.client.send_status(self.state.status).await?);
         }
-        (request.needs.place, request.needs.effect) = (Place::WhereLast, Effect::Read);
+        (request.profile.placement, request.profile.effect) = (Placement::SameAsPrevious, Effect::Read);
         request.encoding = Encoding::Statement(id);
         self.dispatch(&request).await?;
         self.state.cursor_closed();
@@ -226,10 +233,10 @@ impl Session {
         }
         if let Ok(connection) = self.backends.connection(Side::Primary)
             && prepare(connection, &self.state, id).await.is_ok()
-            && let Some(known) = connection.state.statements.get(&id)
+            && let Some(server_statement) = connection.state.statements.get(&id)
             && let Some(field) = self.client.inbound.get_mut(HEADER_BYTES + 1..HEADER_BYTES + 5)
         {
-            field.copy_from_slice(&known.id.to_le_bytes());
+            field.copy_from_slice(&server_statement.id.to_le_bytes());
             return Ok(());
         }
         self.abort_stream("a command of more than 1 MiB cannot be sent: its statement is not on the primary")

@@ -9,7 +9,7 @@ use quorate_model::mariadb::Endpoint;
 use quorate_router_core::route::Access;
 
 use crate::agent_proxy::{Admitted, ProxyStream, RouterIdentity};
-use crate::auth::service::{Service, ServiceError, ServiceLogin};
+use crate::auth::service::{ServiceConnection, ServiceError, ServiceLogin};
 use crate::fleet::positions::Fleet;
 use crate::recover::primary::{Binlog, Primary};
 
@@ -18,7 +18,7 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The open primary, accessed with the router's service account.
 pub(crate) struct OpenPrimary {
-    pub(crate) visitor: Arc<RouterIdentity>,
+    pub(crate) router_identity: Arc<RouterIdentity>,
     pub(crate) fleet: Arc<Fleet>,
     pub(crate) account: ServiceLogin,
 }
@@ -36,15 +36,15 @@ impl OpenPrimary {
 impl Primary for OpenPrimary {
     type Stream = ProxyStream;
 
-    async fn open(&self) -> Epoch {
-        let (_, epoch) = self.fleet.open().await;
+    async fn wait_until_open(&self) -> Epoch {
+        let (_, epoch) = self.fleet.wait_for_open_primary().await;
         epoch
     }
 
     async fn dial(&self) -> io::Result<ProxyStream> {
         let (endpoint, epoch) = self.endpoint()?;
-        Service::connect(
-            &self.visitor,
+        ServiceConnection::connect(
+            &self.router_identity,
             &endpoint,
             epoch,
             Access::Write,
@@ -52,16 +52,16 @@ impl Primary for OpenPrimary {
             LOGIN_TIMEOUT,
         )
         .await
-        .map(Service::into_stream)
+        .map(ServiceConnection::into_stream)
         .map_err(io::Error::other)
     }
 
     async fn binlog(&self) -> io::Result<Binlog<ProxyStream>> {
         let (endpoint, epoch) = self.endpoint()?;
-        let passed = self.visitor.search(&endpoint, epoch).await;
-        match passed.map_err(|error| io::Error::other(ServiceError::proxy(&endpoint, error)))? {
+        let admitted = self.router_identity.connect_for_binlog_search(&endpoint, epoch).await;
+        match admitted.map_err(|error| io::Error::other(ServiceError::proxy(&endpoint, error)))? {
             Admitted::ToAgent(stream) => Ok(Binlog::FromAgent(stream)),
-            Admitted::ToServer(stream) => Service::log_in(stream, &endpoint, &self.account, LOGIN_TIMEOUT)
+            Admitted::ToServer(stream) => ServiceConnection::log_in(stream, &endpoint, &self.account, LOGIN_TIMEOUT)
                 .await
                 .map(|service| Binlog::FromServer(service.into_stream()))
                 .map_err(io::Error::other),

@@ -14,7 +14,7 @@ use crate::backend::connector::Connector;
 use crate::backend::pair::Backends;
 use crate::recover::failure::Failure;
 use crate::session::diagnostics::{CONDITIONS, COUNTERS, Diagnostics, SavedDiagnostics};
-use crate::session::last_insert_id::Accuracy;
+use crate::session::last_insert_id::Freshness;
 use crate::session::route::Side;
 use crate::session::state::{DeferredError, SessionState};
 
@@ -60,13 +60,13 @@ impl Release<'_> {
             Some(load) => tokio::select! {
                 biased;
                 prepared = self.prepare(side, trigger) => prepared,
-                () = load.silence.timed_out(Clock) => Err(ConnectionLost::Silent),
+                () = load.stall_detector.timed_out(Clock) => Err(ConnectionLost::Unresponsive),
             },
         };
         match prepared {
             Ok(true) => self.backends.release(side, self.state, self.connector),
             Ok(false) => {}
-            Err(_) => self.backends.lose(side, self.state),
+            Err(_) => self.backends.close_lost(side, self.state),
         }
     }
 
@@ -74,8 +74,8 @@ impl Release<'_> {
     /// locks are released here.
     pub(super) async fn at_session_end(self) {
         self.backends.release(Side::Replica, self.state, self.connector);
-        let holdings = &self.state.holdings;
-        if (holdings.may_hold_locks() || holdings.may_have_fired_triggers())
+        let resources = &self.state.resources;
+        if (resources.may_hold_locks() || resources.may_have_fired_triggers())
             && self.backends.is_releasable(Side::Primary, self.state)
             && let Ok(connection) = self.backends.connection(Side::Primary)
             && !matches!(connection.query(RELEASE_LOCKS).await, Ok(Ok(_)))
@@ -87,7 +87,7 @@ impl Release<'_> {
 
     /// Saves the connection's state in the session. False if the session must keep the connection.
     async fn prepare(&mut self, side: Side, trigger: ReleaseTrigger) -> Result<bool, ConnectionLost> {
-        let has_diagnostics = self.state.last == side && self.state.running_since != Moment::ZERO;
+        let has_diagnostics = self.state.last_side == side && self.state.running_since != Moment::ZERO;
         let has_conditions = has_diagnostics && matches!(self.state.diagnostics, Diagnostics::Conditions);
         if !self.backends.is_releasable(side, self.state)
             || has_conditions && trigger == ReleaseTrigger::Replied
@@ -103,21 +103,21 @@ impl Release<'_> {
         if side == Side::Replica {
             return Ok(true);
         }
-        if state.last_insert_id.accuracy == Accuracy::OnServer {
+        if state.last_insert_id.freshness == Freshness::OnServer {
             read_last_insert_id(connection, state).await?;
         }
-        if state.holdings.may_have_fired_triggers() {
+        if state.resources.may_have_fired_triggers() {
             let count = connection.rows(TRIGGERS_EXECUTED).await?.ok();
             let fired = count.is_none_or(|count| count.value(1) != Some(b"0"));
-            state.holdings.triggers_checked(fired);
+            state.resources.triggers_checked(fired);
         }
         if self.reserve(side) {
             return Ok(false);
         }
-        if self.state.holdings.may_hold_locks() {
+        if self.state.resources.may_hold_locks() {
             let released = self.backends.connection(side)?.query(RELEASE_LOCKS).await?;
-            if released.ok().and_then(|outcome| outcome.first?.number()) != Some(0) {
-                self.state.deferred = Some(DeferredError {
+            if released.ok().and_then(|outcome| outcome.first_value?.number()) != Some(0) {
+                self.state.deferred_error = Some(DeferredError {
                     failure: Failure::LocksReleased,
                     ends_session: true,
                 });
@@ -131,11 +131,11 @@ impl Release<'_> {
         let Some(backend) = self.backends.get_mut(side).filter(|_| side == Side::Primary) else {
             return false;
         };
-        let holdings = &self.state.holdings;
+        let resources = &self.state.resources;
         // With a connection limit, the server then refuses the excess login instead of an open session's next statement.
-        let has_reason = holdings.may_hold_locks() || holdings.has_used_sequence() || backend.is_limited;
-        let held = backend.reservation.take().filter(|_| has_reason);
-        backend.reservation = held.or_else(|| has_reason.then(|| self.connector.reserve())?);
+        let has_reason = resources.may_hold_locks() || resources.has_used_sequence() || backend.has_connection_limit;
+        let reservation = backend.reservation.take().filter(|_| has_reason);
+        backend.reservation = reservation.or_else(|| has_reason.then(|| self.connector.reserve())?);
         backend.reservation.is_some()
     }
 }

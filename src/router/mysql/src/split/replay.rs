@@ -3,14 +3,14 @@
 use quorate_sql::quote::hex_lower;
 
 use crate::backend::connection::{Connection, ConnectionLost, Stream};
-use crate::exchange::encode::{EncodeError, prepare, put};
+use crate::exchange::encode::{EncodeError, prepare, queue_command};
 use crate::recover::failure::Failure;
 use crate::recover::shape::table_of;
-use crate::recover::transaction::{Logged, TransactionLog, inserts, mentions};
+use crate::recover::transaction::{LoggedCommand, TransactionLog, is_insert, may_contain_id};
 use crate::session::backend_state::TRACKING;
-use crate::session::follow_up::names_tracking;
-use crate::session::last_insert_id::Accuracy;
-use crate::session::needs::Needs;
+use crate::session::follow_up::mentions_tracking;
+use crate::session::last_insert_id::Freshness;
+use crate::session::needs::StatementProfile;
 use crate::session::request::Encoding;
 use crate::session::state::SessionState;
 use crate::sql::classify::classify;
@@ -65,22 +65,22 @@ pub(super) async fn replay<S: Stream>(
     let Some(log) = state.transaction.take() else {
         return Ok(());
     };
-    let closed = state.statements.open_again();
+    let closed = state.statements.reopen_closed();
     let result = Replay { connection, state }.all(&log).await;
     state.statements.close_again(&closed);
     state.transaction = Some(log);
     result?;
     closed.into_iter().for_each(|id| connection.state.close_statement(id));
-    if state.last_insert_id.accuracy == Accuracy::Lost {
-        state.last_insert_id.accuracy = Accuracy::OnServer;
+    if state.last_insert_id.freshness == Freshness::Lost {
+        state.last_insert_id.freshness = Freshness::OnServer;
     }
     Ok(())
 }
 
 impl<S: Stream> Replay<'_, S> {
     async fn all(mut self, log: &TransactionLog) -> Result<(), ReplayError> {
-        let statements = log.replay().map_err(|obstacle| {
-            let why = format!("the primary was lost and the transaction cannot be replayed: {obstacle}");
+        let statements = log.replay().map_err(|blocker| {
+            let why = format!("the primary was lost and the transaction cannot be replayed: {blocker}");
             ReplayError::Failed(Failure::Retry { why })
         })?;
         self.connection.state.restore(self.state);
@@ -88,7 +88,7 @@ impl<S: Stream> Replay<'_, S> {
         self.queue(&[&format!("SET last_insert_id={last_id}")]);
         for (index, logged) in statements.iter().enumerate() {
             let id = logged.last_insert_id;
-            let checksum = if id != 0 && id != last_id && inserts(logged_text(self.state, &logged.command)) {
+            let checksum = if id != 0 && id != last_id && is_insert(logged_text(self.state, &logged.command)) {
                 // Without BEGIN there is no savepoint before the first statement.
                 let undo = if index == 0 { "ROLLBACK" } else { UNDO_INSERT };
                 let (checksum, is_generated) = self.insert(logged, last_id, undo).await?;
@@ -101,7 +101,7 @@ impl<S: Stream> Replay<'_, S> {
         }
         if statements
             .iter()
-            .any(|it| names_tracking(logged_text(self.state, &it.command)))
+            .any(|it| mentions_tracking(logged_text(self.state, &it.command)))
         {
             self.queue(&[TRACKING]);
         }
@@ -110,18 +110,23 @@ impl<S: Stream> Replay<'_, S> {
 
     /// Inserts rows with the ids that they had, which the new primary would not generate. Also returns whether the id is now
     /// `LAST_INSERT_ID()`, whose value before the statement is `last_id`.
-    async fn insert(&mut self, logged: &Logged, last_id: u64, undo: &str) -> Result<(u128, bool), ConnectionLost> {
-        let (id, as_before) = (
+    async fn insert(
+        &mut self,
+        logged: &LoggedCommand,
+        last_id: u64,
+        undo: &str,
+    ) -> Result<(u128, bool), ConnectionLost> {
+        let (id, restore_ids) = (
             logged.last_insert_id,
             format!("SET insert_id=0,last_insert_id={last_id}"),
         );
         self.queue(&[BEFORE_INSERT]);
-        if mentions(&logged.command, id) {
+        if may_contain_id(&logged.command, id) {
             let checksum = self.command(&logged.command).await?.checksum;
             if logged.reply == Some(checksum) {
                 return Ok((checksum, self.is_last_id(id).await?));
             }
-            self.queue(&[undo, &as_before]);
+            self.queue(&[undo, &restore_ids]);
         }
         let before = self.number(ROWS_WRITTEN).await?;
         self.queue(&[&format!("SET insert_id={id}")]);
@@ -136,7 +141,7 @@ impl<S: Stream> Replay<'_, S> {
         }
         // The id was not generated, or a trigger may have taken it. Run the statement unchanged; the checksum then
         // decides.
-        self.queue(&[undo, &as_before]);
+        self.queue(&[undo, &restore_ids]);
         let checksum = self.command(&logged.command).await?.checksum;
         Ok((checksum, self.is_last_id(id).await?))
     }
@@ -161,7 +166,7 @@ impl<S: Stream> Replay<'_, S> {
     /// The result of an internal query; 0 if it fails.
     async fn number(&mut self, sql: &str) -> Result<u64, ConnectionLost> {
         let outcome = self.connection.query(sql.as_bytes()).await?.ok();
-        Ok(outcome.and_then(|it| it.first?.unsigned()).unwrap_or_default())
+        Ok(outcome.and_then(|it| it.first_value?.unsigned()).unwrap_or_default())
     }
 
     fn queue(&mut self, statements: &[&str]) {
@@ -176,15 +181,19 @@ impl<S: Stream> Replay<'_, S> {
                 match Box::pin(prepare(self.connection, self.state, id)).await {
                     Ok(()) => Encoding::Statement(id),
                     Err(EncodeError::Lost(lost)) => return Err(lost),
-                    Err(EncodeError::Rejected(_) | EncodeError::State(_)) => return Err(ConnectionLost::STATE_REFUSED),
+                    Err(EncodeError::Rejected(_) | EncodeError::StateRefused(_)) => {
+                        return Err(ConnectionLost::STATE_REFUSED);
+                    }
                 }
             }
-            Command::Query if Needs::of(text, &classify(text, self.state.dialect)).is_marked() => Encoding::Marked,
+            Command::Query if StatementProfile::of(text, &classify(text, self.state.dialect)).is_marked() => {
+                Encoding::Marked
+            }
             _ => Encoding::Verbatim,
         };
         let backend = &mut self.connection.state;
         backend.restore(self.state);
-        put(backend, self.state, command, encoding, payload).map_err(ConnectionLost::Unusable)?;
+        queue_command(backend, self.state, command, encoding, payload).map_err(ConnectionLost::Unusable)?;
         let (shape, caches) = (command.reply_shape(), backend.caches_metadata);
         if self.connection.synchronise().await?.is_some() {
             return Err(ConnectionLost::STATE_REFUSED);
@@ -192,7 +201,7 @@ impl<S: Stream> Replay<'_, S> {
         if shape == ReplyShape::None {
             return Ok(Replied::default());
         }
-        let reply = Reply::internal(shape, caches).gathering(caches);
+        let reply = Reply::internal(shape, caches).capturing_definitions(caches);
         let reply = reply.with_checksum(Box::new(Checksum::new()));
         let (outcome, checksum) = self.connection.read_reply(reply).await?;
         if let Encoding::Statement(id) = encoding {

@@ -10,15 +10,15 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
 use super::session::Session;
-use super::shared::Split;
+use super::shared::ReadWriteListener;
 use crate::auth::greet::greet;
-use crate::auth::pattern::Origin;
+use crate::auth::pattern::ClientHost;
 use crate::auth::peer::Peer;
 use crate::fleet::processlist::LISTENER;
 use crate::refusal::{Code, packet};
 use crate::tunnel::linger;
 
-impl Split {
+impl ReadWriteListener {
     /// Serves one client until it disconnects.
     pub async fn serve(self: Arc<Self>, mut client: TcpStream, slot: Option<ConnectionGuard>) {
         if client.set_nodelay(true).is_err() {
@@ -30,25 +30,25 @@ impl Split {
         if slot.is_none() {
             return self.refuse(client).await;
         }
-        let timeout = self.live().limits.handshake();
-        let Some(address) = self.proxies.origin(&mut client, address, timeout).await else {
+        let timeout = self.config().limits.handshake();
+        let Some(address) = self.proxies.client_address(&mut client, address, timeout).await else {
             return;
         };
-        let card = self.registry.register(LISTENER, address, self.clock.now());
+        let info = self.registry.register(LISTENER, address, self.clock.now());
         let peer = Peer {
-            origin: match self.live().server.proxy_protocol {
-                ProxyProtocol::None => Origin::socket(),
-                ProxyProtocol::V1 | ProxyProtocol::V2 => Origin::address(address.ip()),
+            origin: match self.config().server.proxy_protocol {
+                ProxyProtocol::None => ClientHost::socket(),
+                ProxyProtocol::V1 | ProxyProtocol::V2 => ClientHost::address(address.ip()),
             },
-            connection: card.id,
+            connection_id: info.id,
             addresses: (address, local),
         };
         let greeted = tokio::select! {
-            greeted = greet(client, &self.front, &peer, &self.stopping) => greeted,
+            greeted = greet(client, &self.handshake, &peer, &self.draining) => greeted,
             () = self.stopped.cancelled() => return,
         };
         match greeted {
-            Ok(greeted) => Box::pin(Session::new(self, greeted, card, peer).run()).await,
+            Ok(greeted) => Box::pin(Session::new(self, greeted, info, peer).run()).await,
             Err(error) => tracing::debug!(%address, %error, "a client login failed"),
         }
         drop(slot);
@@ -56,7 +56,7 @@ impl Split {
 
     async fn refuse(&self, mut client: TcpStream) {
         self.metrics.refused(Refused::Full);
-        let (router, max) = (self.name(), self.live().limits.max_connections);
+        let (router, max) = (self.name(), self.config().limits.max_connections);
         let text = format!("quorate router {router}: {max} connections are open already (`max_connections`)");
         // The client may have left already.
         let _ = client.write_all(&packet(Code::TooManyConnections, &text)).await;

@@ -14,25 +14,25 @@ use tokio_util::sync::WaitForCancellationFutureOwned;
 
 use super::reads::ReadRouter;
 use super::release::{Release, ReleaseTrigger};
-use super::shared::Split;
-use crate::auth::greet::Greeted;
+use super::shared::ReadWriteListener;
+use crate::auth::greet::AuthenticatedClient;
 use crate::auth::peer::Peer;
 use crate::auth::stream::ClientStream;
 use crate::backend::connection::ConnectionLost;
-use crate::backend::connector::Identity;
+use crate::backend::connector::SessionIdentity;
 use crate::backend::pair::Backends;
 use crate::exchange::client::Client;
 use crate::exchange::error::SessionEnd;
 use crate::fleet::privileges::PrivilegeVersion;
 use crate::fleet::registry::{Kill, Registration};
-use crate::fleet::replays::Replaying;
+use crate::fleet::replays::ReplayGuard;
 use crate::recover::failure::Failure;
 use crate::session::request::{BUFFERED_BYTES_MAX, Request};
 use crate::session::route::Side;
 use crate::session::state::SessionState;
-use crate::wire::capabilities::Dialect;
+use crate::wire::capabilities::ClientProtocol;
 use crate::wire::codes::{CONNECTION_KILLED, QUERY_INTERRUPTED, SERVER_SHUTDOWN};
-use crate::wire::command::Head;
+use crate::wire::command::CommandHeader;
 
 /// How often an idle session checks whether other sessions are waiting for its connection.
 const IDLE_CHECK: Duration = Duration::from_millis(100);
@@ -41,10 +41,10 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One client's session.
 pub(super) struct Session {
-    pub(super) split: Arc<Split>,
+    pub(super) listener: Arc<ReadWriteListener>,
     pub(super) info: Registration,
     pub(super) client: Client<ClientStream<TcpStream>>,
-    pub(super) identity: Identity,
+    pub(super) identity: SessionIdentity,
     pub(super) state: SessionState,
     pub(super) backends: Backends,
     pub(super) peer: Peer,
@@ -52,7 +52,7 @@ pub(super) struct Session {
     pub(super) scramble: Scramble,
     pub(super) refused_logins: u32,
     /// Present while the open transaction waits for another primary.
-    pub(super) replaying: Option<Replaying>,
+    pub(super) replay_guard: Option<ReplayGuard>,
     wakeups: Wakeups,
 }
 
@@ -75,29 +75,34 @@ enum Event {
 }
 
 impl Session {
-    pub(super) fn new(split: Arc<Split>, greeted: Greeted<TcpStream>, info: Registration, peer: Peer) -> Self {
-        let identity = Identity {
+    pub(super) fn new(
+        listener: Arc<ReadWriteListener>,
+        greeted: AuthenticatedClient<TcpStream>,
+        info: Registration,
+        peer: Peer,
+    ) -> Self {
+        let identity = SessionIdentity {
             login: greeted.login,
-            rights: PrivilegeVersion::NotQueried,
+            privilege_version: PrivilegeVersion::NotQueried,
             addresses: peer.addresses,
         };
-        let mut client = Client::new(greeted.stream, Dialect::of(identity.capabilities()));
+        let mut client = Client::new(greeted.stream, ClientProtocol::of(identity.capabilities()));
         client.sequence = greeted.sequence;
         let database = identity.login.database.as_deref().map(Box::from);
-        let (key, causal) = (Key::new(rand::rng().random()), split.live().reads.causal.into());
+        let (key, causal) = (Key::new(rand::rng().random()), listener.config().reads.causal.into());
         Self {
             wakeups: Wakeups {
-                stopped: Box::pin(split.stopped.clone().cancelled_owned()),
-                stopping: Box::pin(split.stopping.clone().cancelled_owned()),
-                idle: Box::pin(sleep(split.live().pool.idle().min(IDLE_CHECK))),
+                stopped: Box::pin(listener.stopped.clone().cancelled_owned()),
+                stopping: Box::pin(listener.draining.clone().cancelled_owned()),
+                idle: Box::pin(sleep(listener.config().pool.idle().min(IDLE_CHECK))),
                 is_parked: false,
             },
             backends: Backends::new(Arc::clone(&info)),
             state: SessionState::new(key, database, causal),
             scramble: greeted.scramble,
             refused_logins: 0,
-            replaying: None,
-            split,
+            replay_guard: None,
+            listener,
             info,
             client,
             identity,
@@ -119,45 +124,45 @@ impl Session {
 
     async fn next_command(&mut self) -> Result<(), SessionEnd> {
         let request = self.read_request().await?;
-        if self.split.stopped.is_cancelled() {
+        if self.listener.stopped.is_cancelled() {
             return Err(SessionEnd::Stopped);
         }
-        self.info.begin(request.command.byte(), self.split.clock.now());
-        if let Some(deferred) = self.state.deferred.take_if(|it| it.applies_to(&request)) {
+        self.info.begin(request.command.byte(), self.listener.clock.now());
+        if let Some(deferred) = self.state.deferred_error.take_if(|it| it.applies_to(&request)) {
             self.send_failure(&deferred.failure).await?;
             self.info.end(Side::Primary);
             if deferred.ends_session {
                 return Err(SessionEnd::Reported(deferred.failure.to_string()));
             }
-            return Ok(self.client.skip(request.len, request.whole).await?);
+            return Ok(self.client.skip(request.len, request.fully_buffered).await?);
         }
         if std::mem::take(&mut self.wakeups.is_parked) || self.backends.is_empty() {
-            let due = Instant::now() + self.split.live().pool.idle().min(IDLE_CHECK);
-            self.wakeups.idle.as_mut().reset(due);
+            let deadline = Instant::now() + self.listener.config().pool.idle().min(IDLE_CHECK);
+            self.wakeups.idle.as_mut().reset(deadline);
         }
         let result = self.command(request).await;
-        self.replaying = None;
-        self.publish();
-        self.info.end(self.state.last);
+        self.replay_guard = None;
+        self.update_registry();
+        self.info.end(self.state.last_side);
         result?;
-        if request.whole {
+        if request.fully_buffered {
             self.client.skip(request.len, true).await?;
         }
-        self.release_wanted(ReleaseTrigger::Replied).await;
+        self.release_contended(ReleaseTrigger::Replied).await;
         Ok(())
     }
 
     /// Buffers the next command, or the start of a long one.
     async fn read_request(&mut self) -> Result<Request, SessionEnd> {
         let head = loop {
-            match Head::parse(&self.client.inbound) {
+            match CommandHeader::parse(&self.client.inbound) {
                 Some(head) => break head,
                 None => self.wait_for_input().await?,
             }
         };
         let Some(len) = head.wire_bytes().filter(|len| *len <= BUFFERED_BYTES_MAX) else {
             let len = self.client.inbound.len().min(BUFFERED_BYTES_MAX);
-            return Ok(Request::opaque(head.command, len, false));
+            return Ok(Request::unclassified(head.command, len, false));
         };
         if self.client.inbound.len() < len {
             tokio::select! {
@@ -165,7 +170,7 @@ impl Session {
                 () = self.wakeups.stopped.as_mut() => return Err(SessionEnd::Stopped),
             }
         }
-        Ok(Request::opaque(head.command, len, true))
+        Ok(Request::unclassified(head.command, len, true))
     }
 
     async fn wait_for_input(&mut self) -> Result<(), SessionEnd> {
@@ -179,13 +184,16 @@ impl Session {
                 Event::Killed(Kill::Query) => {}
                 Event::Stop => return Err(SessionEnd::Stopped),
             }
-            self.publish();
+            self.update_registry();
         }
     }
 
     async fn next_event(&mut self) -> Event {
-        let standing = self.backends.standing(&self.state);
-        let may_end = self.client.inbound.is_empty() && !standing.writing && !standing.reading && standing.pins.none();
+        let routing = self.backends.routing_state(&self.state);
+        let may_end = self.client.inbound.is_empty()
+            && !routing.in_primary_transaction
+            && !routing.in_replica_transaction
+            && routing.pins.is_empty();
         let may_release = !self.backends.is_empty() && !self.wakeups.is_parked;
         tokio::select! {
             biased;
@@ -200,10 +208,10 @@ impl Session {
 
     /// Handles the idle timer. One timer serves all waits, so it may have been set for an earlier one.
     async fn idle(&mut self, since: Instant) {
-        let (now, due) = (Instant::now(), since + self.split.live().pool.idle());
-        if now < due {
-            self.release_wanted(ReleaseTrigger::after(now - since)).await;
-            return self.wakeups.idle.as_mut().reset(due.min(now + IDLE_CHECK));
+        let (now, deadline) = (Instant::now(), since + self.listener.config().pool.idle());
+        if now < deadline {
+            self.release_contended(ReleaseTrigger::after(now - since)).await;
+            return self.wakeups.idle.as_mut().reset(deadline.min(now + IDLE_CHECK));
         }
         for side in [Side::Primary, Side::Replica] {
             self.release().run(side, ReleaseTrigger::Idle).await;
@@ -217,10 +225,10 @@ impl Session {
     }
 
     /// Gives up the connections that other sessions wait for.
-    async fn release_wanted(&mut self, occasion: ReleaseTrigger) {
+    async fn release_contended(&mut self, trigger: ReleaseTrigger) {
         for side in [Side::Primary, Side::Replica] {
-            if self.backends.get(side).is_some_and(|backend| backend.is_wanted()) {
-                Box::pin(self.release().run(side, occasion)).await;
+            if self.backends.get(side).is_some_and(|backend| backend.has_waiters()) {
+                Box::pin(self.release().run(side, trigger)).await;
             }
         }
     }
@@ -249,15 +257,15 @@ impl Session {
 
     fn release(&mut self) -> Release<'_> {
         Release {
-            connector: &self.split.connector,
+            connector: &self.listener.connector,
             state: &mut self.state,
             backends: &mut self.backends,
         }
     }
 
-    pub(super) fn reads(&mut self) -> ReadRouter<'_> {
+    pub(super) fn read_router(&mut self) -> ReadRouter<'_> {
         ReadRouter {
-            split: &self.split,
+            listener: &self.listener,
             identity: &mut self.identity,
             state: &mut self.state,
             backends: &mut self.backends,
@@ -265,10 +273,10 @@ impl Session {
     }
 
     /// Copies the pins and the default database to the registry.
-    pub(super) fn publish(&mut self) {
-        if std::mem::take(&mut self.state.is_unpublished) {
+    pub(super) fn update_registry(&mut self) {
+        if std::mem::take(&mut self.state.registry_is_stale) {
             let pins = self.state.pins.causes().map(|(pin, cause)| (pin.name(), cause));
-            self.info.set_pins(&pins.collect::<Vec<_>>(), self.split.clock.now());
+            self.info.set_pins(&pins.collect::<Vec<_>>(), self.listener.clock.now());
             self.info
                 .set_database(self.state.database.as_deref().unwrap_or_default());
         }
@@ -278,13 +286,13 @@ impl Session {
     pub(super) async fn send_failure(&mut self, failure: &Failure) -> Result<(), SessionEnd> {
         let (code, sqlstate) = failure.code();
         let sqlstate = sqlstate.as_bytes().first_chunk().copied().unwrap_or(*b"HY000");
-        let text = format!("quorate router {}: {failure}", self.split.name());
+        let text = format!("quorate router {}: {failure}", self.listener.name());
         Ok(self.client.send_error((code, sqlstate), &text).await?)
     }
 
     /// Sends the error for a command that no server could run in time.
     pub(super) async fn send_unavailable(&mut self, why: &str) -> Result<(), SessionEnd> {
-        let text = format!("quorate router {}: {why}; see `quorate status`", self.split.name());
+        let text = format!("quorate router {}: {why}; see `quorate status`", self.listener.name());
         Ok(self.client.send_error(SERVER_SHUTDOWN, &text).await?)
     }
 

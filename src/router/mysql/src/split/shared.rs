@@ -7,7 +7,7 @@ use std::time::Duration;
 use arc_swap::Guard;
 use quorate_api::clock::Clock;
 use quorate_router_core::Config;
-use quorate_router_core::hold::Hold;
+use quorate_router_core::hold::HoldQueue;
 use quorate_router_core::metrics::Metrics;
 use quorate_router_core::route::{Access, Route, why_unreachable};
 use tokio::sync::watch;
@@ -15,16 +15,16 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::auth::context::HandshakeContext;
-use crate::auth::proxy_protocol::Proxies;
+use crate::auth::proxy_protocol::TrustedProxies;
 use crate::auth::server_error::ServerError;
-use crate::backend::connector::{Connector, Identity, Target};
+use crate::backend::connector::{Connector, SessionIdentity, Target};
 use crate::backend::error::ConnectError;
 use crate::backend::pooled::Backend;
 use crate::fleet::positions::Fleet;
 use crate::fleet::registry::Registry;
 use crate::fleet::replays::Replays;
 use crate::recover::resolve::Resolver;
-use crate::stats::costs::Costs;
+use crate::stats::costs::DurationEstimates;
 use crate::stats::digests::Digests;
 use crate::stats::slow::SlowStatements;
 
@@ -32,10 +32,10 @@ use crate::stats::slow::SlowStatements;
 const RETRY: Duration = Duration::from_millis(5);
 
 /// The read/write listener.
-pub struct Split {
+pub struct ReadWriteListener {
     pub(super) connector: Connector,
     pub(super) routes: watch::Receiver<Route>,
-    pub(super) hold: Arc<Hold>,
+    pub(super) hold_queue: Arc<HoldQueue>,
     pub(super) replays: Replays,
     pub(super) metrics: Arc<Metrics>,
     pub(super) clock: Clock,
@@ -43,23 +43,23 @@ pub struct Split {
     pub(super) registry: Arc<Registry>,
     pub(super) resolver: Resolver,
     pub(super) digests: Digests,
-    pub(super) costs: Costs,
-    pub(super) slow: SlowStatements,
+    pub(super) costs: DurationEstimates,
+    pub(super) slow_statements: SlowStatements,
     /// Authenticates clients.
-    pub front: HandshakeContext,
+    pub handshake: HandshakeContext,
     /// The clients that send a PROXY header.
-    pub(super) proxies: Proxies,
+    pub(super) proxies: TrustedProxies,
     /// The round-robin counter for replicas of equal cost.
-    pub(super) turn: AtomicUsize,
+    pub(super) round_robin: AtomicUsize,
     /// Cancelled when draining starts: no new sessions, and open ones end between transactions.
-    pub(super) stopping: CancellationToken,
+    pub(super) draining: CancellationToken,
     /// Cancelled when all sessions must end.
     pub(super) stopped: CancellationToken,
 }
 
-impl Split {
+impl ReadWriteListener {
     /// The current settings.
-    pub(super) fn live(&self) -> Guard<Arc<Config>> {
+    pub(super) fn config(&self) -> Guard<Arc<Config>> {
         self.connector.config.load()
     }
 
@@ -67,21 +67,21 @@ impl Split {
         self.connector.router_identity.router.as_str()
     }
 
-    pub(super) fn next_turn(&self) -> usize {
-        self.turn.fetch_add(1, Ordering::Relaxed)
+    pub(super) fn next_round_robin(&self) -> usize {
+        self.round_robin.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Waits for a primary and connects to it, or returns its refusal of the login. An elected node is dialled before it opens.
     /// `problem` describes the last failed attempt. Cancel safe.
     pub(super) async fn connect_primary(
         &self,
-        identity: &Identity,
+        identity: &SessionIdentity,
         database: Option<&str>,
         problem: &mut Option<String>,
     ) -> Result<Backend, ServerError> {
         loop {
             *problem = None;
-            let (server, epoch) = self.fleet.leader().await;
+            let (server, epoch) = self.fleet.wait_for_primary().await;
             let target = Target {
                 server: &server,
                 epoch,
@@ -104,11 +104,14 @@ impl Split {
 
     /// Explains why a session got no connection to a primary. An unreachable agent is the cause, whichever wait ended first.
     pub(super) fn why_no_primary(&self, problem: Option<String>) -> String {
-        let (view, visitor) = (self.fleet.view(), &self.connector.router_identity);
+        let (view, router_identity) = (self.fleet.view(), &self.connector.router_identity);
         let (Some(node), epoch) = (view.primary.as_ref().map(|it| it.node()), view.epoch) else {
-            return problem.unwrap_or_else(|| self.why_closed());
+            return problem.unwrap_or_else(|| self.why_no_open_primary());
         };
-        match (why_unreachable([&visitor.dials, &visitor.closed], node), problem) {
+        match (
+            why_unreachable([&router_identity.dial_failures, &router_identity.closed], node),
+            problem,
+        ) {
             (Some(why), _) => {
                 format!("{node} is the primary of epoch {epoch}, but this router cannot connect to it at {why}")
             }
@@ -120,11 +123,11 @@ impl Split {
     }
 
     /// Explains why the route table has no primary.
-    pub(super) fn why_closed(&self) -> String {
+    pub(super) fn why_no_open_primary(&self) -> String {
         self.connector.router_identity.why_closed(&self.routes.borrow())
     }
 
     pub(super) fn why_hold_is_full(&self) -> String {
-        format!("{} sessions wait already (`hold_max`)", self.hold.max())
+        format!("{} sessions wait already (`hold_max`)", self.hold_queue.max())
     }
 }

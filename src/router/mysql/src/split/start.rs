@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex};
 use quorate_api::clock::Clock;
 use quorate_router_core::Error;
 use quorate_router_core::client_tls::ClientTls;
-use quorate_router_core::config::{Config, Live, ServiceAccount};
+use quorate_router_core::config::{Config, LiveConfig, ServiceAccount};
 use quorate_router_core::connections::Connections;
-use quorate_router_core::hold::Hold;
+use quorate_router_core::hold::HoldQueue;
 use quorate_router_core::metrics::Metrics;
 use quorate_router_core::route::Route;
 use tokio::sync::watch;
@@ -16,14 +16,14 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::primary::OpenPrimary;
-use super::shared::Split;
+use super::shared::ReadWriteListener;
 use crate::agent_proxy::RouterIdentity;
-use crate::auth::accounts::{Accounts, Source, accounts};
+use crate::auth::accounts::{AccountSource, Accounts, accounts};
 use crate::auth::agents::Agents;
 use crate::auth::context::HandshakeContext;
 use crate::auth::credentials::Credentials;
 use crate::auth::lockout::Lockout;
-use crate::auth::proxy_protocol::Proxies;
+use crate::auth::proxy_protocol::TrustedProxies;
 use crate::auth::service::ServiceLogin;
 use crate::backend::connector::Connector;
 use crate::backend::pooled::Reservations;
@@ -34,7 +34,7 @@ use crate::fleet::registry::Registry;
 use crate::fleet::replays::Replays;
 use crate::recover::primary::Limits;
 use crate::recover::resolve::Resolver;
-use crate::stats::costs::Costs;
+use crate::stats::costs::DurationEstimates;
 use crate::stats::digests::{DIGESTS_MAX_DEFAULT, Digests};
 use crate::stats::slow::SlowStatements;
 use crate::wire::capabilities::Capabilities;
@@ -47,13 +47,13 @@ const SCAN_BYTES_MAX: u64 = 256 * 1024 * 1024;
 /// The parts of the router that the read/write listener depends on.
 pub struct Dependencies<'a> {
     /// Connects to the agents.
-    pub visitor: &'a Arc<RouterIdentity>,
+    pub router_identity: &'a Arc<RouterIdentity>,
     /// The current route.
     pub routes: &'a watch::Receiver<Route>,
     /// The open connections, by epoch.
     pub connections: &'a Arc<Connections>,
     /// The clients that wait for a primary.
-    pub hold: &'a Arc<Hold>,
+    pub hold_queue: &'a Arc<HoldQueue>,
     /// The router's metrics.
     pub metrics: &'a Arc<Metrics>,
     /// The servers and their positions.
@@ -61,7 +61,7 @@ pub struct Dependencies<'a> {
     /// The client sessions.
     pub registry: &'a Arc<Registry>,
     /// The current configuration.
-    pub config: &'a Live,
+    pub config: &'a LiveConfig,
     /// The source of time.
     pub clock: Clock,
     /// The tracker for all tasks except client sessions.
@@ -89,19 +89,19 @@ impl ClientFiles {
     /// # Errors
     /// If a file cannot be used.
     pub fn load(config: &Config) -> Result<Self, Error> {
-        let wrong = |field: &str, problem: &dyn std::error::Error| Error::Config {
+        let config_error = |field: &str, problem: &dyn std::error::Error| Error::Config {
             field: field.to_owned(),
             problem: problem.to_string(),
         };
         let (tls, tunnel_tls) = match config.client_tls.clone() {
             Some(mut files) => {
-                let tls = ClientTls::load(&files).map_err(|error| wrong("client_tls", &error))?;
+                let tls = ClientTls::load(&files).map_err(|error| config_error("client_tls", &error))?;
                 files.ca = None;
-                let tunnel = ClientTls::load(&files).map_err(|error| wrong("client_tls", &error))?;
+                let tunnel = ClientTls::load(&files).map_err(|error| config_error("client_tls", &error))?;
                 (Some(Arc::new(tls)), Some(Arc::new(tunnel)))
             }
             None if config.self_signed_tls => {
-                let tls = Arc::new(ClientTls::self_signed().map_err(|error| wrong("self_signed_tls", &*error))?);
+                let tls = Arc::new(ClientTls::self_signed().map_err(|error| config_error("self_signed_tls", &*error))?);
                 (Some(tls.clone()), Some(tls))
             }
             None => (None, None),
@@ -110,30 +110,35 @@ impl ClientFiles {
         Ok(Self {
             tls,
             tunnel_tls,
-            credentials: credentials.map_err(|error| wrong("credentials_file", &error))?,
+            credentials: credentials.map_err(|error| config_error("credentials_file", &error))?,
         })
     }
 }
 
 /// Creates the read/write listener and starts its background tasks.
-pub fn start(config: &Config, service: &ServiceAccount, files: ClientFiles, deps: &Dependencies<'_>) -> Arc<Split> {
+pub fn start(
+    config: &Config,
+    service: &ServiceAccount,
+    files: ClientFiles,
+    deps: &Dependencies<'_>,
+) -> Arc<ReadWriteListener> {
     let account = ServiceLogin {
         user: service.user.clone(),
         password_file: service.password_file.clone(),
     };
     let (accounts, refresher) = accounts();
-    let source = Source {
+    let source = AccountSource {
         agents: Agents {
-            identity: deps.visitor.clone(),
+            identity: deps.router_identity.clone(),
             routes: deps.routes.clone(),
         },
         account: account.clone(),
-        every: service.refresh(),
+        refresh_interval: service.refresh(),
     };
     deps.tasks.spawn(refresher.run(source, deps.stop.clone()));
     let resolver = Resolver::start(
         OpenPrimary {
-            visitor: deps.visitor.clone(),
+            router_identity: deps.router_identity.clone(),
             fleet: deps.fleet.clone(),
             account,
         },
@@ -146,14 +151,14 @@ pub fn start(config: &Config, service: &ServiceAccount, files: ClientFiles, deps
     );
     let pool = Pool::new(
         deps.config.clone(),
-        deps.connections.floor(),
+        deps.connections.epoch_floor(),
         deps.metrics.clone(),
         deps.clock,
     );
     deps.tasks.spawn(pool.clone().keep(deps.stop.clone()));
-    Arc::new(Split {
+    Arc::new(ReadWriteListener {
         connector: Connector {
-            router_identity: deps.visitor.clone(),
+            router_identity: deps.router_identity.clone(),
             connections: deps.connections.clone(),
             pool,
             config: deps.config.clone(),
@@ -163,7 +168,7 @@ pub fn start(config: &Config, service: &ServiceAccount, files: ClientFiles, deps
             nodes: Mutex::default(),
         },
         routes: deps.routes.clone(),
-        hold: deps.hold.clone(),
+        hold_queue: deps.hold_queue.clone(),
         replays: Replays::default(),
         metrics: deps.metrics.clone(),
         clock: deps.clock,
@@ -171,28 +176,33 @@ pub fn start(config: &Config, service: &ServiceAccount, files: ClientFiles, deps
         registry: deps.registry.clone(),
         resolver,
         digests: Digests::new(config.threads, DIGESTS_MAX_DEFAULT),
-        costs: Costs::new(),
-        slow: SlowStatements::default(),
-        front: front(config, accounts, files, deps),
-        proxies: Proxies::of(config),
-        turn: AtomicUsize::new(0),
-        stopping: deps.stopping.clone(),
+        costs: DurationEstimates::new(),
+        slow_statements: SlowStatements::default(),
+        handshake: handshake_context(config, accounts, files, deps),
+        proxies: TrustedProxies::of(config),
+        round_robin: AtomicUsize::new(0),
+        draining: deps.stopping.clone(),
         stopped: deps.stopped.clone(),
     })
 }
 
 /// Builds the client authenticator.
-fn front(config: &Config, accounts: Accounts, files: ClientFiles, deps: &Dependencies<'_>) -> HandshakeContext {
+fn handshake_context(
+    config: &Config,
+    accounts: Accounts,
+    files: ClientFiles,
+    deps: &Dependencies<'_>,
+) -> HandshakeContext {
     let offered = Capabilities::offered(Capabilities::from_parts(u32::MAX, u32::MAX), false, config.local_infile);
     if let Some(tls) = &files.tls {
-        deps.tasks.spawn(tls.clone().keep_fresh(deps.stop.clone()));
+        deps.tasks.spawn(tls.clone().reload_periodically(deps.stop.clone()));
     }
     HandshakeContext {
         accounts,
         credentials: files.credentials,
-        lockout: Some(Lockout::new(deps.visitor.clone(), deps.routes.clone())),
+        lockout: Some(Lockout::new(deps.router_identity.clone(), deps.routes.clone())),
         tls: files.tls,
-        offered: offered.bits(),
+        offered_capabilities: offered.bits(),
         collation: COLLATION,
         config: deps.config.clone(),
     }

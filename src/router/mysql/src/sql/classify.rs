@@ -9,12 +9,12 @@ use super::compound::is_one_compound_statement;
 use super::decision::{Decision, UNKNOWN};
 use super::lex::{Dialect, Kind, Lexer};
 use super::scan::{Scan, scan};
-use super::verdict::{Class, Facts, Verdict, WriteKind};
+use super::verdict::{Class, Classification, Facts, WriteKind};
 use super::word::{constant, key};
 use super::{explain, kill, locks, prepare, set, show, transaction, write};
 
 /// Classifies a statement. It never fails: a statement that is not understood belongs on the primary.
-pub(crate) fn classify(text: &[u8], dialect: Dialect) -> Verdict<'_> {
+pub(crate) fn classify(text: &[u8], dialect: Dialect) -> Classification<'_> {
     let mut scan = scan(text, dialect);
     let (class, why) = decide(text, dialect, &mut scan);
     // Any of its user variables may be an OUT parameter.
@@ -23,21 +23,21 @@ pub(crate) fn classify(text: &[u8], dialect: Dialect) -> Verdict<'_> {
     {
         scan.facts.add(Facts::SETS_USER_VARIABLES);
     }
-    Verdict {
+    Classification {
         class,
         why,
         facts: scan.facts,
-        sees_data: sees_data(&class, &scan),
+        accesses_data: accesses_data(&class, &scan),
         hint: scan.hint,
-        shape: scan.shape,
+        digest: scan.digest,
     }
 }
 
-fn sees_data(class: &Class<'_>, scan: &Scan<'_>) -> bool {
-    let by_text = scan.froms > 0 || scan.facts.has(Facts::MAY_WRITE) || scan.facts.has(Facts::TAKES_USER_LOCK);
+fn accesses_data(class: &Class<'_>, scan: &Scan<'_>) -> bool {
+    let by_text = scan.from_count > 0 || scan.facts.has(Facts::MAY_WRITE) || scan.facts.has(Facts::TAKES_USER_LOCK);
     match class {
         Class::Read | Class::ReadPrimary => by_text || scan.verb != SELECT,
-        Class::ReadLast | Class::Session => by_text,
+        Class::ReadOnPreviousServer | Class::Session => by_text,
         Class::Use(_) | Class::SetNextTransaction | Class::Commit(_) | Class::Rollback(_) | Class::Savepoint(_) => {
             false
         }
@@ -46,13 +46,13 @@ fn sees_data(class: &Class<'_>, scan: &Scan<'_>) -> bool {
 }
 
 fn decide<'a>(text: &'a [u8], dialect: Dialect, scan: &mut Scan<'a>) -> Decision<'a> {
-    if scan.unsure {
+    if scan.is_ambiguous {
         return (Class::Unknown, "servers may read this text differently");
     }
     if scan.empty {
         return (Class::Unknown, "empty");
     }
-    if scan.several && !is_one_compound_statement(text, dialect) {
+    if scan.is_multi_statement && !is_one_compound_statement(text, dialect) {
         return (Class::Multi, "several statements");
     }
     if scan.facts.has(Facts::TAKES_USER_LOCK) || scan.facts.has(Facts::RELEASES_USER_LOCK) {
@@ -170,7 +170,7 @@ pub(super) fn statement<'a>(verb: u64, lexer: &mut Lexer<'a>, scan: &mut Scan<'a
         HANDLER => locks::handler(lexer, scan),
         GET => {
             scan.facts.add(Facts::SETS_USER_VARIABLES);
-            (Class::ReadLast, "GET DIAGNOSTICS")
+            (Class::ReadOnPreviousServer, "GET DIAGNOSTICS")
         }
         _ => UNKNOWN,
     }
@@ -178,14 +178,14 @@ pub(super) fn statement<'a>(verb: u64, lexer: &mut Lexer<'a>, scan: &mut Scan<'a
 
 /// Classifies a read by the facts of the scan.
 pub(super) fn read<'a>(scan: &mut Scan<'a>) -> Decision<'a> {
-    if scan.primary.is_some() && scan.last.is_some() {
+    if scan.primary.is_some() && scan.previous_server_reason.is_some() {
         scan.facts.add(Facts::NEEDS_LAST_STATEMENT);
     }
     if let Some(why) = scan.primary {
         return (Class::ReadPrimary, why);
     }
-    if let Some(why) = scan.last {
-        return (Class::ReadLast, why);
+    if let Some(why) = scan.previous_server_reason {
+        return (Class::ReadOnPreviousServer, why);
     }
     if scan.connection_id {
         return (Class::ReadPrimary, "CONNECTION_ID() of the primary's connection");

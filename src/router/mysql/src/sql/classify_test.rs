@@ -5,7 +5,7 @@ use super::super::lex::Charset;
 use super::super::verdict::{Begin, Completion, KillTarget, SavepointAction, ShowQuorate, Verb};
 use super::*;
 
-fn verdict(text: &str) -> Verdict<'_> {
+fn verdict(text: &str) -> Classification<'_> {
     classify(text.as_bytes(), Dialect::default())
 }
 
@@ -198,7 +198,7 @@ fn the_routers_own() {
     );
     assert_eq!(
         verdict("SHOW QUORATE TOKEN").class,
-        Class::ShowQuorate(ShowQuorate::Token)
+        Class::ShowQuorate(ShowQuorate::CausalPosition)
     );
     let id = |text| match verdict(text).class {
         Class::ConnectionId { column } => String::from_utf8_lossy(column).into_owned(),
@@ -285,9 +285,9 @@ fn facts_are_found_in_any_kind_of_statement() {
 #[test]
 fn what_later_reads_depend_on_is_a_fact() {
     let has = |text: &str, fact| verdict(text).facts.has(fact);
-    assert!(has("SELECT a FROM t WHERE id IS NULL", Facts::SEEKS_NULL));
-    assert!(has("SELECT a FROM t WHERE ISNULL(id)", Facts::SEEKS_NULL));
-    assert!(!has("SELECT a FROM t WHERE id IS NOT NULL", Facts::SEEKS_NULL));
+    assert!(has("SELECT a FROM t WHERE id IS NULL", Facts::TESTS_IS_NULL));
+    assert!(has("SELECT a FROM t WHERE ISNULL(id)", Facts::TESTS_IS_NULL));
+    assert!(!has("SELECT a FROM t WHERE id IS NOT NULL", Facts::TESTS_IS_NULL));
     for text in [
         "FLUSH STATUS",
         "FLUSH LOCAL STATUS",

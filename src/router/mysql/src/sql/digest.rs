@@ -1,7 +1,7 @@
 //! A statement's digest: its text without values, comments and white space.
 //!
 //! The hash is computed during the classifier's scan, without allocation. The readable text is built only when a digest is
-//! first seen. Both come from one state machine ([`Shaper`]), so they cannot disagree:
+//! first seen. Both come from one state machine ([`DigestBuilder`]), so they cannot disagree:
 //!
 //! - every literal and every `?` becomes `?`, including a number's sign;
 //! - a list of literals after `IN` becomes `(...)`, as does a row of literals after `VALUES`;
@@ -21,27 +21,27 @@ use text::Text;
 
 /// The digest's readable text, at most [`sink::TEXT_MAX_BYTES`] long.
 pub(crate) fn text(statement: &[u8], dialect: Dialect) -> Box<str> {
-    let mut shaper = Shaper::<Text>::default();
+    let mut builder = DigestBuilder::<Text>::default();
     for token in Lexer::new(statement, dialect) {
-        shaper.push(&token, key(token.text));
+        builder.push(&token, key(token.text));
     }
-    shaper.finish();
-    shaper.sink.finish()
+    builder.finish();
+    builder.sink.finish()
 }
 
 /// The digest's hash alone, for testing the one that the classifier computes.
 #[cfg(test)]
 pub(crate) fn hash(statement: &[u8], dialect: Dialect) -> u64 {
-    let mut shaper = Shaper::<()>::default();
+    let mut builder = DigestBuilder::<()>::default();
     for token in Lexer::new(statement, dialect) {
-        shaper.push(&token, key(token.text));
+        builder.push(&token, key(token.text));
     }
-    shaper.finish()
+    builder.finish()
 }
 
 /// Computes the digest from a stream of tokens.
 #[derive(Debug, Default)]
-pub(super) struct Shaper<S: Sink> {
+pub(super) struct DigestBuilder<S: Sink> {
     hash: u64,
     last: Option<Kind>,
     /// A pending sign, which is dropped if a number follows.
@@ -79,7 +79,7 @@ struct List<M> {
     literal: bool,
     /// A row of `VALUES`, and the hash of the row before it.
     row: bool,
-    before: Option<u64>,
+    previous_row: Option<u64>,
 }
 
 const MULTIPLIER: u64 = 0x9E37_79B9_7F4A_7C15;
@@ -96,7 +96,7 @@ const TRUE: u64 = constant("TRUE");
 const FALSE: u64 = constant("FALSE");
 const DEFAULT: u64 = constant("DEFAULT");
 
-impl<S: Sink> Shaper<S> {
+impl<S: Sink> DigestBuilder<S> {
     /// Takes the next token; `key` is the [`key`] of its text.
     #[inline]
     pub(super) fn push(&mut self, token: &Token<'_>, key: u64) {
@@ -133,7 +133,7 @@ impl<S: Sink> Shaper<S> {
             Kind::Semicolon => {}
             Kind::Quoted | Kind::UserVar | Kind::SysVar => {
                 self.flush_pending();
-                self.not_literal();
+                self.mark_list_non_literal();
                 let name = token.name().unwrap_or(token.text);
                 self.mix_word(name, super::word::key(name));
                 self.sink.put(token.kind, token.text);
@@ -141,7 +141,7 @@ impl<S: Sink> Shaper<S> {
             }
             Kind::Dot | Kind::Assign | Kind::Op => {
                 self.flush_pending();
-                self.not_literal();
+                self.mark_list_non_literal();
                 self.punctuation(token);
             }
         }
@@ -181,10 +181,10 @@ impl<S: Sink> Shaper<S> {
 
     fn word(&mut self, token: &Token<'_>, key: u64) {
         if !matches!(key, NULL | TRUE | FALSE | DEFAULT) {
-            self.not_literal();
+            self.mark_list_non_literal();
         }
         if key == SELECT {
-            self.no_list();
+            self.abandon_list();
         }
         self.mix_word(token.text, key);
         self.sink.put(token.kind, token.text);
@@ -213,8 +213,8 @@ impl<S: Sink> Shaper<S> {
             self.sink.put(Kind::Open, b"(");
         } else {
             let start = self.sink.mark();
-            let before = if let Expect::Row(row) = expect { Some(row) } else { None };
-            if before.is_some() {
+            let previous_row = if let Expect::Row(row) = expect { Some(row) } else { None };
+            if previous_row.is_some() {
                 self.sink.put(Kind::Comma, b",");
             }
             self.list = Some(List {
@@ -223,7 +223,7 @@ impl<S: Sink> Shaper<S> {
                 depth: 0,
                 literal: true,
                 row: expect != Expect::In,
-                before,
+                previous_row,
             });
             self.hash = 0;
             self.sink.put(Kind::Open, b"(");
@@ -252,13 +252,13 @@ impl<S: Sink> Shaper<S> {
     fn end_list(&mut self, list: List<S::Mark>) {
         let row = if list.literal { LITERAL_LIST } else { self.hash };
         self.hash = list.outer;
-        if list.before == Some(row) {
+        if list.previous_row == Some(row) {
             self.sink.rewind(list.start);
         } else {
             self.mix(row);
             if list.literal {
                 self.sink.rewind(list.start);
-                if list.before.is_some() {
+                if list.previous_row.is_some() {
                     self.sink.put(Kind::Comma, b",");
                 }
                 self.sink.put(Kind::Open, b"(");
@@ -292,7 +292,7 @@ impl<S: Sink> Shaper<S> {
     fn flush_pending(&mut self) {
         self.flush_pending_comma();
         if let Some(sign) = self.sign.take() {
-            self.not_literal();
+            self.mark_list_non_literal();
             self.mix(u64::from(sign));
             self.sink.put(Kind::Op, &[sign]);
         }
@@ -308,14 +308,14 @@ impl<S: Sink> Shaper<S> {
     }
 
     #[inline]
-    const fn not_literal(&mut self) {
+    const fn mark_list_non_literal(&mut self) {
         if let Some(list) = &mut self.list {
             list.literal = false;
         }
     }
 
     /// Ends the list at a subquery, so that the subquery's own lists can be collapsed.
-    fn no_list(&mut self) {
+    fn abandon_list(&mut self) {
         if let Some(list) = self.list.take() {
             self.hash = self.hash.rotate_left(7) ^ list.outer;
         }

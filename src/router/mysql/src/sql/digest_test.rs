@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-fn shape(statement: &str) -> String {
+fn digest(statement: &str) -> String {
     text(statement.as_bytes(), Dialect::default()).into()
 }
 
@@ -13,23 +13,23 @@ fn hashed(statement: &str) -> u64 {
 #[track_caller]
 fn same(left: &str, right: &str) {
     assert_eq!(hashed(left), hashed(right), "{left} | {right}");
-    assert_eq!(shape(left).to_lowercase(), shape(right).to_lowercase());
+    assert_eq!(digest(left).to_lowercase(), digest(right).to_lowercase());
 }
 
 #[track_caller]
 fn differ(left: &str, right: &str) {
     assert_ne!(hashed(left), hashed(right), "{left} | {right}");
-    assert_ne!(shape(left), shape(right));
+    assert_ne!(digest(left), digest(right));
 }
 
 #[test]
 fn literals_become_question_marks() {
     assert_eq!(
-        shape("SELECT c FROM sbtest1 WHERE id=123"),
+        digest("SELECT c FROM sbtest1 WHERE id=123"),
         "SELECT c FROM sbtest1 WHERE id=?"
     );
     assert_eq!(
-        shape("select  a , -- x\n 'b' from t where d >= -1.5e3"),
+        digest("select  a , -- x\n 'b' from t where d >= -1.5e3"),
         "select a, ? from t where d>=?"
     );
     same("SELECT 1", "SELECT 'x'");
@@ -44,7 +44,7 @@ fn literals_become_question_marks() {
 #[test]
 fn lists_of_literals_collapse() {
     assert_eq!(
-        shape("SELECT * FROM t WHERE a IN (1, 2,3)"),
+        digest("SELECT * FROM t WHERE a IN (1, 2,3)"),
         "SELECT * FROM t WHERE a IN (...)"
     );
     same(
@@ -62,12 +62,12 @@ fn lists_of_literals_collapse() {
 #[test]
 fn rows_collapse() {
     assert_eq!(
-        shape("INSERT INTO t (a, b) VALUES (1, 'x'), (2, 'y')"),
+        digest("INSERT INTO t (a, b) VALUES (1, 'x'), (2, 'y')"),
         "INSERT INTO t(a, b) VALUES (...)"
     );
     same("INSERT INTO t VALUES (1,2)", "INSERT INTO t VALUES (1,2),(3,4),(5,6)");
     assert_eq!(
-        shape("INSERT INTO t VALUES (NOW(), 1), (NOW(), 2)"),
+        digest("INSERT INTO t VALUES (NOW(), 1), (NOW(), 2)"),
         "INSERT INTO t VALUES (NOW(), ?)"
     );
     same(
@@ -82,7 +82,7 @@ fn rows_collapse() {
         "INSERT INTO t VALUES (1), (2) ON DUPLICATE KEY UPDATE a=1",
         "INSERT INTO t VALUES (1) ON DUPLICATE KEY UPDATE a=2",
     );
-    assert_eq!(shape("VALUES (1), (a), (2)"), "VALUES (...), (a), (...)");
+    assert_eq!(digest("VALUES (1), (a), (2)"), "VALUES (...), (a), (...)");
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn names_are_kept_and_words_compare_without_case() {
     );
     assert_eq!(hashed("SELECT `a`"), hashed("SELECT a"));
     assert_eq!(
-        shape("SELECT @v, @@sql_mode, `x y`.z FROM t;"),
+        digest("SELECT @v, @@sql_mode, `x y`.z FROM t;"),
         "SELECT @v, @@sql_mode, `x y`.z FROM t"
     );
     differ("SELECT verylongname1", "SELECT verylongname2");
@@ -110,13 +110,13 @@ fn text_is_bounded() {
         "SELECT {}",
         (0..500).map(|i| format!("column{i}")).collect::<Vec<_>>().join(", ")
     );
-    assert!(shape(&long).len() <= TEXT_MAX_BYTES);
+    assert!(digest(&long).len() <= TEXT_MAX_BYTES);
     let rows = format!(
         "INSERT INTO t VALUES {} ON DUPLICATE KEY UPDATE a=1",
         vec!["(NOW(), 1)"; 500].join(",")
     );
     assert_eq!(
-        shape(&rows),
+        digest(&rows),
         "INSERT INTO t VALUES (NOW(), ?) ON DUPLICATE KEY UPDATE a=?"
     );
     let bytes = [b"SELECT `".as_slice(), &[0xff; 900], b"`"].concat();

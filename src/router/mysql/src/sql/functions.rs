@@ -8,7 +8,7 @@ mod list;
 
 /// The routing effect of a word before a parenthesis.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Call {
+pub(super) enum CallEffect {
     /// A built-in that only reads, or no call at all.
     Plain,
     /// Must run on the primary.
@@ -18,7 +18,7 @@ pub(super) enum Call {
     /// Takes the next value of a sequence.
     NextSequenceValue,
     /// Must run where the previous statement ran.
-    Last(&'static str),
+    PreviousServer(&'static str),
     /// `GET_LOCK`.
     TakesLock,
     /// `RELEASE_LOCK`, `RELEASE_ALL_LOCKS`.
@@ -28,29 +28,32 @@ pub(super) enum Call {
 }
 
 /// The functions that affect routing, by name.
-const SPECIAL: [(&str, Call); 18] = [
-    ("BINLOG_GTID_POS", Call::Primary("reads the server's own binlog")),
-    ("CONNECTION_ID", Call::ConnectionId),
-    ("FOUND_ROWS", Call::Last("FOUND_ROWS()")),
-    ("GET_LOCK", Call::TakesLock),
-    ("IS_FREE_LOCK", Call::Primary("queries a user lock")),
-    ("IS_USED_LOCK", Call::Primary("queries a user lock")),
-    ("LASTVAL", Call::Primary("the last value of a sequence")),
-    ("LAST_INSERT_ID", Call::Primary("LAST_INSERT_ID()")),
-    ("LOAD_FILE", Call::Primary("reads a file of the server")),
-    ("MASTER_POS_WAIT", Call::Primary("waits for a position")),
-    ("NEXTVAL", Call::NextSequenceValue),
-    ("RELEASE_ALL_LOCKS", Call::ReleasesLock),
-    ("RELEASE_LOCK", Call::ReleasesLock),
-    ("ROW_COUNT", Call::Last("ROW_COUNT()")),
-    ("SETVAL", Call::Writes("sets a sequence")),
-    ("WSREP_LAST_SEEN_GTID", Call::Primary("a position of the server")),
-    ("WSREP_LAST_WRITTEN_GTID", Call::Primary("a position of the server")),
-    ("WSREP_SYNC_WAIT_UPTO_GTID", Call::Primary("waits for a position")),
+const SPECIAL: [(&str, CallEffect); 18] = [
+    ("BINLOG_GTID_POS", CallEffect::Primary("reads the server's own binlog")),
+    ("CONNECTION_ID", CallEffect::ConnectionId),
+    ("FOUND_ROWS", CallEffect::PreviousServer("FOUND_ROWS()")),
+    ("GET_LOCK", CallEffect::TakesLock),
+    ("IS_FREE_LOCK", CallEffect::Primary("queries a user lock")),
+    ("IS_USED_LOCK", CallEffect::Primary("queries a user lock")),
+    ("LASTVAL", CallEffect::Primary("the last value of a sequence")),
+    ("LAST_INSERT_ID", CallEffect::Primary("LAST_INSERT_ID()")),
+    ("LOAD_FILE", CallEffect::Primary("reads a file of the server")),
+    ("MASTER_POS_WAIT", CallEffect::Primary("waits for a position")),
+    ("NEXTVAL", CallEffect::NextSequenceValue),
+    ("RELEASE_ALL_LOCKS", CallEffect::ReleasesLock),
+    ("RELEASE_LOCK", CallEffect::ReleasesLock),
+    ("ROW_COUNT", CallEffect::PreviousServer("ROW_COUNT()")),
+    ("SETVAL", CallEffect::Writes("sets a sequence")),
+    ("WSREP_LAST_SEEN_GTID", CallEffect::Primary("a position of the server")),
+    (
+        "WSREP_LAST_WRITTEN_GTID",
+        CallEffect::Primary("a position of the server"),
+    ),
+    ("WSREP_SYNC_WAIT_UPTO_GTID", CallEffect::Primary("waits for a position")),
 ];
 
 /// A hash table slot; `None` if it is free.
-type Slot = Option<(&'static str, Call)>;
+type Slot = Option<(&'static str, CallEffect)>;
 
 /// An open-addressing hash table with linear probing.
 static TABLE: LazyLock<Box<[Slot]>> = LazyLock::new(|| {
@@ -58,7 +61,7 @@ static TABLE: LazyLock<Box<[Slot]>> = LazyLock::new(|| {
     let plain = [list::BUILT_IN, list::NO_CALL]
         .into_iter()
         .flat_map(str::split_ascii_whitespace)
-        .map(|word| (word, Call::Plain));
+        .map(|word| (word, CallEffect::Plain));
     for entry in SPECIAL.into_iter().chain(plain) {
         let taken = |slot: &usize| slots.get(*slot).is_some_and(Option::is_none);
         let free = probe(entry.0.as_bytes()).find(taken);
@@ -80,7 +83,7 @@ fn probe(word: &[u8]) -> impl Iterator<Item = usize> {
 }
 
 /// Classifies a word before a parenthesis. An unknown word may be a stored function, and so counts as a write.
-pub(super) fn lookup(word: &[u8]) -> Call {
+pub(super) fn lookup(word: &[u8]) -> CallEffect {
     for slot in probe(word) {
         match TABLE.get(slot).copied().flatten() {
             Some((known, call)) if super::word::is(word, known) => return call,
@@ -88,12 +91,12 @@ pub(super) fn lookup(word: &[u8]) -> Call {
             None => break,
         }
     }
-    Call::Writes("calls a stored or unknown function")
+    CallEffect::Writes("calls a stored or unknown function")
 }
 
 /// Classifies a system variable by the server that must read it. Names are compared by [`key`] where eight letters
 /// suffice.
-pub(super) fn system_variable(name: &[u8]) -> Call {
+pub(super) fn system_variable(name: &[u8]) -> CallEffect {
     const LAST_INS: u64 = constant("LAST_INS");
     const IDENTITY: u64 = constant("IDENTITY");
     const INSERT_I: u64 = constant("INSERT_I");
@@ -108,18 +111,18 @@ pub(super) fn system_variable(name: &[u8]) -> Call {
         .and_then(|name| name.strip_suffix(b"`"))
         .unwrap_or(name);
     match key(name) {
-        LAST_INS | IDENTITY | INSERT_I => Call::Primary("@@last_insert_id"),
-        LAST_GTI => Call::Primary("@@last_gtid"),
-        WARNING_ | ERROR_CO => Call::Last("@@warning_count, @@error_count"),
-        READ_ONL => Call::Primary("asks whether the server is read-only"),
-        IN_TRANS => Call::Primary("queries the transaction state"),
+        LAST_INS | IDENTITY | INSERT_I => CallEffect::Primary("@@last_insert_id"),
+        LAST_GTI => CallEffect::Primary("@@last_gtid"),
+        WARNING_ | ERROR_CO => CallEffect::PreviousServer("@@warning_count, @@error_count"),
+        READ_ONL => CallEffect::Primary("asks whether the server is read-only"),
+        IN_TRANS => CallEffect::Primary("queries the transaction state"),
         _ if super::word::is_any(name, &["INNODB_READ_ONLY", "TX_READ_ONLY", "TRANSACTION_READ_ONLY"]) => {
-            Call::Primary("asks whether the server is read-only")
+            CallEffect::Primary("asks whether the server is read-only")
         }
         _ if name.get(..5).is_some_and(|start| super::word::is(start, "GTID_")) => {
-            Call::Primary("a position of the server")
+            CallEffect::Primary("a position of the server")
         }
-        _ => Call::Plain,
+        _ => CallEffect::Plain,
     }
 }
 

@@ -6,8 +6,8 @@ fn every_built_in_is_found_and_only_reads() {
         .split_ascii_whitespace()
         .chain(list::NO_CALL.split_ascii_whitespace())
     {
-        assert_eq!(lookup(word.as_bytes()), Call::Plain, "{word}");
-        assert_eq!(lookup(word.to_lowercase().as_bytes()), Call::Plain, "{word}");
+        assert_eq!(lookup(word.as_bytes()), CallEffect::Plain, "{word}");
+        assert_eq!(lookup(word.to_lowercase().as_bytes()), CallEffect::Plain, "{word}");
     }
 }
 
@@ -45,7 +45,7 @@ fn unknown_names_may_write() {
         "COLUMNS",
         "x_very_long_function_name",
     ] {
-        assert!(matches!(lookup(word.as_bytes()), Call::Writes(_)), "{word}");
+        assert!(matches!(lookup(word.as_bytes()), CallEffect::Writes(_)), "{word}");
     }
 }
 

@@ -23,7 +23,7 @@ pub(crate) struct Hint<'a> {
     /// The causal level of this statement alone.
     pub(crate) causal: Option<Causal>,
     /// The causal read position: a GTID sequence number that the server must have applied first.
-    pub(crate) token: Option<u64>,
+    pub(crate) causal_position: Option<u64>,
     /// Why (a part of) the hint is not followed.
     pub(crate) refused: Option<&'static str>,
 }
@@ -88,8 +88,8 @@ impl Causal {
 }
 
 /// The sequence number of a GTID (`0-1-42`): the whole cluster writes in one domain, whose sequence numbers only rise.
-pub(crate) fn parse_token(token: &[u8]) -> Option<u64> {
-    let mut parts = token.trim_ascii().split(|byte| *byte == b'-');
+pub(crate) fn parse_causal_position(causal_position: &[u8]) -> Option<u64> {
+    let mut parts = causal_position.trim_ascii().split(|byte| *byte == b'-');
     let (domain, server, sequence) = (parts.next()?, parts.next()?, parts.next()?);
     number(domain)?;
     number(server)?;
@@ -159,8 +159,8 @@ impl<'a> Hint<'a> {
                 "causal: none, session, global, cluster or strict",
             );
         } else if is(name, "TOKEN") {
-            self.token = parse_token(value);
-            self.refuse_unless(self.token.is_some(), "token: a position such as 0-1-42");
+            self.causal_position = parse_causal_position(value);
+            self.refuse_unless(self.causal_position.is_some(), "token: a position such as 0-1-42");
         } else {
             self.refused = Some("no such hint parameter");
         }

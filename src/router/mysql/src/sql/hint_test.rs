@@ -34,7 +34,7 @@ fn parameters_may_follow_each_other() {
         route: Some(RouteTo::Replica),
         max_lag: Some(Duration::from_millis(250)),
         causal: Some(Causal::Global),
-        token: Some(1_000_000_000_042),
+        causal_position: Some(1_000_000_000_042),
         refused: None,
     };
     assert_eq!(all, expected);
@@ -65,8 +65,8 @@ fn what_is_not_understood_is_said() {
 
 #[test]
 fn tokens() {
-    assert_eq!(parse_token(b"0-1-42"), Some(42));
+    assert_eq!(parse_causal_position(b"0-1-42"), Some(42));
     for bad in ["", "0-1", "0-1-2-3", "a-1-2", "0-1-2,1-1-3", "0-1-18446744073709551616"] {
-        assert_eq!(parse_token(bad.as_bytes()), None, "{bad}");
+        assert_eq!(parse_causal_position(bad.as_bytes()), None, "{bad}");
     }
 }

@@ -20,7 +20,7 @@ pub(super) fn note_single_lock_call(text: &[u8], dialect: Dialect, scan: &mut Sc
     let Some(call) = lexer.next().filter(|token| is_any(token.text, &CALLS)) else {
         return;
     };
-    if lexer.next().is_none_or(|token| token.kind != Kind::Open) || !closes(&mut lexer) {
+    if lexer.next().is_none_or(|token| token.kind != Kind::Open) || !skip_arguments(&mut lexer) {
         return;
     }
     if lexer.eat("AS") || !lexer.at_end() {
@@ -38,7 +38,7 @@ pub(super) fn note_single_lock_call(text: &[u8], dialect: Dialect, scan: &mut Sc
 
 /// Advances past the parenthesis that ends the arguments. Returns false if they contain another lock call or a
 /// subquery.
-fn closes(lexer: &mut Lexer<'_>) -> bool {
+fn skip_arguments(lexer: &mut Lexer<'_>) -> bool {
     let mut depth = 1_u32;
     for token in lexer.by_ref() {
         match token.kind {

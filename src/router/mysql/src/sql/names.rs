@@ -25,17 +25,17 @@ impl TemporaryTables {
     /// Records the names in a statement that creates or renames temporary tables: each one that follows `TABLE`,
     /// `EXISTS`, `SEQUENCE`, `TO`, `RENAME` or a dot.
     pub(crate) fn observe(&mut self, text: &[u8], dialect: Dialect) {
-        let mut leads = false;
+        let mut expects_table_name = false;
         let mut last: Option<&[u8]> = None;
         for token in Lexer::new(text, dialect) {
             if let Some(name) = token.name() {
-                if leads && !is_lead(name) {
+                if expects_table_name && !precedes_table_name(name) {
                     last = Some(name);
                     self.add(name);
                 }
-                leads = token.kind == Kind::Word && is_lead(name);
+                expects_table_name = token.kind == Kind::Word && precedes_table_name(name);
             } else {
-                leads = token.kind == Kind::Dot && last.is_some();
+                expects_table_name = token.kind == Kind::Dot && last.is_some();
             }
         }
     }
@@ -66,7 +66,7 @@ impl TemporaryTables {
 }
 
 /// Words that a table's name follows where tables are created.
-fn is_lead(word: &[u8]) -> bool {
+fn precedes_table_name(word: &[u8]) -> bool {
     super::word::is_any(word, &["TABLE", "TABLES", "EXISTS", "SEQUENCE", "TO", "RENAME"])
 }
 

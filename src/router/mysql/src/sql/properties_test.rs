@@ -6,9 +6,9 @@ use super::classify::classify;
 use super::digest;
 use super::lex::{Dialect, Lexer};
 use super::set;
-use super::verdict::Verdict;
+use super::verdict::Classification;
 
-fn verdict(text: &str) -> Verdict<'_> {
+fn verdict(text: &str) -> Classification<'_> {
     classify(text.as_bytes(), Dialect::default())
 }
 
@@ -34,7 +34,7 @@ proptest! {
         for dialect in dialects() {
             let verdict = classify(&bytes, dialect);
             prop_assert!(set::effects(&bytes, dialect).all(|effect| !effect.key().is_empty() && effect.sql() != b"SET"));
-            prop_assert_eq!(verdict.shape, digest::hash(&bytes, dialect));
+            prop_assert_eq!(verdict.digest, digest::hash(&bytes, dialect));
             prop_assert!(digest::text(&bytes, dialect).len() <= digest::TEXT_MAX_BYTES);
         }
     }
@@ -44,7 +44,7 @@ proptest! {
         let text = parts.concat();
         for dialect in dialects() {
             let verdict = classify(text.as_bytes(), dialect);
-            prop_assert_eq!(verdict.shape, digest::hash(text.as_bytes(), dialect));
+            prop_assert_eq!(verdict.digest, digest::hash(text.as_bytes(), dialect));
         }
     }
 
@@ -62,14 +62,14 @@ proptest! {
         }
         let (left, right) = (verdict(plain), classify(&text, Dialect::default()));
         prop_assert_eq!(left.class.name(), right.class.name());
-        prop_assert_eq!((left.why, left.facts, left.shape), (right.why, right.facts, right.shape));
+        prop_assert_eq!((left.why, left.facts, left.digest), (right.why, right.facts, right.digest));
     }
 
     #[test]
     fn case_of_words_changes_nothing(which in 0..CORPUS.len()) {
         let lower = CORPUS[which].to_lowercase();
         let (left, right) = (verdict(CORPUS[which]), verdict(&lower));
-        prop_assert_eq!((left.class.name(), left.facts, left.shape), (right.class.name(), right.facts, right.shape));
+        prop_assert_eq!((left.class.name(), left.facts, left.digest), (right.class.name(), right.facts, right.digest));
     }
 }
 

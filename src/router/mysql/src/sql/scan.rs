@@ -1,10 +1,10 @@
 //! One pass over all tokens, which collects the facts about a statement that do not depend on its verb.
 
-use super::digest::Shaper;
-use super::functions::{self, Call};
+use super::digest::DigestBuilder;
+use super::functions::{self, CallEffect};
 use super::hint::{self, Hint};
 use super::lex::{Charset, Dialect, Kind, Lexer, Token};
-use super::schemas::{PER_CONNECTION_REASON, TableScope, describes};
+use super::schemas::{PER_CONNECTION_REASON, TableScope, table_scope};
 use super::variables;
 use super::verdict::Facts;
 use super::word::{constant, is, key};
@@ -17,71 +17,71 @@ pub(super) struct Scan<'a> {
     /// The first reason why a read must run on the primary.
     pub(super) primary: Option<&'static str>,
     /// The first reason why a read must run where the previous statement ran.
-    pub(super) last: Option<&'static str>,
+    pub(super) previous_server_reason: Option<&'static str>,
     /// The key of the first word, ignoring leading parentheses.
     pub(super) verb: u64,
     /// How often the word `FROM` occurs.
-    pub(super) froms: u32,
+    pub(super) from_count: u32,
     /// Calls `CONNECTION_ID()`.
     pub(super) connection_id: bool,
     /// Tokens follow a semicolon.
-    pub(super) several: bool,
+    pub(super) is_multi_statement: bool,
     /// Servers may read the text differently.
-    pub(super) unsure: bool,
+    pub(super) is_ambiguous: bool,
     /// No token at all.
     pub(super) empty: bool,
     /// The first comment, if it is a hint.
     pub(super) hint: Option<Hint<'a>>,
     /// The hash of the statement's digest.
-    pub(super) shape: u64,
+    pub(super) digest: u64,
 }
 
 /// Scans the whole text.
 #[inline]
 pub(super) fn scan(text: &[u8], dialect: Dialect) -> Scan<'_> {
     let mut lexer = Lexer::new(text, dialect);
-    let mut pass = Pass::new();
+    let mut scanner = Scanner::new();
     for token in lexer.by_ref() {
-        pass.push(token);
+        scanner.push(token);
         if dialect.charset != Charset::Utf8 && token.kind != Kind::Text && !token.text.is_ascii() {
-            pass.found.unsure = true;
+            scanner.found.is_ambiguous = true;
         }
     }
-    let mut found = pass.found;
-    found.unsure |= lexer.unsure || (dialect.charset == Charset::MultiByte && !text.is_ascii());
-    found.empty = pass.last1.kind == Kind::Semicolon && !found.several && found.verb == 0;
+    let mut found = scanner.found;
+    found.is_ambiguous |= lexer.unsure || (dialect.charset == Charset::MultiByte && !text.is_ascii());
+    found.empty = scanner.last1.kind == Kind::Semicolon && !found.is_multi_statement && found.verb == 0;
     found.hint = lexer.comment.and_then(hint::parse);
-    found.shape = pass.shaper.finish();
+    found.digest = scanner.digest_builder.finish();
     found
 }
 
 /// A previous token, reduced to the fields that later tokens need.
 #[derive(Debug, Clone, Copy)]
-struct Seen<'a> {
+struct PreviousToken<'a> {
     kind: Kind,
     key: u64,
     text: &'a [u8],
 }
 
-const NOTHING: Seen<'static> = Seen {
+const NOTHING: PreviousToken<'static> = PreviousToken {
     kind: Kind::Semicolon,
     key: 0,
     text: &[],
 };
 
 #[derive(Debug)]
-struct Pass<'a> {
+struct Scanner<'a> {
     found: Scan<'a>,
     /// Whether a semicolon has followed a statement.
     semicolon: bool,
     /// The select that follows the list of a `WITH`, or the rows of an `INSERT`, have begun.
-    main: bool,
+    in_main_clause: bool,
     depth: u32,
     /// The last token, the one before it, the one before that.
-    last1: Seen<'a>,
-    last2: Seen<'a>,
-    last3: Seen<'a>,
-    shaper: Shaper<()>,
+    last1: PreviousToken<'a>,
+    last2: PreviousToken<'a>,
+    last3: PreviousToken<'a>,
+    digest_builder: DigestBuilder<()>,
 }
 
 const DUMPFILE: u64 = constant("DUMPFILE");
@@ -115,17 +115,17 @@ const UPDATE: u64 = constant("UPDATE");
 const VALUE: u64 = constant("VALUE");
 const WITH: u64 = constant("WITH");
 
-impl<'a> Pass<'a> {
+impl<'a> Scanner<'a> {
     fn new() -> Self {
         Self {
             found: Scan::default(),
             semicolon: false,
-            main: false,
+            in_main_clause: false,
             depth: 0,
             last1: NOTHING,
             last2: NOTHING,
             last3: NOTHING,
-            shaper: Shaper::default(),
+            digest_builder: DigestBuilder::default(),
         }
     }
 
@@ -136,16 +136,16 @@ impl<'a> Pass<'a> {
         } else {
             0
         };
-        self.shaper.push(&token, key);
+        self.digest_builder.push(&token, key);
         if self.last1.kind == Kind::Dot {
-            match describes(self.last2.text, token.text) {
+            match table_scope(self.last2.text, token.text) {
                 TableScope::Data => {}
                 TableScope::Server => self.primary("describes the primary"),
-                TableScope::Connection => self.call(Call::Last(PER_CONNECTION_REASON)),
+                TableScope::Connection => self.call(CallEffect::PreviousServer(PER_CONNECTION_REASON)),
             }
         }
         if self.semicolon && token.kind != Kind::Semicolon {
-            self.found.several = true;
+            self.found.is_multi_statement = true;
         }
         match token.kind {
             Kind::Word => self.word(&token, key),
@@ -176,7 +176,7 @@ impl<'a> Pass<'a> {
         }
         self.last3 = self.last2;
         self.last2 = self.last1;
-        self.last1 = Seen {
+        self.last1 = PreviousToken {
             kind: token.kind,
             key,
             text: token.text,
@@ -189,26 +189,28 @@ impl<'a> Pass<'a> {
             self.found.verb = key;
             return;
         }
-        let after = self.last1.key;
+        let previous_key = self.last1.key;
         match key {
-            SELECT if self.depth == 0 => self.main = true,
-            SET | VALUE | VALUES if self.depth == 0 && self.inserts() => self.main = true,
-            OUTFILE | DUMPFILE if after == INTO => self.writes(),
-            FROM => self.found.froms = self.found.froms.saturating_add(1),
+            SELECT if self.depth == 0 => self.in_main_clause = true,
+            SET | VALUE | VALUES if self.depth == 0 && self.inserts() => self.in_main_clause = true,
+            OUTFILE | DUMPFILE if previous_key == INTO => self.mark_may_write(),
+            FROM => self.found.from_count = self.found.from_count.saturating_add(1),
             INTO => self.primary("SELECT … INTO"),
-            UPDATE if after == FOR => self.primary("SELECT … FOR UPDATE"),
-            SHARE if after == FOR => self.primary("SELECT … FOR SHARE"),
-            MODE if after == SHARE => self.primary("SELECT … LOCK IN SHARE MODE"),
-            FOR if after == VALUE && self.last2.key == NEXT => self.call(Call::NextSequenceValue),
-            FOR if after == VALUE && self.last2.key == PREVIOUS => self.primary("the last value of a sequence"),
-            NEXTVAL if self.last1.kind == Kind::Dot => self.call(Call::NextSequenceValue),
+            UPDATE if previous_key == FOR => self.primary("SELECT … FOR UPDATE"),
+            SHARE if previous_key == FOR => self.primary("SELECT … FOR SHARE"),
+            MODE if previous_key == SHARE => self.primary("SELECT … LOCK IN SHARE MODE"),
+            FOR if previous_key == VALUE && self.last2.key == NEXT => self.call(CallEffect::NextSequenceValue),
+            FOR if previous_key == VALUE && self.last2.key == PREVIOUS => self.primary("the last value of a sequence"),
+            NEXTVAL if self.last1.kind == Kind::Dot => self.call(CallEffect::NextSequenceValue),
             CURRVAL if self.last1.kind == Kind::Dot => self.primary("the last value of a sequence"),
             PROCEDUR if is(token.text, "PROCEDURE") => self.primary("SELECT … PROCEDURE"),
             SQL_CALC if is(token.text, "SQL_CALC_FOUND_ROWS") => self.found.facts.add(Facts::CALCULATES_FOUND_ROWS),
-            NULL if after == IS => self.found.facts.add(Facts::SEEKS_NULL),
-            ISNULL => self.found.facts.add(Facts::SEEKS_NULL),
-            TEMPORAR if after == DROP => self.found.facts.add(Facts::DROPS_TEMPORARY),
-            TEMPORAR if after == CREATE || after == REPLACE => self.found.facts.add(Facts::CREATES_TEMPORARY),
+            NULL if previous_key == IS => self.found.facts.add(Facts::TESTS_IS_NULL),
+            ISNULL => self.found.facts.add(Facts::TESTS_IS_NULL),
+            TEMPORAR if previous_key == DROP => self.found.facts.add(Facts::DROPS_TEMPORARY),
+            TEMPORAR if previous_key == CREATE || previous_key == REPLACE => {
+                self.found.facts.add(Facts::CREATES_TEMPORARY)
+            }
             RETURNIN if is(token.text, "RETURNING") => self.found.facts.add(Facts::RETURNING),
             _ => {}
         }
@@ -219,12 +221,14 @@ impl<'a> Pass<'a> {
     fn open(&mut self) {
         match self.last1.kind {
             Kind::Word if self.last2.kind == Kind::Dot => {
-                self.call(Call::Writes("calls a stored or unknown function"));
+                self.call(CallEffect::Writes("calls a stored or unknown function"));
             }
             Kind::Word if !self.names_columns() && self.last1.key != IN => {
                 self.call(functions::lookup(self.last1.text));
             }
-            Kind::Quoted if !self.names_columns() => self.call(Call::Writes("calls a stored or unknown function")),
+            Kind::Quoted if !self.names_columns() => {
+                self.call(CallEffect::Writes("calls a stored or unknown function"))
+            }
             _ => {}
         }
     }
@@ -235,39 +239,43 @@ impl<'a> Pass<'a> {
         let word = self.last1.text;
         match self.last2.kind {
             Kind::Word => matches!(self.last2.key, WITH | RECURSIV),
-            Kind::Comma => self.found.verb == WITH && !self.main && self.depth == 0 && self.last3.kind == Kind::Close,
+            Kind::Comma => {
+                self.found.verb == WITH && !self.in_main_clause && self.depth == 0 && self.last3.kind == Kind::Close
+            }
             Kind::Close => is(word, "AGAINST"),
             Kind::Text => is(word, "COLUMNS"),
             _ => false,
         }
     }
 
-    fn call(&mut self, call: Call) {
+    fn call(&mut self, call: CallEffect) {
         match call {
-            Call::Plain => {}
-            Call::Primary(why) => self.primary(why),
-            Call::Writes(why) => {
-                if self.main || self.depth > 0 || !self.inserts() {
+            CallEffect::Plain => {}
+            CallEffect::Primary(why) => self.primary(why),
+            CallEffect::Writes(why) => {
+                if self.in_main_clause || self.depth > 0 || !self.inserts() {
                     self.found.facts.add(Facts::CALLS_ROUTINE);
                 }
-                self.writes();
+                self.mark_may_write();
                 self.primary(why);
             }
-            Call::NextSequenceValue => {
+            CallEffect::NextSequenceValue => {
                 self.found.facts.add(Facts::MAY_WRITE);
                 self.found.facts.add(Facts::TAKES_SEQUENCE_VALUES);
                 self.primary("takes a value of a sequence");
             }
-            Call::Last(why) => self.found.last = self.found.last.or(Some(why)),
-            Call::TakesLock => {
+            CallEffect::PreviousServer(why) => {
+                self.found.previous_server_reason = self.found.previous_server_reason.or(Some(why))
+            }
+            CallEffect::TakesLock => {
                 self.found.facts.add(Facts::TAKES_USER_LOCK);
                 self.primary("takes a user lock");
             }
-            Call::ReleasesLock => {
+            CallEffect::ReleasesLock => {
                 self.found.facts.add(Facts::RELEASES_USER_LOCK);
                 self.primary("releases a user lock");
             }
-            Call::ConnectionId => self.found.connection_id = true,
+            CallEffect::ConnectionId => self.found.connection_id = true,
         }
     }
 
@@ -275,9 +283,9 @@ impl<'a> Pass<'a> {
         matches!(self.found.verb, INSERT | REPLACE)
     }
 
-    fn writes(&mut self) {
+    fn mark_may_write(&mut self) {
         self.found.facts.add(Facts::MAY_WRITE);
-        self.found.facts.add(Facts::WRITES_OTHERWISE);
+        self.found.facts.add(Facts::MAY_WRITE_BEYOND_SEQUENCES);
     }
 
     fn primary(&mut self, why: &'static str) {

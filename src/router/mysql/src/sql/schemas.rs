@@ -62,7 +62,7 @@ pub(crate) enum TableScope {
 }
 
 /// The scope of `schema.table`.
-pub(super) fn describes(schema: &[u8], table: &[u8]) -> TableScope {
+pub(super) fn table_scope(schema: &[u8], table: &[u8]) -> TableScope {
     let (schema, table) = (unquoted(schema), unquoted(table));
     if is_any(schema, &PER_SERVER_SCHEMAS) {
         TableScope::Server
@@ -76,11 +76,11 @@ pub(super) fn describes(schema: &[u8], table: &[u8]) -> TableScope {
 }
 
 /// The possible scope of a statement's unqualified tables in this default database.
-pub(crate) fn may_describe(database: &str, text: &[u8], dialect: Dialect) -> TableScope {
-    let is_of_a_connection = |name| is_any(name, &PER_CONNECTION_TABLES);
-    match describes(database.as_bytes(), b"") {
+pub(crate) fn unqualified_table_scope(database: &str, text: &[u8], dialect: Dialect) -> TableScope {
+    let is_per_connection = |name| is_any(name, &PER_CONNECTION_TABLES);
+    match table_scope(database.as_bytes(), b"") {
         TableScope::Server if is(database.as_bytes(), INFORMATION_SCHEMA) => {
-            if names(text, dialect).any(is_of_a_connection) {
+            if names(text, dialect).any(is_per_connection) {
                 TableScope::Connection
             } else {
                 TableScope::Server
@@ -113,7 +113,7 @@ mod tests {
             ("information_schema", "`Profiling`", TableScope::Connection),
         ] {
             assert_eq!(
-                describes(schema.as_bytes(), table.as_bytes()),
+                table_scope(schema.as_bytes(), table.as_bytes()),
                 expected,
                 "{schema}.{table}"
             );
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn a_table_without_a_schema_is_one_of_the_default_database() {
-        let may = |database, text: &str| may_describe(database, text.as_bytes(), Dialect::default());
+        let may = |database, text: &str| unqualified_table_scope(database, text.as_bytes(), Dialect::default());
         assert_eq!(may("app", "SELECT * FROM optimizer_trace"), TableScope::Data);
         assert_eq!(may("mysql", "SELECT * FROM optimizer_trace"), TableScope::Server);
         assert_eq!(

@@ -12,7 +12,7 @@ use super::word::{is, is_any};
 
 /// One part of a `SET`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Effect<'a> {
+pub(crate) struct SetAssignment<'a> {
     /// The assignment's target.
     pub(crate) target: Target<'a>,
     /// The value as written; empty if there is none.
@@ -49,16 +49,16 @@ pub(crate) enum Target<'a> {
     /// `SET @quorate_causal_reads = value`.
     CausalReads,
     /// `SET @quorate_token = value`.
-    Token,
+    CausalPosition,
     /// Not understood.
     Unknown,
 }
 
 /// The parts of a `SET` statement, in order. Empty for any other statement.
-pub(crate) fn effects(text: &[u8], dialect: Dialect) -> Effects<'_> {
+pub(crate) fn effects(text: &[u8], dialect: Dialect) -> SetAssignments<'_> {
     let mut lexer = Lexer::new(text, dialect);
     let started = lexer.eat("SET");
-    Effects {
+    SetAssignments {
         lexer,
         global: false,
         done: !started,
@@ -67,17 +67,17 @@ pub(crate) fn effects(text: &[u8], dialect: Dialect) -> Effects<'_> {
 
 /// See [`effects`].
 #[derive(Debug, Clone)]
-pub(crate) struct Effects<'a> {
+pub(crate) struct SetAssignments<'a> {
     lexer: Lexer<'a>,
     /// Whether the last scope keyword was `GLOBAL`. It applies to the parts that follow.
     global: bool,
     done: bool,
 }
 
-impl<'a> Iterator for Effects<'a> {
-    type Item = Effect<'a>;
+impl<'a> Iterator for SetAssignments<'a> {
+    type Item = SetAssignment<'a>;
 
-    fn next(&mut self) -> Option<Effect<'a>> {
+    fn next(&mut self) -> Option<SetAssignment<'a>> {
         if self.done || self.lexer.at_end() {
             return None;
         }
@@ -88,15 +88,15 @@ impl<'a> Iterator for Effects<'a> {
     }
 }
 
-impl<'a> Effects<'a> {
-    fn part(&mut self) -> Effect<'a> {
+impl<'a> SetAssignments<'a> {
+    fn part(&mut self) -> SetAssignment<'a> {
         let global = self.lexer.eat("GLOBAL");
         let session = !global && (self.lexer.eat("SESSION") || self.lexer.eat("LOCAL"));
         if global || session {
             self.global = global;
         }
         if self.lexer.eat("TRANSACTION") {
-            return self.everything(match (global, session) {
+            return self.rest_of_statement(match (global, session) {
                 (true, _) => Target::GlobalTransaction,
                 (_, true) => Target::Transaction,
                 (false, false) => Target::NextTransaction,
@@ -108,7 +108,7 @@ impl<'a> Effects<'a> {
         {
             return effect;
         }
-        self.assignment().unwrap_or(Effect {
+        self.assignment().unwrap_or(SetAssignment {
             target: Target::Unknown,
             value: &[],
             literal: false,
@@ -116,7 +116,7 @@ impl<'a> Effects<'a> {
     }
 
     /// The forms without `=`.
-    fn special(&mut self) -> Option<Effect<'a>> {
+    fn special(&mut self) -> Option<SetAssignment<'a>> {
         if self.lexer.eat("NAMES") {
             return Some(self.value(Target::Names));
         }
@@ -132,7 +132,7 @@ impl<'a> Effects<'a> {
         (self.lexer.eat("PASSWORD") || self.lexer.eat_all(&["DEFAULT", "ROLE"])).then(|| self.value(Target::Account))
     }
 
-    fn assignment(&mut self) -> Option<Effect<'a>> {
+    fn assignment(&mut self) -> Option<SetAssignment<'a>> {
         let token = self.lexer.next()?;
         let target = match token.kind {
             Kind::UserVar => user(token.text.get(1..)?),
@@ -156,7 +156,7 @@ impl<'a> Effects<'a> {
     }
 
     /// The rest of the statement, commas included: nothing else may follow `TRANSACTION`.
-    fn everything(&mut self, target: Target<'a>) -> Effect<'a> {
+    fn rest_of_statement(&mut self, target: Target<'a>) -> SetAssignment<'a> {
         let mut effect = self.value(target);
         while self.lexer.peek().is_some_and(|token| token.kind == Kind::Comma) {
             self.lexer.next();
@@ -168,9 +168,9 @@ impl<'a> Effects<'a> {
     }
 
     /// Reads a value, up to the next comma outside parentheses.
-    fn value(&mut self, target: Target<'a>) -> Effect<'a> {
+    fn value(&mut self, target: Target<'a>) -> SetAssignment<'a> {
         let mut value: &[u8] = &[];
-        let mut shape = Shape::Nothing;
+        let mut value_form = ValueForm::Nothing;
         let mut depth = 0_u32;
         while let Some(token) = self.lexer.peek() {
             match token.kind {
@@ -181,7 +181,7 @@ impl<'a> Effects<'a> {
                 _ => {}
             }
             self.lexer.next();
-            shape = shape.then(&token);
+            value_form = value_form.then(&token);
             value = if value.is_empty() {
                 token.text
             } else {
@@ -194,17 +194,17 @@ impl<'a> Effects<'a> {
             | Target::Role
             | Target::Transaction
             | Target::NextTransaction
-            | Target::GlobalTransaction => shape != Shape::Expression,
-            Target::User(_) => shape == Shape::Constant || is_constant(value),
-            _ => shape == Shape::Constant || (shape == Shape::Name && !is_clock(value)),
+            | Target::GlobalTransaction => value_form != ValueForm::Expression,
+            Target::User(_) => value_form == ValueForm::Constant || is_constant(value),
+            _ => value_form == ValueForm::Constant || (value_form == ValueForm::Name && !is_time_function(value)),
         };
-        Effect { target, value, literal }
+        SetAssignment { target, value, literal }
     }
 }
 
 /// The form of a value's tokens so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Shape {
+enum ValueForm {
     Nothing,
     /// A sign or a character set introducer, which a constant has to follow.
     Prefix,
@@ -216,7 +216,7 @@ enum Shape {
     Expression,
 }
 
-impl Shape {
+impl ValueForm {
     fn then(self, token: &Token<'_>) -> Self {
         match (self, token.kind) {
             (Self::Nothing, Kind::Op) if matches!(token.text, b"-" | b"+") => Self::Prefix,
@@ -245,7 +245,7 @@ fn is_constant(value: &[u8]) -> bool {
 }
 
 /// Whether a bare word is evaluated although it looks like a name, such as `CURRENT_TIMESTAMP`.
-fn is_clock(value: &[u8]) -> bool {
+fn is_time_function(value: &[u8]) -> bool {
     ["CURRENT_", "LOCALTIME", "UTC_", "SYSDATE"]
         .iter()
         .any(|prefix| value.get(..prefix.len()).is_some_and(|start| is(start, prefix)))
@@ -255,7 +255,7 @@ fn user(name: &[u8]) -> Target<'_> {
     if is(name, "QUORATE_CAUSAL_READS") {
         Target::CausalReads
     } else if is(name, "QUORATE_TOKEN") {
-        Target::Token
+        Target::CausalPosition
     } else {
         Target::User(name)
     }

@@ -53,10 +53,10 @@ pub(super) fn classify<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decisi
         return (Class::ReadPrimary, "merged with the lists of the replicas");
     }
     if is_any(first.text, &["WARNINGS", "ERRORS", "COUNT"]) {
-        return (Class::ReadLast, "diagnostics of the last statement");
+        return (Class::ReadOnPreviousServer, "diagnostics of the last statement");
     }
     if is_any(first.text, &["PROFILE", "PROFILES"]) {
-        return (Class::ReadLast, "profile of the last statements");
+        return (Class::ReadOnPreviousServer, "profile of the last statements");
     }
     if let Some(why) = scan.primary.filter(|_| scan.facts.has(Facts::MAY_WRITE)) {
         return (Class::ReadPrimary, why);
@@ -76,7 +76,7 @@ fn scoped<'a>(first: &super::lex::Token<'a>, lexer: &mut Lexer<'a>) -> Decision<
     }
     let session = first.is("SESSION") || first.is("LOCAL");
     if first.is("STATUS") || session && next_is("STATUS") {
-        return (Class::ReadLast, "counters of one connection");
+        return (Class::ReadOnPreviousServer, "counters of one connection");
     }
     if session {
         return (Class::ReadPrimary, "many variables are server-specific");
@@ -91,7 +91,7 @@ fn quorate(lexer: &mut Lexer<'_>) -> Option<ShowQuorate> {
         ("SESSIONS", ShowQuorate::Sessions),
         ("DIGESTS", ShowQuorate::Digests),
         ("SLOW", ShowQuorate::Slow),
-        ("TOKEN", ShowQuorate::Token),
+        ("TOKEN", ShowQuorate::CausalPosition),
         ("PINS", ShowQuorate::Pins),
     ];
     let word = lexer.next()?;

@@ -11,7 +11,7 @@ pub(super) fn begin<'a>(begin: bool, lexer: &mut Lexer<'a>) -> Decision<'a> {
             return (Class::Write(WriteKind::Call), "a compound statement");
         }
         lexer.eat("WORK");
-        return ended(lexer, Class::Begin(Begin::default()), "starts a transaction");
+        return if_at_end(lexer, Class::Begin(Begin::default()), "starts a transaction");
     }
     if !lexer.eat("TRANSACTION") {
         return (Class::Write(WriteKind::Other), "administers the server");
@@ -37,13 +37,13 @@ pub(super) fn begin<'a>(begin: bool, lexer: &mut Lexer<'a>) -> Decision<'a> {
     } else {
         "starts a transaction"
     };
-    ended(lexer, Class::Begin(started), why)
+    if_at_end(lexer, Class::Begin(started), why)
 }
 
 /// Classifies the text after `COMMIT`.
 pub(super) fn commit<'a>(lexer: &mut Lexer<'a>) -> Decision<'a> {
     let completion = completion(lexer);
-    ended(lexer, Class::Commit(completion), "ends the transaction")
+    if_at_end(lexer, Class::Commit(completion), "ends the transaction")
 }
 
 /// Classifies the text after `ROLLBACK`.
@@ -56,7 +56,7 @@ pub(super) fn rollback<'a>(lexer: &mut Lexer<'a>) -> Decision<'a> {
         );
     }
     let completion = completion(lexer);
-    ended(lexer, Class::Rollback(completion), "ends the transaction")
+    if_at_end(lexer, Class::Rollback(completion), "ends the transaction")
 }
 
 /// Classifies the text after `SAVEPOINT` or `RELEASE`.
@@ -89,6 +89,6 @@ fn completion(lexer: &mut Lexer<'_>) -> Completion {
     completion
 }
 
-fn ended<'a>(lexer: &Lexer<'a>, class: Class<'a>, why: &'static str) -> Decision<'a> {
+fn if_at_end<'a>(lexer: &Lexer<'a>, class: Class<'a>, why: &'static str) -> Decision<'a> {
     if lexer.at_end() { (class, why) } else { UNKNOWN }
 }

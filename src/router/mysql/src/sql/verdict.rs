@@ -4,7 +4,7 @@ use super::hint::Hint;
 
 /// A statement's class, the reason for it, and further facts that routing and recovery need.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Verdict<'a> {
+pub(crate) struct Classification<'a> {
     /// Where it may run and what kind of statement it is.
     pub(crate) class: Class<'a>,
     /// One short reason for the class, for `EXPLAIN ROUTE`.
@@ -12,11 +12,11 @@ pub(crate) struct Verdict<'a> {
     /// The statement's effects and dependencies other than tables.
     pub(crate) facts: Facts,
     /// Whether it can observe tables, or synchronise with a session that changed them. False for `SELECT 1`.
-    pub(crate) sees_data: bool,
+    pub(crate) accesses_data: bool,
     /// The first comment, when it is a routing hint.
     pub(crate) hint: Option<Hint<'a>>,
     /// The hash of the statement's digest; [`super::digest::text`] gives the readable form.
-    pub(crate) shape: u64,
+    pub(crate) digest: u64,
 }
 
 /// The kinds of statement that the router tells apart.
@@ -27,7 +27,7 @@ pub(crate) enum Class<'a> {
     /// A read that must run on the primary. [`Facts::MAY_WRITE`] is set if running it twice could write twice.
     ReadPrimary,
     /// Must run where the previous statement ran (`FOUND_ROWS()`, `SHOW WARNINGS`).
-    ReadLast,
+    ReadOnPreviousServer,
     /// Changes data, schema, accounts or the server.
     Write(WriteKind),
     /// `BEGIN`, `START TRANSACTION`.
@@ -206,7 +206,7 @@ pub(crate) enum ShowQuorate {
     /// The last slow statements.
     Slow,
     /// This session's causal read position.
-    Token,
+    CausalPosition,
     /// Which statements pinned this session to its connection, and why.
     Pins,
 }
@@ -257,14 +257,14 @@ impl Facts {
     pub(crate) const NEEDS_LAST_STATEMENT: Self = Self(1 << 16);
 
     /// `IS NULL`. Under `sql_auto_is_null` it may match the session's last generated id.
-    pub(crate) const SEEKS_NULL: Self = Self(1 << 17);
+    pub(crate) const TESTS_IS_NULL: Self = Self(1 << 17);
     /// `FLUSH STATUS`, which resets the connection's counters.
     pub(crate) const FLUSHES_STATUS: Self = Self(1 << 18);
 
     /// Takes values from sequences. Another connection would get later values, and the gap is harmless.
     pub(crate) const TAKES_SEQUENCE_VALUES: Self = Self(1 << 19);
     /// Calls a stored function, or writes a file.
-    pub(crate) const WRITES_OTHERWISE: Self = Self(1 << 20);
+    pub(crate) const MAY_WRITE_BEYOND_SEQUENCES: Self = Self(1 << 20);
     /// Calls a stored or unknown function. Unlike [`Self::MAY_WRITE`], an insert's column list does not count.
     pub(crate) const CALLS_ROUTINE: Self = Self(1 << 21);
     /// Reads a system variable whose value can differ between servers.
@@ -276,7 +276,7 @@ impl Facts {
 
     /// Whether its only write is taking values from sequences.
     pub(crate) const fn only_takes_sequence_values(self) -> bool {
-        self.has(Self::TAKES_SEQUENCE_VALUES) && !self.has(Self::WRITES_OTHERWISE)
+        self.has(Self::TAKES_SEQUENCE_VALUES) && !self.has(Self::MAY_WRITE_BEYOND_SEQUENCES)
     }
 
     /// Whether all facts of `other` are set.
@@ -305,7 +305,7 @@ impl Facts {
         (Self::SETS_AUTOCOMMIT, "sets autocommit"),
         (Self::MAY_WRITE, "may write"),
         (Self::TAKES_SEQUENCE_VALUES, "takes numbers of a sequence"),
-        (Self::WRITES_OTHERWISE, "may write more than that"),
+        (Self::MAY_WRITE_BEYOND_SEQUENCES, "may write more than that"),
         (Self::OPENS_HANDLER, "opens a handler"),
         (Self::RETURNING, "returns rows of a write"),
         (Self::SET_STATEMENT, "runs under SET STATEMENT"),
@@ -314,7 +314,7 @@ impl Facts {
         (Self::RELEASES_ALL_LOCKS, "releases all user locks"),
         (Self::CLOSES_HANDLER, "closes a handler"),
         (Self::NEEDS_LAST_STATEMENT, "depends on the previous statement"),
-        (Self::SEEKS_NULL, "seeks a NULL"),
+        (Self::TESTS_IS_NULL, "seeks a NULL"),
         (Self::FLUSHES_STATUS, "sets its counters to zero"),
         (Self::CALLS_ROUTINE, "calls a stored function"),
         (Self::READS_SERVER_SETTING, "reads a server setting"),
@@ -343,7 +343,7 @@ impl Class<'_> {
         match self {
             Self::Read => "read",
             Self::ReadPrimary => "read-primary",
-            Self::ReadLast => "read-last",
+            Self::ReadOnPreviousServer => "read-last",
             Self::Write(WriteKind::Dml(_) | WriteKind::DmlReturning(_)) => "write",
             Self::Write(WriteKind::Load { .. }) => "load",
             Self::Write(WriteKind::Ddl) => "ddl",

@@ -10,31 +10,31 @@ const MICROS: u64 = 0xffff_ffff;
 
 /// Moving averages by digest. A lost update between threads drops one sample.
 #[derive(Debug)]
-pub(crate) struct Costs(Box<[AtomicU64]>);
+pub(crate) struct DurationEstimates(Box<[AtomicU64]>);
 
-impl Costs {
+impl DurationEstimates {
     pub(crate) fn new() -> Self {
         Self((0..SLOTS).map(|_| AtomicU64::new(0)).collect())
     }
 
     /// Returns `None` for a digest that has not run yet, or was evicted.
-    pub(crate) fn estimate(&self, shape: u64) -> Option<Duration> {
-        let entry = self.slot(shape)?.load(Ordering::Relaxed);
-        (entry != 0 && entry & !MICROS == shape & !MICROS).then(|| Duration::from_micros(entry & MICROS))
+    pub(crate) fn estimate(&self, digest: u64) -> Option<Duration> {
+        let entry = self.slot(digest)?.load(Ordering::Relaxed);
+        (entry != 0 && entry & !MICROS == digest & !MICROS).then(|| Duration::from_micros(entry & MICROS))
     }
 
-    pub(crate) fn record(&self, shape: u64, took: Duration) {
+    pub(crate) fn record(&self, digest: u64, took: Duration) {
         let average = self
-            .estimate(shape)
+            .estimate(digest)
             .map_or(took, |old| old.saturating_mul(7).saturating_add(took) / 8);
         let micros = u64::try_from(average.as_micros()).unwrap_or(MICROS).clamp(1, MICROS);
-        if let Some(slot) = self.slot(shape) {
-            slot.store((shape & !MICROS) | micros, Ordering::Relaxed);
+        if let Some(slot) = self.slot(digest) {
+            slot.store((digest & !MICROS) | micros, Ordering::Relaxed);
         }
     }
 
-    fn slot(&self, shape: u64) -> Option<&AtomicU64> {
-        self.0.get(usize::try_from(shape % SLOTS).ok()?)
+    fn slot(&self, digest: u64) -> Option<&AtomicU64> {
+        self.0.get(usize::try_from(digest % SLOTS).ok()?)
     }
 }
 
@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn one_slow_run_makes_a_shape_heavy_and_a_colliding_shape_inherits_nothing() {
-        let costs = Costs::new();
+        let costs = DurationEstimates::new();
         assert_eq!(costs.estimate(5), None);
         costs.record(5, Duration::from_micros(80));
         assert_eq!(costs.estimate(5), Some(Duration::from_micros(80)));

@@ -22,7 +22,7 @@ const OTHERS: &str = "(others)";
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sample {
     /// The digest's hash.
-    pub(crate) shape: u64,
+    pub(crate) digest_hash: u64,
     /// From the command's last byte to the reply's last byte.
     pub(crate) took: Duration,
     /// Rows sent or affected.
@@ -53,16 +53,16 @@ struct Row {
     rows: u64,
     primary: u64,
     replicas: [u64; REPLICAS],
-    first: Duration,
-    last: Duration,
+    first_seen: Duration,
+    last_seen: Duration,
     times: Histogram,
 }
 
 impl Row {
-    fn new(text: Box<str>, first: Duration) -> Self {
+    fn new(text: Box<str>, first_seen: Duration) -> Self {
         Self {
             text,
-            first,
+            first_seen,
             ..Self::default()
         }
     }
@@ -79,7 +79,7 @@ impl Row {
                 }
             }
         }
-        self.last = sample.at;
+        self.last_seen = sample.at;
         self.times.record(sample.took);
     }
 
@@ -91,8 +91,8 @@ impl Row {
         for (count, more) in self.replicas.iter_mut().zip(&other.replicas) {
             *count = count.saturating_add(*more);
         }
-        self.first = self.first.min(other.first);
-        self.last = self.last.max(other.last);
+        self.first_seen = self.first_seen.min(other.first_seen);
+        self.last_seen = self.last_seen.max(other.last_seen);
         self.times.merge(&other.times);
     }
 }
@@ -137,7 +137,7 @@ pub(crate) struct Digests {
 #[derive(Debug, Clone)]
 struct Summary {
     /// The digest's hash; 0 for the overflow row.
-    shape: u64,
+    digest_hash: u64,
     row: Row,
 }
 
@@ -154,13 +154,13 @@ impl Digests {
     pub(crate) fn record(&self, thread: usize, sample: &Sample, text: impl FnOnce() -> Box<str>) {
         let Some(mut shard) = self.shard(thread) else { return };
         let shard = &mut *shard;
-        if let Some(row) = shard.rows.get_mut(&sample.shape) {
+        if let Some(row) = shard.rows.get_mut(&sample.digest_hash) {
             return row.record(sample);
         }
         if shard.rows.len() < self.max {
             let row = shard
                 .rows
-                .entry(sample.shape)
+                .entry(sample.digest_hash)
                 .or_insert_with(|| Box::new(Row::new(text(), sample.at)));
             return row.record(sample);
         }
@@ -182,9 +182,9 @@ impl Digests {
         let mut others = Row::new(OTHERS.into(), Duration::MAX);
         for thread in 0..self.shards.len() {
             let Some(shard) = self.shard(thread) else { continue };
-            for (shape, row) in &shard.rows {
+            for (digest_hash, row) in &shard.rows {
                 merged
-                    .entry(*shape)
+                    .entry(*digest_hash)
                     .and_modify(|known| known.merge(row))
                     .or_insert_with(|| row.clone());
             }
@@ -194,14 +194,17 @@ impl Digests {
         }
         let mut all: Vec<_> = merged
             .into_iter()
-            .map(|(shape, row)| Summary { shape, row: *row })
+            .map(|(digest_hash, row)| Summary { digest_hash, row: *row })
             .collect();
-        all.sort_unstable_by_key(|summary| (std::cmp::Reverse(summary.row.times.sum()), summary.shape));
+        all.sort_unstable_by_key(|summary| (std::cmp::Reverse(summary.row.times.sum()), summary.digest_hash));
         for beyond in all.split_off(self.max.min(all.len())) {
             others.merge(&beyond.row);
         }
         if others.count > 0 {
-            all.push(Summary { shape: 0, row: others });
+            all.push(Summary {
+                digest_hash: 0,
+                row: others,
+            });
         }
         all
     }
@@ -234,10 +237,10 @@ const COLUMNS: [&str; 13] = [
 impl Summary {
     fn cells(&self, replica: &impl Fn(u8) -> Option<String>) -> Vec<String> {
         let row = &self.row;
-        let digest = if self.shape == 0 {
+        let digest = if self.digest_hash == 0 {
             String::new()
         } else {
-            format!("{:016x}", self.shape)
+            format!("{:016x}", self.digest_hash)
         };
         let time = |share| milliseconds(row.times.quantile(share));
         vec![
@@ -252,8 +255,8 @@ impl Summary {
             milliseconds(row.times.max()),
             row.primary.to_string(),
             replicas(&row.replicas, replica),
-            utc(row.first),
-            utc(row.last),
+            utc(row.first_seen),
+            utc(row.last_seen),
         ]
     }
 }

@@ -1,8 +1,8 @@
 use super::*;
 
-fn sample(shape: u64, micros: u64) -> Sample {
+fn sample(digest: u64, micros: u64) -> Sample {
     Sample {
-        shape,
+        digest_hash: digest,
         took: Duration::from_micros(micros),
         rows: 2,
         failed: false,
@@ -33,9 +33,9 @@ fn threads_are_merged_and_the_costliest_shape_comes_first() {
 #[test]
 fn shapes_beyond_the_limit_share_a_row() {
     let digests = Digests::new(2, 3);
-    for shape in 1..=10 {
-        digests.record(0, &sample(shape, 100 * shape), || format!("s{shape}").into());
-        digests.record(1, &sample(shape + 100, 10), || format!("t{shape}").into());
+    for digest in 1..=10 {
+        digests.record(0, &sample(digest, 100 * digest), || format!("s{digest}").into());
+        digests.record(1, &sample(digest + 100, 10), || format!("t{digest}").into());
     }
     let texts = texts(&digests);
     assert_eq!(texts.len(), 4);

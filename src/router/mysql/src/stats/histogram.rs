@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 /// Buckets to each doubling, as a power of two.
-const FINE_BITS: u32 = 2;
-const FINE: u32 = 1 << FINE_BITS;
+const SUB_BUCKET_BITS: u32 = 2;
+const SUB_BUCKETS: u32 = 1 << SUB_BUCKET_BITS;
 const BUCKETS: usize = 104;
 
 /// How often each duration occurred. 440 bytes, none of them on the heap.
@@ -30,20 +30,20 @@ impl Default for Histogram {
 fn bucket(micros: u64) -> usize {
     let micros = u32::try_from(micros).unwrap_or(u32::MAX);
     let bits = 32 - micros.leading_zeros();
-    let shift = bits.saturating_sub(FINE_BITS + 1);
-    let index = shift * FINE + (micros >> shift);
+    let shift = bits.saturating_sub(SUB_BUCKET_BITS + 1);
+    let index = shift * SUB_BUCKETS + (micros >> shift);
     (index as usize).min(BUCKETS - 1)
 }
 
 /// The middle of a bucket, in microseconds.
 fn middle(bucket: usize) -> u64 {
     let bucket = bucket as u64;
-    let fine = u64::from(FINE);
-    if bucket < 2 * fine {
+    let sub_buckets = u64::from(SUB_BUCKETS);
+    if bucket < 2 * sub_buckets {
         return bucket;
     }
-    let shift = bucket / fine - 1;
-    let low = (bucket % fine + fine) << shift;
+    let shift = bucket / sub_buckets - 1;
+    let low = (bucket % sub_buckets + sub_buckets) << shift;
     low + (1 << shift) / 2
 }
 

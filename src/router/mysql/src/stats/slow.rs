@@ -27,7 +27,7 @@ pub(crate) struct SlowStatement {
     /// Where it ran, by name.
     pub(crate) node: Box<str>,
     /// The digest's hash.
-    pub(crate) shape: u64,
+    pub(crate) digest_hash: u64,
     /// The digest's readable text.
     pub(crate) text: Box<str>,
 }
@@ -89,7 +89,7 @@ fn cells(list: &str, statement: &SlowStatement) -> Vec<String> {
         statement.rows.to_string(),
         statement.session.to_string(),
         statement.node.to_string(),
-        format!("{:016x}", statement.shape),
+        format!("{:016x}", statement.digest_hash),
         statement.text.to_string(),
     ]
 }
@@ -105,7 +105,7 @@ mod tests {
             rows: 1,
             session: 7,
             node: "db1".into(),
-            shape: 0xab,
+            digest_hash: 0xab,
             text: "SELECT SLEEP(?)".into(),
         }
     }

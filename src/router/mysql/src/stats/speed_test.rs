@@ -17,7 +17,7 @@ fn recording() {
     let start = Instant::now();
     for round in 0..u64::from(ROUNDS) {
         let sample = Sample {
-            shape: black_box((round % 50).wrapping_mul(0x9E37_79B9_7F4A_7C15)),
+            digest_hash: black_box((round % 50).wrapping_mul(0x9E37_79B9_7F4A_7C15)),
             took: Duration::from_micros(round % 3000),
             rows: 1,
             failed: false,

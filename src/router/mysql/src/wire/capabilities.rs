@@ -197,7 +197,7 @@ impl Capabilities {
     /// The flags to request from a server on behalf of a client with the capabilities `client`.
     ///
     /// `CONNECT_WITH_DB` depends on the login and is not set here.
-    pub(crate) fn towards_server(client: Self) -> Self {
+    pub(crate) fn for_server(client: Self) -> Self {
         Self::ALWAYS_REQUESTED | (client & Self::PASSED_THROUGH)
     }
 
@@ -246,7 +246,7 @@ impl PoolBits {
 
 /// The protocol variant that a client uses in the command phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Dialect {
+pub(crate) struct ClientProtocol {
     /// Whether an OK packet ends result sets. If not, the router generates EOF packets.
     pub(crate) deprecate_eof: bool,
     /// Whether column definitions may be left out (also on the server's side).
@@ -254,12 +254,12 @@ pub(crate) struct Dialect {
     /// Whether column definitions carry extended type information.
     pub(crate) extended_metadata: bool,
     /// How much session tracking the client receives.
-    pub(crate) track: Track,
+    pub(crate) tracking: TrackingLevel,
 }
 
 /// How much session tracking a client receives. The router requests more from servers than clients expect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Track {
+pub(crate) enum TrackingLevel {
     /// The client did not negotiate session tracking.
     Nothing,
     /// The entries that a server reports by default: the schema, autocommit, the character sets and the time zone.
@@ -268,17 +268,17 @@ pub(crate) enum Track {
     Everything,
 }
 
-impl Dialect {
+impl ClientProtocol {
     /// The protocol variant of a client with the capabilities `client`.
     pub(crate) const fn of(client: Capabilities) -> Self {
         Self {
             deprecate_eof: client.has(Capabilities::DEPRECATE_EOF),
             cache_metadata: client.has(Capabilities::CACHE_METADATA),
             extended_metadata: client.has(Capabilities::EXTENDED_METADATA),
-            track: if client.has(Capabilities::SESSION_TRACK) {
-                Track::Default
+            tracking: if client.has(Capabilities::SESSION_TRACK) {
+                TrackingLevel::Default
             } else {
-                Track::Nothing
+                TrackingLevel::Nothing
             },
         }
     }
@@ -325,7 +325,7 @@ mod tests {
             (Capabilities::PROTOCOL_41 | Capabilities::SESSION_TRACK).pool_bits()
         );
         assert_ne!(plain.pool_bits(), found.pool_bits());
-        assert!(!Capabilities::towards_server(found).has(Capabilities::CONNECT_WITH_DB));
+        assert!(!Capabilities::for_server(found).has(Capabilities::CONNECT_WITH_DB));
         assert_eq!(format!("{:?}", found & Capabilities::FOUND_ROWS), "{FOUND_ROWS}");
     }
 }

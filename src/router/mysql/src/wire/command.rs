@@ -1,6 +1,6 @@
 //! Client commands: their command bytes, the shape of their replies, and their boundaries in the stream.
 
-use super::packet::{HEADER_BYTES, PACKET_MAX, header, narrow, shift_sequence};
+use super::packet::{HEADER_BYTES, PACKET_MAX, header, saturating_u32, shift_sequence};
 
 /// First byte of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -171,7 +171,7 @@ impl Command {
 
 /// The header and command byte of a command's first packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Head {
+pub(crate) struct CommandHeader {
     /// Payload length of the first packet. [`PACKET_MAX`] if more packets follow.
     pub(crate) length: u32,
     /// Its sequence id; 0 from a correct client.
@@ -180,7 +180,7 @@ pub(crate) struct Head {
     pub(crate) command: Command,
 }
 
-impl Head {
+impl CommandHeader {
     /// Parses the start of a command; `None` until there are five bytes, or four for an empty packet.
     pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
         let (length, sequence) = header(bytes)?;
@@ -193,13 +193,13 @@ impl Head {
     }
 
     /// Whether this is the only packet of the command.
-    pub(crate) const fn is_only(self) -> bool {
+    pub(crate) const fn is_single_packet(self) -> bool {
         self.length < PACKET_MAX
     }
 
     /// Bytes on the wire of a command of one packet, header included; `None` if more packets follow.
     pub(crate) fn wire_bytes(self) -> Option<usize> {
-        self.is_only()
+        self.is_single_packet()
             .then(|| (self.length as usize).saturating_add(HEADER_BYTES))
     }
 }
@@ -210,7 +210,7 @@ impl Head {
 /// with an empty packet.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct InputScanner {
-    left: u32,
+    remaining: u32,
     /// No packet follows the current one.
     is_last_packet: bool,
     /// The last packet was full.
@@ -256,10 +256,10 @@ impl InputScanner {
     pub(crate) fn advance(&mut self, chunk: &mut [u8]) -> Scanned {
         let mut at = 0_usize;
         let end = loop {
-            let flowing = (self.left as usize).min(chunk.len().saturating_sub(at));
-            at = at.saturating_add(flowing);
-            self.left = self.left.saturating_sub(narrow(flowing));
-            if self.left > 0 {
+            let available = (self.remaining as usize).min(chunk.len().saturating_sub(at));
+            at = at.saturating_add(available);
+            self.remaining = self.remaining.saturating_sub(saturating_u32(available));
+            if self.remaining > 0 {
                 break false;
             }
             if self.is_last_packet {
@@ -271,7 +271,7 @@ impl InputScanner {
             self.last_sequence = sequence.wrapping_add(self.shift);
             shift_sequence(chunk, at, self.shift);
             at = at.saturating_add(HEADER_BYTES);
-            self.left = length;
+            self.remaining = length;
             let continues = std::mem::replace(&mut self.full, length == PACKET_MAX);
             // An empty packet after a full one completes it; the file ends with an empty packet of its own.
             self.is_last_packet = if self.file {
@@ -299,11 +299,17 @@ mod tests {
 
     #[test]
     fn heads_need_five_bytes_unless_empty() {
-        assert_eq!(Head::parse(&[2, 0, 0, 0]), None);
-        let head = Head::parse(&[2, 0, 0, 0, 3, b'x']).unwrap();
+        assert_eq!(CommandHeader::parse(&[2, 0, 0, 0]), None);
+        let head = CommandHeader::parse(&[2, 0, 0, 0, 3, b'x']).unwrap();
         assert_eq!((head.command, head.wire_bytes()), (Command::Query, Some(6)));
-        assert_eq!(Head::parse(&[0, 0, 0, 0]).unwrap().command, Command::Unknown(0));
-        assert_eq!(Head::parse(&[0xff, 0xff, 0xff, 0, 3]).unwrap().wire_bytes(), None);
+        assert_eq!(
+            CommandHeader::parse(&[0, 0, 0, 0]).unwrap().command,
+            Command::Unknown(0)
+        );
+        assert_eq!(
+            CommandHeader::parse(&[0xff, 0xff, 0xff, 0, 3]).unwrap().wire_bytes(),
+            None
+        );
     }
 
     fn packets(lengths: &[usize]) -> Vec<u8> {

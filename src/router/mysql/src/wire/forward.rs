@@ -2,7 +2,7 @@
 
 use std::io::IoSlice;
 
-use super::packet::{HEADER_BYTES, header_bytes, narrow};
+use super::packet::{HEADER_BYTES, header_bytes, saturating_u32};
 
 #[derive(Debug, Clone, Copy)]
 struct Segment {
@@ -15,13 +15,13 @@ struct Segment {
 ///
 /// All ranges refer to the caller's buffer.
 #[derive(Debug, Default)]
-pub(crate) struct Forward {
+pub(crate) struct ClientOutput {
     segments: Vec<Segment>,
     scratch: Vec<u8>,
     length: usize,
 }
 
-impl Forward {
+impl ClientOutput {
     /// An empty list.
     pub(crate) fn new() -> Self {
         Self::default()
@@ -88,7 +88,7 @@ impl Forward {
     }
 
     /// Appends `start..end` of the current chunk.
-    pub(super) fn pass(&mut self, start: usize, end: usize) {
+    pub(super) fn push_range(&mut self, start: usize, end: usize) {
         if start < end {
             self.push(Segment {
                 generated: false,
@@ -105,9 +105,9 @@ impl Forward {
         self.scratch.extend_from_slice(&[0; HEADER_BYTES]);
         fill(&mut self.scratch);
         let end = self.scratch.len();
-        let header = header_bytes(narrow(end.saturating_sub(body)), sequence);
-        if let Some(place) = self.scratch.get_mut(start..body) {
-            place.copy_from_slice(&header);
+        let header = header_bytes(saturating_u32(end.saturating_sub(body)), sequence);
+        if let Some(slot) = self.scratch.get_mut(start..body) {
+            slot.copy_from_slice(&header);
         }
         self.push(Segment {
             generated: true,

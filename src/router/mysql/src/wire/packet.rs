@@ -32,7 +32,7 @@ pub(crate) fn shift_sequence(bytes: &mut [u8], at: usize, shift: u8) {
 }
 
 /// Converts to `u32`, saturating. For amounts that are already bounded by a packet's length.
-pub(crate) fn narrow(amount: usize) -> u32 {
+pub(crate) fn saturating_u32(amount: usize) -> u32 {
     u32::try_from(amount).unwrap_or(u32::MAX)
 }
 

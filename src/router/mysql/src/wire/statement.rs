@@ -5,7 +5,7 @@
 
 use bytes::BytesMut;
 
-use super::packet::{Fields, HEADER_BYTES, Malformed, PACKET_MAX, header_bytes, narrow};
+use super::packet::{Fields, HEADER_BYTES, Malformed, PACKET_MAX, header_bytes, saturating_u32};
 
 /// Command byte, statement id, cursor flags, iteration count.
 const EXECUTE_HEAD_BYTES: usize = 10;
@@ -181,7 +181,7 @@ fn insert(
     let mut fields = Fields(packet);
     let [a, b, c, sequence] = fields.array::<HEADER_BYTES>()?;
     let length = u32::from_le_bytes([a, b, c, 0]);
-    let longer = length.saturating_add(narrow(types.len()));
+    let longer = length.saturating_add(saturating_u32(types.len()));
     let start = fields.bytes(replaced)?;
     fields.u8()?;
     if length == PACKET_MAX || longer >= PACKET_MAX {

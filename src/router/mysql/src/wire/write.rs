@@ -2,10 +2,10 @@
 
 use bytes::{Bytes, BytesMut};
 
-use super::capabilities::Dialect;
+use super::capabilities::ClientProtocol;
 use super::command::Command;
 use super::ok::{EOF, ERR, EofPacket, OK, Status};
-use super::packet::{HEADER_BYTES, PACKET_MAX, header_bytes, lenenc, narrow};
+use super::packet::{HEADER_BYTES, PACKET_MAX, header_bytes, lenenc, saturating_u32};
 
 /// `utf8mb3_general_ci`, which every client since 4.1 knows.
 const COLLATION: u16 = 33;
@@ -42,7 +42,7 @@ pub(crate) fn put_ok(out: &mut BytesMut, sequence: u8, ok: &OkFields<'_>) {
 }
 
 /// The packet that ends a result set, or answers the few commands whose reply is an EOF.
-pub(crate) fn put_end(out: &mut BytesMut, dialect: Dialect, sequence: u8, status: Status, warnings: u16) {
+pub(crate) fn put_end(out: &mut BytesMut, dialect: ClientProtocol, sequence: u8, status: Status, warnings: u16) {
     if dialect.deprecate_eof {
         let ok = OkFields {
             status,
@@ -75,7 +75,7 @@ pub(crate) fn put_err(out: &mut BytesMut, sequence: u8, code: u16, sqlstate: [u8
 
 /// The type of all columns of a result set, so that drivers can return numbers as numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Values {
+pub(crate) enum ColumnType {
     Strings,
     /// Unsigned integers.
     Numbers,
@@ -86,7 +86,7 @@ pub(crate) enum Values {
 #[derive(Debug)]
 pub(crate) struct TextResult<'a> {
     out: &'a mut BytesMut,
-    dialect: Dialect,
+    dialect: ClientProtocol,
     sequence: u8,
     status: Status,
 }
@@ -95,11 +95,11 @@ impl<'a> TextResult<'a> {
     /// Writes the columns. `sequence` is that of the first packet: the command's plus one.
     pub(crate) fn begin(
         out: &'a mut BytesMut,
-        dialect: Dialect,
+        dialect: ClientProtocol,
         sequence: u8,
         status: Status,
         columns: &[&str],
-        values: Values,
+        values: ColumnType,
     ) -> Self {
         let result = Self {
             out,
@@ -113,7 +113,7 @@ impl<'a> TextResult<'a> {
     /// Writes a server's own column definitions, as the reply to a command.
     pub(crate) fn with_definitions(
         out: &'a mut BytesMut,
-        dialect: Dialect,
+        dialect: ClientProtocol,
         status: Status,
         definitions: &[Bytes],
     ) -> Self {
@@ -160,7 +160,7 @@ impl<'a> TextResult<'a> {
         put_end(self.out, self.dialect, self.sequence, self.status, 0);
     }
 
-    fn next(&mut self, fill: impl FnOnce(Dialect, &mut BytesMut)) {
+    fn next(&mut self, fill: impl FnOnce(ClientProtocol, &mut BytesMut)) {
         let dialect = self.dialect;
         packet(self.out, self.sequence, |out| fill(dialect, out));
         self.sequence = self.sequence.wrapping_add(1);
@@ -214,11 +214,11 @@ fn ok_payload(out: &mut BytesMut, first: u8, ok: &OkFields<'_>) {
     }
 }
 
-fn column_definition(out: &mut BytesMut, dialect: Dialect, name: &str, values: Values) {
+fn column_definition(out: &mut BytesMut, dialect: ClientProtocol, name: &str, values: ColumnType) {
     let (collation, width, kind, flags, decimals) = match values {
-        Values::Strings => (COLLATION, u32::from(u16::MAX), TYPE_VAR_STRING, 0, DECIMALS_OF_STRINGS),
-        Values::Numbers => (NO_COLLATION, WIDTH_OF_NUMBERS, TYPE_LONGLONG, FLAGS_OF_NUMBERS, 0),
-        Values::SignedNumbers => (
+        ColumnType::Strings => (COLLATION, u32::from(u16::MAX), TYPE_VAR_STRING, 0, DECIMALS_OF_STRINGS),
+        ColumnType::Numbers => (NO_COLLATION, WIDTH_OF_NUMBERS, TYPE_LONGLONG, FLAGS_OF_NUMBERS, 0),
+        ColumnType::SignedNumbers => (
             NO_COLLATION,
             WIDTH_OF_NUMBERS,
             TYPE_LONGLONG,
@@ -245,9 +245,9 @@ fn packet(out: &mut BytesMut, sequence: u8, fill: impl FnOnce(&mut BytesMut)) {
     let body = start.saturating_add(HEADER_BYTES);
     out.extend_from_slice(&[0; HEADER_BYTES]);
     fill(out);
-    let header = header_bytes(narrow(out.len().saturating_sub(body)), sequence);
-    if let Some(place) = out.get_mut(start..body) {
-        place.copy_from_slice(&header);
+    let header = header_bytes(saturating_u32(out.len().saturating_sub(body)), sequence);
+    if let Some(slot) = out.get_mut(start..body) {
+        slot.copy_from_slice(&header);
     }
 }
 

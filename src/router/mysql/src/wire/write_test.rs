@@ -2,24 +2,24 @@
 
 use bytes::BytesMut;
 
-use super::capabilities::{Capabilities, Dialect};
+use super::capabilities::{Capabilities, ClientProtocol};
 use super::command::{InputScanner, ReplyShape};
-use super::forward::Forward;
+use super::forward::ClientOutput;
 use super::ok::{OkPacket, Status};
 use super::packet::header;
 use super::reply::{End, Progress, Reply};
 use super::statement::{Execute, Types, bulk_types, bulk_with_types, execute_types, execute_with_types, statement_id};
-use super::write::{OkFields, TextResult, Values, put_command, put_end, put_err, put_ok, put_query};
+use super::write::{ColumnType, OkFields, TextResult, put_command, put_end, put_err, put_ok, put_query};
 
-fn dialect(capabilities: Capabilities) -> Dialect {
-    Dialect::of(capabilities)
+fn dialect(capabilities: Capabilities) -> ClientProtocol {
+    ClientProtocol::of(capabilities)
 }
 
 #[test]
 fn a_result_set_is_that_of_a_server() {
     let mut out = BytesMut::new();
     let old = dialect(Capabilities::default());
-    let mut result = TextResult::begin(&mut out, old, 1, Status::AUTOCOMMIT, &["a"], Values::Strings);
+    let mut result = TextResult::begin(&mut out, old, 1, Status::AUTOCOMMIT, &["a"], ColumnType::Strings);
     result.row(&[Some("x")]);
     result.row(&[None::<&str>]);
     result.end();
@@ -47,13 +47,13 @@ fn a_result_set_can_be_read_in_the_dialects_of_servers() {
             1,
             Status::AUTOCOMMIT,
             &["name", "value"],
-            Values::Strings,
+            ColumnType::Strings,
         );
         result.row(&[Some("one"), None]);
         result.row(&[Some(""), Some(&long)]);
         result.end();
         let mut reply = Reply::new(ReplyShape::ResultSets, dialect, Status::default());
-        let advance = reply.advance(&mut out, &mut Forward::new()).unwrap();
+        let advance = reply.advance(&mut out, &mut ClientOutput::new()).unwrap();
         assert_eq!((advance.progress, advance.consumed), (Progress::Done, out.len()));
         assert_eq!(
             (reply.outcome().rows, reply.outcome().status),
@@ -84,7 +84,7 @@ fn single_packets_can_be_read() {
     put_err(&mut out, 3, 1290, *b"HY000", "no");
     assert_eq!(header(&out), Some((11, 3)));
     let mut reply = Reply::new(ReplyShape::Simple, dialect(Capabilities::default()), Status::default());
-    reply.advance(&mut out, &mut Forward::new()).unwrap();
+    reply.advance(&mut out, &mut ClientOutput::new()).unwrap();
     assert_eq!(
         reply.outcome().end,
         End::Err {

@@ -16,10 +16,10 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use super::{BackendConnection, READONLY, Role};
 use crate::connection_pool::ConnectionPool;
 use crate::connection_task::ConnectionTask;
-use crate::dial::{Lost, NodeConnection, SILENCE_MAX};
+use crate::dial::{ConnectionLoss, MASTER_SILENCE_MAX, NodeConnection};
 use crate::recipient::Recipient;
 use crate::replies::{Reply, is_large};
-use crate::ticket::{Destination, Retry, Ticket};
+use crate::ticket::{Destination, Retry, RoutedRequest};
 use crate::wire::frame::is_error;
 
 /// The heartbeat interval. An idle connection sends `PING`.
@@ -39,10 +39,10 @@ const BURST_MAX: usize = 1024 * 1024;
 static PING: Bytes = Bytes::from_static(b"*1\r\n$4\r\nPING\r\n");
 
 /// Why the IO loop was interrupted.
-enum Pause {
+enum Interruption {
     /// The node's role must be confirmed: the connection is new, or replies followed a long silence.
     ConfirmRole,
-    Ended(Lost),
+    Ended(ConnectionLoss),
 }
 
 impl BackendConnection {
@@ -50,7 +50,7 @@ impl BackendConnection {
     pub(crate) async fn run(self: Arc<Self>, pool: Arc<ConnectionPool>) {
         let opened = tokio::select! {
             opened = self.open(&pool) => opened,
-            () = pool.cluster.until_replaced(&self.node), if self.purpose.role == Role::Master => Err(Lost::Replaced),
+            () = pool.cluster.until_replaced(&self.node), if self.purpose.role == Role::Master => Err(ConnectionLoss::Replaced),
         };
         let (why, task) = match opened {
             Ok(connection) => {
@@ -58,7 +58,7 @@ impl BackendConnection {
                 let stop = pool.stop.clone();
                 let why = tokio::select! {
                     why = self.drive(&mut task, &pool) => why,
-                    () = stop.cancelled() => Lost::Idle,
+                    () = stop.cancelled() => ConnectionLoss::Idle,
                 };
                 (why, Some(task))
             }
@@ -73,53 +73,53 @@ impl BackendConnection {
         let waiting = {
             let mut queue = self.lock();
             queue.open = false;
-            std::mem::take(&mut queue.tickets)
+            std::mem::take(&mut queue.requests)
         };
         pool.forget(&self);
         if let Some(mut task) = task {
             task.refused.park(&pool, &VecDeque::new());
             for (start, pending) in task.pending {
-                pool.handle_lost(pending.ticket, start < task.written, &why);
+                pool.handle_lost(pending.routed, start < task.written, &why);
             }
         }
         for pending in waiting {
-            pool.handle_lost(pending.ticket, false, &why);
+            pool.handle_lost(pending.routed, false, &why);
         }
-        if !matches!(why, Lost::Idle) {
+        if !matches!(why, ConnectionLoss::Idle) {
             tracing::debug!(node = %self.node.id, address = self.node.address, %why, "a connection to a Redis master ended");
             pool.cluster.request_poll();
         }
     }
 
-    async fn open(&self, pool: &ConnectionPool) -> Result<NodeConnection, Lost> {
+    async fn open(&self, pool: &ConnectionPool) -> Result<NodeConnection, ConnectionLoss> {
         let login_timeout = if self.purpose.role == Role::Replica {
             REPLICA_SILENCE
         } else {
-            SILENCE_MAX
+            MASTER_SILENCE_MAX
         };
         let mut connection =
             NodeConnection::open(pool.cluster.tls().as_ref(), &self.node, &pool.login, login_timeout).await?;
         if self.purpose.role == Role::Replica {
             let allowed = timeout(login_timeout, connection.round_trip(&READONLY)).await;
-            allowed.unwrap_or(Err(Lost::Silent))?;
+            allowed.unwrap_or(Err(ConnectionLoss::Silent))?;
         }
         Ok(connection)
     }
 
-    async fn drive(&self, task: &mut ConnectionTask, pool: &Arc<ConnectionPool>) -> Lost {
+    async fn drive(&self, task: &mut ConnectionTask, pool: &Arc<ConnectionPool>) -> ConnectionLoss {
         // The node may have been frozen and replaced since the last poll.
-        let mut pause = Pause::ConfirmRole;
+        let mut pause = Interruption::ConfirmRole;
         let mut heartbeat = interval(HEARTBEAT);
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             match pause {
-                Pause::Ended(why) => return why,
-                Pause::ConfirmRole if self.purpose.role == Role::Importer => {
+                Interruption::Ended(why) => return why,
+                Interruption::ConfirmRole if self.purpose.role == Role::Importer => {
                     if !pool.cluster.may_import(&self.node).await {
-                        return Lost::Replaced;
+                        return ConnectionLoss::Replaced;
                     }
                 }
-                Pause::ConfirmRole => {
+                Interruption::ConfirmRole => {
                     if let Err(why) = pool.cluster.await_corroborated_poll().await {
                         return why;
                     }
@@ -129,7 +129,7 @@ impl BackendConnection {
                 let paused = tokio::select! {
                     biased;
                     paused = std::future::poll_fn(|cx| self.pump(task, pool, cx)) => Some(paused),
-                    _ = heartbeat.tick() => self.heartbeat(task, pool).map(Pause::Ended),
+                    _ = heartbeat.tick() => self.heartbeat(task, pool).map(Interruption::Ended),
                 };
                 if let Some(paused) = paused {
                     break paused;
@@ -139,15 +139,15 @@ impl BackendConnection {
     }
 
     /// Reads and writes until the socket would block.
-    fn pump(&self, task: &mut ConnectionTask, pool: &Arc<ConnectionPool>, cx: &mut Context<'_>) -> Poll<Pause> {
+    fn pump(&self, task: &mut ConnectionTask, pool: &Arc<ConnectionPool>, cx: &mut Context<'_>) -> Poll<Interruption> {
         let mut delivered = 0;
         loop {
-            self.fetch(task, cx.waker());
+            self.take_queued(task, cx.waker());
             // Deliver the replies that were withheld until the master was confirmed.
             if std::mem::take(&mut task.has_withheld_replies)
                 && let Err(why) = self.deliver(task, pool)
             {
-                return Poll::Ready(Pause::Ended(why));
+                return Poll::Ready(Interruption::Ended(why));
             }
             // Read before writing, to notice a closed connection. A request that was never sent is always safe to
             // retry.
@@ -160,9 +160,9 @@ impl BackendConnection {
                         continue;
                     }
                     Ok(false) => return Poll::Pending,
-                    Err(why) => return Poll::Ready(Pause::Ended(why)),
+                    Err(why) => return Poll::Ready(Interruption::Ended(why)),
                 },
-                Err(why) => return Poll::Ready(Pause::Ended(why)),
+                Err(why) => return Poll::Ready(Interruption::Ended(why)),
             }
             task.has_received = true;
             self.silent.store(false, Ordering::Relaxed);
@@ -176,12 +176,12 @@ impl BackendConnection {
                 // Extend the deadlines: a request that is rejected now has had no time to wait for another master.
                 task.pending
                     .iter_mut()
-                    .for_each(|(_, pending)| pending.ticket.renew(now));
-                return Poll::Ready(Pause::ConfirmRole);
+                    .for_each(|(_, pending)| pending.routed.renew(now));
+                return Poll::Ready(Interruption::ConfirmRole);
             }
             let received = task.connection.input.len();
             if let Err(why) = self.deliver(task, pool) {
-                return Poll::Ready(Pause::Ended(why));
+                return Poll::Ready(Interruption::Ended(why));
             }
             delivered += received.saturating_sub(task.connection.input.len());
             if delivered >= BURST_MAX {
@@ -192,11 +192,11 @@ impl BackendConnection {
     }
 
     /// Takes the requests that sessions have queued.
-    fn fetch(&self, task: &mut ConnectionTask, waker: &Waker) {
+    fn take_queued(&self, task: &mut ConnectionTask, waker: &Waker) {
         let mut queue = self.lock();
-        for pending in queue.tickets.drain(..) {
-            let start = task.pushed;
-            task.pushed += pending.bytes as u64;
+        for pending in queue.requests.drain(..) {
+            let start = task.queued_bytes;
+            task.queued_bytes += pending.bytes as u64;
             task.pending.push_back((start, pending));
         }
         task.out.take(&mut queue.out);
@@ -206,7 +206,7 @@ impl BackendConnection {
     }
 
     /// Processes all complete replies in the input buffer.
-    fn deliver(&self, task: &mut ConnectionTask, pool: &Arc<ConnectionPool>) -> Result<(), Lost> {
+    fn deliver(&self, task: &mut ConnectionTask, pool: &Arc<ConnectionPool>) -> Result<(), ConnectionLoss> {
         if self.purpose.role == Role::Master {
             task.check_still_master(&self.node, &pool.cluster.map(), pool.clock.now());
         }
@@ -222,15 +222,15 @@ impl BackendConnection {
                 continue;
             }
             let Some((_, pending)) = task.pending.front_mut() else {
-                return Err(Lost::Gone("it sent an unsolicited reply".to_owned()));
+                return Err(ConnectionLoss::Gone("it sent an unsolicited reply".to_owned()));
             };
             if pending.replies_to_skip > 0 {
                 pending.replies_to_skip -= 1;
                 let reply = task.connection.input.get(..length).unwrap_or_default();
                 // Ignore errors of the router's own prefix commands. If the user may not run `ASKING`, the request is
                 // redirected again and waits until the slot has moved.
-                let is_clients = pending.replies_to_skip < pending.ticket.replies_to_skip;
-                if is_clients && is_error(reply) && pending.first_error.is_none() {
+                let is_client_command = pending.replies_to_skip < pending.routed.replies_to_skip;
+                if is_client_command && is_error(reply) && pending.first_error.is_none() {
                     pending.first_error = Some(Bytes::copy_from_slice(reply));
                 }
                 task.connection.input.advance(length);
@@ -239,11 +239,11 @@ impl BackendConnection {
             let Some((_, pending)) = task.pending.pop_front() else {
                 return Ok(());
             };
-            let replaced = task.replaced.is_some();
+            let replaced = task.replaced_at.is_some();
             if is_large(length) {
                 let reply = task.connection.input.split_to(length).freeze();
                 task.refused
-                    .handle_reply(pool, pending.ticket, Reply::Large(reply), &self.node, replaced);
+                    .handle_reply(pool, pending.routed, Reply::Large(reply), &self.node, replaced);
                 continue;
             }
             let reply = task.connection.input.get(..length).unwrap_or_default();
@@ -253,14 +253,14 @@ impl BackendConnection {
                 _ => Reply::Small(reply),
             };
             task.refused
-                .handle_reply(pool, pending.ticket, reply, &self.node, replaced);
+                .handle_reply(pool, pending.routed, reply, &self.node, replaced);
             task.connection.input.advance(length);
         }
     }
 
     /// Runs on each heartbeat: tracks silence and sends `PING` when idle. Returns the reason if the connection must
     /// end.
-    fn heartbeat(&self, task: &mut ConnectionTask, pool: &Arc<ConnectionPool>) -> Option<Lost> {
+    fn heartbeat(&self, task: &mut ConnectionTask, pool: &Arc<ConnectionPool>) -> Option<ConnectionLoss> {
         let now = pool.clock.now();
         if self.purpose.role == Role::Master {
             task.check_still_master(&self.node, &pool.cluster.map(), pool.clock.now());
@@ -268,37 +268,37 @@ impl BackendConnection {
         if self.is_silent() {
             pool.cluster.include_in_next_poll(&self.node);
         }
-        if let Some(since) = task.replaced
+        if let Some(since) = task.replaced_at
             && let ago = now.since(since)
-            && (task.pending.is_empty() || (ago > REPLACED_GRACE && !pool.cluster.may_yet_refuse(&self.node, ago)))
+            && (task.pending.is_empty() || (ago > REPLACED_GRACE && !pool.cluster.may_still_reject(&self.node, ago)))
         {
-            return Some(Lost::Replaced);
+            return Some(ConnectionLoss::Replaced);
         }
         if task
             .pending
             .iter()
-            .any(|(_, pending)| !matches!(pending.ticket.to, Recipient::Discard))
+            .any(|(_, pending)| !matches!(pending.routed.recipient, Recipient::Discard))
         {
-            task.used = now;
+            task.last_used = now;
         }
-        if now.since(task.used) > IDLE_MAX {
-            return Some(Lost::Idle);
+        if now.since(task.last_used) > IDLE_MAX {
+            return Some(ConnectionLoss::Idle);
         }
         if std::mem::take(&mut task.has_received) {
             return None;
         }
         if task.pending.is_empty() {
-            let place = Destination::Node(self.node.clone());
-            let ping = Ticket::new(PING.clone(), place, Retry::ReadOnly, now, Recipient::Discard);
+            let destination = Destination::Node(self.node.clone());
+            let ping = RoutedRequest::new(PING.clone(), destination, Retry::ReadOnly, now, Recipient::Discard);
             // Cannot fail: only this task closes the connection.
             let _ = self.send(ping);
         } else if let Some(since) = task.silent_since {
             self.silent.store(now.since(since) > CONFIRM_AFTER, Ordering::Relaxed);
             if self.purpose.role == Role::Replica && now.since(since) > REPLICA_SILENCE {
-                return Some(Lost::Gone("the replica does not respond".to_owned()));
+                return Some(ConnectionLoss::Gone("the replica does not respond".to_owned()));
             }
-            if now.since(since) > SILENCE_MAX {
-                return Some(Lost::Silent);
+            if now.since(since) > MASTER_SILENCE_MAX {
+                return Some(ConnectionLoss::Silent);
             }
             pool.cluster.request_poll();
         } else {

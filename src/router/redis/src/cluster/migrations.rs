@@ -13,7 +13,7 @@ use std::time::Duration;
 use quorate_model::redis::{NodeId, NodeLine};
 use tokio::time::Instant;
 
-use crate::map::{Map, NodeReport};
+use crate::map::{NodeReport, SlotMap};
 
 /// How long the report of a node without slots stays valid. Such a node has no successor if it is lost, and must not
 /// block slots forever.
@@ -36,7 +36,7 @@ impl Migrations {
     }
 
     /// Drops the reports of nodes that own no slots in `map` and have been silent for `REPORT_TTL`.
-    pub(super) fn expire(&mut self, map: &Map, now: Instant) {
+    pub(super) fn expire(&mut self, map: &SlotMap, now: Instant) {
         let has_slots = |id: &NodeId| map.masters().iter().any(|master| master.id == *id);
         self.0
             .retain(|id, (received_at, _)| has_slots(id) || now.duration_since(*received_at) < REPORT_TTL);
@@ -49,7 +49,7 @@ impl Migrations {
 
     /// The torn slots of `map`. A slot that was torn in `before` stays torn until its owner reports the migration,
     /// because a repair updates the target first.
-    pub(super) fn torn(&self, map: &Map, before: &Map) -> BTreeSet<u16> {
+    pub(super) fn torn(&self, map: &SlotMap, before: &SlotMap) -> BTreeSet<u16> {
         let members = self
             .0
             .iter()
@@ -58,11 +58,11 @@ impl Migrations {
             members.flat_map(|(to, (_, own))| own.importing.iter().map(move |(slot, from)| (*slot, from, to)));
         let torn = imports.filter(|(slot, from, to)| {
             map.owner(*slot).is_some_and(|owner| {
-                let knows = self
+                let owner_is_migrating = self
                     .0
                     .get(&owner.id)
                     .is_some_and(|(_, own)| own.migrating.contains_key(slot));
-                owner.id != **to && !knows && (owner.id != **from || before.is_torn(*slot))
+                owner.id != **to && !owner_is_migrating && (owner.id != **from || before.is_torn(*slot))
             })
         });
         torn.map(|(slot, ..)| slot).collect()

@@ -14,9 +14,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::Cluster;
 use super::migrations::Migrations;
-use crate::access::Access;
+use crate::access::NodeAccess;
 use crate::commands::Commands;
-use crate::map::{Map, NodeReport, count_reporters};
+use crate::map::{NodeReport, SlotMap, count_reporters};
 
 /// Interval between routine polls.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -27,9 +27,9 @@ const NODES_PER_POLL: usize = 7;
 /// Timeout for all replies of one poll.
 const POLL_TIMEOUT: Duration = Duration::from_millis(300);
 /// The same for the first poll, which must open the connections.
-const FIRST_MAX: Duration = Duration::from_secs(3);
+const FIRST_POLL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for the remaining replies once a majority has arrived.
-const REST_MAX: Duration = Duration::from_millis(3);
+const AFTER_MAJORITY_TIMEOUT: Duration = Duration::from_millis(3);
 /// Extra wait for the other masters' replies when the map has a new master.
 const IMPORTERS_TIMEOUT: Duration = Duration::from_millis(100);
 
@@ -45,7 +45,7 @@ pub(crate) struct Watcher {
     busy: BTreeSet<String>,
     round: u64,
     /// No node answered the last poll.
-    silent: bool,
+    all_silent: bool,
     migrations: Migrations,
 }
 
@@ -55,7 +55,7 @@ struct PollConnection {
     /// The node's run ID.
     run: String,
     /// The credentials with which the connection was opened.
-    access: Arc<Access>,
+    access: Arc<NodeAccess>,
 }
 
 struct QueryResult {
@@ -73,7 +73,7 @@ impl Watcher {
             queries: JoinSet::new(),
             busy: BTreeSet::new(),
             round: 0,
-            silent: false,
+            all_silent: false,
             migrations: Migrations::default(),
         }
     }
@@ -135,12 +135,12 @@ impl Watcher {
         let is_pair = self.cluster.map().all_nodes().count() <= 2;
         let is_corroborated = count_reporters(&reported) > 1 || is_complete || is_pair;
         if reported.is_empty() {
-            if !std::mem::replace(&mut self.silent, true) {
+            if !std::mem::replace(&mut self.all_silent, true) {
                 tracing::warn!("no node of the Redis Cluster answers");
             }
             return is_corroborated;
         }
-        self.silent = false;
+        self.all_silent = false;
         self.replace_map(&reported).await;
         self.cluster.commands.store(self.cluster.fetched_commands.load_full());
         is_corroborated
@@ -170,7 +170,7 @@ impl Watcher {
 
     /// Waits briefly for masters whose replies are outstanding. Any of them may be importing a slot from the new
     /// master's predecessor.
-    async fn await_importers(&mut self, map: &Map) {
+    async fn await_importers(&mut self, map: &SlotMap) {
         let until = Instant::now() + IMPORTERS_TIMEOUT;
         while map.masters().iter().any(|master| self.busy.contains(&master.address))
             && let Ok(Some(late)) = timeout_at(until, self.queries.join_next()).await
@@ -195,7 +195,7 @@ impl Watcher {
         let mut found: Vec<String> = Vec::new();
         let config = self.cluster.config.load();
         let seeds = config.nodes.iter();
-        let seeds = seeds.map(|address| (address.clone(), self.silent));
+        let seeds = seeds.map(|address| (address.clone(), self.all_silent));
         for (address, is_needed) in known.chain(seeds) {
             if (found.len() < NODES_PER_POLL || is_needed) && !found.contains(&address) {
                 found.push(address);
@@ -206,10 +206,13 @@ impl Watcher {
 
     /// Further addresses from the supervisors. Empty unless no node answers or none has slots.
     fn published_addresses(&self, targets: &[String]) -> BTreeMap<String, NodeId> {
-        let is_lost = self.silent || self.cluster.map().masters().is_empty();
+        let needs_addresses = self.all_silent || self.cluster.map().masters().is_empty();
         let (config, published) = (self.cluster.config.load(), self.published.borrow());
         let map = config.cluster.as_ref().and_then(|name| published.get(name));
-        let mut nodes = map.filter(|_| is_lost).map(|map| map.nodes.clone()).unwrap_or_default();
+        let mut nodes = map
+            .filter(|_| needs_addresses)
+            .map(|map| map.nodes.clone())
+            .unwrap_or_default();
         nodes.retain(|address, _| !targets.contains(address));
         nodes
     }
@@ -236,7 +239,7 @@ impl Watcher {
         let mut answered = 0;
         // The first poll has no connections yet, and no client can be served before it ends.
         let first = self.cluster.commands().is_none();
-        let mut until = Instant::now() + if first { FIRST_MAX } else { POLL_TIMEOUT };
+        let mut until = Instant::now() + if first { FIRST_POLL_TIMEOUT } else { POLL_TIMEOUT };
         while answered < queried
             && let Ok(Some(next)) = timeout_at(until, self.queries.join_next()).await
         {
@@ -245,7 +248,7 @@ impl Watcher {
             answered += usize::from(is_current);
             reported.extend(self.finish_query(next).filter(|_| is_current));
             if reported.len() * 2 > queried {
-                until = until.min(Instant::now() + REST_MAX);
+                until = until.min(Instant::now() + AFTER_MAJORITY_TIMEOUT);
             }
         }
         (reported, answered == queried)
@@ -272,7 +275,7 @@ async fn query_node(
     };
     let reported = NodeReport {
         address,
-        run: known.run.clone(),
+        run_id: known.run.clone(),
         nodes,
     };
     Ok((known, reported))
@@ -281,26 +284,27 @@ async fn query_node(
 async fn connect(address: &str, cluster: &Cluster) -> Result<PollConnection, NodeQueryError> {
     let access = cluster.access();
     let mut peer = access.client.peer(address).await?;
-    let about = peer.server_info().await?;
+    let server_info = peer.server_info().await?;
     let count = peer.command_count().await?;
     // With mixed versions, the longer command table wins. Fetch it rarely: it is long, and parsing it blocks the
     // thread's clients.
     let is_newer = || {
         let known = cluster.fetched_commands.load();
-        let is_outdated =
-            |known: &Arc<Commands>| known.len() < count || (known.len() == count && known.version != about.version);
+        let is_outdated = |known: &Arc<Commands>| {
+            known.len() < count || (known.len() == count && known.version != server_info.version)
+        };
         known.as_ref().is_none_or(is_outdated)
     };
     if is_newer() {
         let _turn = cluster.fetch_permit.acquire().await;
         if is_newer() {
-            let commands = Commands::new(peer.commands().await?, about.version.clone());
+            let commands = Commands::new(peer.commands().await?, server_info.version.clone());
             cluster.fetched_commands.store(Some(Arc::new(commands)));
         }
     }
     Ok(PollConnection {
         peer,
-        run: about.run_id,
+        run: server_info.run_id,
         access,
     })
 }

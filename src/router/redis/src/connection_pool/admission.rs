@@ -3,35 +3,38 @@
 use std::sync::Arc;
 
 use super::ConnectionPool;
-use crate::durability::{Guard, Waiter, monitor};
+use crate::durability::{DurabilityRule, Waiter, monitor};
 use crate::lock::locked;
-use crate::map::Map;
+use crate::map::SlotMap;
 use crate::replies::Reply;
-use crate::ticket::{Cause, Ticket};
+use crate::ticket::{ParkReason, RoutedRequest};
 use crate::wire::frame::text;
 use crate::wire::server_error::{ServerError, lacks_replicas};
 
 impl ConnectionPool {
     /// Returns the request if it may be sent to the master at `address`. Otherwise parks or refuses it.
-    pub(super) fn admit(&self, map: &Map, address: &str, mut ticket: Ticket) -> Option<Ticket> {
-        let writes = ticket.guard == Guard::Write;
+    pub(super) fn admit(&self, map: &SlotMap, address: &str, mut routed: RoutedRequest) -> Option<RoutedRequest> {
+        let writes = routed.durability == DurabilityRule::Write;
         if let Some(barrier) = map.barrier(address) {
-            ticket.barrier = writes.then(|| barrier.clone());
-            return Some(ticket);
+            routed.barrier = writes.then(|| barrier.clone());
+            return Some(routed);
         }
-        let client = ticket.to.replies().map_or(0, |replies| Arc::as_ptr(replies).addr());
+        let client = routed
+            .recipient
+            .replies()
+            .map_or(0, |replies| Arc::as_ptr(replies).addr());
         if writes {
             self.request_admission(address);
-            if self.clock.now() >= ticket.until {
+            if self.clock.now() >= routed.deadline {
                 self.metrics.unreplicated.increment(1);
-                ticket.refuse(&self.cluster.monitors.refusal(address));
+                routed.refuse(&self.cluster.monitors.refusal(address));
                 return None;
             }
-            locked(&self.unadmitted).insert(client);
-        } else if !locked(&self.unadmitted).contains(&client) {
-            return Some(ticket);
+            locked(&self.clients_awaiting_replica).insert(client);
+        } else if !locked(&self.clients_awaiting_replica).contains(&client) {
+            return Some(routed);
         }
-        self.park_for(ticket, Cause::NoReplica);
+        self.park_for(routed, ParkReason::NoReplica);
         None
     }
 
@@ -44,30 +47,30 @@ impl ConnectionPool {
     }
 
     /// Whether `reply` is an `ASK` that a replicated write cannot follow yet.
-    pub(crate) fn awaits_importer(&self, ticket: &Ticket, reply: &[u8]) -> bool {
+    pub(crate) fn awaits_importer(&self, routed: &RoutedRequest, reply: &[u8]) -> bool {
         let Some(ServerError::Ask(address)) = ServerError::of(reply) else {
             return false;
         };
-        if ticket.guard != Guard::Write || !ticket.is_redirected(reply) {
+        if routed.durability != DurabilityRule::Write || !routed.is_redirected(reply) {
             return false;
         }
-        let waits = self.cluster.map().barrier(address).is_none() && self.clock.now() < ticket.until;
-        if waits {
+        let must_wait = self.cluster.map().barrier(address).is_none() && self.clock.now() < routed.deadline;
+        if must_wait {
             self.request_admission(address);
         }
-        waits
+        must_wait
     }
 
     /// Forwards the reply to a request that may have been executed. The reply to a replicated write is withheld until
     /// it is confirmed.
-    pub(super) fn finish(&self, mut ticket: Ticket, reply: Reply<'_>) {
-        let Some(barrier) = ticket.barrier.take() else {
-            return ticket.answer(reply);
+    pub(super) fn finish(&self, mut routed: RoutedRequest, reply: Reply<'_>) {
+        let Some(barrier) = routed.barrier.take() else {
+            return routed.answer(reply);
         };
-        if lacks_replicas(reply.bytes()) && self.scripts.had_no_effect(&ticket.request, reply.bytes()) {
-            return ticket.refuse(&String::from_utf8_lossy(text(reply.bytes()).unwrap_or_default()));
+        if lacks_replicas(reply.bytes()) && self.scripts.had_no_effect(&routed.request, reply.bytes()) {
+            return routed.refuse(&String::from_utf8_lossy(text(reply.bytes()).unwrap_or_default()));
         }
-        ticket.release();
-        barrier.withhold(Waiter::Shared(ticket.to), reply.keep(), self.clock.now());
+        routed.release();
+        barrier.withhold(Waiter::Shared(routed.recipient), reply.into_owned(), self.clock.now());
     }
 }

@@ -11,126 +11,136 @@ use quorate_model::redis::NodeId;
 
 use super::ConnectionPool;
 use crate::backend_connection::Role;
-use crate::dial::{Lost, SILENCE_MAX};
-use crate::durability::Guard;
+use crate::dial::{ConnectionLoss, MASTER_SILENCE_MAX};
+use crate::durability::DurabilityRule;
 use crate::expiry::Expiry;
 use crate::node::Node;
 use crate::recipient::Recipient;
 use crate::replies::Reply;
-use crate::ticket::{Cause, Destination, Retry, Ticket};
+use crate::ticket::{Destination, ParkReason, Retry, RoutedRequest};
 use crate::wire::frame::may_mean_absent;
 use crate::wire::server_error::{Denied, ServerError};
 
 impl ConnectionPool {
     /// Forwards a reply, or retries the request if the reply redirects it. A `replaced` master is trusted only when it
     /// reports that it did *not* execute the request.
-    pub(crate) fn handle_reply(self: &Arc<Self>, mut ticket: Ticket, reply: Reply<'_>, by: &Arc<Node>, replaced: bool) {
+    pub(crate) fn handle_reply(
+        self: &Arc<Self>,
+        mut routed: RoutedRequest,
+        reply: Reply<'_>,
+        responder: &Arc<Node>,
+        replaced: bool,
+    ) {
         // A replica does not know about slot migrations and reports migrated keys as missing, so the master must
         // confirm. For the cache port that is an ordinary miss.
-        if let (Destination::ReplicaOf(slot), None) = (&ticket.place, ticket.miss)
+        if let (Destination::ReplicaOf(slot), None) = (&routed.destination, routed.fallback)
             && may_mean_absent(reply.bytes())
         {
-            ticket.place = Destination::Slot(*slot);
-            return self.send(&self.cluster.map(), ticket);
+            routed.destination = Destination::Slot(*slot);
+            return self.send(&self.cluster.map(), routed);
         }
         let Some(error) = ServerError::of(reply.bytes()) else {
-            if replaced && !ticket.publishes() {
-                return self.handle_lost(ticket, true, &Lost::Replaced);
+            if replaced && !routed.publishes() {
+                return self.handle_lost(routed, true, &ConnectionLoss::Replaced);
             }
-            self.note_writer(&ticket, by);
-            self.set_ttls(&ticket);
-            return self.finish(ticket, reply);
+            self.note_writer(&routed, responder);
+            self.set_ttls(&routed);
+            return self.finish(routed, reply);
         };
         match error {
-            _ if ticket.must_wait(reply.bytes()) => self.retry(ticket, reply.bytes()),
-            ServerError::Ask(address) if ticket.is_redirected(reply.bytes()) => {
+            _ if routed.must_wait(reply.bytes()) => self.retry(routed, reply.bytes()),
+            ServerError::Ask(address) if routed.is_redirected(reply.bytes()) => {
                 self.metrics.redirected.increment(1);
-                self.follow_ask(ticket, address);
+                self.follow_ask(routed, address);
             }
             // Writes on the store port are held in `refused.rs` instead.
-            ServerError::NoReplicas { .. } if ticket.miss.is_some() || ticket.to.replies().is_none() => {
-                self.park(ticket);
+            ServerError::NoReplicas { .. } if routed.fallback.is_some() || routed.recipient.replies().is_none() => {
+                self.park(routed);
             }
-            ServerError::NoScript => match self.scripts.as_eval(&ticket.request) {
+            ServerError::NoScript => match self.scripts.as_eval(&routed.request) {
                 Some(request) => {
-                    ticket.request = request;
-                    self.send(&self.cluster.map(), ticket);
+                    routed.request = request;
+                    self.send(&self.cluster.map(), routed);
                 }
-                None => ticket.answer(reply),
+                None => routed.answer(reply),
             },
-            _ if replaced => self.handle_lost(ticket, true, &Lost::Replaced),
-            ServerError::NoPerm(Denied::Multi) if ticket.replies_to_skip > 0 => {
-                self.note_writer(&ticket, by);
-                self.set_ttls(&ticket);
-                ticket.fail_uncertain(
+            _ if replaced => self.handle_lost(routed, true, &ConnectionLoss::Replaced),
+            ServerError::NoPerm(Denied::Multi) if routed.replies_to_skip > 0 => {
+                self.note_writer(&routed, responder);
+                self.set_ttls(&routed);
+                routed.fail_uncertain(
                     "this user may not run MULTI, so the commands ran one by one; allow it +@transaction",
                 );
             }
             _ => {
                 // A script may have written before it failed.
-                self.note_writer(&ticket, by);
-                self.set_ttls(&ticket);
-                self.finish(ticket, reply);
+                self.note_writer(&routed, responder);
+                self.set_ttls(&routed);
+                self.finish(routed, reply);
             }
         }
     }
 
     /// Discards a reply and parks its request. The address in a `MOVED` is never followed; the next poll determines the
     /// slot's owner.
-    pub(crate) fn retry(&self, ticket: Ticket, reply: &[u8]) {
+    pub(crate) fn retry(&self, routed: RoutedRequest, reply: &[u8]) {
         let (is_redirected, cause) = match ServerError::of(reply) {
-            Some(ServerError::Moved | ServerError::ReadOnly) => (true, Cause::NoMaster),
-            Some(ServerError::MovedWithoutAddress) => (true, Cause::AddressLost),
-            Some(ServerError::TryAgain) => (false, Cause::PartiallyMigrated),
-            Some(ServerError::Ask(_)) if ticket.guard != Guard::Off => (false, Cause::NoReplica),
-            _ => (false, Cause::NoMaster),
+            Some(ServerError::Moved | ServerError::ReadOnly) => (true, ParkReason::NoMaster),
+            Some(ServerError::MovedWithoutAddress) => (true, ParkReason::AddressLost),
+            Some(ServerError::TryAgain) => (false, ParkReason::PartiallyMigrated),
+            Some(ServerError::Ask(_)) if routed.durability != DurabilityRule::Off => (false, ParkReason::NoReplica),
+            _ => (false, ParkReason::NoMaster),
         };
         self.metrics.redirected.increment(is_redirected.into());
-        self.park_for(ticket, cause);
+        self.park_for(routed, cause);
     }
 
     /// Applies `cache_keep_s` after a request that may have been executed.
-    fn set_ttls(self: &Arc<Self>, ticket: &Ticket) {
-        if let Some(expiry) = &ticket.expiry {
-            self.apply_expiry(expiry, ticket.large);
+    fn set_ttls(self: &Arc<Self>, routed: &RoutedRequest) {
+        if let Some(expiry) = &routed.expiry {
+            self.apply_expiry(expiry, routed.large);
         }
     }
 
     /// Sets the TTLs of the keys that a write may have created. Unlike other cache requests, these wait for a failover.
     pub(crate) fn apply_expiry(self: &Arc<Self>, expiry: &Expiry, large: bool) {
-        let (map, until) = (self.cluster.map(), self.clock.now().after(SILENCE_MAX));
+        let (map, until) = (self.cluster.map(), self.clock.now().after(MASTER_SILENCE_MAX));
         for (slot, request) in expiry.commands() {
-            let mut ticket = Ticket::new(
+            let mut routed = RoutedRequest::new(
                 request,
                 Destination::Slot(slot),
                 Retry::Idempotent,
                 until,
                 Recipient::Discard,
             );
-            ticket.large = large;
-            self.send(&map, ticket);
+            routed.large = large;
+            self.send(&map, routed);
         }
     }
 
     /// Records for `WAIT` which master executed a write, with its current config epoch.
-    fn note_writer(&self, ticket: &Ticket, by: &Arc<Node>) {
-        if !ticket.writes() {
+    fn note_writer(&self, routed: &RoutedRequest, responder: &Arc<Node>) {
+        if !routed.writes() {
             return;
         }
-        let Some(replies) = ticket.to.replies().filter(|replies| !replies.has_open_writes(by)) else {
+        let Some(replies) = routed
+            .recipient
+            .replies()
+            .filter(|replies| !replies.has_unconfirmed_writes(responder))
+        else {
             return;
         };
         let map = self.cluster.map();
-        let master = match ticket.place {
+        let master = match routed.destination {
             // Not always the slot's owner: the key may have been migrated already.
-            Destination::Slot(_) => map.masters().iter().find(|master| master.id == by.id),
+            Destination::Slot(_) => map.masters().iter().find(|master| master.id == responder.id),
             _ => None,
         };
-        replies.wrote(master.unwrap_or(by));
+        replies.record_write(master.unwrap_or(responder));
     }
 
     /// Follows an `ASK` redirection to the node that is importing the slot.
-    fn follow_ask(self: &Arc<Self>, ticket: Ticket, address: &str) {
+    fn follow_ask(self: &Arc<Self>, routed: RoutedRequest, address: &str) {
         let known = self
             .cluster
             .map()
@@ -146,47 +156,47 @@ impl ConnectionPool {
                     id: NodeId::new(""),
                     address: address.to_owned(),
                     epoch: 0,
-                    run: String::new(),
+                    run_id: String::new(),
                 })
             })
         });
         let sent = match node {
             Some(node) => {
-                let leads = self.cluster.map().has_master(&node);
-                let role = if leads { Role::Master } else { Role::Importer };
-                let line = self.connection(&node, role, ticket.large);
-                let admitted = match ticket.guard {
-                    Guard::Off => Some(ticket),
-                    Guard::Read | Guard::Write => self.admit(&self.cluster.map(), address, ticket),
+                let is_master = self.cluster.map().has_master(&node);
+                let role = if is_master { Role::Master } else { Role::Importer };
+                let connection = self.connection(&node, role, routed.large);
+                let admitted = match routed.durability {
+                    DurabilityRule::Off => Some(routed),
+                    DurabilityRule::Read | DurabilityRule::Write => self.admit(&self.cluster.map(), address, routed),
                 };
-                admitted.map_or(Ok(()), |ticket| line.send_asking(ticket))
+                admitted.map_or(Ok(()), |routed| connection.send_asking(routed))
             }
-            None => Err(ticket),
+            None => Err(routed),
         };
-        if let Err(ticket) = sent {
-            self.park(ticket);
+        if let Err(routed) = sent {
+            self.park(routed);
         }
     }
 
     /// Handles a request whose connection ended without a usable reply. If it was `sent`, its outcome is unknown.
-    pub(crate) fn handle_lost(self: &Arc<Self>, mut ticket: Ticket, sent: bool, why: &Lost) {
-        if let Lost::Refused(message) = why {
-            return ticket.refuse(message);
+    pub(crate) fn handle_lost(self: &Arc<Self>, mut routed: RoutedRequest, sent: bool, why: &ConnectionLoss) {
+        if let ConnectionLoss::Refused(message) = why {
+            return routed.refuse(message);
         }
         if sent {
-            ticket.in_doubt = ticket.guard == Guard::Write;
-            self.set_ttls(&ticket);
+            routed.in_doubt = routed.durability == DurabilityRule::Write;
+            self.set_ttls(&routed);
         }
-        if matches!(why, Lost::Silent) && ticket.retry != Retry::Never {
-            return ticket.refuse(&format!("CLUSTERDOWN {why}; see `quorate status`"));
+        if matches!(why, ConnectionLoss::Silent) && routed.retry != Retry::Never {
+            return routed.refuse(&format!("CLUSTERDOWN {why}; see `quorate status`"));
         }
-        if sent && ticket.retry == Retry::Never {
+        if sent && routed.retry == Retry::Never {
             self.metrics.uncertain.increment(1);
-            return ticket.fail_uncertain(format_args!(
+            return routed.fail_uncertain(format_args!(
                 "{why} before it answered; the command may or may not have been carried out"
             ));
         }
-        ticket.renew(self.clock.now());
-        self.park(ticket);
+        routed.renew(self.clock.now());
+        self.park(routed);
     }
 }

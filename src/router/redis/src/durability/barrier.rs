@@ -18,11 +18,11 @@ use crate::wire::compose::error;
 const REPLACED: &str = "it was lost or replaced before a replica confirmed it";
 
 /// The masters that admit replicated writes, by address.
-pub(crate) type Barriers = BTreeMap<String, Arc<Barrier>>;
+pub(crate) type Barriers = BTreeMap<String, Arc<ReplicationBarrier>>;
 
 /// The withheld replies of one master under one replication ID. Each client's request window and `wait_ms` bound their number.
 #[derive(Debug)]
-pub(crate) struct Barrier {
+pub(crate) struct ReplicationBarrier {
     pub(super) address: String,
     /// Wakes the monitor.
     pub(super) wake: Notify,
@@ -55,7 +55,7 @@ struct Withheld {
     charge: Option<Charge>,
 }
 
-impl Barrier {
+impl ReplicationBarrier {
     pub(super) fn new(address: String, metrics: Arc<RedisMetrics>) -> Self {
         Self {
             address,
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn a_reply_is_released_only_by_a_poll_that_began_after_it() {
-        let barrier = Barrier::new("a:1".to_owned(), Arc::new(RedisMetrics::register()));
+        let barrier = ReplicationBarrier::new("a:1".to_owned(), Arc::new(RedisMetrics::register()));
         let write = |at| {
             let (sender, receiver) = oneshot::channel();
             barrier.withhold(Waiter::Dedicated(sender), OK, Moment::from_micros(at));

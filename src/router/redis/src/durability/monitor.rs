@@ -15,7 +15,7 @@ use quorate_router_core::config::Durability;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::barrier::Barrier;
+use super::barrier::ReplicationBarrier;
 use super::monitors::Admission;
 use super::rule::{Replica, ReplicaState, Verdict, replicated_offset};
 use crate::cluster::Cluster;
@@ -26,26 +26,26 @@ const IDLE: Duration = Duration::from_millis(500);
 const RETRY: Duration = Duration::from_millis(25);
 /// Polls without progress that are repeated without a pause. A healthy replica is behind by less than the shortest
 /// timer.
-const AT_ONCE: u64 = 2;
+const IMMEDIATE_RETRIES: u64 = 2;
 /// How long the list of replicas is used. `CLUSTER NODES` costs too much for every batch.
-const ROSTER_MAX_AGE: Duration = Duration::from_millis(200);
+const REPLICA_LIST_MAX_AGE: Duration = Duration::from_millis(200);
 
 struct Monitor<'a> {
     cluster: &'a Cluster,
-    barrier: &'a Barrier,
+    barrier: &'a ReplicationBarrier,
     /// The master's replication ID. Every restart and promotion changes it.
-    history: String,
+    replication_id: String,
     /// The master's run ID.
     run: String,
-    roster: Vec<Member>,
-    roster_at: Moment,
+    replica_list: Vec<ListedReplica>,
+    replica_list_at: Moment,
     /// The sequence number after each unconfirmed batch, and an offset that covers it.
     batches: VecDeque<(u64, u64)>,
     demoted_at: Option<Moment>,
 }
 
 /// A replica, as its master lists it.
-struct Member {
+struct ListedReplica {
     /// None while it is down.
     address: Option<String>,
     shares_host: bool,
@@ -54,7 +54,7 @@ struct Member {
 /// One poll of the master, over one connection.
 struct Sample {
     nodes: Option<Nodes>,
-    stream: Replication,
+    replication: Replication,
     /// Empty while the replication ID proves that it is the same process.
     run: String,
 }
@@ -62,14 +62,14 @@ struct Sample {
 /// Whether the monitored node is still the master.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum MasterState {
-    Leads,
+    StillMaster,
     /// It is a replica now, and may yet prove that its successor has everything.
     Demoted,
-    Over,
+    Gone,
 }
 
 /// Serves `barrier` until its master is lost, and then removes it.
-pub(crate) async fn run(cluster: Arc<Cluster>, barrier: Arc<Barrier>, stop: CancellationToken) {
+pub(crate) async fn run(cluster: Arc<Cluster>, barrier: Arc<ReplicationBarrier>, stop: CancellationToken) {
     let polling = async {
         if let Some(monitor) = Monitor::start(&cluster, &barrier).await {
             monitor.poll().await;
@@ -107,46 +107,50 @@ fn publish(cluster: &Cluster, master: &str, admission: Admission) {
 
 impl<'a> Monitor<'a> {
     /// None unless the node answers as a master.
-    async fn start(cluster: &'a Cluster, barrier: &'a Barrier) -> Option<Self> {
-        let Sample { nodes, stream, run } = sample(cluster, &barrier.address, "", true).await.ok()?;
-        stream.source.is_none().then_some(Self {
+    async fn start(cluster: &'a Cluster, barrier: &'a ReplicationBarrier) -> Option<Self> {
+        let Sample {
+            nodes,
+            replication,
+            run,
+        } = sample(cluster, &barrier.address, "", true).await.ok()?;
+        replication.source.is_none().then_some(Self {
             cluster,
             barrier,
-            history: stream.replication_id,
+            replication_id: replication.replication_id,
             run,
-            roster: roster(&nodes?),
-            roster_at: Clock.now(),
+            replica_list: replica_list(&nodes?),
+            replica_list_at: Clock.now(),
             batches: VecDeque::new(),
             demoted_at: None,
         })
     }
 
     async fn poll(mut self) {
-        let mut fruitless = 0_u64;
+        let mut stalled_polls = 0_u64;
         loop {
             let pending = self.barrier.pending();
             let master_state = self.poll_master(pending.end).await;
             let verdict = self.poll_replicas().await;
             while self.batches.pop_front_if(|(end, _)| *end <= pending.start).is_some() {}
-            if let Verdict::Through(safe) | Verdict::Promoted(safe) = verdict {
+            if let Verdict::ReplicatedUpTo(safe) | Verdict::Promoted(safe) = verdict {
                 while let Some((end, _)) = self.batches.pop_front_if(|(_, offset)| *offset <= safe) {
                     self.barrier.confirm(end);
                 }
             }
             let admission = match (master_state, verdict) {
-                (MasterState::Over, _) => return,
+                (MasterState::Gone, _) => return,
                 (MasterState::Demoted, _) | (_, Verdict::Promoted(_)) => Admission::Unknown,
-                (MasterState::Leads, Verdict::Through(_)) => Admission::Open,
-                (MasterState::Leads, Verdict::Blocked(blocker)) => Admission::Blocked(blocker),
+                (MasterState::StillMaster, Verdict::ReplicatedUpTo(_)) => Admission::Open,
+                (MasterState::StillMaster, Verdict::Blocked(blocker)) => Admission::Blocked(blocker),
             };
             publish(self.cluster, &self.barrier.address, admission);
             let left = self.barrier.pending();
             let is_stuck = !pending.is_empty() && left.start == pending.start;
-            fruitless = if is_stuck { fruitless + 1 } else { 0 };
+            stalled_polls = if is_stuck { stalled_polls + 1 } else { 0 };
             if admission != Admission::Open {
                 sleep(RETRY).await;
-            } else if fruitless > AT_ONCE {
-                sleep(Duration::from_millis(fruitless - AT_ONCE).min(RETRY)).await;
+            } else if stalled_polls > IMMEDIATE_RETRIES {
+                sleep(Duration::from_millis(stalled_polls - IMMEDIATE_RETRIES).min(RETRY)).await;
             }
             if left.is_empty()
                 && timeout(IDLE, self.barrier.wake.notified()).await.is_err()
@@ -160,31 +164,37 @@ impl<'a> Monitor<'a> {
     /// Finds an offset that covers the replies before the sequence number `end`.
     async fn poll_master(&mut self, end: u64) -> MasterState {
         let (now, address) = (Clock.now(), &self.barrier.address);
-        let is_outdated = now.since(self.roster_at) > ROSTER_MAX_AGE;
-        match sample(self.cluster, address, &self.history, is_outdated).await {
-            Ok(Sample { nodes, stream, .. }) if leads(&stream, &self.history) => {
+        let is_outdated = now.since(self.replica_list_at) > REPLICA_LIST_MAX_AGE;
+        match sample(self.cluster, address, &self.replication_id, is_outdated).await {
+            Ok(Sample { nodes, replication, .. }) if is_same_master(&replication, &self.replication_id) => {
                 if let Some(nodes) = nodes {
-                    (self.roster, self.roster_at) = (roster(&nodes), now);
+                    (self.replica_list, self.replica_list_at) = (replica_list(&nodes), now);
                 }
                 if self.batches.back().is_none_or(|(last, _)| *last < end) {
-                    self.batches.push_back((end, stream.offset));
+                    self.batches.push_back((end, replication.offset));
                 }
-                MasterState::Leads
+                MasterState::StillMaster
             }
-            Ok(Sample { stream, run, .. }) if stream.source.is_some() && run == self.run => {
+            Ok(Sample { replication, run, .. }) if replication.source.is_some() && run == self.run => {
                 // A successor grants a partial resynchronization only if it has the whole stream, as after a switchover.
-                if stream.is_in_sync() && stream.inherited.is_some_and(|(former, _)| former == self.history) {
+                if replication.is_in_sync()
+                    && replication
+                        .inherited
+                        .is_some_and(|(former, _)| former == self.replication_id)
+                {
                     self.barrier.confirm(end);
                 }
                 if now.since(*self.demoted_at.get_or_insert(now)) < self.cluster.config.load().wait() {
                     MasterState::Demoted
                 } else {
-                    MasterState::Over
+                    MasterState::Gone
                 }
             }
             // A master that does not answer may only be busy.
-            Err(error) if !is_refused(&error) && self.demoted_at.is_none() && self.owns_slots() => MasterState::Leads,
-            Ok(_) | Err(_) => MasterState::Over,
+            Err(error) if !is_refused(&error) && self.demoted_at.is_none() && self.owns_slots() => {
+                MasterState::StillMaster
+            }
+            Ok(_) | Err(_) => MasterState::Gone,
         }
     }
 
@@ -197,15 +207,15 @@ impl<'a> Monitor<'a> {
 
     async fn poll_replicas(&mut self) -> Verdict {
         let mut polls = Vec::new();
-        for member in &mut self.roster {
+        for member in &mut self.replica_list {
             polls.push(member.poll(self.cluster));
         }
         let replicas = join_all(polls).await;
-        replicated_offset(&self.history, &replicas)
+        replicated_offset(&self.replication_id, &replicas)
     }
 }
 
-impl Member {
+impl ListedReplica {
     async fn poll(&mut self, cluster: &Cluster) -> Replica {
         let state = match &self.address {
             None => ReplicaState::Down,
@@ -213,7 +223,7 @@ impl Member {
                 .query(address, |mut peer| async move { peer.replication().await })
                 .await
             {
-                Ok(stream) => ReplicaState::Answers(Box::new(stream)),
+                Ok(replication) => ReplicaState::Responding(Box::new(replication)),
                 Err(error) if is_refused(&error) => ReplicaState::Down,
                 Err(_) => ReplicaState::Silent,
             },
@@ -228,22 +238,31 @@ impl Member {
 
 /// Reads `CLUSTER NODES` before `INFO replication`, so the node list is a master's view if the latter still shows a
 /// master.
-async fn sample(cluster: &Cluster, address: &str, history: &str, with_nodes: bool) -> Result<Sample, NodeQueryError> {
+async fn sample(
+    cluster: &Cluster,
+    address: &str,
+    replication_id: &str,
+    with_nodes: bool,
+) -> Result<Sample, NodeQueryError> {
     let sampled = cluster.query(address, |mut peer| async move {
         let nodes = if with_nodes { Some(peer.nodes().await?) } else { None };
-        let stream = peer.replication().await?;
-        let run = if leads(&stream, history) {
+        let replication = peer.replication().await?;
+        let run = if is_same_master(&replication, replication_id) {
             String::new()
         } else {
             peer.server_info().await?.run_id
         };
-        Ok(Sample { nodes, stream, run })
+        Ok(Sample {
+            nodes,
+            replication,
+            run,
+        })
     });
     sampled.await
 }
 
-fn leads(stream: &Replication, history: &str) -> bool {
-    stream.source.is_none() && stream.replication_id == history
+fn is_same_master(replication: &Replication, replication_id: &str) -> bool {
+    replication.source.is_none() && replication.replication_id == replication_id
 }
 
 fn is_refused(error: &NodeQueryError) -> bool {
@@ -252,14 +271,14 @@ fn is_refused(error: &NodeQueryError) -> bool {
 
 /// The replicas in a master's `CLUSTER NODES`. Only an agreed `fail` counts as down, not the master's own suspicion: a
 /// partitioned master suspects its successor.
-fn roster(nodes: &Nodes) -> Vec<Member> {
+fn replica_list(nodes: &Nodes) -> Vec<ListedReplica> {
     let Some(own) = nodes.values().find(|line| line.myself) else {
         return Vec::new();
     };
-    let mut placed = nodes.values().filter(|line| line.address.is_some() && !line.handshake);
-    let has_other_hosts = placed.any(|line| !share_host(line, own));
+    let mut addressable = nodes.values().filter(|line| line.address.is_some() && !line.handshake);
+    let has_other_hosts = addressable.any(|line| !share_host(line, own));
     let replicas = nodes.values().filter(|line| line.master() == Some(&own.id));
-    let members = replicas.map(|line| Member {
+    let members = replicas.map(|line| ListedReplica {
         address: line.address.clone().filter(|_| line.failing != Failing::Agreed),
         shares_host: has_other_hosts && share_host(line, own),
     });

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use super::barrier::{Barrier, Barriers};
+use super::barrier::{Barriers, ReplicationBarrier};
 use super::rule::Blocker;
 use crate::lock::locked;
 use crate::metrics::RedisMetrics;
@@ -19,7 +19,7 @@ pub(super) enum Admission {
 
 /// The running monitors, by the master's address.
 #[derive(Debug, Default)]
-pub(crate) struct Monitors(Mutex<BTreeMap<String, (Arc<Barrier>, Admission)>>);
+pub(crate) struct Monitors(Mutex<BTreeMap<String, (Arc<ReplicationBarrier>, Admission)>>);
 
 impl Monitors {
     /// The barriers of the masters that admit writes, for the next slot map.
@@ -31,13 +31,17 @@ impl Monitors {
     }
 
     /// Wakes the monitor of `address`. If it has none, registers a new barrier, for which the caller must start one.
-    pub(crate) fn wake_or_register(&self, address: &str, metrics: &Arc<RedisMetrics>) -> Option<Arc<Barrier>> {
+    pub(crate) fn wake_or_register(
+        &self,
+        address: &str,
+        metrics: &Arc<RedisMetrics>,
+    ) -> Option<Arc<ReplicationBarrier>> {
         let mut all = locked(&self.0);
         if let Some((barrier, _)) = all.get(address) {
             barrier.wake.notify_one();
             return None;
         }
-        let barrier = Arc::new(Barrier::new(address.to_owned(), metrics.clone()));
+        let barrier = Arc::new(ReplicationBarrier::new(address.to_owned(), metrics.clone()));
         all.insert(address.to_owned(), (barrier.clone(), Admission::Unknown));
         Some(barrier)
     }
@@ -63,6 +67,6 @@ impl Monitors {
     pub(super) fn set(&self, address: &str, admission: Admission) -> bool {
         let mut all = locked(&self.0);
         all.get_mut(address)
-            .is_some_and(|(_, present)| std::mem::replace(present, admission) != admission)
+            .is_some_and(|(_, current)| std::mem::replace(current, admission) != admission)
     }
 }

@@ -19,7 +19,7 @@ pub struct Replica {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReplicaState {
     /// Its `INFO replication`. A node without a `source` is a master.
-    Answers(Box<Replication>),
+    Responding(Box<Replication>),
     /// It refuses connections, or a majority of masters has flagged it `fail`.
     Down,
     /// It did not answer. It may have been promoted.
@@ -30,7 +30,7 @@ pub enum ReplicaState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
     /// Everything up to this offset. New writes may be sent.
-    Through(u64),
+    ReplicatedUpTo(u64),
     /// A replica was promoted at this offset. Later writes are lost.
     Promoted(u64),
     /// Nothing more may be acknowledged or sent for now.
@@ -53,45 +53,49 @@ pub enum Blocker {
 
 /// The offset that every possible successor has, in the stream with the replication ID `replication_id`.
 #[must_use]
-pub fn replicated_offset(history: &str, replicas: &[Replica]) -> Verdict {
-    if let Some(offset) = replicas.iter().filter_map(|it| promoted_at(history, it)).min() {
+pub fn replicated_offset(replication_id: &str, replicas: &[Replica]) -> Verdict {
+    if let Some(offset) = replicas.iter().filter_map(|it| promoted_at(replication_id, it)).min() {
         return Verdict::Promoted(offset);
     }
     let (mut offset, mut blocker) = (u64::MAX, Some(Blocker::NoEligibleReplica));
     for replica in replicas {
         match &replica.state {
-            ReplicaState::Answers(stream) if stream.is_in_sync() && stream.replication_id == history => {
+            ReplicaState::Responding(replication)
+                if replication.is_in_sync() && replication.replication_id == replication_id =>
+            {
                 // A barred replica is waited for too, because it may be readmitted at any moment.
-                offset = offset.min(stream.offset);
-                if !stream.barred && blocker.is_some() {
+                offset = offset.min(replication.offset);
+                if !replication.barred && blocker.is_some() {
                     blocker = replica.shares_host.then_some(Blocker::SameHost);
                 }
             }
-            ReplicaState::Answers(stream) if must_sync_first(stream) => {}
+            ReplicaState::Responding(replication) if must_sync_first(replication) => {}
             ReplicaState::Down => {}
-            ReplicaState::Answers(_) | ReplicaState::Silent => return Verdict::Blocked(Blocker::CandidateCutOff),
+            ReplicaState::Responding(_) | ReplicaState::Silent => return Verdict::Blocked(Blocker::CandidateCutOff),
         }
     }
-    blocker.map_or(Verdict::Through(offset), Verdict::Blocked)
+    blocker.map_or(Verdict::ReplicatedUpTo(offset), Verdict::Blocked)
 }
 
-fn promoted_at(history: &str, replica: &Replica) -> Option<u64> {
-    let ReplicaState::Answers(stream) = &replica.state else {
+fn promoted_at(replication_id: &str, replica: &Replica) -> Option<u64> {
+    let ReplicaState::Responding(replication) = &replica.state else {
         return None;
     };
-    let (former, end) = stream.inherited.as_ref()?;
-    (stream.source.is_none() && former == history).then_some(*end)
+    let (former, end) = replication.inherited.as_ref()?;
+    (replication.source.is_none() && former == replication_id).then_some(*end)
 }
 
 /// Whether a disconnected replica is not promoted before it has synchronized. One that never had a link has no `down_ms`.
-const fn must_sync_first(stream: &Replication) -> bool {
-    stream.source.is_some() && !stream.link_up && (stream.barred || stream.syncing || stream.down_ms.is_none())
+const fn must_sync_first(replication: &Replication) -> bool {
+    replication.source.is_some()
+        && !replication.link_up
+        && (replication.barred || replication.syncing || replication.down_ms.is_none())
 }
 
 #[cfg(test)]
 mod tests {
     use super::Blocker::{CandidateCutOff, NoEligibleReplica, SameHost};
-    use super::Verdict::{Blocked, Promoted, Through};
+    use super::Verdict::{Blocked, Promoted, ReplicatedUpTo};
     use super::*;
 
     fn remote(state: ReplicaState) -> Replica {
@@ -102,15 +106,15 @@ mod tests {
     }
 
     fn at(offset: u64, adjust: impl FnOnce(&mut Replication)) -> Replica {
-        let mut stream = Replication {
+        let mut replication = Replication {
             source: Some("master:6379".to_owned()),
             link_up: true,
             replication_id: "h".to_owned(),
             offset,
             ..Replication::default()
         };
-        adjust(&mut stream);
-        remote(ReplicaState::Answers(Box::new(stream)))
+        adjust(&mut replication);
+        remote(ReplicaState::Responding(Box::new(replication)))
     }
 
     fn cut_off(adjust: impl FnOnce(&mut Replication)) -> Replica {
@@ -129,13 +133,13 @@ mod tests {
         };
         let promoted = cut_off(|it| (it.source, it.inherited) = (None, Some(("h".to_owned(), 4))));
         for (replica, alone, beside) in [
-            (at(5, |_| {}), Through(5), Through(5)),
-            (at(5, |it| it.barred = true), none, Through(5)),
-            (local, Blocked(SameHost), Through(5)),
-            (remote(ReplicaState::Down), none, Through(9)),
-            (cut_off(|it| it.barred = true), none, Through(9)),
-            (cut_off(|it| it.syncing = true), none, Through(9)),
-            (cut_off(|it| it.down_ms = None), none, Through(9)),
+            (at(5, |_| {}), ReplicatedUpTo(5), ReplicatedUpTo(5)),
+            (at(5, |it| it.barred = true), none, ReplicatedUpTo(5)),
+            (local, Blocked(SameHost), ReplicatedUpTo(5)),
+            (remote(ReplicaState::Down), none, ReplicatedUpTo(9)),
+            (cut_off(|it| it.barred = true), none, ReplicatedUpTo(9)),
+            (cut_off(|it| it.syncing = true), none, ReplicatedUpTo(9)),
+            (cut_off(|it| it.down_ms = None), none, ReplicatedUpTo(9)),
             (cut_off(|_| {}), cut, cut),
             (remote(ReplicaState::Silent), cut, cut),
             (at(99, |it| it.replication_id = "other".to_owned()), cut, cut),

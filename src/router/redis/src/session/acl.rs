@@ -34,11 +34,13 @@ impl Session {
     /// Returns the first error of a master, or else the first master's reply.
     pub(super) async fn change_users(&self, request: &Request) -> Bytes {
         let map = Arc::clone(&self.pool.cluster.map());
-        let mut places: Vec<Destination> = map.one_slot_each().into_iter().map(Destination::Slot).collect();
-        if places.is_empty() {
-            places.push(self.any_master());
+        let mut destinations: Vec<Destination> = map.one_slot_per_master().into_iter().map(Destination::Slot).collect();
+        if destinations.is_empty() {
+            destinations.push(self.any_master());
         }
-        let masters = places.iter().map(|place| self.change_master(place, request));
+        let masters = destinations
+            .iter()
+            .map(|destination| self.change_master(destination, request));
         let replicas = map
             .replicas()
             .iter()
@@ -50,8 +52,8 @@ impl Session {
             .unwrap_or_else(|| error("CLUSTERDOWN no master is known"))
     }
 
-    async fn change_master(&self, place: &Destination, request: &Request) -> Bytes {
-        match self.request_dedicated(place, &request.bytes).await {
+    async fn change_master(&self, destination: &Destination, request: &Request) -> Bytes {
+        match self.request_dedicated(destination, &request.bytes).await {
             Ok((connection, reply)) if !is_error(&reply) => {
                 timeout(RECORD_TIMEOUT, self.until_recorded(&connection.node))
                     .await

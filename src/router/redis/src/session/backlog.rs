@@ -13,7 +13,7 @@ use tokio::io::ReadBuf;
 use tokio::time::{Sleep, sleep};
 
 use crate::budget::Account;
-use crate::wire::socket::{READ, Socket};
+use crate::wire::socket::{READ_SIZE, Socket};
 
 /// Reading ahead begins when the client has read nothing for this long. One that reads while it writes only needs backpressure.
 const DELAY: Duration = Duration::from_millis(10);
@@ -69,7 +69,7 @@ impl Backlog {
             }
             self.bytes += chunk.len();
             match self.chunks.back_mut() {
-                Some(last) if last.len() + chunk.len() <= READ => last.extend_from_slice(&chunk),
+                Some(last) if last.len() + chunk.len() <= READ_SIZE => last.extend_from_slice(&chunk),
                 _ => self.chunks.push_back(chunk),
             }
         } else {

@@ -9,7 +9,7 @@ use quorate_model::Moment;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::Session;
-use crate::miss::Miss;
+use crate::miss::Fallback;
 use crate::replies::Window;
 use crate::ticket::Destination;
 
@@ -21,7 +21,7 @@ const STORED_PER_US: u64 = 50;
 #[derive(Debug)]
 pub(super) struct Deadlines {
     pub(super) wait: Duration,
-    /// The timeout for [`Miss::Strict`] requests.
+    /// The timeout for [`Fallback::Strict`] requests.
     pub(super) strict_wait: Duration,
     tracked: VecDeque<TimedRequest>,
     timer: Pin<Box<Sleep>>,
@@ -34,9 +34,9 @@ pub(super) struct Deadlines {
 struct TimedRequest {
     number: u64,
     until: Moment,
-    miss: Miss,
+    fallback: Fallback,
     /// Its destination, if it has a single one.
-    place: Option<Destination>,
+    destination: Option<Destination>,
 }
 
 impl Deadlines {
@@ -51,19 +51,26 @@ impl Deadlines {
     }
 
     /// Starts the deadline of a request that was sent.
-    pub(super) fn tracked(&mut self, number: u64, now: Moment, miss: Miss, place: Option<Destination>, bytes: usize) {
-        let storing = Duration::from_micros(u64::try_from(bytes).unwrap_or_default() / STORED_PER_US);
-        let wait = if miss == Miss::Strict {
+    pub(super) fn tracked(
+        &mut self,
+        number: u64,
+        now: Moment,
+        fallback: Fallback,
+        destination: Option<Destination>,
+        bytes: usize,
+    ) {
+        let storage_time = Duration::from_micros(u64::try_from(bytes).unwrap_or_default() / STORED_PER_US);
+        let wait = if fallback == Fallback::Strict {
             self.strict_wait
         } else {
             self.wait
         };
-        let until = now.after(wait + storing);
+        let until = now.after(wait + storage_time);
         self.tracked.push_back(TimedRequest {
             number,
             until,
-            miss,
-            place,
+            fallback,
+            destination,
         });
     }
 }
@@ -85,14 +92,14 @@ impl Session {
             let now = self.pool.clock.now();
             // Extend the deadline while the connection is active, for example with a large value.
             let last_activity = first
-                .place
+                .destination
                 .as_ref()
-                .map(|place| self.pool.last_activity(place))
+                .map(|destination| self.pool.last_activity(destination))
                 .unwrap_or_default();
             if now >= first.until && now.since(last_activity) < deadlines.wait {
                 first.until = last_activity.after(deadlines.wait);
             }
-            let (number, until, miss) = (first.number, first.until, first.miss);
+            let (number, until, fallback) = (first.number, first.until, first.fallback);
             if now < until {
                 if deadlines.deadline.is_none_or(|deadline| until < deadline) {
                     deadlines.deadline = Some(until);
@@ -105,10 +112,11 @@ impl Session {
                 deadlines.deadline = None;
                 continue;
             }
-            if let Some(place) = deadlines.tracked.pop_front().and_then(|tracked| tracked.place) {
-                self.pool.miss(&place);
+            if let Some(destination) = deadlines.tracked.pop_front().and_then(|tracked| tracked.destination) {
+                self.pool.miss(&destination);
             }
-            self.pool.reply_with_miss(&self.replies, number, miss.after_timeout());
+            self.pool
+                .reply_with_fallback(&self.replies, number, fallback.after_timeout());
         }
     }
 }

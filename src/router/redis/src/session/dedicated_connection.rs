@@ -14,11 +14,11 @@ use tokio::time::{sleep, timeout};
 
 use super::{ListenerMode, Session};
 use crate::blocking::{Timeout, dollar_id_positions, last_id};
-use crate::dial::{Lost, NodeConnection, SILENCE_MAX};
+use crate::dial::{ConnectionLoss, MASTER_SILENCE_MAX, NodeConnection};
 use crate::expiry::Expiry;
 use crate::node::Node;
 use crate::ticket::Destination;
-use crate::wire::compose::{command, error, nil, no_list};
+use crate::wire::compose::{command, error, nil, null_array};
 use crate::wire::frame::{integer, is_error};
 use crate::wire::request::Request;
 use crate::wire::server_error::{ServerError, is_retryable_rejection, lacks_replicas};
@@ -29,37 +29,37 @@ pub(super) const RETRY: Duration = Duration::from_millis(20);
 /// A reply within this time comes from a master that cannot have been frozen and replaced.
 pub(super) const CONFIRM_AFTER: Duration = Duration::from_millis(250);
 /// Interval at which a waiting request checks that its server is still the master.
-const CHECK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A master's reply.
 enum Answer {
     /// The node is still the master, or it rejected the request.
     Current(Bytes),
     /// The node stayed responsive and has been replaced. It most likely replied before that.
-    Overtaken(Bytes),
+    FromReplacedMaster(Bytes),
 }
 
 impl Session {
-    /// Sends a request to the current master of `place` on a new connection, retrying until the deadline. An error is
+    /// Sends a request to the current master of `destination` on a new connection, retrying until the deadline. An error is
     /// an encoded reply.
     pub(super) async fn request_dedicated(
         &self,
-        place: &Destination,
+        destination: &Destination,
         request: &[u8],
     ) -> Result<(NodeConnection, Bytes), Bytes> {
         let (mut until, mut is_renewed) = (self.deadline(self.pool.clock.now()), false);
         loop {
             let mut outcome = None;
-            if let Some(node) = self.pool.node(place) {
+            if let Some(node) = self.pool.node(destination) {
                 match self.request_node(&node, request).await {
                     Ok((connection, reply)) if !is_retryable_rejection(&reply) => return Ok((connection, reply)),
                     Ok((_, reply)) if is_migrating(&reply) => {
                         outcome = Some("this slot is partially migrated".to_owned());
                     }
                     Ok(_) => {}
-                    Err(Lost::Refused(text)) => return Err(error(&text)),
+                    Err(ConnectionLoss::Refused(text)) => return Err(error(&text)),
                     // The wait for a master that hung does not count against its successor.
-                    Err(Lost::Replaced) if !is_renewed => {
+                    Err(ConnectionLoss::Replaced) if !is_renewed => {
                         (until, is_renewed) = (self.deadline(self.pool.clock.now()), true);
                     }
                     Err(why) => outcome = Some(why.to_string()),
@@ -80,10 +80,10 @@ impl Session {
         connection: &mut NodeConnection,
         request: &[u8],
         max: Duration,
-    ) -> Result<Bytes, Lost> {
+    ) -> Result<Bytes, ConnectionLoss> {
         match self.await_master(connection, request, max).await? {
             Answer::Current(reply) => Ok(reply),
-            Answer::Overtaken(_) => Err(Lost::Replaced),
+            Answer::FromReplacedMaster(_) => Err(ConnectionLoss::Replaced),
         }
     }
 
@@ -92,27 +92,27 @@ impl Session {
         connection: &mut NodeConnection,
         request: &[u8],
         max: Duration,
-    ) -> Result<Answer, Lost> {
+    ) -> Result<Answer, ConnectionLoss> {
         let (node, cluster) = (connection.node.clone(), &self.pool.cluster);
         let exchange = connection.round_trip(request);
         tokio::pin!(exchange);
         if let Ok(reply) = timeout(CONFIRM_AFTER, &mut exchange).await {
             return reply.map(Answer::Current);
         }
-        let (mut led, mut was_unresponsive) = (self.pool.clock.now(), false);
-        let until = led.after(max);
+        let (mut confirmed_at, mut was_unresponsive) = (self.pool.clock.now(), false);
+        let until = confirmed_at.after(max);
         loop {
-            let reply = timeout(CHECK, &mut exchange).await.ok();
+            let reply = timeout(CHECK_INTERVAL, &mut exchange).await.ok();
             cluster.include_in_next_poll(&node);
             // The master may have been frozen, so confirm it with a poll that begins after the reply.
-            let (leads, now) = (self.confirm(&node).await, self.pool.clock.now());
-            let reply = match (leads, reply) {
-                (Err(Lost::Replaced), reply) => reply,
+            let (confirmation, now) = (self.confirm(&node).await, self.pool.clock.now());
+            let reply = match (confirmation, reply) {
+                (Err(ConnectionLoss::Replaced), reply) => reply,
                 (Err(why), _) => return Err(why),
                 (Ok(()), Some(reply)) => return reply.map(Answer::Current),
-                (Ok(()), None) if now >= until => return Err(Lost::Silent),
+                (Ok(()), None) if now >= until => return Err(ConnectionLoss::Silent),
                 (Ok(()), None) => {
-                    (led, was_unresponsive) = (now, cluster.is_unresponsive(&node));
+                    (confirmed_at, was_unresponsive) = (now, cluster.is_unresponsive(&node));
                     continue;
                 }
             };
@@ -120,21 +120,21 @@ impl Session {
                 Some(Ok(reply)) if is_retryable_rejection(&reply) || is_aborted(&reply) => {
                     return Ok(Answer::Current(reply));
                 }
-                Some(Ok(reply)) if !was_unresponsive => return Ok(Answer::Overtaken(reply)),
-                None if cluster.may_yet_refuse(&node, now.since(led)) => {}
-                _ => return Err(Lost::Replaced),
+                Some(Ok(reply)) if !was_unresponsive => return Ok(Answer::FromReplacedMaster(reply)),
+                None if cluster.may_still_reject(&node, now.since(confirmed_at)) => {}
+                _ => return Err(ConnectionLoss::Replaced),
             }
         }
     }
 
     /// Connects, and confirms the master if that was slow: it may have been frozen during the login, and would then
     /// answer the request promptly.
-    async fn open_master(&self, node: &Arc<Node>) -> Result<NodeConnection, Lost> {
+    async fn open_master(&self, node: &Arc<Node>) -> Result<NodeConnection, ConnectionLoss> {
         let began = self.pool.clock.now();
         let tls = self.pool.cluster.tls();
         let connection = tokio::select! {
-            opened = NodeConnection::open(tls.as_ref(), node, &self.pool.login, SILENCE_MAX) => opened?,
-            () = self.pool.cluster.until_replaced(node) => return Err(Lost::Replaced),
+            opened = NodeConnection::open(tls.as_ref(), node, &self.pool.login, MASTER_SILENCE_MAX) => opened?,
+            () = self.pool.cluster.until_replaced(node) => return Err(ConnectionLoss::Replaced),
         };
         if self.pool.clock.now().since(began) > CONFIRM_AFTER {
             self.confirm(node).await?;
@@ -143,19 +143,25 @@ impl Session {
     }
 
     /// Succeeds if a corroborated poll that begins now still lists `node` as a master.
-    pub(super) async fn confirm(&self, node: &Node) -> Result<(), Lost> {
+    pub(super) async fn confirm(&self, node: &Node) -> Result<(), ConnectionLoss> {
         self.pool.cluster.await_corroborated_poll().await?;
         self.pool
             .cluster
             .map()
             .has_master(node)
             .then_some(())
-            .ok_or(Lost::Replaced)
+            .ok_or(ConnectionLoss::Replaced)
     }
 
-    pub(super) async fn request_node(&self, node: &Arc<Node>, request: &[u8]) -> Result<(NodeConnection, Bytes), Lost> {
+    pub(super) async fn request_node(
+        &self,
+        node: &Arc<Node>,
+        request: &[u8],
+    ) -> Result<(NodeConnection, Bytes), ConnectionLoss> {
         let mut connection = self.open_master(node).await?;
-        let reply = self.request_master(&mut connection, request, SILENCE_MAX).await?;
+        let reply = self
+            .request_master(&mut connection, request, MASTER_SILENCE_MAX)
+            .await?;
         Ok((connection, reply))
     }
 
@@ -163,12 +169,12 @@ impl Session {
     /// Fails if the client disconnects.
     pub(super) async fn block(&mut self, request: &Request) -> Result<Bytes, ()> {
         let slot = self.first_key(request).map(slot);
-        let place = slot.map_or_else(|| self.any_master(), Destination::Slot);
+        let destination = slot.map_or_else(|| self.any_master(), Destination::Slot);
         let (began, limit) = (self.pool.clock.now(), Timeout::of(request));
         let (mut pinned, mut waited, mut refused_until, mut first_lost) = (request.clone(), None, None, None);
         let expiry = self.expiry(request);
         loop {
-            let node = self.pool.node(&place);
+            let node = self.pool.node(&destination);
             let waiting = self.block_at(node.as_ref(), &mut pinned, limit.zip(waited), expiry.as_deref());
             let reply = tokio::select! {
                 reply = waiting => reply,
@@ -182,14 +188,14 @@ impl Session {
                     }
                 }
                 // Redis 7.0 also returns this when the stream is migrated to another master.
-                Ok(reply) if is_stream_gone(&reply) && self.has_key(&place, request).await => {}
+                Ok(reply) if is_stream_gone(&reply) && self.has_key(&destination, request).await => {}
                 Ok(reply) if !is_retryable_rejection(&reply) && !lacks_replicas(&reply) => {
                     if let Some(node) = node.filter(|_| slot.is_some()) {
-                        self.replies.wrote(&node);
+                        self.replies.record_write(&node);
                     }
                     return Ok(reply);
                 }
-                Err(Lost::Refused(text)) => return Ok(error(&text)),
+                Err(ConnectionLoss::Refused(text)) => return Ok(error(&text)),
                 Ok(_) | Err(_) if matches!(self.mode, ListenerMode::Cache { .. }) => {
                     return Ok(error("CLUSTERDOWN the cache is unavailable"));
                 }
@@ -203,7 +209,7 @@ impl Session {
                 let due = began.after(limit.length).max(*first_lost.get_or_insert(now));
                 // Wait longer than for other commands: an idle worker loses nothing by waiting, and a Celery worker
                 // exits on an error.
-                if now >= self.deadline(due).max(due.after(SILENCE_MAX)) {
+                if now >= self.deadline(due).max(due.after(MASTER_SILENCE_MAX)) {
                     return Ok(error(
                         "CLUSTERDOWN no master serves this key, or its slot is partially migrated; see `quorate status`",
                     ));
@@ -220,8 +226,8 @@ impl Session {
         request: &mut Request,
         spent: Option<(Timeout, Duration)>,
         expiry: Option<&Expiry>,
-    ) -> Result<Bytes, Lost> {
-        let node = node.ok_or(Lost::Replaced)?;
+    ) -> Result<Bytes, ConnectionLoss> {
+        let node = node.ok_or(ConnectionLoss::Replaced)?;
         let barrier = match self.admit(node, self.writes(request)) {
             Ok(barrier) => barrier,
             Err(refusal) => return Ok(refusal),
@@ -236,9 +242,9 @@ impl Session {
         // Accept the reply of a replaced master: an element that it popped is gone on its successor too
         // (docs/decisions/redis-replies.md).
         let answer = self.await_master(&mut connection, &bytes, Duration::MAX).await;
-        let reply = answer.map(|(Answer::Current(reply) | Answer::Overtaken(reply))| reply);
+        let reply = answer.map(|(Answer::Current(reply) | Answer::FromReplacedMaster(reply))| reply);
         self.set_ttls(expiry, reply.as_ref().ok());
-        Ok(self.replicated(barrier, reply?).await)
+        Ok(self.await_replication(barrier, reply?).await)
     }
 
     /// Finds the persistent keys before a write on a dedicated connection.
@@ -246,16 +252,16 @@ impl Session {
         &self,
         connection: &mut NodeConnection,
         expiry: Option<&Expiry>,
-    ) -> Result<(), Lost> {
+    ) -> Result<(), ConnectionLoss> {
         for (request, probe) in expiry.map(Expiry::probes).unwrap_or_default() {
-            probe.record(&self.request_master(connection, &request, SILENCE_MAX).await?);
+            probe.record(&self.request_master(connection, &request, MASTER_SILENCE_MAX).await?);
         }
         Ok(())
     }
 
     /// Applies `cache_keep_s` after such a write, unless its reply shows that nothing was written.
     pub(super) fn set_ttls(&self, expiry: Option<&Expiry>, reply: Option<&Bytes>) {
-        let is_nil = |reply| [nil(self.protocol()), no_list(self.protocol())].contains(reply);
+        let is_nil = |reply| [nil(self.protocol()), null_array(self.protocol())].contains(reply);
         if let Some(expiry) = expiry
             && !reply.is_some_and(|reply| is_error(reply) || is_nil(reply))
         {
@@ -265,11 +271,15 @@ impl Session {
 
     /// Replaces each `$` of an `XREAD` with the stream's last ID. On a retry, `$` would skip the entries added
     /// meanwhile.
-    async fn pin_stream_ends(&self, connection: &mut NodeConnection, request: &mut Request) -> Result<(), Lost> {
+    async fn pin_stream_ends(
+        &self,
+        connection: &mut NodeConnection,
+        request: &mut Request,
+    ) -> Result<(), ConnectionLoss> {
         for (key, id) in dollar_id_positions(request) {
             let key = request.get(key).unwrap_or_default();
             let last = command(&[b"XREVRANGE", key, b"+", b"-", b"COUNT", b"1"]);
-            if let Some(last) = last_id(&self.request_master(connection, &last, SILENCE_MAX).await?) {
+            if let Some(last) = last_id(&self.request_master(connection, &last, MASTER_SILENCE_MAX).await?) {
                 *request = request.with(id, last);
             }
         }
@@ -290,11 +300,11 @@ impl Session {
     }
 
     /// Whether the request's first key exists on the current owner of its slot.
-    async fn has_key(&self, place: &Destination, request: &Request) -> bool {
+    async fn has_key(&self, destination: &Destination, request: &Request) -> bool {
         let Some(key) = self.first_key(request) else {
             return false;
         };
-        let outcome = self.request_dedicated(place, &command(&[b"EXISTS", key])).await;
+        let outcome = self.request_dedicated(destination, &command(&[b"EXISTS", key])).await;
         outcome.is_ok_and(|(_, reply)| integer(&reply) == Some(1))
     }
 

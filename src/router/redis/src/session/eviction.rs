@@ -16,9 +16,9 @@ use super::Session;
 use crate::budget::{Charge, Exceeded};
 use crate::wire::Extent;
 use crate::wire::compose::error;
-use crate::wire::frame::{Framer, Skipper};
+use crate::wire::frame::{FrameSkipper, Framer};
 use crate::wire::outgoing::Outgoing;
-use crate::wire::socket::{READ, Socket};
+use crate::wire::socket::{READ_SIZE, Socket};
 
 /// How long the client has to finish writing and read the errors.
 const LINGER_MAX: Duration = Duration::from_secs(30);
@@ -31,7 +31,7 @@ struct Evicted {
     input: BytesMut,
     out: Outgoing,
     /// Set in the middle of a request.
-    request: Option<Skipper>,
+    request: Option<FrameSkipper>,
     /// Requests that have not been answered.
     owed: usize,
     error: Bytes,
@@ -108,7 +108,7 @@ impl Evicted {
                 }
                 Poll::Pending => {}
             }
-            while self.owed > 0 && self.out.len() < READ {
+            while self.owed > 0 && self.out.len() < READ_SIZE {
                 self.out.copy(&self.error);
                 self.owed -= 1;
             }

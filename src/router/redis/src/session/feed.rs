@@ -14,7 +14,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
 use crate::budget::{Account, Charge};
 use crate::connection_pool::ConnectionPool;
-use crate::dial::{Lost, NodeConnection};
+use crate::dial::{ConnectionLoss, NodeConnection};
 use crate::ticket::Destination;
 use crate::wire::compose::{command, error};
 use crate::wire::frame::{elements_of, is_error, text};
@@ -55,7 +55,7 @@ impl Kind {
 }
 
 /// A message, or the last bytes before the client is disconnected: the server's refusal, or nothing after a gap.
-pub(super) type FeedMessage = Result<(Bytes, Charge), Bytes>;
+pub(super) type PubSubMessage = Result<(Bytes, Charge), Bytes>;
 
 pub(super) type Names = BTreeMap<Kind, BTreeSet<Bytes>>;
 
@@ -98,12 +98,12 @@ impl SubscriptionChange {
 }
 
 /// The task of one Pub/Sub connection.
-pub(super) struct Feed {
+pub(super) struct PubSubConnection {
     pool: Arc<ConnectionPool>,
     account: Arc<Account>,
-    place: Destination,
+    destination: Destination,
     changes: mpsc::Receiver<SubscriptionChange>,
-    messages: mpsc::Sender<FeedMessage>,
+    messages: mpsc::Sender<PubSubMessage>,
     /// The subscriptions that the server has confirmed.
     names: Names,
     /// The unconfirmed request, and the number of missing confirmations.
@@ -112,25 +112,25 @@ pub(super) struct Feed {
 
 /// Why the connection ended.
 enum End {
-    Lost,
-    Left,
+    Disconnected,
+    ClientGone,
     /// The user was deleted, or has lost access to its channels.
     Refused(Bytes),
 }
 
-impl Feed {
+impl PubSubConnection {
     /// Spawns the task, which ends when `messages` is closed.
     pub(super) fn start(
         pool: &Arc<ConnectionPool>,
         account: &Arc<Account>,
-        place: Destination,
-        messages: mpsc::Sender<FeedMessage>,
+        destination: Destination,
+        messages: mpsc::Sender<PubSubMessage>,
     ) -> mpsc::Sender<SubscriptionChange> {
         let (sender, changes) = mpsc::channel(1);
         let feed = Self {
             pool: pool.clone(),
             account: account.clone(),
-            place,
+            destination,
             changes,
             messages,
             names: Names::new(),
@@ -150,7 +150,7 @@ impl Feed {
                 () = messages.closed() => return,
             };
             match end {
-                End::Lost if self.has_subscribed() => {
+                End::Disconnected if self.has_subscribed() => {
                     self.pool.cluster.request_poll();
                     self.pool.metrics.subscriptions_lost.increment(1);
                     // Send no error of the router's own: Celery reconnects after a closed connection, but raises on an
@@ -158,9 +158,9 @@ impl Feed {
                     let refusal = timeout(HEARTBEAT, self.refusal()).await.ok().flatten();
                     return drop(messages.send(Err(refusal.unwrap_or_default())).await);
                 }
-                End::Lost => self.pool.cluster.await_poll().await,
-                End::Left => return,
-                End::Refused(said) => return drop(messages.send(Err(said)).await),
+                End::Disconnected => self.pool.cluster.await_poll().await,
+                End::ClientGone => return,
+                End::Refused(reply) => return drop(messages.send(Err(reply)).await),
             }
             sleep(RETRY).await;
         }
@@ -180,7 +180,7 @@ impl Feed {
             let reply = match self.connect().await {
                 Ok(mut connection) => connection.round_trip(&command(&words)).await.ok()?,
                 Err(End::Refused(reply)) => return Some(reply),
-                Err(End::Lost | End::Left) => return None,
+                Err(End::Disconnected | End::ClientGone) => return None,
             };
             if matches!(
                 ServerError::of(&reply),
@@ -193,56 +193,59 @@ impl Feed {
     }
 
     async fn connect(&self) -> Result<NodeConnection, End> {
-        let node = self.pool.node(&self.place).ok_or(End::Lost)?;
+        let node = self.pool.node(&self.destination).ok_or(End::Disconnected)?;
         let opened = NodeConnection::open(self.pool.cluster.tls().as_ref(), &node, &self.pool.login, LOGIN_MAX).await;
         opened.map_err(|why| {
-            if let Lost::Refused(text) = why
+            if let ConnectionLoss::Refused(text) = why
                 && let reply = error(&text)
                 && ServerError::of(&reply) == Some(ServerError::WrongPass)
             {
                 return End::Refused(reply);
             }
             self.pool.avoid(&node);
-            End::Lost
+            End::Disconnected
         })
     }
 
     async fn listen(&mut self) -> Result<Infallible, End> {
         let mut connection = self.connect().await?;
         if let Some((change, _)) = &self.pending {
-            connection.send(&change.command()).await.map_err(|_| End::Lost)?;
+            connection
+                .send(&change.command())
+                .await
+                .map_err(|_| End::Disconnected)?;
         }
         let mut heartbeat = interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
         // Time spent waiting for the session is not the server's silence.
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut silent = 0_u8;
+        let mut missed_heartbeats = 0_u8;
         loop {
             tokio::select! {
                 change = self.changes.recv(), if self.pending.is_none() => {
-                    let change = change.ok_or(End::Left)?;
+                    let change = change.ok_or(End::ClientGone)?;
                     let (request, missing) = (change.command(), change.names.len());
                     self.pending = Some((change, missing));
-                    connection.send(&request).await.map_err(|_| End::Lost)?;
+                    connection.send(&request).await.map_err(|_| End::Disconnected)?;
                 }
                 message = connection.reply() => {
-                    silent = 0;
-                    if let Some(message) = self.process_message(message.map_err(|_| End::Lost)?)? {
+                    missed_heartbeats = 0;
+                    if let Some(message) = self.process_message(message.map_err(|_| End::Disconnected)?)? {
                         let charge = self.account.charge(message.len());
                         if self.account.eviction().is_some() {
-                            return Err(End::Left);
+                            return Err(End::ClientGone);
                         }
-                        self.messages.send(Ok((message, charge))).await.map_err(|_| End::Left)?;
+                        self.messages.send(Ok((message, charge))).await.map_err(|_| End::ClientGone)?;
                     }
                 }
                 _ = heartbeat.tick() => {
-                    silent += 1;
-                    let is_valid_target = match &self.place {
+                    missed_heartbeats += 1;
+                    let is_valid_target = match &self.destination {
                         Destination::Slot(_) | Destination::ReplicaOf(_) => self.pool.cluster.map().has_master(&connection.node),
                         Destination::AnyMaster(_) | Destination::Node(_) => true,
                     };
-                    if silent > 2 || !is_valid_target || connection.send(&command(&[b"PING"])).await.is_err() {
+                    if missed_heartbeats > 2 || !is_valid_target || connection.send(&command(&[b"PING"])).await.is_err() {
                         self.pool.avoid(&connection.node);
-                        return Err(End::Lost);
+                        return Err(End::Disconnected);
                     }
                 }
             }
@@ -256,7 +259,7 @@ impl Feed {
             return Ok(None);
         }
         if is_retryable_rejection(&message) {
-            return Err(End::Lost);
+            return Err(End::Disconnected);
         }
         if is_error(&message) {
             return Ok(self.pending.take().map(|_| message));
@@ -266,7 +269,7 @@ impl Feed {
         }
         let is_expected = |(change, _): &&mut (SubscriptionChange, usize)| change.listen != is_unsubscribe(&message);
         // An unexpected confirmation means that the slot has moved away.
-        let (change, missing) = self.pending.as_mut().filter(is_expected).ok_or(End::Lost)?;
+        let (change, missing) = self.pending.as_mut().filter(is_expected).ok_or(End::Disconnected)?;
         let forwarded = if change.quiet { Bytes::new() } else { message };
         *missing -= 1;
         if *missing == 0 {

@@ -5,8 +5,8 @@ use quorate_model::Moment;
 use quorate_model::redis::RequestPolicy;
 
 use super::{Dispatch, Session};
-use crate::commands::{CommandEntry, Special, with_lowercase};
-use crate::wire::compose::{OK, Protocol, error, integer, integer_reply, list, map, nil, value, value_reply};
+use crate::commands::{CommandEntry, LocalCommand, with_lowercase};
+use crate::wire::compose::{OK, Protocol, bulk_reply, error, integer, integer_reply, list, map, nil, value};
 use crate::wire::request::Request;
 
 pub(super) const ONE_DATABASE: &str = "ERR DB index is out of range: a cluster has 0 only";
@@ -15,7 +15,7 @@ impl Session {
     /// Dispatches a command that the router handles itself.
     pub(super) fn special(
         &mut self,
-        special: Special,
+        special: LocalCommand,
         known: Option<&CommandEntry>,
         request: Request,
         idle: bool,
@@ -23,47 +23,47 @@ impl Session {
     ) -> Dispatch {
         if known.is_some_and(|known| !known.command(&request).accepts_arity(request.len())) {
             self.transaction.abort();
-            self.replies.push_reply(wrong_number(&request));
+            self.replies.push_reply(arity_error(&request));
             return Dispatch::Done(request);
         }
         let reply = match special {
-            Special::Ping => self.ping(&request),
-            Special::Echo if request.len() == 2 => value_reply(request.get(1).unwrap_or_default()),
-            Special::Select if request.len() == 2 => self.select(&request),
-            Special::Echo | Special::Select => wrong_number(&request),
-            Special::Quit => {
-                self.ending = true;
+            LocalCommand::Ping => self.ping(&request),
+            LocalCommand::Echo if request.len() == 2 => bulk_reply(request.get(1).unwrap_or_default()),
+            LocalCommand::Select if request.len() == 2 => self.select(&request),
+            LocalCommand::Echo | LocalCommand::Select => arity_error(&request),
+            LocalCommand::Quit => {
+                self.is_closing = true;
                 OK
             }
-            Special::Ignored => OK,
-            Special::ReadOnly | Special::ReadWrite => {
-                self.read_only = Some(matches!(special, Special::ReadOnly));
+            LocalCommand::Ignored => OK,
+            LocalCommand::ReadOnly | LocalCommand::ReadWrite => {
+                self.read_only = Some(matches!(special, LocalCommand::ReadOnly));
                 OK
             }
-            Special::Client => self.client(&request),
-            Special::Cluster => error("ERR This instance has cluster support disabled"),
-            Special::Refused => {
+            LocalCommand::Client => self.client(&request),
+            LocalCommand::Cluster => error("ERR This instance has cluster support disabled"),
+            LocalCommand::Refused => {
                 let name = String::from_utf8_lossy(request.name()).to_uppercase();
                 error(&format!(
                     "ERR {name} is about one server, and clients of this router share them; connect to that server itself"
                 ))
             }
-            Special::Multi | Special::Discard | Special::Unwatch => self.change_transaction(special),
-            Special::Exec if !self.transaction.is_watching() => {
+            LocalCommand::Multi | LocalCommand::Discard | LocalCommand::Unwatch => self.change_transaction(special),
+            LocalCommand::Exec if !self.transaction.is_watching() => {
                 self.exec(now);
                 return Dispatch::Done(request);
             }
-            Special::Scan => {
+            LocalCommand::Scan => {
                 self.scan(&request, now);
                 return Dispatch::Done(request);
             }
-            Special::RandomKey => {
+            LocalCommand::RandomKey => {
                 if let Some(known) = known {
                     self.random_key(known, &request, now);
                 }
                 return Dispatch::Done(request);
             }
-            Special::Script if !request.arg_is(1, "kill") && !request.arg_is(1, "stats") => {
+            LocalCommand::Script if !request.arg_is(1, "kill") && !request.arg_is(1, "stats") => {
                 self.note_scripts(&request);
                 if let Some(known) = known {
                     self.route(known.command(&request), &request, now);
@@ -71,16 +71,16 @@ impl Session {
                 return Dispatch::Done(request);
             }
             // The session writes nothing while `WAIT` blocks, so flush earlier replies first.
-            Special::Wait if !self.is_flushed() => return Dispatch::Later(request),
-            Special::Exec
-            | Special::Script
-            | Special::Reset
-            | Special::Hello
-            | Special::Auth
-            | Special::Watch
-            | Special::Subscribe
-            | Special::Unsubscribe
-            | Special::Wait => {
+            LocalCommand::Wait if !self.is_flushed() => return Dispatch::Later(request),
+            LocalCommand::Exec
+            | LocalCommand::Script
+            | LocalCommand::Reset
+            | LocalCommand::Hello
+            | LocalCommand::Auth
+            | LocalCommand::Watch
+            | LocalCommand::Subscribe
+            | LocalCommand::Unsubscribe
+            | LocalCommand::Wait => {
                 return if idle {
                     Dispatch::SlowPath(request)
                 } else {
@@ -107,9 +107,9 @@ impl Session {
     }
 
     fn ping(&self, request: &Request) -> Bytes {
-        let listens = self.is_subscribed();
-        match (request.get(1), listens && self.protocol() == Protocol::Resp2) {
-            _ if request.len() > 2 => wrong_number(request),
+        let is_subscriber = self.is_subscribed();
+        match (request.get(1), is_subscriber && self.protocol() == Protocol::Resp2) {
+            _ if request.len() > 2 => arity_error(request),
             (text, true) => {
                 let mut out = BytesMut::new();
                 list(&mut out, 2);
@@ -117,7 +117,7 @@ impl Session {
                 value(&mut out, text.unwrap_or_default());
                 out.freeze()
             }
-            (Some(text), false) => value_reply(text),
+            (Some(text), false) => bulk_reply(text),
             (None, false) => Bytes::from_static(b"+PONG\r\n"),
         }
     }
@@ -129,7 +129,7 @@ impl Session {
             Some(match word {
                 b"id" => integer_reply(i64::try_from(self.id).unwrap_or_default()),
                 b"getname" if self.name.is_empty() => nil(self.protocol()),
-                b"getname" => value_reply(&self.name),
+                b"getname" => bulk_reply(&self.name),
                 b"setname" => {
                     let name = request.get(2).unwrap_or_default();
                     if name.iter().any(|byte| !(b'!'..=b'~').contains(byte)) {
@@ -143,7 +143,7 @@ impl Session {
                 b"setinfo" | b"no-evict" | b"no-touch" => OK,
                 b"reply" if request.arg_is(2, "on") => OK,
                 b"getredir" => integer_reply(-1),
-                b"info" | b"list" => value_reply(self.description().as_bytes()),
+                b"info" | b"list" => bulk_reply(self.description().as_bytes()),
                 _ => return None,
             })
         });
@@ -177,7 +177,7 @@ impl Session {
     }
 
     /// The reply to `HELLO`, in the form of a standalone server.
-    pub(super) fn greeting(&self) -> Bytes {
+    pub(super) fn hello_reply(&self) -> Bytes {
         let commands = self.pool.cluster.commands();
         let version = commands.as_ref().map_or("7.0.0", |commands| &commands.version);
         let mut out = BytesMut::new();
@@ -202,12 +202,12 @@ impl Session {
     }
 }
 
-pub(super) fn wrong_number(request: &Request) -> Bytes {
+pub(super) fn arity_error(request: &Request) -> Bytes {
     let name = String::from_utf8_lossy(request.name()).to_lowercase();
     error(&format!("ERR wrong number of arguments for '{name}' command"))
 }
 
 /// Whether a command goes to all masters or all nodes.
-pub(super) const fn is_for_all(asks: RequestPolicy) -> bool {
-    matches!(asks, RequestPolicy::Shards | RequestPolicy::Nodes)
+pub(super) const fn is_broadcast(request_policy: RequestPolicy) -> bool {
+    matches!(request_policy, RequestPolicy::Shards | RequestPolicy::Nodes)
 }

@@ -6,7 +6,7 @@
 //!                        slow path: requests that block or need a dedicated connection
 //! ```
 //!
-//! Nearly all work happens in [`Session::turn`], which never waits: it writes ready replies, reads input and forwards
+//! Nearly all work happens in [`Session::poll_fast_path`], which never waits: it writes ready replies, reads input and forwards
 //! requests. Other requests run in [`run_slow_path`], once all earlier ones are answered.
 
 mod acl;
@@ -40,11 +40,11 @@ use tokio_util::sync::CancellationToken;
 use super::budget::Charge;
 use super::connection_pool::ConnectionPool;
 use super::dial::Login;
-use super::map::Map;
+use super::map::SlotMap;
 use super::pools::PoolRegistry;
 use super::recipient::Recipient;
-use super::replies::{READY_MAX, Replies, Window};
-use super::ticket::{Retry, Ticket};
+use super::replies::{READY_MAX, ReplyQueue, Window};
+use super::ticket::{Retry, RoutedRequest};
 use super::wire::compose::{Protocol, error};
 use super::wire::outgoing::Outgoing;
 use super::wire::request::{Reader, Request};
@@ -77,7 +77,7 @@ pub(crate) struct Session {
     reader: Reader,
     out: Outgoing,
     cork: Cork,
-    replies: Arc<Replies>,
+    replies: Arc<ReplyQueue>,
     pools: Arc<PoolRegistry>,
     pool: Arc<ConnectionPool>,
     mode: ListenerMode,
@@ -87,7 +87,7 @@ pub(crate) struct Session {
     /// A request that waits until all earlier ones are answered.
     next: Option<Request>,
     /// The map by which its unanswered requests were sent. By a newer one, later requests would overtake them.
-    map: Option<Arc<Map>>,
+    map: Option<Arc<SlotMap>>,
     /// Requests use the connections for large values.
     large: bool,
     /// Whether the client last sent `READONLY` (true) or `READWRITE`.
@@ -101,12 +101,12 @@ pub(crate) struct Session {
     /// The last `SELECT` was refused, so the client may believe that it uses another database.
     wrong_database: bool,
     /// Close the connection once the outstanding replies are written.
-    ending: bool,
+    is_closing: bool,
 }
 
 /// Why the fast path returned.
-pub(crate) enum Pause {
-    Over,
+pub(crate) enum FastPathExit {
+    Closed,
     /// This request needs the slow path.
     SlowPath(Request),
 }
@@ -132,7 +132,7 @@ impl Session {
             reader: Reader::default(),
             out: Outgoing::default(),
             cork: Cork::default(),
-            replies: Replies::new(&account),
+            replies: ReplyQueue::new(&account),
             pools,
             pool,
             mode,
@@ -153,7 +153,7 @@ impl Session {
                 ListenerMode::Cache { wait, .. } => Some(Deadlines::new(wait)),
             },
             wrong_database: false,
-            ending: false,
+            is_closing: false,
         }
     }
 
@@ -164,18 +164,18 @@ impl Session {
         let _ = poll_fn(|cx| Poll::Ready(account.poll_eviction(cx.waker()))).await;
         let serving = async {
             loop {
-                let pause = tokio::select! {
+                let exit = tokio::select! {
                     biased;
-                    pause = poll_fn(|cx| self.turn(cx)) => pause,
-                    () = stopping.cancelled(), if !self.ending => {
+                    exit = poll_fn(|cx| self.poll_fast_path(cx)) => exit,
+                    () = stopping.cancelled(), if !self.is_closing => {
                         // A client that reconnects now reaches the router that took over, or waits for the next one.
-                        self.ending = true;
+                        self.is_closing = true;
                         continue;
                     }
                 };
-                match pause {
-                    Pause::Over => return,
-                    Pause::SlowPath(request) => {
+                match exit {
+                    FastPathExit::Closed => return,
+                    FastPathExit::SlowPath(request) => {
                         let done = tokio::select! {
                             done = self.run_slow_path(request) => done,
                             _ = poll_fn(|cx| account.poll_eviction(cx.waker())) => Err(()),
@@ -205,58 +205,58 @@ impl Session {
 
     /// Applies the current settings.
     fn reload(&mut self) {
-        let side = self.pool.cluster.config.load();
-        let (client_mib, total_mib) = side.buffer_limits();
+        let redis_config = self.pool.cluster.config.load();
+        let (client_mib, total_mib) = redis_config.buffer_limits();
         self.pool.budget.set_limits(client_mib, total_mib);
-        let (store, cache) = super::listener_modes(&side);
+        let (store, cache) = super::listener_modes(&redis_config);
         (self.mode, self.replica_reads) = match &mut self.deadlines {
             None => {
-                self.durability = side.durability;
-                (store, side.replica_reads)
+                self.durability = redis_config.durability;
+                (store, redis_config.replica_reads)
             }
             Some(deadlines) => {
-                deadlines.wait = side.cache_wait();
-                deadlines.strict_wait = side.wait().max(deadlines.wait);
-                (cache, side.cache_replica_reads)
+                deadlines.wait = redis_config.cache_wait();
+                deadlines.strict_wait = redis_config.wait().max(deadlines.wait);
+                (cache, redis_config.cache_replica_reads)
             }
         };
     }
 
     /// Does all work that is possible without waiting.
-    fn turn(&mut self, cx: &mut Context<'_>) -> Poll<Pause> {
+    fn poll_fast_path(&mut self, cx: &mut Context<'_>) -> Poll<FastPathExit> {
         self.reload();
         loop {
             // In this order, or messages would overtake the confirmation of their subscription.
             let mut window = self.replies.collect(&mut self.out, cx.waker());
             self.poll_messages(cx);
             let Ok(wrote) = self.write(window, cx) else {
-                return Poll::Ready(Pause::Over);
+                return Poll::Ready(FastPathExit::Closed);
             };
             self.account(&mut window, wrote);
             if self.charge.account().eviction().is_some() {
-                return Poll::Ready(Pause::Over);
+                return Poll::Ready(FastPathExit::Closed);
             }
-            if self.ending {
+            if self.is_closing {
                 if (window.idle && self.is_flushed()) || (!wrote && ready!(self.read_ahead(cx)).is_err()) {
-                    return Poll::Ready(Pause::Over);
+                    return Poll::Ready(FastPathExit::Closed);
                 }
                 continue;
             }
             self.expire_requests(window, cx);
             match self.dispatch_input(window) {
                 Ok(None) => {}
-                Ok(Some(Dispatch::SlowPath(request))) => return Poll::Ready(Pause::SlowPath(request)),
+                Ok(Some(Dispatch::SlowPath(request))) => return Poll::Ready(FastPathExit::SlowPath(request)),
                 Ok(Some(_)) => continue,
                 Err(malformed) => {
                     self.replies.push_reply(error(&format!("ERR {malformed}")));
-                    self.ending = true;
+                    self.is_closing = true;
                     continue;
                 }
             }
             if self.next.is_some() || window.room == 0 {
                 // Reading resumes when the window has room again, which wakes this task.
                 if !wrote && ready!(self.read_ahead(cx)).is_err() {
-                    return Poll::Ready(Pause::Over);
+                    return Poll::Ready(FastPathExit::Closed);
                 }
                 continue;
             }
@@ -269,7 +269,7 @@ impl Session {
                     }
                     return Poll::Pending;
                 }
-                Err(_) => return Poll::Ready(Pause::Over),
+                Err(_) => return Poll::Ready(FastPathExit::Closed),
             }
         }
     }
@@ -349,31 +349,37 @@ impl Session {
                     self.next = Some(request);
                     break;
                 }
-                aside @ Dispatch::SlowPath(_) => return Ok(Some(aside)),
+                slow @ Dispatch::SlowPath(_) => return Ok(Some(slow)),
             }
             idle = false;
-            if self.ending {
+            if self.is_closing {
                 break;
             }
         }
         if window.idle && !idle {
-            self.cork.set(self.replies.end());
+            self.cork.set(self.replies.next_number());
         }
         Ok(done)
     }
 
-    fn send(&mut self, ticket: Ticket) {
-        self.in_flight.add(ticket.request.len(), || self.replies.end());
+    fn send(&mut self, routed: RoutedRequest) {
+        self.in_flight.add(routed.request.len(), || self.replies.next_number());
         let map = self.map.get_or_insert_with(|| Arc::clone(&self.pool.cluster.map()));
-        if let Some(expiry) = &ticket.expiry {
+        if let Some(expiry) = &routed.expiry {
             for (request, probe) in expiry.probes() {
                 let to = Recipient::Probe(probe);
-                let mut probe = Ticket::new(request, ticket.place.clone(), Retry::ReadOnly, ticket.until, to);
-                (probe.large, probe.miss) = (ticket.large, ticket.miss);
+                let mut probe = RoutedRequest::new(
+                    request,
+                    routed.destination.clone(),
+                    Retry::ReadOnly,
+                    routed.deadline,
+                    to,
+                );
+                (probe.large, probe.fallback) = (routed.large, routed.fallback);
                 self.pool.send(map, probe);
             }
         }
-        self.pool.send(map, ticket);
+        self.pool.send(map, routed);
     }
 
     /// The deadline of a request that starts at `now`.

@@ -8,7 +8,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::task::TaskTracker;
 
 use super::*;
-use crate::access::Access;
+use crate::access::NodeAccess;
 use crate::budget::Budget;
 use crate::cluster::Cluster;
 use crate::connection_pool::PoolContext;
@@ -16,14 +16,19 @@ use crate::map::example_at;
 use crate::metrics::RedisMetrics;
 
 /// A session that routes by `map`, and its client.
-async fn session(map: Map) -> (Session, TcpStream) {
+async fn session(map: SlotMap) -> (Session, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let side = RedisSide::with_defaults(Vec::new(), listener.local_addr().unwrap());
-    let client = TcpStream::connect(side.listen).await.unwrap();
+    let redis_config = RedisSide::with_defaults(Vec::new(), listener.local_addr().unwrap());
+    let client = TcpStream::connect(redis_config.listen).await.unwrap();
     let (stream, _) = listener.accept().await.unwrap();
-    let (access, mode) = (Access::load(&side).unwrap(), ListenerMode::Store { wait: side.wait() });
+    let (access, mode) = (
+        NodeAccess::load(&redis_config).unwrap(),
+        ListenerMode::Store {
+            wait: redis_config.wait(),
+        },
+    );
     let metrics = Arc::new(RedisMetrics::register());
-    let cluster = Cluster::new(Arc::new(ArcSwap::from_pointee(side)), access, metrics.clone());
+    let cluster = Cluster::new(Arc::new(ArcSwap::from_pointee(redis_config)), access, metrics.clone());
     cluster.assume(map);
     let pools = PoolRegistry::new(PoolContext {
         budget: Budget::new(metrics.buffered.clone()),
@@ -60,7 +65,7 @@ async fn an_unknown_command_is_not_sent_again_after_its_reply_is_lost() {
 
 #[tokio::test]
 async fn a_subscriber_whose_request_is_never_confirmed_is_disconnected() {
-    let (mut session, mut client) = session(Map::default()).await;
+    let (mut session, mut client) = session(SlotMap::default()).await;
     session
         .subscribe(&Request::of(&[b"SUBSCRIBE", b"news"]), Duration::from_millis(20))
         .await;

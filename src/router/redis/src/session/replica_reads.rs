@@ -27,7 +27,7 @@ impl PendingReplicaReads {
 impl Session {
     /// Chooses the destination of a command with `keys` keys in one slot. Must be called before the request gets its
     /// number.
-    pub(super) fn place(&mut self, command: &Command, slot: u16, keys: usize) -> Destination {
+    pub(super) fn choose_destination(&mut self, command: &Command, slot: u16, keys: usize) -> Destination {
         // `WATCH` does not detect an earlier write, which a replica may still lack.
         if !command.reads || !self.replica_reads.allows(self.read_only) || self.transaction.is_watching() {
             return Destination::Slot(slot);
@@ -42,7 +42,9 @@ impl Session {
             {
                 return Destination::Slot(slot);
             }
-            self.pending_replica_reads.0.push_back((self.replies.end(), slot));
+            self.pending_replica_reads
+                .0
+                .push_back((self.replies.next_number(), slot));
         }
         Destination::ReplicaOf(slot)
     }

@@ -9,19 +9,19 @@ use tokio::time::sleep;
 
 use super::Session;
 use super::dedicated_connection::RETRY;
-use crate::durability::{Barrier, Guard, Waiter, may_write};
+use crate::durability::{DurabilityRule, ReplicationBarrier, Waiter, may_write};
 use crate::node::Node;
-use crate::wire::compose::{error, nil, no_list};
+use crate::wire::compose::{error, nil, null_array};
 use crate::wire::frame::is_error;
 use crate::wire::request::Request;
 
 impl Session {
     /// The durability requirement of this listener for a read or a write.
-    pub(super) const fn guard(&self, writes: bool) -> Guard {
+    pub(super) const fn durability_rule(&self, writes: bool) -> DurabilityRule {
         match self.durability {
-            Durability::Asynchronous => Guard::Off,
-            Durability::Replicated if writes => Guard::Write,
-            Durability::Replicated => Guard::Read,
+            Durability::Asynchronous => DurabilityRule::Off,
+            Durability::Replicated if writes => DurabilityRule::Write,
+            Durability::Replicated => DurabilityRule::Read,
         }
     }
 
@@ -32,8 +32,8 @@ impl Session {
     }
 
     /// The barrier that must confirm a request to `node`, if any. An error is the reply for a write that is not admitted now.
-    pub(super) fn admit(&self, node: &Node, writes: bool) -> Result<Option<Arc<Barrier>>, Bytes> {
-        if self.guard(writes) != Guard::Write {
+    pub(super) fn admit(&self, node: &Node, writes: bool) -> Result<Option<Arc<ReplicationBarrier>>, Bytes> {
+        if self.durability_rule(writes) != DurabilityRule::Write {
             return Ok(None);
         }
         let cluster = &self.pool.cluster;
@@ -45,7 +45,11 @@ impl Session {
     }
 
     /// As [`Self::admit`], but waits for up to `wait_ms` while `node` is a master.
-    pub(super) async fn await_admission(&self, node: &Node, writes: bool) -> Result<Option<Arc<Barrier>>, Bytes> {
+    pub(super) async fn await_admission(
+        &self,
+        node: &Node,
+        writes: bool,
+    ) -> Result<Option<Arc<ReplicationBarrier>>, Bytes> {
         let until = self.deadline(self.pool.clock.now());
         loop {
             let admitted = self.admit(node, writes);
@@ -57,8 +61,8 @@ impl Session {
     }
 
     /// Returns `reply` once its write is replicated, or else `UNCERTAIN`. A timeout, an aborted transaction and an error wrote nothing.
-    pub(super) async fn replicated(&self, barrier: Option<Arc<Barrier>>, reply: Bytes) -> Bytes {
-        let is_nil = [nil(self.protocol()), no_list(self.protocol())].contains(&reply);
+    pub(super) async fn await_replication(&self, barrier: Option<Arc<ReplicationBarrier>>, reply: Bytes) -> Bytes {
+        let is_nil = [nil(self.protocol()), null_array(self.protocol())].contains(&reply);
         let Some(barrier) = barrier.filter(|_| !is_nil && !is_error(&reply)) else {
             return reply;
         };

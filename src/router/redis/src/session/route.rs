@@ -3,7 +3,7 @@
 //! Inputs: the command table, the request's keys and the session state. Rule: keys of one slot go to that slot's owner
 //! or replica. Keys of several slots are split if the command allows it, and otherwise fail with `CROSSSLOT`. A command
 //! without keys goes to one master or to all. Invariant: a command is retried after a lost reply only if it is a
-//! read or is listed in `repeatable`.
+//! read or is listed in `retry_class`.
 
 use std::collections::HashMap;
 
@@ -11,17 +11,17 @@ use quorate_model::Moment;
 use quorate_model::redis::{Command, RequestPolicy, ResponsePolicy};
 
 use super::acl::changes_users;
-use super::local::wrong_number;
+use super::local::arity_error;
 use super::{Dispatch, ListenerMode, Session};
-use crate::commands::{CommandEntry, Special, with_lowercase};
+use crate::commands::{CommandEntry, LocalCommand, with_lowercase};
 use crate::durability::may_write;
 use crate::expiry::Expiry;
-use crate::gather::Gather;
-use crate::miss::{Miss, is_ttl_option};
+use crate::gather::ReplyMerger;
+use crate::miss::{Fallback, is_ttl_option};
 use crate::recipient::Recipient;
 use crate::replies::Reply;
 use crate::scan;
-use crate::ticket::{Destination, Retry, Ticket};
+use crate::ticket::{Destination, Retry, RoutedRequest};
 use crate::wire::compose::{Protocol, command, error};
 use crate::wire::request::Request;
 use crate::wire::slot;
@@ -32,14 +32,18 @@ const WRONG_DATABASE: &str = "ERR the last SELECT on this connection was refused
 
 /// A request's destination and retry class.
 struct Route {
-    place: Destination,
+    destination: Destination,
     retry: Retry,
     writes: bool,
 }
 
 impl Route {
-    const fn new(place: Destination, retry: Retry, writes: bool) -> Self {
-        Self { place, retry, writes }
+    const fn new(destination: Destination, retry: Retry, writes: bool) -> Self {
+        Self {
+            destination,
+            retry,
+            writes,
+        }
     }
 }
 
@@ -48,12 +52,12 @@ impl Session {
     pub(super) fn dispatch(&mut self, request: Request, idle: bool, now: Moment) -> Dispatch {
         if request.arg_is(0, "post") || request.arg_is(0, "host:") {
             // A cross-protocol request from a browser. A server would close the connection, which other clients share.
-            self.ending = true;
+            self.is_closing = true;
             return Dispatch::Done(request);
         }
         let commands = self.pool.cluster.commands();
         let Some(commands) = commands.as_ref() else {
-            let special = with_lowercase(request.name(), Special::of);
+            let special = with_lowercase(request.name(), LocalCommand::of);
             return match special.filter(|special| special.is_local()) {
                 Some(special) => self.special(special, None, request, idle, now),
                 None if idle => Dispatch::SlowPath(request),
@@ -84,7 +88,12 @@ impl Session {
             && !matches!(
                 known.special,
                 Some(
-                    Special::Exec | Special::Discard | Special::Reset | Special::Quit | Special::Multi | Special::Watch
+                    LocalCommand::Exec
+                        | LocalCommand::Discard
+                        | LocalCommand::Reset
+                        | LocalCommand::Quit
+                        | LocalCommand::Multi
+                        | LocalCommand::Watch
                 )
             )
         {
@@ -119,8 +128,8 @@ impl Session {
         command.keys_of(request, &mut keys);
         let mut slots = keys.iter().filter_map(|at| request.get(*at)).map(slot);
         let first = slots.next();
-        let together = first.is_none_or(|first| slots.all(|slot| slot == first));
-        let (retry, writes) = (repeatable(command, request), may_write(command, request));
+        let is_single_slot = first.is_none_or(|first| slots.all(|slot| slot == first));
+        let (retry, writes) = (retry_class(command, request), may_write(command, request));
         match (first, command.request_policy) {
             (None, RequestPolicy::Shards | RequestPolicy::Nodes)
                 if command.accepts_arity(request.len()) && command.response_policy != ResponsePolicy::Special =>
@@ -128,11 +137,11 @@ impl Session {
                 self.broadcast(command, request, now);
             }
             (None, _) => self.send_one(request, &Route::new(self.any_master(), retry, writes), now),
-            (Some(slot), _) if together => {
-                let route = Route::new(self.place(command, slot, keys.len()), retry, writes);
+            (Some(slot), _) if is_single_slot => {
+                let route = Route::new(self.choose_destination(command, slot, keys.len()), retry, writes);
                 self.send_one(request, &route, now);
             }
-            (Some(_), RequestPolicy::MultiShard) => self.split(command, request, &keys, retry, now),
+            (Some(_), RequestPolicy::MultiShard) => self.split_by_slot(command, request, &keys, retry, now),
             (Some(_), _) => self.replies.push_reply(error(CROSSSLOT)),
         }
         self.keys = keys;
@@ -144,13 +153,13 @@ impl Session {
         Destination::AnyMaster(usize::try_from(self.id).unwrap_or_default())
     }
 
-    fn ticket(&self, bytes: bytes::Bytes, route: &Route, now: Moment, to: Recipient) -> Ticket {
-        let mut ticket = Ticket::new(bytes, route.place.clone(), route.retry, self.deadline(now), to);
-        ticket.large = self.large;
-        if ticket.to.replies().is_some() {
-            ticket.guard = self.guard(route.writes);
+    fn routed(&self, bytes: bytes::Bytes, route: &Route, now: Moment, to: Recipient) -> RoutedRequest {
+        let mut routed = RoutedRequest::new(bytes, route.destination.clone(), route.retry, self.deadline(now), to);
+        routed.large = self.large;
+        if routed.recipient.replies().is_some() {
+            routed.durability = self.durability_rule(route.writes);
         }
-        ticket
+        routed
     }
 
     fn send_one(&mut self, request: &Request, route: &Route, now: Moment) {
@@ -159,17 +168,19 @@ impl Session {
             replies: self.replies.clone(),
             number,
         };
-        let mut ticket = self.ticket(request.bytes.clone(), route, now, to);
-        let slot = ticket.slot();
+        let mut routed = self.routed(request.bytes.clone(), route, now, to);
+        let slot = routed.slot();
         if self.deadlines.is_some()
             && slot.is_some_and(|slot| self.pool.is_breaker_open(slot, now))
-            && Miss::of(request) != Miss::Strict
+            && Fallback::of(request) != Fallback::Strict
         {
-            return self.pool.reply_with_miss(&self.replies, number, Miss::of(request));
+            return self
+                .pool
+                .reply_with_fallback(&self.replies, number, Fallback::of(request));
         }
-        ticket.miss = self.track_deadline(number, request, slot.and(Some(&route.place)), now);
-        ticket.expiry = self.expiry(request);
-        self.send(ticket);
+        routed.fallback = self.track_deadline(number, request, slot.and(Some(&route.destination)), now);
+        routed.expiry = self.expiry(request);
+        self.send(routed);
     }
 
     /// On the cache port, starts the request's deadline and returns its fallback reply.
@@ -177,17 +188,17 @@ impl Session {
         &mut self,
         number: u64,
         request: &Request,
-        place: Option<&Destination>,
+        destination: Option<&Destination>,
         now: Moment,
-    ) -> Option<Miss> {
-        let patience = self.deadlines.as_mut()?;
-        let miss = Miss::of(request);
-        patience.tracked(number, now, miss, place.cloned(), request.bytes.len());
-        Some(miss)
+    ) -> Option<Fallback> {
+        let deadlines = self.deadlines.as_mut()?;
+        let fallback = Fallback::of(request);
+        deadlines.tracked(number, now, fallback, destination.cloned(), request.bytes.len());
+        Some(fallback)
     }
 
     /// Splits a multi-key command into one request for each slot.
-    fn split(&mut self, rules: &Command, request: &Request, keys: &[usize], retry: Retry, now: Moment) {
+    fn split_by_slot(&mut self, metadata: &Command, request: &Request, keys: &[usize], retry: Retry, now: Moment) {
         let step = match keys {
             [first, second, ..] => second - first,
             _ => 1,
@@ -198,14 +209,14 @@ impl Session {
             return self.replies.push_reply(error(CROSSSLOT));
         }
         if 1 + keys.len() * step > request.len() {
-            return self.replies.push_reply(wrong_number(request));
+            return self.replies.push_reply(arity_error(request));
         }
         let mut parts: Vec<(u16, Vec<&[u8]>)> = Vec::new();
-        let (mut places, mut order) = (HashMap::new(), Vec::with_capacity(keys.len()));
+        let (mut part_by_slot, mut order) = (HashMap::new(), Vec::with_capacity(keys.len()));
         for at in keys {
             let Some(key) = request.get(*at) else { continue };
             let slot = slot(key);
-            let part = *places.entry(slot).or_insert_with(|| {
+            let part = *part_by_slot.entry(slot).or_insert_with(|| {
                 parts.push((slot, vec![request.name()]));
                 parts.len() - 1
             });
@@ -214,32 +225,44 @@ impl Session {
                 words.extend((*at..at + step).filter_map(|at| request.get(at)));
             }
         }
-        let writes = may_write(rules, request);
-        let routes = parts
-            .iter()
-            .map(|(slot, words)| Route::new(self.place(rules, *slot, (words.len() - 1) / step), retry, writes));
+        let writes = may_write(metadata, request);
+        let routes = parts.iter().map(|(slot, words)| {
+            Route::new(
+                self.choose_destination(metadata, *slot, (words.len() - 1) / step),
+                retry,
+                writes,
+            )
+        });
         let routes: Vec<Route> = routes.collect();
         let number = self.replies.reserve();
         // Only lists of values have an order.
-        let order = (rules.response_policy == ResponsePolicy::List).then_some(order);
-        let gather = Gather::new(parts.len(), rules.response_policy, order, self.replies.clone(), number);
-        let miss = self.track_deadline(number, request, None, now);
+        let order = (metadata.response_policy == ResponsePolicy::List).then_some(order);
+        let gather = ReplyMerger::new(
+            parts.len(),
+            metadata.response_policy,
+            order,
+            self.replies.clone(),
+            number,
+        );
+        let fallback = self.track_deadline(number, request, None, now);
         for (part, ((_, words), route)) in parts.iter().zip(routes).enumerate() {
             let to = Recipient::Part {
                 gather: gather.clone(),
                 part,
             };
-            let mut ticket = self.ticket(command(words), &route, now, to);
-            if let Some(part) = miss.and_then(|_| Request::read(&ticket.request)) {
-                let miss = Miss::of(&part);
-                if miss != Miss::Strict && ticket.slot().is_some_and(|slot| self.pool.is_breaker_open(slot, now)) {
+            let mut routed = self.routed(command(words), &route, now, to);
+            if let Some(part) = fallback.and_then(|_| Request::read(&routed.request)) {
+                let fallback = Fallback::of(&part);
+                if fallback != Fallback::Strict
+                    && routed.slot().is_some_and(|slot| self.pool.is_breaker_open(slot, now))
+                {
                     self.pool.metrics.missed.increment(1);
-                    ticket.answer(Reply::Large(miss.reply(self.protocol())));
+                    routed.answer(Reply::Large(fallback.reply(self.protocol())));
                     continue;
                 }
-                (ticket.miss, ticket.expiry) = (Some(miss), self.expiry(&part));
+                (routed.fallback, routed.expiry) = (Some(fallback), self.expiry(&part));
             }
-            self.send(ticket);
+            self.send(routed);
         }
     }
 
@@ -247,14 +270,14 @@ impl Session {
     /// ignored.
     pub(super) fn broadcast(&mut self, command: &Command, request: &Request, now: Moment) {
         let map = self.pool.cluster.map();
-        let shards = map.one_slot_each();
-        let (retry, writes) = (repeatable(command, request), may_write(command, request));
+        let shards = map.one_slot_per_master();
+        let (retry, writes) = (retry_class(command, request), may_write(command, request));
         if shards.is_empty() {
             return self.send_one(request, &Route::new(self.any_master(), retry, writes), now);
         }
         let number = self.replies.reserve();
-        let miss = self.track_deadline(number, request, None, now);
-        let gather = Gather::new(
+        let fallback = self.track_deadline(number, request, None, now);
+        let gather = ReplyMerger::new(
             shards.len(),
             command.response_policy,
             None,
@@ -270,10 +293,10 @@ impl Session {
             .iter()
             .filter(|_| command.request_policy == RequestPolicy::Nodes);
         let replicas = replicas.map(|node| (Destination::Node(node.clone()), Recipient::Discard));
-        for (place, to) in parts.chain(replicas) {
-            let mut ticket = self.ticket(request.bytes.clone(), &Route::new(place, retry, writes), now, to);
-            ticket.miss = miss;
-            self.send(ticket);
+        for (destination, to) in parts.chain(replicas) {
+            let mut routed = self.routed(request.bytes.clone(), &Route::new(destination, retry, writes), now, to);
+            routed.fallback = fallback;
+            self.send(routed);
         }
     }
 
@@ -291,16 +314,16 @@ impl Session {
         let mut words: Vec<&[u8]> = vec![request.name(), position.as_bytes()];
         words.extend(request.from(2));
         let number = self.replies.reserve();
-        let miss = self.track_deadline(number, request, None, now);
+        let fallback = self.track_deadline(number, request, None, now);
         let to = Recipient::Scan {
             replies: self.replies.clone(),
             number,
             shard,
         };
         let route = Route::new(Destination::Node(master), Retry::ReadOnly, false);
-        let mut ticket = self.ticket(command(&words), &route, now, to);
-        ticket.miss = miss;
-        self.send(ticket);
+        let mut routed = self.routed(command(&words), &route, now, to);
+        routed.fallback = fallback;
+        self.send(routed);
     }
 
     /// `RANDOMKEY`: queries all masters and picks one of the returned keys.
@@ -323,13 +346,19 @@ impl Session {
     }
 
     /// RESP2 cannot distinguish messages from replies, so a subscriber may send only a few commands, as on a server.
-    fn refused_while_subscribed(&self, request: &Request, special: Option<Special>) -> Option<bytes::Bytes> {
-        let listens = self.is_subscribed();
+    fn refused_while_subscribed(&self, request: &Request, special: Option<LocalCommand>) -> Option<bytes::Bytes> {
+        let is_subscriber = self.is_subscribed();
         let allowed = matches!(
             special,
-            Some(Special::Subscribe | Special::Unsubscribe | Special::Ping | Special::Quit | Special::Reset)
+            Some(
+                LocalCommand::Subscribe
+                    | LocalCommand::Unsubscribe
+                    | LocalCommand::Ping
+                    | LocalCommand::Quit
+                    | LocalCommand::Reset
+            )
         );
-        (listens && self.protocol() == Protocol::Resp2 && !allowed).then(|| {
+        (is_subscriber && self.protocol() == Protocol::Resp2 && !allowed).then(|| {
             let name = String::from_utf8_lossy(request.name()).to_lowercase();
             error(&format!(
                 "ERR Can't execute '{name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
@@ -355,11 +384,11 @@ fn is_plain_set_option(word: &[u8]) -> bool {
 }
 
 /// Classifies whether a command may be retried when its outcome is unknown.
-pub(super) fn repeatable(command: &Command, request: &Request) -> Retry {
+pub(super) fn retry_class(command: &Command, request: &Request) -> Retry {
     if command.reads {
         return Retry::ReadOnly;
     }
-    let same = with_lowercase(request.name(), |name| {
+    let is_idempotent = with_lowercase(request.name(), |name| {
         Some(match name {
             b"set" => request.from(3).all(is_plain_set_option),
             b"zadd" => !request.from(2).any(|word| word.eq_ignore_ascii_case(b"INCR")),
@@ -369,7 +398,7 @@ pub(super) fn repeatable(command: &Command, request: &Request) -> Retry {
             _ => false,
         })
     });
-    if same == Some(true) {
+    if is_idempotent == Some(true) {
         Retry::Idempotent
     } else {
         Retry::Never

@@ -7,10 +7,10 @@ use tokio::time::timeout;
 use zeroize::Zeroizing;
 
 use super::acl::changes_users;
-use super::local::wrong_number;
+use super::local::arity_error;
 use super::{ListenerMode, Session};
-use crate::commands::{Special, with_lowercase};
-use crate::dial::{Login, Lost, NodeConnection, SILENCE_MAX};
+use crate::commands::{LocalCommand, with_lowercase};
+use crate::dial::{ConnectionLoss, Login, MASTER_SILENCE_MAX, NodeConnection};
 use crate::wire::compose::{OK, Protocol, error};
 use crate::wire::frame::elements_of;
 use crate::wire::request::Request;
@@ -34,10 +34,10 @@ impl Session {
             }
             return Ok(());
         }
-        let reply = match with_lowercase(request.name(), Special::of) {
-            Some(Special::Auth) => self.auth(&request).await,
-            Some(Special::Hello) => self.hello(&request).await,
-            Some(Special::Reset) => {
+        let reply = match with_lowercase(request.name(), LocalCommand::of) {
+            Some(LocalCommand::Auth) => self.auth(&request).await,
+            Some(LocalCommand::Hello) => self.hello(&request).await,
+            Some(LocalCommand::Reset) => {
                 self.forget_transaction();
                 self.subscriptions = None;
                 self.name = Bytes::new();
@@ -46,15 +46,15 @@ impl Session {
                 self.pool = self.pools.of(&Login::default());
                 Bytes::from_static(b"+RESET\r\n")
             }
-            Some(Special::Script) => self.request_busy_masters(&request).await,
-            Some(Special::Watch) => self.watch(&request).await,
-            Some(Special::Exec) => self.exec_watched().await,
-            Some(Special::Wait) => tokio::select! {
+            Some(LocalCommand::Script) => self.request_busy_masters(&request).await,
+            Some(LocalCommand::Watch) => self.watch(&request).await,
+            Some(LocalCommand::Exec) => self.exec_watched().await,
+            Some(LocalCommand::Wait) => tokio::select! {
                 reply = Box::pin(self.wait_for_replicas(&request)) => reply,
                 () = self.disconnected() => return Err(()),
             },
-            Some(Special::Subscribe | Special::Unsubscribe) => {
-                self.subscribe(&request, SILENCE_MAX).await;
+            Some(LocalCommand::Subscribe | LocalCommand::Unsubscribe) => {
+                self.subscribe(&request, MASTER_SILENCE_MAX).await;
                 return Ok(());
             }
             None if changes_users(&request) => Box::pin(self.change_users(&request)).await,
@@ -87,7 +87,7 @@ impl Session {
                 connection.round_trip(&request.bytes).await
             };
             match timeout(BUSY_MAX, exchange).await {
-                Ok(Ok(reply)) if reply == OK || names_script(&reply) => return reply,
+                Ok(Ok(reply)) if reply == OK || has_running_script(&reply) => return reply,
                 Ok(Ok(reply)) if ServerError::of(&reply) != Some(ServerError::NotBusy) => last = reply,
                 _ => {}
             }
@@ -99,7 +99,7 @@ impl Session {
         let (user, password) = match request.len() {
             2 => (None, request.get(1)),
             3 => (request.get(1), request.get(2)),
-            _ => return wrong_number(request),
+            _ => return arity_error(request),
         };
         let login = login(user, password.unwrap_or_default(), self.protocol());
         self.log_in(login).await.err().unwrap_or(OK)
@@ -133,10 +133,10 @@ impl Session {
             }
         }
         if login == self.pool.login && request.len() <= 2 {
-            return self.greeting();
+            return self.hello_reply();
         }
         match self.log_in(login).await {
-            Ok(()) => self.greeting(),
+            Ok(()) => self.hello_reply(),
             Err(refusal) => refusal,
         }
     }
@@ -154,7 +154,7 @@ impl Session {
             if let Some(node) = self.pool.node(&self.any_master()) {
                 let opened =
                     NodeConnection::open(self.pool.cluster.tls().as_ref(), &node, &login, wait.min(LOGIN_MAX)).await;
-                if let Err(Lost::Refused(reason)) = opened {
+                if let Err(ConnectionLoss::Refused(reason)) = opened {
                     return Err(error(&reason));
                 }
             }
@@ -166,14 +166,14 @@ impl Session {
             let node = self.pool.node(&self.any_master());
             let opened = match &node {
                 Some(node) => NodeConnection::open(self.pool.cluster.tls().as_ref(), node, &login, LOGIN_MAX).await,
-                None => Err(Lost::Gone("no master is known".to_owned())),
+                None => Err(ConnectionLoss::Gone("no master is known".to_owned())),
             };
             match opened {
                 Ok(_) => {
                     self.pool = self.pools.of(&login);
                     return Ok(());
                 }
-                Err(Lost::Refused(refusal)) => return Err(error(&refusal)),
+                Err(ConnectionLoss::Refused(refusal)) => return Err(error(&refusal)),
                 Err(why) if self.pool.clock.now() >= until => return Err(error(&format!("CLUSTERDOWN {why}"))),
                 Err(_) => {
                     // Any master can check a password.
@@ -186,7 +186,7 @@ impl Session {
 }
 
 /// Whether a reply to `FUNCTION STATS` has a `running_script`, which is its first field.
-fn names_script(reply: &[u8]) -> bool {
+fn has_running_script(reply: &[u8]) -> bool {
     let fields = elements_of(reply).unwrap_or_default();
     fields
         .get(1)

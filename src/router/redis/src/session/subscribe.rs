@@ -12,8 +12,8 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::Session;
-use super::feed::{Feed, FeedMessage, Kind, Names, SubscriptionChange, is_confirmation};
-use super::local::wrong_number;
+use super::feed::{Kind, Names, PubSubConnection, PubSubMessage, SubscriptionChange, is_confirmation};
+use super::local::arity_error;
 use crate::connection_pool::ConnectionPool;
 use crate::ticket::Destination;
 use crate::wire::compose::{Protocol, error, integer, list, value};
@@ -31,9 +31,9 @@ const SHARDS_MAX: usize = 64;
 pub(crate) struct Subscriptions {
     names: Names,
     /// Connections by slot; the key is `None` for plain channels.
-    feeds: BTreeMap<Option<u16>, mpsc::Sender<SubscriptionChange>>,
-    messages: mpsc::Receiver<FeedMessage>,
-    inbox: mpsc::Sender<FeedMessage>,
+    connections: BTreeMap<Option<u16>, mpsc::Sender<SubscriptionChange>>,
+    messages: mpsc::Receiver<PubSubMessage>,
+    inbox: mpsc::Sender<PubSubMessage>,
     /// One slot of each master, set at the first subscription to keyspace notifications.
     masters: Vec<u16>,
 }
@@ -43,7 +43,7 @@ impl Subscriptions {
         let (inbox, messages) = mpsc::channel(MESSAGES_MAX);
         Self {
             names: Names::new(),
-            feeds: BTreeMap::new(),
+            connections: BTreeMap::new(),
             messages,
             inbox,
             masters: Vec::new(),
@@ -75,7 +75,7 @@ impl Subscriptions {
             } else if name.starts_with(b"__key") {
                 // Each master sends keyspace notifications for its own keys only.
                 if self.masters.is_empty() {
-                    self.masters = pool.cluster.map().one_slot_each();
+                    self.masters = pool.cluster.map().one_slot_per_master();
                 }
                 for (nth, slot) in self.masters.iter().enumerate() {
                     let change = changes.entry((nth > 0, Some(*slot))).or_default();
@@ -95,10 +95,10 @@ impl Session {
         let Some(subscriptions) = &mut self.subscriptions else {
             return;
         };
-        while !self.ending
+        while !self.is_closing
             && let Poll::Ready(Some(received)) = subscriptions.messages.poll_recv(cx)
         {
-            self.ending = received.is_err();
+            self.is_closing = received.is_err();
             self.out
                 .push(received.map_or_else(|refusal| refusal, |(message, _)| message));
         }
@@ -117,7 +117,7 @@ impl Session {
             .windows(3)
             .any(|part| part == b"uns");
         if listen && request.len() < 2 {
-            return self.replies.push_reply(wrong_number(request));
+            return self.replies.push_reply(arity_error(request));
         }
         let kind = Kind::of(request);
         let pool = self.pool.clone();
@@ -129,7 +129,9 @@ impl Session {
         }
         if names.is_empty() {
             let left = subscriptions.count(kind);
-            return self.replies.push_reply(nothing_left(request, left, self.protocol()));
+            return self
+                .replies
+                .push_reply(empty_unsubscribe_reply(request, left, self.protocol()));
         }
         for ((quiet, feed), names) in subscriptions.changes(kind, names, &pool) {
             let change = SubscriptionChange {
@@ -143,7 +145,7 @@ impl Session {
                 Ok(Err(refusal)) => return self.replies.push_reply(refusal),
                 Err(_) => {
                     self.pool.metrics.subscriptions_lost.increment(1);
-                    self.ending = true;
+                    self.is_closing = true;
                     return;
                 }
             }
@@ -153,20 +155,26 @@ impl Session {
     /// Sends a change to one connection and forwards its confirmations before any later reply. An error is an encoded
     /// reply.
     async fn change(&mut self, slot: Option<u16>, change: SubscriptionChange) -> Result<(), Bytes> {
-        let place = slot.map_or_else(|| self.any_master(), Destination::Slot);
+        let destination = slot.map_or_else(|| self.any_master(), Destination::Slot);
         let subscriptions = self.subscriptions.get_or_insert_with(Subscriptions::new);
-        if subscriptions.feeds.len() >= SHARDS_MAX && !subscriptions.feeds.contains_key(&slot) {
+        if subscriptions.connections.len() >= SHARDS_MAX && !subscriptions.connections.contains_key(&slot) {
             return Err(error("ERR sharded channels of too many slots for one client"));
         }
-        let feed = subscriptions.feeds.entry(slot);
-        let feed =
-            feed.or_insert_with(|| Feed::start(&self.pool, self.charge.account(), place, subscriptions.inbox.clone()));
-        let _ = feed.send(change.clone()).await;
+        let connection = subscriptions.connections.entry(slot);
+        let connection = connection.or_insert_with(|| {
+            PubSubConnection::start(
+                &self.pool,
+                self.charge.account(),
+                destination,
+                subscriptions.inbox.clone(),
+            )
+        });
+        let _ = connection.send(change.clone()).await;
         let mut unconfirmed = change.names.iter().peekable();
         while let Some(name) = unconfirmed.peek()
             && let Some(received) = subscriptions.messages.recv().await
         {
-            self.ending |= received.is_err();
+            self.is_closing |= received.is_err();
             let (message, _) = received?;
             // A server refuses all names of a command, or none.
             if is_error(&message) {
@@ -179,7 +187,7 @@ impl Session {
             change.apply_to(name, &mut subscriptions.names);
             unconfirmed.next();
             self.replies
-                .push_message(recounted(message, subscriptions.count(change.kind)));
+                .push_message(with_count(message, subscriptions.count(change.kind)));
         }
         Ok(())
     }
@@ -187,7 +195,7 @@ impl Session {
 
 /// Replaces the count in a confirmation, which covers one connection, with the client's total. A client that saw zero
 /// would stop listening.
-fn recounted(confirmation: Bytes, count: usize) -> Bytes {
+fn with_count(confirmation: Bytes, count: usize) -> Bytes {
     let Some(number) = confirmation.iter().rposition(|byte| *byte == b':') else {
         return confirmation;
     };
@@ -197,7 +205,7 @@ fn recounted(confirmation: Bytes, count: usize) -> Bytes {
 }
 
 /// The reply to an unsubscribe without names when the client has no such subscriptions.
-fn nothing_left(request: &Request, left: usize, protocol: Protocol) -> Bytes {
+fn empty_unsubscribe_reply(request: &Request, left: usize, protocol: Protocol) -> Bytes {
     let mut out = BytesMut::new();
     match protocol {
         Protocol::Resp2 => list(&mut out, 3),

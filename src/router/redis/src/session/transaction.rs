@@ -10,15 +10,15 @@ use tokio::time::sleep;
 
 use super::Session;
 use super::dedicated_connection::RETRY;
-use super::local::{ONE_DATABASE, is_for_all, wrong_number};
-use super::route::repeatable;
-use crate::commands::{CommandEntry, Special};
-use crate::dial::{Lost, NodeConnection, SILENCE_MAX};
+use super::local::{ONE_DATABASE, arity_error, is_broadcast};
+use super::route::retry_class;
+use crate::commands::{CommandEntry, LocalCommand};
+use crate::dial::{ConnectionLoss, MASTER_SILENCE_MAX, NodeConnection};
 use crate::durability::may_write;
 use crate::expiry::Expiry;
 use crate::recipient::Recipient;
-use crate::ticket::{Destination, Retry, Ticket};
-use crate::wire::compose::{OK, error, no_list};
+use crate::ticket::{Destination, Retry, RoutedRequest};
+use crate::wire::compose::{OK, error, null_array};
 use crate::wire::frame::is_error;
 use crate::wire::request::Request;
 use crate::wire::server_error::{is_retryable_rejection, lacks_replicas};
@@ -60,7 +60,7 @@ struct Queue {
 enum Watching {
     On(Box<NodeConnection>),
     /// The connection was lost, and with it the server's watch on the keys.
-    Lost,
+    Broken,
 }
 
 impl Queue {
@@ -96,9 +96,9 @@ impl Transaction {
 
 impl Session {
     /// `MULTI`, `DISCARD` and `UNWATCH`.
-    pub(super) fn change_transaction(&mut self, special: Special) -> Bytes {
+    pub(super) fn change_transaction(&mut self, special: LocalCommand) -> Bytes {
         match (special, self.transaction.is_open()) {
-            (Special::Multi, false) => {
+            (LocalCommand::Multi, false) => {
                 self.transaction.open = Some(Queue {
                     idempotent: true,
                     ..Queue::default()
@@ -108,8 +108,8 @@ impl Session {
                 }
                 OK
             }
-            (Special::Multi, true) => error("ERR MULTI calls can not be nested"),
-            (Special::Discard, false) => error("ERR DISCARD without MULTI"),
+            (LocalCommand::Multi, true) => error("ERR MULTI calls can not be nested"),
+            (LocalCommand::Discard, false) => error("ERR DISCARD without MULTI"),
             _ => {
                 self.transaction = Transaction::default();
                 OK
@@ -136,40 +136,40 @@ impl Session {
             (None, first) => queue.expiry = first,
             (Some(_), None) => {}
         }
-        queue.note(repeatable(known.command(request), request));
+        queue.note(retry_class(known.command(request), request));
         self.replies.push_reply(QUEUED.clone());
     }
 
     fn refused_in_transaction(&mut self, known: &CommandEntry, request: &Request) -> Option<Bytes> {
         let command = known.command(request);
         if !command.accepts_arity(request.len()) {
-            return Some(wrong_number(request));
+            return Some(arity_error(request));
         }
         // A Valkey may have further databases, and the connection is shared.
-        if known.special == Some(Special::Select) && !request.arg_is(1, "0") {
+        if known.special == Some(LocalCommand::Select) && !request.arg_is(1, "0") {
             self.wrong_database = true;
             return Some(error(ONE_DATABASE));
         }
-        let possible = matches!(
+        let is_allowed = matches!(
             known.special,
-            None | Some(Special::Ping | Special::Echo | Special::Select | Special::Script)
+            None | Some(LocalCommand::Ping | LocalCommand::Echo | LocalCommand::Select | LocalCommand::Script)
         );
         let mut keys = std::mem::take(&mut self.keys);
         command.keys_of(request, &mut keys);
         let mut slots = keys.iter().filter_map(|at| request.get(*at)).map(slot);
         let transaction = &mut self.transaction;
-        let together = slots.all(|slot| *transaction.slot.get_or_insert(slot) == slot);
+        let is_single_slot = slots.all(|slot| *transaction.slot.get_or_insert(slot) == slot);
         self.keys = keys;
         let size = self.transaction.size();
         // Commands such as `FUNCTION LOAD` must reach every master.
         let is_plain = known.special.is_none() || request.arg_is(0, "function");
-        if !possible || (is_plain && self.keys.is_empty() && is_for_all(command.request_policy)) {
+        if !is_allowed || (is_plain && self.keys.is_empty() && is_broadcast(command.request_policy)) {
             let name = String::from_utf8_lossy(request.name()).to_uppercase();
             return Some(error(&format!(
                 "ERR {name} concerns several servers; it cannot be part of a transaction"
             )));
         }
-        if !together {
+        if !is_single_slot {
             return Some(error("CROSSSLOT Keys in request don't hash to the same slot"));
         }
         (size + request.bytes.len() > BYTES_MAX).then(|| error("ERR the transaction is too large"))
@@ -190,7 +190,7 @@ impl Session {
         if queue.commands == 0 {
             return self.replies.push_reply(Bytes::from_static(b"*0\r\n"));
         }
-        let place = transaction.slot.map_or_else(|| self.any_master(), Destination::Slot);
+        let destination = transaction.slot.map_or_else(|| self.any_master(), Destination::Slot);
         let retry = if queue.idempotent {
             Retry::Idempotent
         } else {
@@ -201,11 +201,11 @@ impl Session {
             number: self.replies.reserve(),
         };
         let before = queue.commands + 1;
-        let mut ticket = Ticket::new(wrap_in_multi(&queue.bytes), place, retry, self.deadline(now), to);
-        (ticket.replies_to_skip, ticket.large) = (before, self.large);
-        ticket.guard = self.guard(queue.writes);
-        ticket.expiry = queue.expiry;
-        self.send(ticket);
+        let mut routed = RoutedRequest::new(wrap_in_multi(&queue.bytes), destination, retry, self.deadline(now), to);
+        (routed.replies_to_skip, routed.large) = (before, self.large);
+        routed.durability = self.durability_rule(queue.writes);
+        routed.expiry = queue.expiry;
+        self.send(routed);
     }
 
     /// `WATCH`, on a dedicated connection.
@@ -214,7 +214,7 @@ impl Session {
             return error("ERR WATCH inside MULTI is not allowed");
         }
         if request.len() < 2 {
-            return wrong_number(request);
+            return arity_error(request);
         }
         let mut slots = request.from(1).map(slot);
         let transaction = &mut self.transaction;
@@ -227,22 +227,25 @@ impl Session {
         if let Some(before) = self.transaction.watching.take() {
             // A lost watch stays lost: a new connection would miss the changes made meanwhile.
             let (watching, reply) = match before {
-                Watching::Lost => (Watching::Lost, OK),
+                Watching::Broken => (Watching::Broken, OK),
                 Watching::On(mut connection) => {
-                    match self.request_master(&mut connection, &request.bytes, SILENCE_MAX).await {
+                    match self
+                        .request_master(&mut connection, &request.bytes, MASTER_SILENCE_MAX)
+                        .await
+                    {
                         Ok(reply) if !is_retryable_rejection(&reply) => (Watching::On(connection), reply),
-                        Ok(_) | Err(_) => (Watching::Lost, OK),
+                        Ok(_) | Err(_) => (Watching::Broken, OK),
                     }
                 }
             };
             self.transaction.watching = Some(watching);
             return reply;
         }
-        let place = self
+        let destination = self
             .transaction
             .slot
             .map_or_else(|| self.any_master(), Destination::Slot);
-        match self.request_dedicated(&place, &request.bytes).await {
+        match self.request_dedicated(&destination, &request.bytes).await {
             Ok((connection, reply)) => {
                 if !is_error(&reply) {
                     self.transaction.watching = Some(Watching::On(Box::new(connection)));
@@ -251,7 +254,7 @@ impl Session {
             }
             Err(refusal) => {
                 // A transaction that is pipelined behind it must not run unguarded.
-                (self.transaction.watching, self.transaction.slot) = (Some(Watching::Lost), None);
+                (self.transaction.watching, self.transaction.slot) = (Some(Watching::Broken), None);
                 refusal
             }
         }
@@ -266,15 +269,15 @@ impl Session {
         if queue.aborted {
             return error("EXECABORT Transaction discarded because of previous errors.");
         }
-        let changed = no_list(self.protocol());
+        let conflict_reply = null_array(self.protocol());
         let Some(Watching::On(mut connection)) = transaction.watching else {
-            return changed;
+            return conflict_reply;
         };
         let admitted = self.await_admission(&connection.node, queue.writes).await;
         // Only the server that holds the watch can detect a change, and only while it is still the master.
         self.pool.cluster.await_poll().await;
         if connection.has_ended() || !self.pool.cluster.map().has_master(&connection.node) {
-            return changed;
+            return conflict_reply;
         }
         let barrier = match admitted {
             Ok(barrier) => barrier,
@@ -284,19 +287,20 @@ impl Session {
             }
         };
         if self.probe_ttls(&mut connection, queue.expiry.as_deref()).await.is_err() {
-            return changed;
+            return conflict_reply;
         }
         let executed = self.execute(&mut connection, &queue).await;
         self.set_ttls(queue.expiry.as_deref(), executed.as_ref().ok());
         match executed {
-            Ok(reply) if lacks_replicas(&reply) => {
-                self.wait_for_writes(&mut connection, &queue).await.unwrap_or(changed)
-            }
-            Ok(reply) if is_retryable_rejection(&reply) => changed,
+            Ok(reply) if lacks_replicas(&reply) => self
+                .wait_for_writes(&mut connection, &queue)
+                .await
+                .unwrap_or(conflict_reply),
+            Ok(reply) if is_retryable_rejection(&reply) => conflict_reply,
             Ok(reply) if is_error(&reply) => reply,
             Ok(reply) => {
-                self.replies.wrote(&connection.node);
-                self.replicated(barrier, reply).await
+                self.replies.record_write(&connection.node);
+                self.await_replication(barrier, reply).await
             }
             Err(why) => {
                 self.pool.metrics.uncertain.increment(1);
@@ -308,10 +312,10 @@ impl Session {
     }
 
     /// Sends the whole transaction. Returns the reply to `EXEC`, or the error that aborted the transaction.
-    async fn execute(&self, connection: &mut NodeConnection, queue: &Queue) -> Result<Bytes, Lost> {
+    async fn execute(&self, connection: &mut NodeConnection, queue: &Queue) -> Result<Bytes, ConnectionLoss> {
         connection.skip = queue.commands + 1;
         let reply = self
-            .request_master(connection, &wrap_in_multi(&queue.bytes), SILENCE_MAX)
+            .request_master(connection, &wrap_in_multi(&queue.bytes), MASTER_SILENCE_MAX)
             .await?;
         Ok(connection
             .first_error
@@ -329,7 +333,7 @@ impl Session {
         loop {
             self.pool.cluster.await_poll().await;
             connection.skip = queue.commands + 1;
-            self.request_master(connection, &probe, SILENCE_MAX).await.ok()?;
+            self.request_master(connection, &probe, MASTER_SILENCE_MAX).await.ok()?;
             let refusal = connection
                 .first_error
                 .take()

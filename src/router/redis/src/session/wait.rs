@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::dedicated_connection::CONFIRM_AFTER;
 use super::{ListenerMode, Session};
-use crate::dial::{Lost, NodeConnection};
+use crate::dial::{ConnectionLoss, NodeConnection};
 use crate::node::Node;
 use crate::replies::WaitStatus;
 use crate::wire::compose::{command, integer_reply};
@@ -29,9 +29,9 @@ use crate::wire::server_error::ServerError;
 const PAUSE: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 /// Readings without a pause. A replica nearby answers within a few round trips, and the shortest pause is longer.
-const AT_ONCE: u32 = 3;
+const IMMEDIATE_READINGS: u32 = 3;
 /// After this long a `WAIT` also blocks on the master, where operators can see and unblock it.
-const SHOWN_AFTER: Duration = Duration::from_secs(1);
+const BLOCK_ON_MASTER_AFTER: Duration = Duration::from_secs(1);
 
 /// The arguments of `WAIT`.
 #[derive(Debug, Clone, Copy)]
@@ -68,23 +68,23 @@ impl Session {
         let writers = self.replies.writers();
         let counts = writers.iter().map(|(node, wait_status)| async move {
             match wait_status {
-                WaitStatus::Never => Err(Lost::Replaced),
+                WaitStatus::Never => Err(ConnectionLoss::Replaced),
                 WaitStatus::Unconfirmed | WaitStatus::Confirmed => self.count_replicas(node, wanted).await,
             }
         });
         let mut fewest = None;
         for (reply, (node, wait_status)) in join_all(counts).await.into_iter().zip(&writers) {
-            let leads =
-                self.pool.cluster.map().still_leads(node) && !reply.as_ref().is_ok_and(|reply| is_demoted(reply));
+            let is_master = self.pool.cluster.map().is_uninterrupted_master(node)
+                && !reply.as_ref().is_ok_and(|reply| is_demoted(reply));
             let replicas = match reply {
-                _ if !leads && *wait_status == WaitStatus::Confirmed => continue,
-                Ok(reply) if leads => match integer(&reply) {
+                _ if !is_master && *wait_status == WaitStatus::Confirmed => continue,
+                Ok(reply) if is_master => match integer(&reply) {
                     Some(replicas) => replicas,
                     None => return reply,
                 },
                 Ok(_) | Err(_) => 0,
             };
-            if !leads {
+            if !is_master {
                 self.replies.set_wait_status(node, WaitStatus::Never);
             } else if replicas >= wanted.replicas.max(1) {
                 self.replies.set_wait_status(node, WaitStatus::Confirmed);
@@ -115,10 +115,10 @@ impl Session {
     }
 
     /// The number of replicas that have all that this master has written so far, or its error, as a reply.
-    async fn count_replicas(&self, node: &Arc<Node>, wanted: WaitArgs) -> Result<Bytes, Lost> {
+    async fn count_replicas(&self, node: &Arc<Node>, wanted: WaitArgs) -> Result<Bytes, ConnectionLoss> {
         let cluster = &self.pool.cluster;
-        if !cluster.map().still_leads(node) {
-            return Err(Lost::Replaced);
+        if !cluster.map().is_uninterrupted_master(node) {
+            return Err(ConnectionLoss::Replaced);
         }
         let mut connection = match self.pool.wait_connections.take(node) {
             Some(connection) => connection,
@@ -131,13 +131,13 @@ impl Session {
         let mut is_blocked = false;
         let (mut target, mut replicas, mut readings) = (None, 0, 0_u32);
         let began = self.pool.clock.now();
-        while cluster.map().still_leads(node) {
+        while cluster.map().is_uninterrupted_master(node) {
             let read = cluster.query(&node.address, |mut peer| async move { peer.acknowledgements().await });
             if let Ok(offsets) = read.await {
                 // The node has become a replica or has restarted, and the map is stale.
-                let Some(offsets) = offsets.filter(|it| node.run.is_empty() || it.run_id == node.run) else {
+                let Some(offsets) = offsets.filter(|it| node.run_id.is_empty() || it.run_id == node.run_id) else {
                     cluster.await_poll().await;
-                    return Err(Lost::Replaced);
+                    return Err(ConnectionLoss::Replaced);
                 };
                 let is_first = target.is_none();
                 let target = *target.get_or_insert(offsets.written);
@@ -149,7 +149,9 @@ impl Session {
             readings = readings.saturating_add(1);
             let waited = self.pool.clock.now().since(began);
             let left = wanted.within.map_or(PAUSE_MAX, |within| within.saturating_sub(waited));
-            if replicas >= wanted.replicas || (left.is_zero() && (readings > AT_ONCE || waited > SHOWN_AFTER)) {
+            if replicas >= wanted.replicas
+                || (left.is_zero() && (readings > IMMEDIATE_READINGS || waited > BLOCK_ON_MASTER_AFTER))
+            {
                 if replicas > 0 && waited > CONFIRM_AFTER {
                     self.confirm(node).await?;
                 }
@@ -158,11 +160,11 @@ impl Session {
                 }
                 return Ok(integer_reply(replicas));
             }
-            if waited > SHOWN_AFTER && !std::mem::replace(&mut is_blocked, true) {
+            if waited > BLOCK_ON_MASTER_AFTER && !std::mem::replace(&mut is_blocked, true) {
                 // This `WAIT` ends when its connection is closed.
                 connection.send(&command(&[b"WAIT", b"1000000", b"0"])).await?;
             }
-            if readings > AT_ONCE
+            if readings > IMMEDIATE_READINGS
                 && let Ok(ended) = timeout(waited.clamp(PAUSE, PAUSE_MAX).min(left), connection.reply()).await
             {
                 // `CLIENT UNBLOCK` ends it with the server's own count, which does not cover this client's writes.
@@ -175,7 +177,7 @@ impl Session {
                 });
             }
         }
-        Err(Lost::Replaced)
+        Err(ConnectionLoss::Replaced)
     }
 }
 

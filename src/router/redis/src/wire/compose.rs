@@ -47,7 +47,7 @@ pub(crate) fn integer(out: &mut BytesMut, number: i64) {
 }
 
 /// A bulk string reply.
-pub(crate) fn value_reply(bytes: &[u8]) -> Bytes {
+pub(crate) fn bulk_reply(bytes: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(bytes.len() + 16);
     value(&mut out, bytes);
     out.freeze()
@@ -73,7 +73,7 @@ pub(crate) const fn nil(protocol: Protocol) -> Bytes {
 }
 
 /// The null array, which `EXEC` returns when a watched key has changed.
-pub(crate) const fn no_list(protocol: Protocol) -> Bytes {
+pub(crate) const fn null_array(protocol: Protocol) -> Bytes {
     match protocol {
         Protocol::Resp2 => Bytes::from_static(b"*-1\r\n"),
         Protocol::Resp3 => Bytes::from_static(b"_\r\n"),
@@ -111,7 +111,7 @@ mod tests {
             command(&[b"GET", b"0123456789"]),
             "*2\r\n$3\r\nGET\r\n$10\r\n0123456789\r\n"
         );
-        assert_eq!(value_reply(b""), "$0\r\n\r\n");
+        assert_eq!(bulk_reply(b""), "$0\r\n\r\n");
         assert_eq!(error("ERR two\r\nlines"), "-ERR two  lines\r\n");
         let mut out = BytesMut::new();
         map(&mut out, 1, Protocol::Resp2);

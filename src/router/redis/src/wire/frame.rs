@@ -12,7 +12,7 @@ const VALUE_MAX: i64 = 512 * 1024 * 1024;
 pub(crate) struct Framer {
     at: usize,
     /// The number of elements still expected, including nested ones.
-    open: u64,
+    expected_elements: u64,
     /// No line ends between `at` and this offset.
     searched: usize,
 }
@@ -21,13 +21,13 @@ impl Framer {
     /// The extent of the first reply in `bytes`. Until it is complete, each call must pass the same bytes with more
     /// appended.
     pub(crate) fn measure(&mut self, bytes: &[u8]) -> Result<Extent, Malformed> {
-        if self.open == 0 {
+        if self.expected_elements == 0 {
             *self = Self {
-                open: 1,
+                expected_elements: 1,
                 ..Self::default()
             };
         }
-        while self.open > 0 {
+        while self.expected_elements > 0 {
             let Some(kind) = bytes.get(self.at) else {
                 return Ok(Extent::Missing(1));
             };
@@ -35,7 +35,7 @@ impl Framer {
                 let Some(next) = self.line_end(bytes)? else {
                     return Ok(Extent::Missing(1));
                 };
-                self.pass(next, 0);
+                self.finish_element(next, 0);
                 continue;
             }
             let Some((text, next)) = line(bytes, self.at + 1)? else {
@@ -49,12 +49,12 @@ impl Framer {
                     if bytes.len() < end {
                         return Ok(Extent::Missing(end - bytes.len()));
                     }
-                    self.pass(end, 0);
+                    self.finish_element(end, 0);
                 }
-                b'*' | b'~' | b'>' => self.pass(next, elements(text)?),
-                b'%' => self.pass(next, 2 * elements(text)?),
+                b'*' | b'~' | b'>' => self.finish_element(next, elements(text)?),
+                b'%' => self.finish_element(next, 2 * elements(text)?),
                 // Attributes precede the actual reply, which counts as one more element.
-                b'|' => self.pass(next, 1 + 2 * elements(text)?),
+                b'|' => self.finish_element(next, 1 + 2 * elements(text)?),
                 _ => return Err(Malformed("unknown type of reply")),
             }
         }
@@ -76,21 +76,21 @@ impl Framer {
         }
     }
 
-    fn pass(&mut self, next: usize, more: u64) {
+    fn finish_element(&mut self, next: usize, more: u64) {
         self.at = next;
-        self.open = (self.open - 1).saturating_add(more);
+        self.expected_elements = (self.expected_elements - 1).saturating_add(more);
     }
 }
 
 /// Drops a frame of any size as it arrives.
 #[derive(Debug, Default)]
-pub(crate) struct Skipper {
+pub(crate) struct FrameSkipper {
     framer: Framer,
     /// Bytes of a bulk string that are still to be dropped.
     left: usize,
 }
 
-impl Skipper {
+impl FrameSkipper {
     /// Removes what `input` has of the frame. Returns true at its end; the next call begins another one.
     pub(crate) fn skip(&mut self, input: &mut BytesMut) -> Result<bool, Malformed> {
         loop {
@@ -98,7 +98,7 @@ impl Skipper {
                 let present = self.left.min(input.len());
                 input.advance(present);
                 self.left -= present;
-                if self.left > 0 || self.framer.open == 0 {
+                if self.left > 0 || self.framer.expected_elements == 0 {
                     return Ok(self.left == 0);
                 }
             }
@@ -116,7 +116,7 @@ impl Skipper {
                 return Ok(false);
             }
             self.left = input.len() + missing;
-            self.framer.pass(0, 0);
+            self.framer.finish_element(0, 0);
         }
     }
 }
@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn skipping_ends_with_the_frame_however_it_is_split() {
-        let mut skipper = Skipper::default();
+        let mut skipper = FrameSkipper::default();
         for reply in REPLIES {
             for size in 1..=reply.len() {
                 let stream = [reply, b"+next\r\n"].concat();

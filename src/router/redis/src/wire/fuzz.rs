@@ -160,27 +160,27 @@ fn packed(words: &[Vec<u8>]) -> Vec<u8> {
 }
 
 fn request() -> impl Strategy<Value = Vec<u8>> {
-    let typed = ["PING\r\n", "SET a \"b \\\" c\"\r\n", "get 'a'\n", "\r\n", "*-1\r\n"];
+    let inline = ["PING\r\n", "SET a \"b \\\" c\"\r\n", "get 'a'\n", "\r\n", "*-1\r\n"];
     prop_oneof![
         4 => words().prop_map(|words| packed(&words)),
-        1 => select(typed.to_vec()).prop_map(|line| line.as_bytes().to_vec()),
+        1 => select(inline.to_vec()).prop_map(|line| line.as_bytes().to_vec()),
     ]
 }
 
 /// The replies of a stream, and the error that ends it.
 fn frames<'a>(stream: &'a [u8], arrivals: &[usize]) -> (Vec<&'a [u8]>, Option<Malformed>) {
-    let (mut framer, mut start, mut promised, mut found) = (Framer::default(), 0, 0, Vec::new());
+    let (mut framer, mut start, mut minimum_end, mut found) = (Framer::default(), 0, 0, Vec::new());
     for &end in arrivals {
         loop {
             match framer.measure(&stream[start..end]) {
                 Ok(Extent::Whole(length)) => {
                     found.push(&stream[start..start + length]);
                     start += length;
-                    assert!(length > 0 && start >= promised, "it is shorter than was said");
+                    assert!(length > 0 && start >= minimum_end, "it is shorter than was said");
                 }
                 Ok(Extent::Missing(more)) => {
                     assert!((1..=RESERVE_MAX).contains(&more), "{more} bytes are missing");
-                    promised = end + more;
+                    minimum_end = end + more;
                     break;
                 }
                 Err(error) => return (found, Some(error)),
@@ -204,8 +204,8 @@ fn requests(stream: &[u8], arrivals: &[usize]) -> (Vec<Vec<Vec<u8>>>, Option<Mal
                 }
                 Ok(Err(more)) => {
                     assert!((1..=RESERVE_MAX).contains(&more), "{more} bytes are missing");
-                    let is_typed = input.first() != Some(&b'*');
-                    assert!(!is_typed || input.len() < LINE_MAX, "a line without an end is kept");
+                    let is_inline = input.first() != Some(&b'*');
+                    assert!(!is_inline || input.len() < LINE_MAX, "a line without an end is kept");
                     break;
                 }
                 Err(error) => return (found, Some(error)),

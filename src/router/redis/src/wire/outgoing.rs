@@ -9,11 +9,11 @@ use tokio::net::TcpStream;
 /// From this size on, copying costs more than a piece of its own.
 pub(crate) const LARGE: usize = 16 * 1024;
 /// Pieces in one system call.
-const AT_ONCE: usize = 32;
+const PIECES_PER_WRITE: usize = 32;
 /// Capacity that an idle client's buffer may keep.
-const KEPT: usize = 12 * 1024;
+const IDLE_CAPACITY: usize = 12 * 1024;
 /// The same for a shared connection. There are few of them, and they would otherwise reallocate for each write.
-const KEPT_SHARED: usize = 256 * 1024;
+const IDLE_CAPACITY_SHARED: usize = 256 * 1024;
 /// Copied bytes are split into pieces of about this size, so that a long queue is freed as it is sent.
 const PIECE: usize = 256 * 1024;
 
@@ -23,7 +23,7 @@ pub(crate) struct Outgoing {
     pieces: VecDeque<Bytes>,
     tail: BytesMut,
     length: usize,
-    kept: usize,
+    idle_capacity: usize,
 }
 
 impl Default for Outgoing {
@@ -32,7 +32,7 @@ impl Default for Outgoing {
             pieces: VecDeque::new(),
             tail: BytesMut::new(),
             length: 0,
-            kept: KEPT,
+            idle_capacity: IDLE_CAPACITY,
         }
     }
 }
@@ -41,7 +41,7 @@ impl Outgoing {
     /// For a connection that clients share.
     pub(crate) fn shared() -> Self {
         Self {
-            kept: KEPT_SHARED,
+            idle_capacity: IDLE_CAPACITY_SHARED,
             ..Self::default()
         }
     }
@@ -114,7 +114,7 @@ impl Outgoing {
         let written = if self.pieces.is_empty() {
             socket.try_write(&self.tail)?
         } else {
-            let mut slices = [IoSlice::new(&[]); AT_ONCE];
+            let mut slices = [IoSlice::new(&[]); PIECES_PER_WRITE];
             let all = self.pieces.iter().map(AsRef::as_ref).chain([&self.tail[..]]);
             slices
                 .iter_mut()
@@ -146,7 +146,7 @@ impl Outgoing {
             self.pieces.pop_front();
         }
         self.tail.advance(left.min(self.tail.len()));
-        if self.tail.is_empty() && self.tail.try_reclaim(self.kept + 1) {
+        if self.tail.is_empty() && self.tail.try_reclaim(self.idle_capacity + 1) {
             self.tail = BytesMut::new();
         }
     }
@@ -160,9 +160,9 @@ mod tests {
     #[test]
     fn a_large_buffer_is_freed_once_it_is_sent() {
         let mut out = Outgoing::default();
-        out.copy(&vec![0; 10 * KEPT]);
+        out.copy(&vec![0; 10 * IDLE_CAPACITY]);
         out.advance(out.len());
-        assert!(!out.tail.try_reclaim(KEPT));
+        assert!(!out.tail.try_reclaim(IDLE_CAPACITY));
     }
 
     #[test]

@@ -7,8 +7,8 @@ use super::compose::command;
 use super::{Extent, Malformed, inline_line, line, number};
 
 /// Limits on the number of arguments and on the length of one, as in Redis.
-const WORDS_MAX: i64 = 1024 * 1024;
-const WORD_MAX: i64 = 512 * 1024 * 1024;
+const ARGS_MAX: i64 = 1024 * 1024;
+const ARG_BYTES_MAX: i64 = 512 * 1024 * 1024;
 /// Longest request: what Redis lets a client send before it is served (`client-query-buffer-limit`).
 const REQUEST_MAX: usize = 1024 * 1024 * 1024;
 
@@ -148,7 +148,7 @@ impl Reader {
                 let Some((text, next)) = line(bytes, 1)? else {
                     return Ok(Extent::Missing(1));
                 };
-                let count = number(text).filter(|count| *count <= WORDS_MAX);
+                let count = number(text).filter(|count| *count <= ARGS_MAX);
                 self.at = next;
                 count.ok_or(Malformed("invalid multibulk length"))?
             }
@@ -163,7 +163,7 @@ impl Reader {
             let Some((text, start)) = line(bytes, self.at + 1)? else {
                 return Ok(Extent::Missing(1));
             };
-            let length = number(text).filter(|length| (0..=WORD_MAX).contains(length));
+            let length = number(text).filter(|length| (0..=ARG_BYTES_MAX).contains(length));
             let length = length.and_then(|length| usize::try_from(length).ok());
             let end = start + length.ok_or(Malformed("invalid bulk length"))?;
             if end > REQUEST_MAX {

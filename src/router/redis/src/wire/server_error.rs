@@ -26,7 +26,7 @@ pub(crate) enum ServerError<'a> {
     /// A write was refused because of `min-replicas-to-write`.
     NoReplicas {
         /// Nothing had been executed. An error from inside a script names the script as well.
-        at_once: bool,
+        before_execution: bool,
     },
     /// A transaction was discarded.
     ExecAbort {
@@ -97,7 +97,7 @@ impl<'a> ServerError<'a> {
             b"UNBLOCKED" => Self::Unblocked,
             b"ERR" if text.starts_with(b"WAIT cannot be used with replica") => Self::WaitOnReplica,
             b"NOREPLICAS" => Self::NoReplicas {
-                at_once: text == b"Not enough good replicas to write.",
+                before_execution: text == b"Not enough good replicas to write.",
             },
             b"EXECABORT" => Self::ExecAbort {
                 no_replicas: text.starts_with(b"Transaction discarded because of: NOREPLICAS "),
@@ -173,11 +173,13 @@ mod tests {
             ),
             (
                 "NOREPLICAS Not enough good replicas to write.",
-                ServerError::NoReplicas { at_once: true },
+                ServerError::NoReplicas { before_execution: true },
             ),
             (
                 "NOREPLICAS Not enough good replicas to write. script: f",
-                ServerError::NoReplicas { at_once: false },
+                ServerError::NoReplicas {
+                    before_execution: false,
+                },
             ),
             (
                 "EXECABORT Transaction discarded because of: NOREPLICAS Not enough",

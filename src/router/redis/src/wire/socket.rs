@@ -13,11 +13,11 @@ use tokio_rustls::TlsStream;
 use super::outgoing::Outgoing;
 
 /// The buffer size for one read.
-pub(crate) const READ: usize = 16 * 1024;
+pub(crate) const READ_SIZE: usize = 16 * 1024;
 
 thread_local! {
     /// A read buffer for all clients of a thread. Allocating one for each request costs more than copying the request.
-    static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; READ]);
+    static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; READ_SIZE]);
 }
 
 /// A TCP connection with optional TLS.
@@ -76,7 +76,7 @@ impl Socket {
     /// Appends the available bytes to `input` and returns their number. An empty `input` grows only as far as needed.
     pub(crate) fn receive(&mut self, input: &mut BytesMut, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         if !input.is_empty() {
-            input.reserve(READ);
+            input.reserve(READ_SIZE);
             return std::pin::pin!(self.read_buf(input)).poll(cx);
         }
         SCRATCH.with_borrow_mut(|scratch| {

@@ -13,8 +13,8 @@ use http::response::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
 use http_body_util::{BodyExt as _, BodyStream, StreamBody};
 
-use super::record::Record;
-use super::{Cache, Ticket, key};
+use super::record::CacheEntry;
+use super::{Cache, PendingRead, key};
 use crate::error_response::error;
 use crate::payload::{Payload, empty, of_file};
 use crate::range::Extent;
@@ -22,21 +22,21 @@ use crate::request::RequestInfo;
 
 /// The entries that together answer a request.
 #[derive(Debug)]
-pub(crate) struct Hit {
+pub(crate) struct CacheHit {
     cache: Arc<Cache>,
     /// Supplies the headers, and the start of the body.
-    first: Arc<Record>,
+    first: Arc<CacheEntry>,
     /// Opened at once, because a newer version of the object can take its name.
     file: Arc<File>,
     /// Further ranges. Their names include the `ETag`, so they are opened when needed.
-    rest: Vec<Arc<Record>>,
+    rest: Vec<Arc<CacheEntry>>,
     /// The range that the client requested.
     range: Option<Extent>,
 }
 
-impl Hit {
-    pub(crate) fn find(ticket: &Ticket, request_info: &RequestInfo) -> Option<Self> {
-        let (cache, get) = (&ticket.cache, key::of(&Method::GET, request_info));
+impl CacheHit {
+    pub(crate) fn find(pending_read: &PendingRead, request_info: &RequestInfo) -> Option<Self> {
+        let (cache, get) = (&pending_read.cache, key::of(&Method::GET, request_info));
         let is_get = request_info.head.method == Method::GET;
         let header = request_info
             .head
@@ -46,7 +46,7 @@ impl Hit {
             .and_then(|it| it.to_str().ok());
         let mut state = cache.state();
         let index = &mut state.index;
-        let known = index.get(&ticket.key).or_else(|| index.get(&get));
+        let known = index.get(&pending_read.key).or_else(|| index.get(&get));
         let known = known.or_else(|| index.ranges(&get).next());
         let known = known.or_else(|| index.get(&format!("{get} {}", header?)))?.clone();
         let size = known.extent().size;
@@ -55,11 +55,11 @@ impl Hit {
         let wanted = range.unwrap_or_else(|| Extent::whole(size));
         let records = match known.range {
             _ if header.is_some() && known.status() == StatusCode::PARTIAL_CONTENT => return None,
-            Some(_) if is_get && !wanted.is_empty() => index.cover(&get, wanted)?,
+            Some(_) if is_get && !wanted.is_empty() => index.covering_ranges(&get, wanted)?,
             _ => vec![known],
         };
         records.iter().for_each(|record| index.touch(&record.key));
-        let path = |record: &Record| cache.file(&record.name(), "body");
+        let path = |record: &CacheEntry| cache.file(&record.name(), "body");
         let missing = records.iter().filter(|record| !path(record).exists());
         let missing: Vec<String> = missing.map(|record| record.key.clone()).collect();
         if !missing.is_empty() {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use http::StatusCode;
 
 use super::key;
-use super::record::Record;
+use super::record::CacheEntry;
 use crate::range::Extent;
 
 /// The minimum size charged for an entry, in bytes, because each takes two files.
@@ -19,31 +19,31 @@ const RANGES_MAX: usize = 16_384;
 /// All cached entries.
 #[derive(Debug, Default)]
 pub(super) struct Index {
-    records: BTreeMap<String, (u64, Arc<Record>)>,
+    records: BTreeMap<String, (u64, Arc<CacheEntry>)>,
     /// The same records, least recently used first.
-    by_use: BTreeMap<u64, Arc<Record>>,
+    by_use: BTreeMap<u64, Arc<CacheEntry>>,
     ranges: usize,
     used: u64,
-    turn: u64,
+    lru_tick: u64,
 }
 
 impl Index {
-    pub(super) fn get(&self, key: &str) -> Option<&Arc<Record>> {
+    pub(super) fn get(&self, key: &str) -> Option<&Arc<CacheEntry>> {
         self.records.get(key).map(|(_, record)| record)
     }
 
     /// Marks an entry as just used.
     pub(super) fn touch(&mut self, key: &str) {
-        if let Some((turn, record)) = self.records.get_mut(key) {
-            self.by_use.remove(turn);
-            self.turn += 1;
-            *turn = self.turn;
-            self.by_use.insert(self.turn, record.clone());
+        if let Some((lru_tick, record)) = self.records.get_mut(key) {
+            self.by_use.remove(lru_tick);
+            self.lru_tick += 1;
+            *lru_tick = self.lru_tick;
+            self.by_use.insert(self.lru_tick, record.clone());
         }
     }
 
     /// The entry with this key, and those that append a range to it.
-    fn family(&self, base: &str) -> impl Iterator<Item = &Arc<Record>> + use<'_> {
+    fn with_base_key(&self, base: &str) -> impl Iterator<Item = &Arc<CacheEntry>> + use<'_> {
         // `!` is the character after the space.
         self.records
             .range(base.to_owned()..format!("{base}!"))
@@ -51,35 +51,35 @@ impl Index {
     }
 
     /// The cached ranges of an object. All have the same `ETag`.
-    pub(super) fn ranges(&self, base: &str) -> impl Iterator<Item = &Arc<Record>> + use<'_> {
-        self.family(base).filter(|record| record.range.is_some())
+    pub(super) fn ranges(&self, base: &str) -> impl Iterator<Item = &Arc<CacheEntry>> + use<'_> {
+        self.with_base_key(base).filter(|record| record.range.is_some())
     }
 
     /// Ranges that cover `wanted` without a gap, in order.
-    pub(super) fn cover(&self, base: &str, wanted: Extent) -> Option<Vec<Arc<Record>>> {
+    pub(super) fn covering_ranges(&self, base: &str, wanted: Extent) -> Option<Vec<Arc<CacheEntry>>> {
         let mut ranges: Vec<_> = self.ranges(base).collect();
         ranges.sort_by_key(|record| record.extent().start);
         let mut ranges = ranges.into_iter().peekable();
-        let (mut at, mut cover) = (wanted.start, Vec::new());
+        let (mut at, mut covering_ranges) = (wanted.start, Vec::new());
         while at < wanted.end {
             let begun = std::iter::from_fn(|| ranges.next_if(|record| record.extent().start <= at));
             let usable = begun.filter(|record| record.extent().end > at);
             let best = usable.max_by_key(|record| record.extent().end)?;
             at = best.extent().end;
-            cover.push(best.clone());
+            covering_ranges.push(best.clone());
         }
-        Some(cover)
+        Some(covering_ranges)
     }
 
     /// Adds an entry. Returns the entries evicted to keep the total within `max`, which may include the new one.
-    pub(super) fn add(&mut self, record: Record, max: u64) -> Vec<Arc<Record>> {
+    pub(super) fn add(&mut self, record: CacheEntry, max: u64) -> Vec<Arc<CacheEntry>> {
         self.remove(&record.key);
-        self.turn += 1;
+        self.lru_tick += 1;
         self.used += size(&record);
         self.ranges += usize::from(record.range.is_some());
         let record = Arc::new(record);
-        self.by_use.insert(self.turn, record.clone());
-        self.records.insert(record.key.clone(), (self.turn, record));
+        self.by_use.insert(self.lru_tick, record.clone());
+        self.records.insert(record.key.clone(), (self.lru_tick, record));
         let mut evicted = Vec::new();
         let is_full = |index: &Self| index.used > max || index.records.len() > ENTRIES_MAX;
         while is_full(self) || self.ranges > RANGES_MAX {
@@ -90,37 +90,39 @@ impl Index {
         evicted
     }
 
-    pub(super) fn remove(&mut self, key: &str) -> Option<Arc<Record>> {
-        let (turn, record) = self.records.remove(key)?;
-        self.by_use.remove(&turn);
+    pub(super) fn remove(&mut self, key: &str) -> Option<Arc<CacheEntry>> {
+        let (lru_tick, record) = self.records.remove(key)?;
+        self.by_use.remove(&lru_tick);
         self.ranges -= usize::from(record.range.is_some());
         self.used = self.used.saturating_sub(size(&record));
         Some(record)
     }
 
     /// Whether `newer` is a range within a larger entry of the same content.
-    pub(super) fn is_redundant(&self, newer: &Record) -> bool {
+    pub(super) fn is_redundant(&self, newer: &CacheEntry) -> bool {
         let Some(range) = newer.range else { return false };
-        let mut same = self.family(key::base(&newer.key)).filter(|it| it.agrees_with(newer));
+        let mut same = self
+            .with_base_key(key::base(&newer.key))
+            .filter(|it| it.has_same_content(newer));
         same.any(|older| older.extent() != range && older.extent().contains(range))
     }
 
     /// Keys of the entries that a newer response replaces, contains or contradicts.
-    pub(super) fn superseded_by(&self, newer: &Record) -> Vec<String> {
+    pub(super) fn superseded_by(&self, newer: &CacheEntry) -> Vec<String> {
         let (base, mut keys) = (key::base(&newer.key), vec![newer.key.clone()]);
         if let Some(target) = base.strip_prefix("GET ")
             && newer.status() != StatusCode::RANGE_NOT_SATISFIABLE
         {
-            let is_contained = |older: &Record| older.range.is_some_and(|range| newer.extent().contains(range));
-            let related = self.family(base).chain(self.get(&format!("HEAD {target}")));
-            let superseded = related.filter(|older| !older.agrees_with(newer) || is_contained(older));
+            let is_contained = |older: &CacheEntry| older.range.is_some_and(|range| newer.extent().contains(range));
+            let related = self.with_base_key(base).chain(self.get(&format!("HEAD {target}")));
+            let superseded = related.filter(|older| !older.has_same_content(newer) || is_contained(older));
             keys.extend(superseded.map(|older| older.key.clone()));
         }
         keys
     }
 
     /// The keys of all entries that satisfy `predicate`.
-    pub(super) fn keys(&self, predicate: impl Fn(&Record) -> bool) -> Vec<String> {
+    pub(super) fn keys(&self, predicate: impl Fn(&CacheEntry) -> bool) -> Vec<String> {
         self.by_use
             .values()
             .filter(|it| predicate(it))
@@ -129,7 +131,7 @@ impl Index {
     }
 }
 
-fn size(record: &Record) -> u64 {
+fn size(record: &CacheEntry) -> u64 {
     record.length.max(ENTRY_SIZE_MIN)
 }
 
@@ -139,14 +141,14 @@ mod tests {
 
     use super::*;
 
-    fn record(key: &str, length: u64) -> Record {
+    fn record(key: &str, length: u64) -> CacheEntry {
         let (head, ()) = Response::new(()).into_parts();
-        Record::of(key.to_owned(), &head, length).unwrap()
+        CacheEntry::of(key.to_owned(), &head, length).unwrap()
     }
 
-    fn range(start: u64, length: u64) -> Record {
+    fn range(start: u64, length: u64) -> CacheEntry {
         let (mut range, end) = (record("GET /b/k?", length), start + length);
-        range.hold(Extent {
+        range.set_extent(Extent {
             start,
             end,
             size: 1 << 20,
@@ -171,7 +173,7 @@ mod tests {
             }
             let wanted = range(wanted.0, wanted.1).extent();
             let was_read = |at| reads.iter().any(|(start, length)| (*start..start + length).contains(&at));
-            assert_eq!(index.cover("GET /b/k?", wanted).is_some(), (wanted.start..wanted.end).all(was_read));
+            assert_eq!(index.covering_ranges("GET /b/k?", wanted).is_some(), (wanted.start..wanted.end).all(was_read));
         }
     }
 

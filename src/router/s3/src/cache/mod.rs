@@ -26,11 +26,11 @@ use quorate_router_core::config::S3Cache;
 use tokio_util::task::TaskTracker;
 
 use super::request::{Kind, RequestInfo};
-pub(super) use fill::Fill;
-pub(super) use hit::Hit;
+pub(super) use fill::CacheWriter;
+pub(super) use hit::CacheHit;
 use index::Index;
 use key::Change;
-use record::Record;
+use record::CacheEntry;
 
 /// Maximum size of a record's header file, in bytes.
 const HEAD_MAX: u64 = 1 << 20;
@@ -60,7 +60,7 @@ struct State {
 
 /// A read in flight. Its response is not cached if a write or a repair may have overtaken it.
 #[derive(Debug)]
-pub(super) struct Ticket {
+pub(super) struct PendingRead {
     cache: Arc<Cache>,
     id: u64,
     key: String,
@@ -69,27 +69,28 @@ pub(super) struct Ticket {
 
 /// A file that is deleted when this is dropped, unless it was renamed.
 #[derive(Debug)]
-struct Draft {
+struct TempFile {
     path: PathBuf,
     file: File,
 }
 
-impl Drop for Draft {
+impl Drop for TempFile {
     fn drop(&mut self) {
         let _it_has_its_name = fs::remove_file(&self.path);
     }
 }
 
-impl Drop for Ticket {
+impl Drop for PendingRead {
     fn drop(&mut self) {
         self.cache.state().reads.remove(&self.id);
     }
 }
 
 impl State {
-    fn is_outdated(&self, ticket: &Ticket, record: &Record) -> bool {
-        let marker = self.repair_markers.get(key::split(&ticket.key).0);
-        !self.reads.contains_key(&ticket.id) || marker.is_some_and(|marker| record.is_suspect(marker))
+    fn is_outdated(&self, pending_read: &PendingRead, record: &CacheEntry) -> bool {
+        let marker = self.repair_markers.get(key::split(&pending_read.key).0);
+        !self.reads.contains_key(&pending_read.id)
+            || marker.is_some_and(|marker| record.is_unverified_before_repair(marker))
     }
 }
 
@@ -123,13 +124,13 @@ impl Cache {
         Ok(Arc::new(cache))
     }
 
-    fn read(&self, path: &Path) -> Option<Record> {
+    fn read(&self, path: &Path) -> Option<CacheEntry> {
         if path.extension()? != "json" {
             return None;
         }
         let mut text = String::new();
         File::open(path).ok()?.take(HEAD_MAX).read_to_string(&mut text).ok()?;
-        let record: Record = serde_json::from_str(&text).ok()?;
+        let record: CacheEntry = serde_json::from_str(&text).ok()?;
         let body = fs::metadata(self.file(&record.name(), "body")).ok()?;
         (body.len() == record.length).then_some(record)
     }
@@ -142,12 +143,12 @@ impl Cache {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn add(&self, index: &mut Index, record: Record) {
-        let gone = index.add(record, self.max);
-        gone.iter().for_each(|record| self.delete(record));
+    fn add(&self, index: &mut Index, record: CacheEntry) {
+        let evicted = index.add(record, self.max);
+        evicted.iter().for_each(|record| self.delete(record));
     }
 
-    fn delete(&self, record: &Record) {
+    fn delete(&self, record: &CacheEntry) {
         for kind in ["json", "body"] {
             let _it_may_be_gone = fs::remove_file(self.file(&record.name(), kind));
         }
@@ -159,7 +160,7 @@ impl Cache {
         }
     }
 
-    fn draft(&self) -> io::Result<Draft> {
+    fn temp_file(&self) -> io::Result<TempFile> {
         let path = self.file(&self.serial.fetch_add(1, Ordering::Relaxed).to_string(), "new");
         let file = OpenOptions::new()
             .write(true)
@@ -167,11 +168,11 @@ impl Cache {
             .truncate(true)
             .mode(0o600)
             .open(&path)?;
-        Ok(Draft { path, file })
+        Ok(TempFile { path, file })
     }
 
     /// Writes and indexes a record whose body is in place.
-    fn save(&self, state: &mut State, record: Record) -> io::Result<()> {
+    fn save(&self, state: &mut State, record: CacheEntry) -> io::Result<()> {
         let (path, text) = (self.file(&record.name(), "json"), serde_json::to_vec(&record)?);
         quorate_fs::replace(&path, &text, quorate_fs::Options::PRIVATE.unsynced())?;
         self.add(&mut state.index, record);
@@ -179,8 +180,8 @@ impl Cache {
     }
 
     /// Changes a record, unless it was replaced or evicted meanwhile.
-    fn amend(&self, record: &Arc<Record>, change: impl FnOnce(&mut Record)) {
-        let mut amended = Record::clone(record);
+    fn amend(&self, record: &Arc<CacheEntry>, change: impl FnOnce(&mut CacheEntry)) {
+        let mut amended = CacheEntry::clone(record);
         change(&mut amended);
         let mut state = self.state();
         if state.index.get(&record.key).is_some_and(|it| Arc::ptr_eq(it, record))
@@ -195,7 +196,7 @@ impl Cache {
     }
 
     /// Registers a request before it is sent. Returns `None` unless it reads from a cached bucket.
-    pub(super) fn ticket(self: &Arc<Self>, request_info: &RequestInfo) -> Option<Ticket> {
+    pub(super) fn pending_read(self: &Arc<Self>, request_info: &RequestInfo) -> Option<PendingRead> {
         let (bucket, _) = request_info.names();
         let reads =
             matches!(request_info.kind, Kind::Read | Kind::HeadBucket) && request_info.head.method != Method::OPTIONS;
@@ -213,7 +214,7 @@ impl Cache {
         );
         let mut state = self.state();
         state.reads.insert(id, key.clone());
-        Some(Ticket {
+        Some(PendingRead {
             cache: self.clone(),
             id,
             key,

@@ -15,7 +15,7 @@ const CLOCK_SKEW_MAX: Duration = Duration::from_secs(10);
 
 /// The status and headers of a cached response, and its key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Record {
+pub(super) struct CacheEntry {
     /// Method, path and query of the request.
     pub(super) key: String,
     status: u16,
@@ -42,7 +42,7 @@ pub(super) enum Integrity {
     Unverifiable,
 }
 
-impl Record {
+impl CacheEntry {
     /// Returns `None` if a header value is not UTF-8.
     pub(super) fn of(key: String, head: &Parts, length: u64) -> Option<Self> {
         let headers = head.headers.iter().map(|(name, value)| {
@@ -61,7 +61,7 @@ impl Record {
     }
 
     /// Declares the body to be this extent of an object.
-    pub(super) fn hold(&mut self, extent: Extent) {
+    pub(super) fn set_extent(&mut self, extent: Extent) {
         self.describe_whole(extent.size);
         if !extent.is_whole() {
             self.key = format!(
@@ -101,7 +101,7 @@ impl Record {
         (at + self.length).saturating_sub(self.extent().end)
     }
 
-    pub(super) fn agrees_with(&self, other: &Self) -> bool {
+    pub(super) fn has_same_content(&self, other: &Self) -> bool {
         (self.status, self.etag()) == (other.status, other.etag())
     }
 
@@ -115,7 +115,7 @@ impl Record {
     }
 
     /// Whether it is unverified content from before the repair that left this marker.
-    pub(super) fn is_suspect(&self, marker: &str) -> bool {
+    pub(super) fn is_unverified_before_repair(&self, marker: &str) -> bool {
         let is_content = self.length > 0 && self.etag().is_some();
         is_content
             && self.integrity != Integrity::Verified
@@ -166,8 +166,12 @@ mod tests {
     #[test]
     fn an_entry_of_an_earlier_release_loads_as_unverified() {
         let text = r#"{"key":"GET /b/k?","status":200,"headers":[["etag","e"]],"length":9}"#;
-        let record: Record = serde_json::from_str(text).unwrap();
+        let record: CacheEntry = serde_json::from_str(text).unwrap();
         assert_eq!(record.extent(), Extent::whole(9));
-        assert!(!record.is_trusted() && !record.is_suspect("") && record.is_suspect("repaired"));
+        assert!(
+            !record.is_trusted()
+                && !record.is_unverified_before_repair("")
+                && record.is_unverified_before_repair("repaired")
+        );
     }
 }

@@ -40,7 +40,7 @@ impl Cache {
         }
         let suspect = state
             .index
-            .keys(|record| key::split(&record.key).0 == bucket && record.is_suspect(marker));
+            .keys(|record| key::split(&record.key).0 == bucket && record.is_unverified_before_repair(marker));
         if !suspect.is_empty() {
             tracing::info!(
                 bucket,

@@ -9,7 +9,7 @@
 //!
 //! A small upload names the previous second instead, unless its object was just written. That needs no wait, so it can
 //! be hedged sooner (docs/decisions/s3-retries.md). The condition is omitted if the client has its own, if the
-//! gateways' clocks are unusable, or after `CHANGED_MAX` failures of it; such an upload is not hedged.
+//! gateways' clocks are unusable, or after `CONDITION_FAILURES_MAX` failures of it; such an upload is not hedged.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use http::{Response, StatusCode};
 use quorate_api::clock::Clock;
 use tokio::time::sleep;
 
-use super::{Attempt, History, Race};
+use super::{Attempt, HedgedRequest, History};
 use crate::late::Condition;
 use crate::request::Kind;
 use crate::upload::Upload;
@@ -27,20 +27,20 @@ use crate::upload::Upload;
 /// The interval between checks whether another upload of the same object has ended.
 const UPLOAD_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// After this many failed conditions the upload is sent without one, since other clients keep changing the object.
-pub(super) const CHANGED_MAX: u32 = 3;
+pub(super) const CONDITION_FAILURES_MAX: u32 = 3;
 /// This many errors take several seconds, longer than a gateway needs to switch filers if it can.
 const ERRORS_MAX: u32 = 8;
 
-impl Race<'_> {
+impl HedgedRequest<'_> {
     /// Drops the condition if it is the cause of the upload's failure.
-    pub(super) async fn review_condition(&self, history: &mut History<'_>) {
-        let last = history.last.as_ref().map(Response::status);
+    pub(super) async fn drop_condition_if_at_fault(&self, history: &mut History<'_>) {
+        let last = history.last_error_response.as_ref().map(Response::status);
         if last == Some(StatusCode::INTERNAL_SERVER_ERROR)
             && self.condition(history).is_some()
-            && (self.gateways.filers.lack_latest_version(self.request_info).await
+            && (self.gateways.filers.is_latest_version_missing(self.request_info).await
                 || self.blocks_filer_failover(history).await)
         {
-            history.changed = CHANGED_MAX;
+            history.condition_failures = CONDITION_FAILURES_MAX;
         }
     }
 
@@ -55,25 +55,32 @@ impl Race<'_> {
 
     /// Whether to begin with a backdated condition. If that fails the body is sent once more, so it must be small.
     pub(super) fn may_backdate(&self) -> bool {
-        let is_first = |second| self.gateways.late.is_first(self.request_info.head.uri.path(), second);
+        let is_first = |second| {
+            self.gateways
+                .conditional_uploads
+                .record_first_in_second(self.request_info.head.uri.path(), second)
+        };
         self.request_info.kind == Kind::Put
             && !self.request_info.has_condition()
             && self
                 .gateways
-                .clocks()
-                .is_some_and(|clocks| is_first(clocks.latest(Clock.unix())))
-            && self.upload.and_then(Upload::small).is_some()
+                .usable_clock_offset()
+                .is_some_and(|clock_offset| is_first(clock_offset.latest_second(Clock.unix())))
+            && self.upload.and_then(Upload::in_memory).is_some()
     }
 
     /// The condition for the next attempt: the time since which the object must not have changed.
     pub(super) fn condition(&self, history: &History<'_>) -> Option<Condition> {
-        if !self.request_info.overwrites() || self.request_info.has_condition() || history.changed >= CHANGED_MAX {
+        if !self.request_info.overwrites()
+            || self.request_info.has_condition()
+            || history.condition_failures >= CONDITION_FAILURES_MAX
+        {
             return None;
         }
-        let (clocks, now) = (self.gateways.clocks()?, Clock.unix());
+        let (clock_offset, now) = (self.gateways.usable_clock_offset()?, Clock.unix());
         Some(Condition {
-            sent: clocks.latest(now),
-            backdated: history.backdates.then(|| clocks.passed(now)),
+            sent: clock_offset.latest_second(now),
+            backdated: history.backdates.then(|| clock_offset.last_elapsed_second(now)),
         })
     }
 
@@ -83,23 +90,26 @@ impl Race<'_> {
         history: &History<'_>,
         running: FuturesUnordered<impl Future<Output = Attempt> + Send + 'static>,
     ) {
-        if self.track_stragglers(history, running) {
+        if self.track_abandoned_attempts(history, running) {
             // An attempt without a condition could also undo a write through another router, so wait for it here.
-            self.gateways.stragglers.wait_for_conflicting(self.request_info).await;
+            self.gateways
+                .abandoned_uploads
+                .wait_for_conflicting(self.request_info)
+                .await;
         }
         self.wait_for_conditions(history).await;
     }
 
     /// Registers the running attempts, so that later writes of the object wait for them. Returns whether any could undo
     /// such a write.
-    pub(super) fn track_stragglers(
+    pub(super) fn track_abandoned_attempts(
         &self,
         history: &History<'_>,
         running: FuturesUnordered<impl Future<Output = Attempt> + Send + 'static>,
     ) -> bool {
         let any = self.request_info.overwrites() && !running.is_empty();
         if any {
-            self.gateways.stragglers.track(
+            self.gateways.abandoned_uploads.track(
                 self.request_info,
                 running.count().map(drop),
                 history.open.all_have_conditions(),
@@ -110,25 +120,31 @@ impl Race<'_> {
 
     /// Waits until a new write would make the conditions of all open attempts fail.
     pub(super) async fn wait_for_conditions(&self, history: &History<'_>) {
-        if let (Some(latest), Some(clocks)) = (history.open.latest(), self.gateways.clocks()) {
-            sleep(clocks.until_after(latest, Clock.unix())).await;
+        if let (Some(latest), Some(clock_offset)) = (history.open.latest(), self.gateways.usable_clock_offset()) {
+            sleep(clock_offset.until_after(latest, Clock.unix())).await;
         }
     }
 
     /// Waits until no other upload of the same object can undo this one: it has ended, or would fail. Also waits out a filer's
     /// planned stop.
     pub(super) async fn wait_for_earlier_writes(&self) {
-        if !matches!(self.request_info.kind, Kind::Put | Kind::Copy | Kind::Change) {
+        if !matches!(self.request_info.kind, Kind::Put | Kind::Copy | Kind::OtherWrite) {
             return;
         }
         self.gateways.drain.hold_write().await;
-        self.gateways.stragglers.wait_for_conflicting(self.request_info).await;
+        self.gateways
+            .abandoned_uploads
+            .wait_for_conflicting(self.request_info)
+            .await;
         let path = self.request_info.head.uri.path();
-        let _turn = self.gateways.late.queue_up(path).await;
-        while let (Some(late), Some(clocks)) = (self.gateways.late.of(path), self.gateways.clocks()) {
-            let wait = clocks.until_after(late, Clock.unix());
+        let _turn = self.gateways.conditional_uploads.queue_up(path).await;
+        while let (Some(late), Some(clock_offset)) = (
+            self.gateways.conditional_uploads.latest_sent_second(path),
+            self.gateways.usable_clock_offset(),
+        ) {
+            let wait = clock_offset.until_after(late, Clock.unix());
             if wait.is_zero() {
-                self.gateways.late.forget_before(late + 1);
+                self.gateways.conditional_uploads.forget_before(late + 1);
                 return;
             }
             sleep(wait.min(UPLOAD_POLL_INTERVAL)).await;

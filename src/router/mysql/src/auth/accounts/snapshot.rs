@@ -10,7 +10,7 @@ use thiserror::Error;
 use tokio::time::Instant;
 
 use crate::auth::account::Account;
-use crate::auth::pattern::Origin;
+use crate::auth::pattern::ClientHost;
 use crate::auth::withheld::{Verifier, VerifierCache};
 
 /// The accounts, at one moment.
@@ -21,7 +21,7 @@ pub(crate) struct Snapshot {
     /// By user, in the server's order; the anonymous ones under the empty name.
     pub(super) accounts: HashMap<String, Vec<Arc<Account>>>,
     /// The verifiers of accounts listed without hashes, by user and host.
-    pub(super) withheld: HashMap<(String, String), Arc<VerifierCache>>,
+    pub(super) verifier_caches: HashMap<(String, String), Arc<VerifierCache>>,
     /// When the read began.
     pub(super) begun: Instant,
 }
@@ -40,13 +40,13 @@ impl Snapshot {
                 .or_default()
                 .push(Arc::new(account));
         }
-        for same in accounts.values_mut() {
-            same.sort_by_key(|account| account.order());
+        for user_accounts in accounts.values_mut() {
+            user_accounts.sort_by_key(|account| account.match_order());
         }
         Self {
             version,
             accounts,
-            withheld: HashMap::new(),
+            verifier_caches: HashMap::new(),
             begun,
         }
     }
@@ -58,22 +58,22 @@ impl Snapshot {
         proof: &Proof,
         limit: Duration,
     ) -> Result<Option<Verifier>, AccountsUnavailable> {
-        let Some(withheld) = self.withheld.get(&(account.user.clone(), account.host.clone())) else {
+        let Some(verifier_caches) = self.verifier_caches.get(&(account.user.clone(), account.host.clone())) else {
             return Ok(None);
         };
-        let found = withheld.verifier(account, proof, limit).await;
+        let found = verifier_caches.verifier(account, proof, limit).await;
         found.map_err(|error| AccountsUnavailable(chain(&error)))
     }
 
     /// The account that the server would match.
-    pub(crate) fn find(&self, user: &str, origin: &Origin) -> Option<&Arc<Account>> {
+    pub(crate) fn find(&self, user: &str, origin: &ClientHost) -> Option<&Arc<Account>> {
         let first = |name: &str| {
             self.accounts
                 .get(name)?
                 .iter()
-                .find(|account| account.fits(user, origin))
+                .find(|account| account.matches_client(user, origin))
         };
         let both = [first(user), first("")];
-        both.into_iter().flatten().min_by_key(|account| account.order())
+        both.into_iter().flatten().min_by_key(|account| account.match_order())
     }
 }

@@ -12,33 +12,33 @@ use super::snapshot::Snapshot;
 use crate::auth::account::Account;
 use crate::auth::agents::{AgentRequestError, Agents};
 use crate::auth::rows::QueryError;
-use crate::auth::service::{Service, ServiceError, ServiceLogin};
+use crate::auth::service::{ServiceConnection, ServiceError, ServiceLogin};
 use crate::auth::withheld::VerifierCache;
 
 /// Timeout for one read, including its login.
 const READ_MAX: Duration = Duration::from_secs(5);
 
 /// Where to read.
-pub(crate) struct Source {
+pub(crate) struct AccountSource {
     pub(crate) agents: Agents,
     pub(crate) account: ServiceLogin,
     /// The interval between reads when no login requests one.
-    pub(crate) every: Duration,
+    pub(crate) refresh_interval: Duration,
 }
 
 /// A failed read.
-pub(super) struct Failed {
+pub(super) struct ReadError {
     pub(super) why: String,
     pub(super) persistent: bool,
 }
 
-impl From<ServiceError> for Failed {
+impl From<ServiceError> for ReadError {
     fn from(error: ServiceError) -> Self {
         let persistent = match &error {
-            ServiceError::Password { .. } | ServiceError::Unknown { .. } => true,
+            ServiceError::Password { .. } | ServiceError::AccessDenied { .. } => true,
             // A broken connection is transient: the server may just have died, and the next primary will reply.
             ServiceError::Query(error) => !matches!(error, QueryError::Packet(_)),
-            other => other.is_barred(),
+            other => other.is_account_locked(),
         };
         Self {
             why: chain(&error),
@@ -47,22 +47,22 @@ impl From<ServiceError> for Failed {
     }
 }
 
-impl Source {
+impl AccountSource {
     /// Lists one server's accounts, keeping the verifiers that the `last` snapshot has cached.
     async fn list(
         &self,
-        kept: &mut CachedConnection,
+        cached: &mut CachedConnection,
         endpoint: &Endpoint,
         access: Access,
         last: Option<&Snapshot>,
-    ) -> Result<Snapshot, Failed> {
+    ) -> Result<Snapshot, ReadError> {
         let begun = Instant::now();
-        let listed = match self.agents.list(endpoint, kept.epoch, access).await {
+        let listed = match self.agents.list(endpoint, cached.epoch, access).await {
             Ok(listed) => listed,
-            Err(AgentRequestError::Outdated) => return Ok(with_hashes(&mut kept.service).await?),
+            Err(AgentRequestError::Outdated) => return Ok(read_accounts_with_hashes(&mut cached.service).await?),
             Err(error) => {
                 let why = format!("{}: {}", endpoint.node, chain(&error));
-                return Err(Failed { why, persistent: false });
+                return Err(ReadError { why, persistent: false });
             }
         };
         let accounts = listed.iter().filter_map(|listed| {
@@ -70,17 +70,17 @@ impl Source {
             account.version = Some(listed.version);
             Some(account)
         });
-        let withheld = listed.iter().map(|listed| {
+        let verifier_caches = listed.iter().map(|listed| {
             let name = (listed.user.clone(), listed.host.clone());
-            let known = last.and_then(|last| last.withheld.get(&name)).cloned();
+            let known = last.and_then(|last| last.verifier_caches.get(&name)).cloned();
             (
                 name,
                 known.unwrap_or_else(|| Arc::new(VerifierCache::new(self.agents.clone()))),
             )
         });
         Ok(Snapshot {
-            withheld: withheld.collect(),
-            ..Snapshot::new(kept.service.version().to_owned(), accounts, begun)
+            verifier_caches: verifier_caches.collect(),
+            ..Snapshot::new(cached.service.version().to_owned(), accounts, begun)
         })
     }
 
@@ -88,22 +88,22 @@ impl Source {
         &self,
         connection: &mut Option<CachedConnection>,
         last: Option<&Snapshot>,
-    ) -> Result<Snapshot, Failed> {
+    ) -> Result<Snapshot, ReadError> {
         let route = self.agents.routes.borrow().clone();
         let primary = route.writable().map(|endpoint| (endpoint, Access::Write));
         let replicas = route.readable().iter().map(|endpoint| (endpoint, Access::Read));
-        let mut failed = Failed {
+        let mut failed = ReadError {
             why: "no primary is open".to_owned(),
             persistent: false,
         };
         for (endpoint, access) in primary.into_iter().chain(replicas.filter(|_| last.is_none())) {
-            let kept = connection
-                .take()
-                .filter(|kept| kept.epoch == route.epoch() && kept.node == endpoint.node && !kept.service.is_broken());
-            let kept = match kept {
-                Some(kept) => Ok(kept),
+            let cached = connection.take().filter(|cached| {
+                cached.epoch == route.epoch() && cached.node == endpoint.node && !cached.service.is_broken()
+            });
+            let cached = match cached {
+                Some(cached) => Ok(cached),
                 None => {
-                    let opened = Service::connect(
+                    let opened = ServiceConnection::connect(
                         &self.agents.identity,
                         endpoint,
                         route.epoch(),
@@ -118,10 +118,10 @@ impl Source {
                     })
                 }
             };
-            match kept {
-                Ok(mut kept) => match self.list(&mut kept, endpoint, access, last).await {
+            match cached {
+                Ok(mut cached) => match self.list(&mut cached, endpoint, access, last).await {
                     Ok(snapshot) => {
-                        *connection = Some(kept);
+                        *connection = Some(cached);
                         return Ok(snapshot);
                     }
                     Err(error) => failed = error,
@@ -136,13 +136,13 @@ impl Source {
 /// The connection kept from the last read. Its greeting gives the server's version, and its login proves that the
 /// service account works.
 pub(super) struct CachedConnection {
-    service: Service,
+    service: ServiceConnection,
     epoch: quorate_model::Epoch,
     node: quorate_model::NodeId,
 }
 
 /// Reads the accounts with their hashes from the server. Under an older agent, the service account is allowed to.
-async fn with_hashes(service: &mut Service) -> Result<Snapshot, ServiceError> {
+async fn read_accounts_with_hashes(service: &mut ServiceConnection) -> Result<Snapshot, ServiceError> {
     let begun = Instant::now();
     let rows = service
         .rows("SELECT User, Host, Priv FROM mysql.global_priv", READ_MAX)
@@ -167,7 +167,7 @@ mod tests {
     #[test]
     fn a_server_that_dies_while_it_is_asked_says_nothing_lasting() {
         let broken = PacketError::Io(io::ErrorKind::UnexpectedEof.into());
-        assert!(!Failed::from(ServiceError::Query(broken.into())).persistent);
-        assert!(Failed::from(ServiceError::Query(QueryError::TooLarge)).persistent);
+        assert!(!ReadError::from(ServiceError::Query(broken.into())).persistent);
+        assert!(ReadError::from(ServiceError::Query(QueryError::TooLarge)).persistent);
     }
 }

@@ -64,7 +64,7 @@ impl Door {
         RouterIdentity {
             cluster: "lab".into(),
             router: "r1".into(),
-            dials: Arc::default(),
+            dial_failures: Arc::default(),
             refusals: Arc::default(),
             closed: Arc::default(),
             tls: tls.client(),

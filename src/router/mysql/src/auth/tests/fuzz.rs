@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use proptest::prelude::*;
-use quorate_router_core::config::{Config, Live};
+use quorate_router_core::config::{Config, LiveConfig};
 use quorate_testkit::minimal_router_config;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::Instant;
@@ -16,9 +16,9 @@ use crate::auth::accounts::{AccountRefresher, Accounts, Snapshot, accounts};
 use crate::auth::context::HandshakeContext;
 use crate::auth::flags::REQUIRED_FLAGS;
 use crate::auth::greet::greet;
-use crate::auth::handshake_budget::GreetError;
+use crate::auth::handshake_budget::ClientHandshakeError;
 use crate::auth::packet::Packets;
-use crate::auth::pattern::Origin;
+use crate::auth::pattern::ClientHost;
 use crate::auth::peer::Peer;
 use crate::auth::response::Response;
 
@@ -33,24 +33,24 @@ fn context(handshake: Duration) -> (HandshakeContext, AccountRefresher) {
         credentials: None,
         lockout: None,
         tls: None,
-        offered: 0,
+        offered_capabilities: 0,
         collation: 45,
         config: live(handshake),
     };
     (context, keeper)
 }
 
-fn live(handshake: Duration) -> Live {
+fn live(handshake: Duration) -> LiveConfig {
     let mut config: Config = serde_json::from_value(minimal_router_config()).unwrap();
     config.limits.handshake_ms = u64::try_from(handshake.as_millis()).unwrap();
     Arc::new(ArcSwap::from_pointee(config))
 }
 
 fn peer() -> Peer {
-    Peer::on_loopback(Origin::socket(), 1)
+    Peer::on_loopback(ClientHost::socket(), 1)
 }
 
-async fn meet(bytes: &[u8]) -> Result<(), GreetError> {
+async fn meet(bytes: &[u8]) -> Result<(), ClientHandshakeError> {
     let (front, _keeper) = context(Duration::from_secs(10));
     let (mut client, near) = tokio::io::duplex(1 << 17);
     client.write_all(bytes).await.unwrap();
@@ -71,7 +71,7 @@ async fn a_client_that_takes_its_time_is_given_up() {
         }
     };
     tokio::select! {
-        met = greet(near, &front, &peer, &stopping) => assert!(matches!(met, Err(GreetError::Timeout(_))), "{met:?}"),
+        met = greet(near, &front, &peer, &stopping) => assert!(matches!(met, Err(ClientHandshakeError::Timeout(_))), "{met:?}"),
         () = drip => panic!("the router went first"),
     }
 }
@@ -89,13 +89,13 @@ async fn a_client_is_told_when_the_router_stops_before_it_has_answered() {
         assert_eq!(client.read(&mut [0]).await.unwrap(), 0);
     };
     let (met, ()) = tokio::join!(greet(near, &front, &peer, &stopping), listen);
-    assert!(matches!(met, Err(GreetError::Stopping)), "{met:?}");
+    assert!(matches!(met, Err(ClientHandshakeError::Stopping)), "{met:?}");
 }
 
 #[tokio::test]
 async fn an_endless_packet_is_not_waited_for() {
     let met = meet(&[0xff, 0xff, 0xff, 1, 0, 0]).await;
-    assert!(matches!(met, Err(GreetError::Disconnected(_))), "{met:?}");
+    assert!(matches!(met, Err(ClientHandshakeError::Disconnected(_))), "{met:?}");
 }
 
 #[tokio::test]
@@ -114,7 +114,7 @@ async fn old_and_broken_handshakes_are_answered() {
             assert_eq!(client.read(&mut [0]).await.unwrap(), 0);
         };
         let (met, ()) = tokio::join!(greet(near, &front, &peer, &stopping), speak);
-        assert!(matches!(met, Err(GreetError::Refused(_))), "{met:?}");
+        assert!(matches!(met, Err(ClientHandshakeError::Refused(_))), "{met:?}");
     }
 }
 

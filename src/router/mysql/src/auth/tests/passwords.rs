@@ -12,10 +12,10 @@ use super::server::{Server, cell, complained, said, user};
 use crate::auth::change::ChangeUser;
 use crate::auth::flags::DEPRECATE_EOF;
 use crate::auth::greet::{change, greet};
-use crate::auth::handshake_budget::GreetError;
+use crate::auth::handshake_budget::ClientHandshakeError;
 use crate::auth::login::{LoginError, change_user, login};
 use crate::auth::packet::{HANDSHAKE_PACKET_MAX, Packets};
-use crate::auth::pattern::Origin;
+use crate::auth::pattern::ClientHost;
 use crate::auth::peer::Peer;
 use crate::auth::rows::query;
 
@@ -92,7 +92,7 @@ async fn users_change_within_a_connection_on_both_sides() {
         .await;
     let door = Door::open(server.socket()).await;
     let router = Router::start(&server, &door, |_| {}).await;
-    let peer = Peer::on_loopback(Origin::socket(), 1);
+    let peer = Peer::on_loopback(ClientHost::socket(), 1);
     let (mut client, near) = tokio::io::duplex(4096);
     let as_ann = user("ann", "ann-secret");
     let (accepted, greeted) = tokio::join!(login(&mut client, &as_ann, DEPRECATE_EOF), async {
@@ -131,7 +131,7 @@ async fn users_change_within_a_connection_on_both_sides() {
             .await;
             let (login, sequence) = match changed {
                 Ok(changed) => changed,
-                Err(GreetError::Refused(error)) => return assert_eq!(error.code, 1045),
+                Err(ClientHandshakeError::Refused(error)) => return assert_eq!(error.code, 1045),
                 Err(error) => panic!("{error}"),
             };
             let accepted = change_user(&mut backend, &login, &before).await.unwrap();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_api::clock::Clock;
 use quorate_model::Epoch;
 use quorate_router_core::config::ProxyProtocol;
-use quorate_router_core::route::{Access, Routes};
+use quorate_router_core::route::{Access, RoutePublisher};
 use tokio::io::{AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
@@ -16,15 +16,15 @@ use tokio_util::task::TaskTracker;
 use super::LET_IN;
 use super::door::Door;
 use super::server::Server;
-use crate::auth::accounts::{Source, accounts};
+use crate::auth::accounts::{AccountSource, accounts};
 use crate::auth::agents::Agents;
 use crate::auth::context::HandshakeContext;
 use crate::auth::flags;
-use crate::auth::greet::{Greeted, greet};
-use crate::auth::handshake_budget::GreetError;
+use crate::auth::greet::{AuthenticatedClient, greet};
+use crate::auth::handshake_budget::ClientHandshakeError;
 use crate::auth::login::{LoginError, login};
 use crate::auth::packet::Packets;
-use crate::auth::pattern::Origin;
+use crate::auth::pattern::ClientHost;
 use crate::auth::peer::Peer;
 use crate::auth::proxy_protocol::proxy_header;
 use crate::auth::service::ServiceLogin;
@@ -41,7 +41,7 @@ pub(super) const AFAR: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 1, 2, 3))
 pub(super) struct Router {
     pub(super) address: SocketAddr,
     pub(super) context: Arc<HandshakeContext>,
-    routes: Routes,
+    routes: RoutePublisher,
     stop: CancellationToken,
 }
 
@@ -56,11 +56,11 @@ impl Router {
         proxy: ProxyProtocol,
         adapt: impl FnOnce(&mut HandshakeContext),
     ) -> Self {
-        let routes = Routes::new(Clock.now());
+        let routes = RoutePublisher::new(Clock.now());
         routes.replace(door.table(), Clock.now());
         let (accounts, keeper) = accounts();
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-        let source = Source {
+        let source = AccountSource {
             agents: Agents {
                 identity: Arc::new(door.identity()),
                 routes: routes.subscribe(),
@@ -69,7 +69,7 @@ impl Router {
                 user: "quorate_router".to_owned(),
                 password_file: server.password_file(),
             },
-            every: Duration::from_secs(3600),
+            refresh_interval: Duration::from_secs(3600),
         };
         tasks.spawn(keeper.run(source, stop.clone()));
         let mut context = HandshakeContext {
@@ -77,7 +77,7 @@ impl Router {
             credentials: None,
             lockout: None,
             tls: None,
-            offered: OFFERED,
+            offered_capabilities: OFFERED,
             collation: 45,
             config: door.identity().config,
         };
@@ -177,10 +177,10 @@ async fn receive(
     client: TcpStream,
     context: &HandshakeContext,
     proxy: ProxyProtocol,
-) -> Result<Greeted<TcpStream>, GreetError> {
+) -> Result<AuthenticatedClient<TcpStream>, ClientHandshakeError> {
     let origin = match proxy {
-        ProxyProtocol::None => Origin::socket(),
-        ProxyProtocol::V1 | ProxyProtocol::V2 => Origin::address(AFAR),
+        ProxyProtocol::None => ClientHost::socket(),
+        ProxyProtocol::V1 | ProxyProtocol::V2 => ClientHost::address(AFAR),
     };
     greet(
         client,

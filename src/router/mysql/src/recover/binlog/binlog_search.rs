@@ -12,7 +12,7 @@ use quorate_binlog::GtidEvent;
 
 use super::event::{Event, Reader};
 use super::tally::StatementRows;
-use crate::recover::marker::{Marker, Target};
+use crate::recover::marker::{Marker, TargetTable};
 use crate::recover::words::Words;
 use crate::wire::packet::Malformed;
 
@@ -26,25 +26,26 @@ const TABLES_MAX: usize = 16;
 const UNANNOTATED: &str = "a transaction in the binlog does not carry its statements' texts \
                            (binlog_annotate_row_events, replicate_annotate_row_events and binlog_format=ROW must be on everywhere)";
 const COMPRESSED: &str = "a statement in the binlog is compressed";
-const HIDDEN: &str = "a trigger or a function wrote first, and its text is in the binlog in place of the statement's";
+const HIDDEN_BY_TRIGGER: &str =
+    "a trigger or a function wrote first, and its text is in the binlog in place of the statement's";
 const INCIDENT: &str = "the binlog has a gap";
 
 /// The group in which a marker was found.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Found {
+pub(crate) struct MarkerMatch {
     /// Sequence number of the group.
     pub(crate) seq: u64,
     /// Whether the group committed atomically.
     pub(crate) transactional: bool,
     /// The statement with the marker; `None` if the group has several.
-    pub(crate) logged: Option<Logged>,
+    pub(crate) logged: Option<LoggedAs>,
     /// Whether the marker also appears in a later group.
     pub(crate) is_repeated: bool,
 }
 
 /// How a statement is logged.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Logged {
+pub(crate) enum LoggedAs {
     /// As rows.
     Rows(StatementRows),
     /// As text.
@@ -61,7 +62,7 @@ pub(crate) enum Logged {
 pub(crate) struct BinlogSearch {
     /// Each marker, and the sequence number above which to search for it.
     wanted: BTreeMap<Marker, u64>,
-    found: BTreeMap<Marker, Found>,
+    found: BTreeMap<Marker, MarkerMatch>,
     reader: Reader,
     /// The open group; `None` if it is in another domain.
     group: Option<GtidEvent>,
@@ -70,16 +71,16 @@ pub(crate) struct BinlogSearch {
     /// That statement's marker and row counts, if the marker is wanted.
     current: Option<(Marker, StatementRows)>,
     /// Wanted markers in the open group, recorded when it commits.
-    pending: Vec<(Marker, Logged)>,
+    pending: Vec<(Marker, LoggedAs)>,
     /// Tables of the open group's unmarked statements that may be a trigger's or function's, logged in place of a
     /// marked one.
-    possibly_hidden_tables: Vec<Target>,
+    possibly_hidden_tables: Vec<TargetTable>,
     /// Tables of the open group whose rows have no annotation.
-    unannotated_tables: Vec<Target>,
+    unannotated_tables: Vec<TargetTable>,
     /// Whether the open group contains any session's marker, which identifies its writer.
     has_marker: bool,
     ambiguous_groups: Vec<AmbiguousGroup>,
-    last: u64,
+    last_seq: u64,
 }
 
 /// A statement whose annotation precedes its rows.
@@ -87,7 +88,7 @@ pub(crate) struct BinlogSearch {
 struct Statement {
     has_marker: bool,
     /// The tables that it opened for writing.
-    tables: Vec<Target>,
+    tables: Vec<TargetTable>,
 }
 
 /// A group that may contain a write whose marker is not in the binlog.
@@ -96,7 +97,7 @@ struct AmbiguousGroup {
     seq: u64,
     why: &'static str,
     /// The group matters only to a write on one of these tables.
-    tables: Vec<Target>,
+    tables: Vec<TargetTable>,
 }
 
 impl BinlogSearch {
@@ -114,7 +115,7 @@ impl BinlogSearch {
             unannotated_tables: Vec::new(),
             has_marker: false,
             ambiguous_groups: Vec::new(),
-            last: 0,
+            last_seq: 0,
         }
     }
 
@@ -122,7 +123,7 @@ impl BinlogSearch {
     ///
     /// # Errors
     /// The event is malformed.
-    pub(crate) fn take(&mut self, bytes: &[u8], truncated: bool) -> Result<(), Malformed> {
+    pub(crate) fn process_event(&mut self, bytes: &[u8], truncated: bool) -> Result<(), Malformed> {
         match self.reader.read(bytes)? {
             Event::Gtid(group) => self.begin(group),
             Event::Annotation(text) => {
@@ -136,27 +137,27 @@ impl BinlogSearch {
                 self.current = marker.map(|marker| (marker, StatementRows::of(text)));
             }
             Event::Table(table) => {
-                let target = Target::named(table.name);
+                let target = TargetTable::named(table.name);
                 match &mut self.statement {
                     Some(statement) => statement.open(target),
                     None if self.unannotated_tables.len() <= TABLES_MAX => self.unannotated_tables.push(target),
                     None => {}
                 }
                 if let Some((_, tally)) = &mut self.current {
-                    tally.define(&table);
+                    tally.add_table(&table);
                 }
             }
             Event::Rows(rows) => {
                 if let Some((_, tally)) = &mut self.current {
                     tally.count(&rows, truncated);
                 }
-                if rows.ends {
+                if rows.ends_statement {
                     self.end_statement();
                 }
             }
             Event::Query { text, error } => self.query(text, error),
-            Event::CompressedQuery => self.record_ambiguity(COMPRESSED, vec![Target::ANY]),
-            Event::Incident => self.record_ambiguity(INCIDENT, vec![Target::ANY]),
+            Event::CompressedQuery => self.record_ambiguity(COMPRESSED, vec![TargetTable::ANY]),
+            Event::Incident => self.record_ambiguity(INCIDENT, vec![TargetTable::ANY]),
             Event::Commit => self.commit(true),
             Event::Other => {}
         }
@@ -164,27 +165,27 @@ impl BinlogSearch {
     }
 
     /// The sequence number of the last group seen.
-    pub(crate) const fn last(&self) -> u64 {
-        self.last
+    pub(crate) const fn last_seq(&self) -> u64 {
+        self.last_seq
     }
 
     /// The group in which `marker` was found, if any.
-    pub(crate) fn found(&self, marker: Marker) -> Option<&Found> {
+    pub(crate) fn found(&self, marker: Marker) -> Option<&MarkerMatch> {
         self.found.get(&marker)
     }
 
     /// Why a marker's absence between `after` and `until`, both exclusive, is inconclusive for a write to `target`;
     /// `None` if it is conclusive.
-    pub(crate) fn ambiguity_between(&self, after: u64, until: u64, target: Target) -> Option<&'static str> {
-        let concerns = |record_ambiguity: &&AmbiguousGroup| {
+    pub(crate) fn ambiguity_between(&self, after: u64, until: u64, target: TargetTable) -> Option<&'static str> {
+        let is_relevant = |record_ambiguity: &&AmbiguousGroup| {
             let is_within = after < record_ambiguity.seq && record_ambiguity.seq < until;
             is_within && record_ambiguity.tables.iter().any(|table| target.may_be(*table))
         };
-        let record_ambiguity = self.ambiguous_groups.iter().find(concerns);
+        let record_ambiguity = self.ambiguous_groups.iter().find(is_relevant);
         // If the list is full, unrecorded ambiguous groups may be anywhere above its last entry.
-        let last = self.ambiguous_groups.get(AMBIGUOUS_GROUPS_MAX.saturating_sub(1));
+        let last_seq = self.ambiguous_groups.get(AMBIGUOUS_GROUPS_MAX.saturating_sub(1));
         record_ambiguity
-            .or_else(|| last.filter(|last| last.seq < until))
+            .or_else(|| last_seq.filter(|last_seq| last_seq.seq < until))
             .map(|record_ambiguity| record_ambiguity.why)
     }
 
@@ -203,7 +204,7 @@ impl BinlogSearch {
         self.unannotated_tables.clear();
         self.has_marker = false;
         self.group = (group.gtid.domain == DOMAIN).then_some(group);
-        self.last = self.group.map_or(self.last, |group| group.gtid.seq);
+        self.last_seq = self.group.map_or(self.last_seq, |group| group.gtid.seq);
     }
 
     fn end_statement(&mut self) {
@@ -217,7 +218,7 @@ impl BinlogSearch {
             self.possibly_hidden_tables.extend(statement.tables);
         }
         if let Some((marker, tally)) = self.current.take() {
-            self.pending.push((marker, Logged::Rows(tally)));
+            self.pending.push((marker, LoggedAs::Rows(tally)));
         }
     }
 
@@ -229,7 +230,7 @@ impl BinlogSearch {
             _ => {
                 if let Some(marker) = self.wanted_in(text) {
                     let affected = ddl_affected_rows(text);
-                    self.pending.push((marker, Logged::Text { error, affected }));
+                    self.pending.push((marker, LoggedAs::Text { error, affected }));
                 }
                 if self.group.is_some_and(GtidEvent::is_standalone) {
                     self.commit(true);
@@ -240,7 +241,7 @@ impl BinlogSearch {
 
     /// Ends the open group; `complete` is false after ROLLBACK. The first group with a marker counts, because a session
     /// sends nothing more until it has its verdict.
-    fn commit(&mut self, whole: bool) {
+    fn commit(&mut self, complete: bool) {
         let Some(group) = self.group else {
             return;
         };
@@ -248,9 +249,12 @@ impl BinlogSearch {
         let unannotated_tables = std::mem::take(&mut self.unannotated_tables);
         // A group belongs to one session, so any marker in it identifies the writer of all its statements.
         if !self.has_marker {
-            for (why, mut tables) in [(HIDDEN, possibly_hidden_tables), (UNANNOTATED, unannotated_tables)] {
+            for (why, mut tables) in [
+                (HIDDEN_BY_TRIGGER, possibly_hidden_tables),
+                (UNANNOTATED, unannotated_tables),
+            ] {
                 if tables.len() > TABLES_MAX {
-                    tables = vec![Target::ANY];
+                    tables = vec![TargetTable::ANY];
                 }
                 if !tables.is_empty() {
                     self.record_ambiguity(why, tables);
@@ -262,9 +266,9 @@ impl BinlogSearch {
                 Some(found) if found.seq == group.gtid.seq => found.logged = None,
                 Some(found) => found.is_repeated = true,
                 None => {
-                    let found = Found {
+                    let found = MarkerMatch {
                         seq: group.gtid.seq,
-                        transactional: whole && group.is_transactional(),
+                        transactional: complete && group.is_transactional(),
                         logged: Some(logged),
                         is_repeated: false,
                     };
@@ -274,8 +278,8 @@ impl BinlogSearch {
         }
     }
 
-    fn record_ambiguity(&mut self, why: &'static str, tables: Vec<Target>) {
-        let seq = self.last;
+    fn record_ambiguity(&mut self, why: &'static str, tables: Vec<TargetTable>) {
+        let seq = self.last_seq;
         if self.group.is_some() && self.ambiguous_groups.len() < AMBIGUOUS_GROUPS_MAX {
             self.ambiguous_groups.push(AmbiguousGroup { seq, why, tables });
         }
@@ -283,7 +287,7 @@ impl BinlogSearch {
 }
 
 impl Statement {
-    fn open(&mut self, table: Target) {
+    fn open(&mut self, table: TargetTable) {
         // Keep one more than the limit, so that the overflow can be detected.
         if self.tables.len() <= TABLES_MAX {
             self.tables.push(table);

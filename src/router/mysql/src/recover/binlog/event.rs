@@ -52,7 +52,7 @@ pub(crate) struct Rows<'a> {
     pub(crate) table: TableId,
     pub(crate) change: Change,
     /// Whether the statement ends here.
-    pub(crate) ends: bool,
+    pub(crate) ends_statement: bool,
     /// The column count, bitmaps and row images; `None` if they are compressed or in MySQL's version 2 format.
     pub(crate) images: Option<&'a [u8]>,
 }
@@ -89,7 +89,7 @@ fn parse(header: Header, body: &[u8]) -> Result<Event<'_>, DecodeError> {
         return Ok(Event::Rows(Rows {
             table: event.table,
             change,
-            ends: event.ends_statement,
+            ends_statement: event.ends_statement,
             images: (encoding == Encoding::Plain).then_some(event.rest),
         }));
     }

@@ -39,7 +39,7 @@ fn commit() -> Vec<u8> {
 fn hunt(events: &[Vec<u8>]) -> BinlogSearch {
     let mut hunt = BinlogSearch::new([(OURS, 10)]);
     for event in events {
-        hunt.take(event, false).unwrap();
+        hunt.process_event(event, false).unwrap();
     }
     hunt
 }
@@ -58,7 +58,7 @@ fn ours(seq: u64) -> [Vec<u8>; 5] {
 fn a_marker_counts_above_the_position_and_once_it_is_committed() {
     let found = hunt(&ours(11));
     let found = found.found(OURS).unwrap();
-    assert!(found.seq == 11 && found.transactional && matches!(found.logged, Some(Logged::Rows(_))));
+    assert!(found.seq == 11 && found.transactional && matches!(found.logged, Some(LoggedAs::Rows(_))));
     assert_eq!(hunt(&ours(10)).found(OURS), None);
     let [gtid_, text, map, row_, commit_] = ours(11);
     // Cut off by a crash, the next group follows.
@@ -74,7 +74,7 @@ fn a_marker_counts_above_the_position_and_once_it_is_committed() {
 
 #[test]
 fn rows_that_could_be_anybodys_are_in_doubt() {
-    let doubt = |events: &[Vec<u8>], table: &[u8]| hunt(events).ambiguity_between(10, 100, Target::named(table));
+    let doubt = |events: &[Vec<u8>], table: &[u8]| hunt(events).ambiguity_between(10, 100, TargetTable::named(table));
     let inner = annotation(None, "INSERT INTO log VALUES (NEW.v)");
     let hidden = [
         gtid(11, 4),
@@ -86,9 +86,9 @@ fn rows_that_could_be_anybodys_are_in_doubt() {
     ];
     assert!(doubt(&hidden, b"t").is_some_and(|why| why.contains("trigger")));
     assert_eq!(doubt(&hidden, b"other"), None);
-    assert!(hunt(&hidden).ambiguity_between(10, 100, Target::ANY).is_some());
-    assert_eq!(hunt(&hidden).ambiguity_between(11, 100, Target::ANY), None);
-    assert_eq!(hunt(&hidden).ambiguity_between(10, 11, Target::ANY), None);
+    assert!(hunt(&hidden).ambiguity_between(10, 100, TargetTable::ANY).is_some());
+    assert_eq!(hunt(&hidden).ambiguity_between(11, 100, TargetTable::ANY), None);
+    assert_eq!(hunt(&hidden).ambiguity_between(10, 11, TargetTable::ANY), None);
     // With only one table, the statement cannot be hiding a caller.
     assert_eq!(
         doubt(&[gtid(11, 4), inner, table(1, "t"), row(1), commit()], b"t"),
@@ -109,8 +109,8 @@ fn more_doubts_than_are_remembered_leave_no_proof_beyond_them() {
     let bare = |seq| [gtid(seq, 4), table(1, "t"), row(1), commit()];
     let events: Vec<_> = (11..1100).flat_map(bare).collect();
     let hunt = hunt(&events);
-    assert!(hunt.ambiguity_between(10, 2000, Target::named(b"u")).is_some());
-    assert_eq!(hunt.ambiguity_between(10, 500, Target::named(b"u")), None);
+    assert!(hunt.ambiguity_between(10, 2000, TargetTable::named(b"u")).is_some());
+    assert_eq!(hunt.ambiguity_between(10, 500, TargetTable::named(b"u")), None);
 }
 
 proptest! {
@@ -118,7 +118,7 @@ proptest! {
     fn no_event_panics(events in prop::collection::vec((0_u8..180, prop::collection::vec(any::<u8>(), 0..80)), 0..40)) {
         let mut hunt = BinlogSearch::new([(OURS, 0)]);
         for (kind, body) in events {
-            let _ = hunt.take(&event(kind, &body), false);
+            let _ = hunt.process_event(&event(kind, &body), false);
         }
     }
 
@@ -127,9 +127,9 @@ proptest! {
         let text = [&OURS.prefix()[..], text.as_bytes()].concat();
         let mut hunt = BinlogSearch::new([(OURS, 0)]);
         for event in [gtid(1, 4), event(160, &text), table(1, "t"), row(1), commit()] {
-            hunt.take(&event, false).unwrap();
+            hunt.process_event(&event, false).unwrap();
         }
-        if let Some(Logged::Rows(tally)) = &hunt.found(OURS).unwrap().logged {
+        if let Some(LoggedAs::Rows(tally)) = &hunt.found(OURS).unwrap().logged {
             let _ = tally.result(false, &TableInfo::default());
         }
     }

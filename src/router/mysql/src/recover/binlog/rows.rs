@@ -46,7 +46,7 @@ impl Layout {
     }
 
     /// Scans all row images of an event; `None` if they do not match the layout.
-    pub(super) fn walk(&self, images: &[u8], change: Change) -> Option<RowSummary> {
+    pub(super) fn scan(&self, images: &[u8], change: Change) -> Option<RowSummary> {
         let mut fields = Fields(images);
         let columns = usize::try_from(fields.lenenc().ok()?).ok()?;
         if columns != self.0.len() {
@@ -58,7 +58,7 @@ impl Layout {
         } else {
             before
         };
-        let mut walked = RowSummary { rows: 0, first: None };
+        let mut summary = RowSummary { rows: 0, first: None };
         while !fields.is_empty() {
             let left = fields.rest().len();
             let mut row = self.row(&mut fields, before)?;
@@ -69,10 +69,10 @@ impl Layout {
             if fields.rest().len() == left {
                 return None;
             }
-            walked.rows = walked.rows.checked_add(1)?;
-            walked.first.get_or_insert(row);
+            summary.rows = summary.rows.checked_add(1)?;
+            summary.first.get_or_insert(row);
         }
-        Some(walked)
+        Some(summary)
     }
 
     fn row(&self, fields: &mut Fields<'_>, present: &[u8]) -> Option<Integers> {
@@ -172,11 +172,11 @@ fn string(kind: u8, len: u8) -> Size {
 
 fn decimal(precision: u8, scale: u8) -> Option<Size> {
     let bytes = |digits: u8| {
-        let odd = [0, 1, 1, 2, 2, 3, 3, 4, 4].get(usize::from(digits.checked_rem(9)?))?;
-        digits.checked_div(9)?.checked_mul(4)?.checked_add(*odd)
+        let leftover_bytes = [0, 1, 1, 2, 2, 3, 3, 4, 4].get(usize::from(digits.checked_rem(9)?))?;
+        digits.checked_div(9)?.checked_mul(4)?.checked_add(*leftover_bytes)
     };
-    let whole = bytes(precision.checked_sub(scale)?)?;
-    Some(Size::Fixed(u16::from(whole.checked_add(bytes(scale)?)?)))
+    let integer_bytes = bytes(precision.checked_sub(scale)?)?;
+    Some(Size::Fixed(u16::from(integer_bytes.checked_add(bytes(scale)?)?)))
 }
 
 #[cfg(test)]
@@ -205,10 +205,10 @@ mod tests {
             &[0b000, 8, 0, 0, 0, 2, 0, b'a', b'b', 1],
         ]
         .concat();
-        let walked = layout.walk(&images, Change::Write).unwrap();
-        assert_eq!((walked.rows, walked.first), (2, Some(vec![Some(7), None, Some(-1)])));
+        let summary = layout.scan(&images, Change::Write).unwrap();
+        assert_eq!((summary.rows, summary.first), (2, Some(vec![Some(7), None, Some(-1)])));
         assert_eq!(
-            layout.walk(images.get(..images.len() - 1).unwrap(), Change::Write),
+            layout.scan(images.get(..images.len() - 1).unwrap(), Change::Write),
             None
         );
     }
@@ -217,8 +217,8 @@ mod tests {
     fn an_update_is_a_pair_and_its_second_half_counts() {
         let layout = Layout::of(&table(&[3, 1], &[])).unwrap();
         let images = [2, 0b01, 0b11, 0, 1, 0, 0, 0, 0, 2, 0, 0, 0, 5];
-        let walked = layout.walk(&images, Change::Update).unwrap();
-        assert_eq!((walked.rows, walked.first), (1, Some(vec![Some(2), Some(5)])));
+        let summary = layout.scan(&images, Change::Update).unwrap();
+        assert_eq!((summary.rows, summary.first), (1, Some(vec![Some(2), Some(5)])));
     }
 
     proptest! {
@@ -226,7 +226,7 @@ mod tests {
         fn no_images_panic_or_hang(types: Vec<u8>, metadata: Vec<u8>, images: Vec<u8>) {
             if let Some(layout) = Layout::of(&table(&types, &metadata)) {
                 for change in [Change::Write, Change::Update, Change::Delete] {
-                    let _ = layout.walk(&images, change);
+                    let _ = layout.scan(&images, change);
                 }
             }
         }
@@ -235,7 +235,7 @@ mod tests {
         fn rows_without_columns_do_not_hang(present in 0_u8..4, images: Vec<u8>) {
             let layout = Layout::of(&table(&[6, 6], &[])).unwrap();
             let images = [&[2, present, present][..], &images].concat();
-            let _ = layout.walk(&images, Change::Update);
+            let _ = layout.scan(&images, Change::Update);
         }
     }
 }

@@ -10,25 +10,25 @@ use quorate_binlog::table_map::TableId;
 use super::event::{Rows, Table};
 use super::rows::{Integers, Layout};
 use crate::recover::one_row::{KeyColumn, matches_one_row};
-use crate::recover::shape::{RETURNING, Shape, UNCLEAR, Verb, may_be_several};
+use crate::recover::shape::{ParsedDml, RETURNING, UNCLEAR, Verb, may_span_transactions};
 
 /// The longest statement text that is kept for parsing.
 const TEXT_MAX: usize = 1024 * 1024;
 /// The most tables tracked for one statement.
 const TABLES_MAX: usize = 64;
 
-const COMPRESSED: &str = "its rows cannot be read";
+const UNREADABLE_ROWS: &str = "its rows cannot be read";
 const OTHER_TABLE: &str = "none of its rows belong to the table that it names";
 const MIXED: &str = "its rows are not of the kind that it names";
 const FOUND_ROWS: &str = "the client counts rows that match, and only changed ones are logged";
-const GENERATED: &str = "its last insert id is not certain";
+const UNCERTAIN_INSERT_ID: &str = "its last insert id is not certain";
 
 /// One statement's text and its row counts per table.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct StatementRows {
     text: Vec<u8>,
     /// Whether `text` is complete.
-    whole: bool,
+    is_text_complete: bool,
     tables: Vec<Counts>,
     unknown_reason: Option<&'static str>,
 }
@@ -62,7 +62,7 @@ pub(crate) struct AutoIncrementColumn {
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct TableInfo {
     /// The auto-increment column.
-    pub(crate) generated: Option<AutoIncrementColumn>,
+    pub(crate) auto_increment: Option<AutoIncrementColumn>,
     /// The columns of the primary key and of each single-column unique key.
     pub(crate) keys: Vec<Vec<KeyColumn>>,
 }
@@ -80,14 +80,14 @@ impl StatementRows {
     pub(super) fn of(text: &[u8]) -> Self {
         Self {
             text: text.get(..TEXT_MAX).unwrap_or(text).to_vec(),
-            whole: text.len() <= TEXT_MAX,
+            is_text_complete: text.len() <= TEXT_MAX,
             tables: Vec::new(),
             unknown_reason: (text.len() > TEXT_MAX).then_some("its text is too long to be read again"),
         }
     }
 
-    pub(super) fn define(&mut self, table: &Table<'_>) {
-        if self.tables.iter().any(|known| known.id == table.id) {
+    pub(super) fn add_table(&mut self, table: &Table<'_>) {
+        if self.tables.iter().any(|table_info| table_info.id == table.id) {
             return;
         }
         if self.tables.len() >= TABLES_MAX {
@@ -112,29 +112,29 @@ impl StatementRows {
     pub(super) fn count(&mut self, rows: &Rows<'_>, truncated: bool) {
         let images = rows.images.filter(|_| !truncated);
         let table = self.tables.iter_mut().find(|table| table.id == rows.table);
-        let walked = table.zip(images).and_then(|(table, images)| {
-            let walked = table.layout.as_ref()?.walk(images, rows.change)?;
-            table.add(rows.change, walked.rows, walked.first)
+        let summary = table.zip(images).and_then(|(table, images)| {
+            let summary = table.layout.as_ref()?.scan(images, rows.change)?;
+            table.add(rows.change, summary.rows, summary.first)
         });
-        if walked.is_none() {
-            self.unknown_reason.get_or_insert(COMPRESSED);
+        if summary.is_none() {
+            self.unknown_reason.get_or_insert(UNREADABLE_ROWS);
         }
     }
 
     /// Whether the statement may have run as several transactions, some of which may be missing.
-    pub(crate) fn may_be_several(&self) -> bool {
-        may_be_several(&self.text, self.whole)
+    pub(crate) fn may_span_transactions(&self) -> bool {
+        may_span_transactions(&self.text, self.is_text_complete)
     }
 
     /// The schema, name and column count of the table whose definition `result` needs, if any.
     pub(crate) fn table_to_look_up(&self, found_rows: bool) -> Option<(&[u8], &[u8], usize)> {
-        let shape = Shape::of(&self.text).ok()?;
-        let matters = match shape.verb {
+        let dml = ParsedDml::of(&self.text).ok()?;
+        let matters = match dml.verb {
             Verb::Insert | Verb::Upsert | Verb::Replace => true,
             Verb::Update => found_rows,
             Verb::Delete => false,
         };
-        let table = self.target(shape.table).ok().filter(|_| matters)?;
+        let table = self.target(dml.table).ok().filter(|_| matters)?;
         Some((&table.schema, &table.name, table.columns))
     }
 
@@ -142,30 +142,32 @@ impl StatementRows {
     ///
     /// # Errors
     /// The reason why they cannot be derived.
-    pub(crate) fn result(&self, found_rows: bool, known: &TableInfo) -> Result<(u64, InsertId), &'static str> {
+    pub(crate) fn result(&self, found_rows: bool, table_info: &TableInfo) -> Result<(u64, InsertId), &'static str> {
         if let Some(why) = self.unknown_reason {
             return Err(why);
         }
-        let shape = Shape::of(&self.text)?;
-        let table = self.target(shape.table)?;
-        let is_all = !found_rows
-            || table.logs_all_matches(&shape, || known.keys.iter().any(|key| matches_one_row(&self.text, key)));
-        if !is_all {
+        let dml = ParsedDml::of(&self.text)?;
+        let table = self.target(dml.table)?;
+        let has_all_matches = !found_rows
+            || table.logs_all_matches(&dml, || {
+                table_info.keys.iter().any(|key| matches_one_row(&self.text, key))
+            });
+        if !has_all_matches {
             return Err(FOUND_ROWS);
         }
-        let affected = table.affected(&shape)?;
-        let last_insert_id = match (shape.verb, &known.generated) {
+        let affected = table.affected(&dml)?;
+        let last_insert_id = match (dml.verb, &table_info.auto_increment) {
             (Verb::Update | Verb::Delete, _) | (_, None) => InsertId::default(),
-            (Verb::Insert | Verb::Upsert | Verb::Replace, Some(generated)) => {
-                table.last_insert_id(&shape, generated)?
+            (Verb::Insert | Verb::Upsert | Verb::Replace, Some(auto_increment)) => {
+                table.last_insert_id(&dml, auto_increment)?
             }
         };
         // A `RETURNING` result can be rebuilt only if it is the generated id of a single row.
         let is_generated_column = |column: &[u8]| {
-            let generated = known.generated.as_ref();
-            last_insert_id.is_generated && generated.is_some_and(|it| it.name.eq_ignore_ascii_case(column))
+            let auto_increment = table_info.auto_increment.as_ref();
+            last_insert_id.is_generated && auto_increment.is_some_and(|it| it.name.eq_ignore_ascii_case(column))
         };
-        match shape.returns {
+        match dml.returning {
             Some(column) if affected != 1 || !is_generated_column(column) => Err(RETURNING),
             _ => Ok((affected, last_insert_id)),
         }
@@ -203,22 +205,22 @@ impl Counts {
     }
 
     /// Whether every matched row is in the binlog. Rows that matched but did not change are not logged.
-    fn logs_all_matches(&self, shape: &Shape<'_>, meets_one_row: impl FnOnce() -> bool) -> bool {
-        match shape.verb {
-            Verb::Update => meets_one_row(),
-            Verb::Upsert => shape.rows == self.writes.checked_add(self.updates),
+    fn logs_all_matches(&self, dml: &ParsedDml<'_>, is_single_row: impl FnOnce() -> bool) -> bool {
+        match dml.verb {
+            Verb::Update => is_single_row(),
+            Verb::Upsert => dml.rows == self.writes.checked_add(self.updates),
             Verb::Insert | Verb::Replace | Verb::Delete => true,
         }
     }
 
-    fn affected(&self, shape: &Shape<'_>) -> Result<u64, &'static str> {
+    fn affected(&self, dml: &ParsedDml<'_>) -> Result<u64, &'static str> {
         let Self {
             writes,
             updates,
             deletes,
             ..
         } = *self;
-        match shape.verb {
+        match dml.verb {
             Verb::Update if writes == 0 && deletes == 0 => Ok(updates),
             Verb::Delete if writes == 0 && updates == 0 => Ok(deletes),
             Verb::Insert if updates == 0 && deletes == 0 => Ok(writes),
@@ -227,7 +229,7 @@ impl Counts {
             // The server counts 1 per listed row, plus 1 per row replaced by a delete or an update. A row replaced by
             // an identical one is not logged, but it is listed.
             Verb::Replace => {
-                let rows = shape
+                let rows = dml
                     .rows
                     .filter(|rows| writes.saturating_add(updates) <= *rows)
                     .ok_or(UNCLEAR)?;
@@ -238,25 +240,35 @@ impl Counts {
     }
 
     /// The server reports the first id that it generated, or else the last explicit one.
-    fn last_insert_id(&self, shape: &Shape<'_>, generated: &AutoIncrementColumn) -> Result<InsertId, &'static str> {
+    fn last_insert_id(
+        &self,
+        dml: &ParsedDml<'_>,
+        auto_increment: &AutoIncrementColumn,
+    ) -> Result<InsertId, &'static str> {
         let touched = self.writes.saturating_add(self.updates);
-        let is_listed = |columns: &Vec<&[u8]>| columns.iter().any(|name| name.eq_ignore_ascii_case(&generated.name));
-        let is_unnamed = shape.columns.as_ref().is_some_and(|columns| !is_listed(columns));
-        let row = if touched == 1 && shape.rows.is_none_or(|rows| rows == 1) {
+        let is_listed = |columns: &Vec<&[u8]>| {
+            columns
+                .iter()
+                .any(|name| name.eq_ignore_ascii_case(&auto_increment.name))
+        };
+        let is_omitted = dml.columns.as_ref().is_some_and(|columns| !is_listed(columns));
+        let row = if touched == 1 && dml.rows.is_none_or(|rows| rows == 1) {
             &self.first
-        } else if is_unnamed {
+        } else if is_omitted {
             &self.first_write
         } else {
             &None
         };
         let value = row
             .as_ref()
-            .and_then(|row| row.get(generated.column).copied().flatten());
-        let number = value.ok_or(GENERATED)?.cast_unsigned();
+            .and_then(|row| row.get(auto_increment.column).copied().flatten());
+        let number = value.ok_or(UNCERTAIN_INSERT_ID)?.cast_unsigned();
         Ok(InsertId {
-            number: generated.unsigned.map_or(number, |bits| number & low_bits_mask(bits)),
+            number: auto_increment
+                .unsigned
+                .map_or(number, |bits| number & low_bits_mask(bits)),
             // When an upsert updates a row, the reported id is that existing row's.
-            is_generated: is_unnamed && (self.updates == 0 || shape.verb == Verb::Replace),
+            is_generated: is_omitted && (self.updates == 0 || dml.verb == Verb::Replace),
         })
     }
 }

@@ -33,7 +33,7 @@ pub(super) struct TestPrimary {
 impl Primary for TestPrimary {
     type Stream = UnixStream;
 
-    async fn open(&self) -> Epoch {
+    async fn wait_until_open(&self) -> Epoch {
         self.epoch
     }
 

@@ -9,10 +9,10 @@ use tokio_util::task::TaskTracker;
 
 use super::client::{Done, Session};
 use super::lab::{Lab, TestPrimary};
-use crate::recover::marker::{Mark, Target, mark_of};
+use crate::recover::marker::{BinlogForm, TargetTable, binlog_form_of};
 use crate::recover::primary::Limits;
 use crate::recover::resolve::Resolver;
-use crate::recover::verdict::{OutcomeQuery, Subject, Verdict};
+use crate::recover::verdict::{LookupKind, OutcomeQuery, Verdict};
 
 pub(super) fn resolver(at: TestPrimary, timeout: Duration) -> (Resolver, TaskTracker) {
     let tasks = TaskTracker::new();
@@ -132,11 +132,11 @@ fn question(case: &Case, epoch: Epoch) -> OutcomeQuery {
     OutcomeQuery {
         key: case.key,
         after: case.after,
-        subject: match mark_of(case.sql.trim_start_matches(['?', '!']).as_bytes()) {
-            Mark::Text => Subject::Ddl,
-            Mark::Rows | Mark::None => Subject::Statement { found_rows: false },
+        kind: match binlog_form_of(case.sql.trim_start_matches(['?', '!']).as_bytes()) {
+            BinlogForm::Text => LookupKind::Ddl,
+            BinlogForm::Rows | BinlogForm::None => LookupKind::Statement { found_rows: false },
         },
-        target: Target::of(case.sql.trim_start_matches(['?', '!']).as_bytes()),
+        target: TargetTable::of(case.sql.trim_start_matches(['?', '!']).as_bytes()),
         epoch,
         thread: case.thread,
     }
@@ -171,20 +171,20 @@ async fn check(at: TestPrimary, cases: &[Case], epoch: Epoch) {
 async fn results_from_the_binlog_are_those_that_the_server_reported() {
     let mut lab = Lab::start().await;
     let cases = run_all(&lab).await;
-    let here = TestPrimary {
+    let on_primary = TestPrimary {
         socket: lab.primary.socket(),
         replicated: u64::MAX,
         epoch: lab.epoch,
     };
-    check(here, &cases, lab.epoch).await;
+    check(on_primary, &cases, lab.epoch).await;
     let old = lab.epoch;
     lab.epoch = old.next();
     lab.write_epoch().await;
     lab.wait_for_replica().await;
-    let there = TestPrimary {
+    let on_replica = TestPrimary {
         socket: lab.replica.socket(),
         replicated: 0,
         epoch: lab.epoch,
     };
-    check(there, &cases, old).await;
+    check(on_replica, &cases, old).await;
 }

@@ -12,8 +12,8 @@ use tokio::task::JoinSet;
 use super::client::Session;
 use super::lab::{Lab, TestPrimary};
 use super::results::resolver;
-use crate::recover::marker::Target;
-use crate::recover::verdict::{OutcomeQuery, Subject, Verdict};
+use crate::recover::marker::TargetTable;
+use crate::recover::verdict::{LookupKind, OutcomeQuery, Verdict};
 
 const SESSIONS: u64 = 8;
 
@@ -37,8 +37,8 @@ async fn count_up(
         let question = OutcomeQuery {
             key: session.key,
             after: seen.load(Ordering::SeqCst),
-            subject: Subject::Statement { found_rows: false },
-            target: Target::named(b"c"),
+            kind: LookupKind::Statement { found_rows: false },
+            target: TargetTable::named(b"c"),
             epoch,
             thread: session.thread,
         };

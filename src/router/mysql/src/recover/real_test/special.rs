@@ -5,12 +5,12 @@ use std::time::Duration;
 use super::client::Session;
 use super::lab::{Lab, TestPrimary};
 use super::results::resolver;
-use crate::recover::marker::Target;
-use crate::recover::verdict::{OutcomeQuery, Subject, Verdict};
+use crate::recover::marker::TargetTable;
+use crate::recover::verdict::{LookupKind, OutcomeQuery, Verdict};
 
 const BRIEFLY: Duration = Duration::from_millis(400);
 
-fn here(lab: &Lab, replicated: u64) -> TestPrimary {
+fn current_primary(lab: &Lab, replicated: u64) -> TestPrimary {
     TestPrimary {
         socket: lab.primary.socket(),
         replicated,
@@ -18,12 +18,12 @@ fn here(lab: &Lab, replicated: u64) -> TestPrimary {
     }
 }
 
-fn asked(lab: &Lab, session: &Session, after: u64) -> OutcomeQuery {
+fn outcome_query(lab: &Lab, session: &Session, after: u64) -> OutcomeQuery {
     OutcomeQuery {
         key: session.key,
         after,
-        subject: Subject::Statement { found_rows: false },
-        target: Target::named(b"t"),
+        kind: LookupKind::Statement { found_rows: false },
+        target: TargetTable::named(b"t"),
         epoch: lab.epoch,
         thread: session.thread,
     }
@@ -56,52 +56,52 @@ async fn nothing_is_claimed_that_the_binlog_does_not_prove() {
         .unwrap();
 
     // While its connection exists, the write may still commit.
-    let (patient, _tasks) = resolver(here(&lab, u64::MAX), BRIEFLY);
-    let verdict = patient.resolve(asked(&lab, &session, start)).await;
+    let (short_timeout, _tasks) = resolver(current_primary(&lab, u64::MAX), BRIEFLY);
+    let verdict = short_timeout.resolve(outcome_query(&lab, &session, start)).await;
     assert!(is_unprovable(&verdict, "still active"), "{verdict:?}");
 
     // A commit that waits for its replica outlives its client, and is not durable before the replica has it.
     lab.replica.query_column("STOP SLAVE IO_THREAD").await;
-    let question = asked(&lab, &session, start);
+    let question = outcome_query(&lab, &session, start);
     let sent = tokio::time::timeout(BRIEFLY, session.marked("UPDATE app.t SET v = v + 1")).await;
     assert!(sent.is_err(), "it must wait for the replica");
     drop(session);
-    let verdict = patient.resolve(question).await;
+    let verdict = short_timeout.resolve(question).await;
     assert!(is_unprovable(&verdict, "still active"), "{verdict:?}");
     lab.replica.query_column("START SLAVE").await;
-    let (late, _tasks) = resolver(here(&lab, u64::MAX), Duration::from_secs(20));
-    let verdict = late.resolve(question).await;
+    let (long_timeout, _tasks) = resolver(current_primary(&lab, u64::MAX), Duration::from_secs(20));
+    let verdict = long_timeout.resolve(question).await;
     assert!(matches!(verdict, Verdict::Committed { affected: 1, .. }), "{verdict:?}");
-    let (alone, _tasks) = resolver(here(&lab, start), BRIEFLY);
-    let verdict = alone.resolve(question).await;
+    let (unreplicated, _tasks) = resolver(current_primary(&lab, start), BRIEFLY);
+    let verdict = unreplicated.resolve(question).await;
     assert!(is_unprovable(&verdict, "on no replica yet"), "{verdict:?}");
 
     // Rows without an annotation could belong to any session.
     let mut other = Session::open(&lab.primary.socket(), false).await;
     let before = other.run("UPDATE app.t SET v = v + 1").await.unwrap().seq.unwrap();
     other.run("SET SESSION binlog_annotate_row_events = OFF").await.unwrap();
-    let bare = other.run("UPDATE app.t SET v = v + 1").await.unwrap().seq.unwrap();
-    let question = asked(&lab, &Session::open(&lab.primary.socket(), false).await, before);
-    let verdict = late.resolve(question).await;
+    let unannotated = other.run("UPDATE app.t SET v = v + 1").await.unwrap().seq.unwrap();
+    let question = outcome_query(&lab, &Session::open(&lab.primary.socket(), false).await, before);
+    let verdict = long_timeout.resolve(question).await;
     assert!(is_unprovable(&verdict, "does not carry"), "{verdict:?}");
     let beyond = OutcomeQuery {
-        after: bare,
+        after: unannotated,
         ..question
     };
-    assert_eq!(late.resolve(beyond).await, Verdict::NotCommitted);
+    assert_eq!(long_timeout.resolve(beyond).await, Verdict::NotCommitted);
 
     // A position beyond the binlog's end is unprovable until the next epoch has begun.
     let next = OutcomeQuery {
         epoch: lab.epoch,
-        after: bare + 5,
+        after: unannotated + 5,
         ..question
     };
-    let verdict = resolver(here(&lab, 0), BRIEFLY).0.resolve(next).await;
+    let verdict = resolver(current_primary(&lab, 0), BRIEFLY).0.resolve(next).await;
     assert!(is_unprovable(&verdict, "before the next epoch"), "{verdict:?}");
     lab.epoch = lab.epoch.next();
     lab.write_epoch().await;
     assert_eq!(
-        resolver(here(&lab, 0), BRIEFLY).0.resolve(next).await,
+        resolver(current_primary(&lab, 0), BRIEFLY).0.resolve(next).await,
         Verdict::NotCommitted
     );
 
@@ -112,7 +112,7 @@ async fn nothing_is_claimed_that_the_binlog_does_not_prove() {
     let log = lab.primary.query_column("SHOW BINARY LOGS").await.pop().unwrap();
     lab.wait_for_replica().await;
     lab.primary.query_column(&format!("PURGE BINARY LOGS TO '{log}'")).await;
-    let verdict = late.resolve(question).await;
+    let verdict = long_timeout.resolve(question).await;
     assert!(is_unprovable(&verdict, "purged"), "{verdict:?}");
 }
 
@@ -132,9 +132,9 @@ async fn what_somebody_once_wrote_in_another_domain_need_not_be_there() {
     lab.primary.query_column(&format!("PURGE BINARY LOGS TO '{log}'")).await;
     let start = session.run("INSERT INTO app.t VALUES (2)").await.unwrap().seq.unwrap();
     session.marked("INSERT INTO app.t VALUES (3)").await.unwrap();
-    let question = asked(&lab, &session, start);
+    let question = outcome_query(&lab, &session, start);
     drop(session);
-    let (resolver, _tasks) = resolver(here(&lab, u64::MAX), Duration::from_secs(20));
+    let (resolver, _tasks) = resolver(current_primary(&lab, u64::MAX), Duration::from_secs(20));
     let verdict = resolver.resolve(question).await;
     assert!(matches!(verdict, Verdict::Committed { affected: 1, .. }), "{verdict:?}");
 }
@@ -161,11 +161,11 @@ async fn a_transaction_is_found_by_any_of_its_statements() {
     session.marked("UPDATE app.t SET v = 3").await.unwrap();
     session.run("ROLLBACK").await.unwrap();
     let question = OutcomeQuery {
-        subject: Subject::Transaction,
-        ..asked(&lab, &session, start)
+        kind: LookupKind::Transaction,
+        ..outcome_query(&lab, &session, start)
     };
     drop(session);
-    let (resolver, _tasks) = resolver(here(&lab, u64::MAX), Duration::from_secs(20));
+    let (resolver, _tasks) = resolver(current_primary(&lab, u64::MAX), Duration::from_secs(20));
     let expected = Verdict::Committed {
         affected: 0,
         last_insert_id: 0,
@@ -190,9 +190,9 @@ async fn several_transactions_of_one_statement_are_not_taken_for_all_of_it() {
         .unwrap();
     session.marked("UPDATE app.t SET v = v + 1").await.unwrap();
     session.marked("UPDATE app.t SET v = v + 1").await.unwrap();
-    let question = asked(&lab, &session, start);
+    let question = outcome_query(&lab, &session, start);
     drop(session);
-    let (resolver, _tasks) = resolver(here(&lab, u64::MAX), Duration::from_secs(20));
+    let (resolver, _tasks) = resolver(current_primary(&lab, u64::MAX), Duration::from_secs(20));
     let verdict = resolver.resolve(question).await;
     assert!(is_unprovable(&verdict, "row by row"), "{verdict:?}");
 }
@@ -210,10 +210,10 @@ async fn sequence_numbers_of_another_cluster_prove_nothing() {
         .unwrap()
         .seq
         .unwrap();
-    let question = asked(&lab, &session, last);
+    let question = outcome_query(&lab, &session, last);
     session.marked("UPDATE app.t SET v = v + 1").await.unwrap();
     drop(session);
-    let (resolver, _tasks) = resolver(here(&lab, u64::MAX), Duration::from_secs(20));
+    let (resolver, _tasks) = resolver(current_primary(&lab, u64::MAX), Duration::from_secs(20));
     let verdict = resolver.resolve(question).await;
     assert!(is_unprovable(&verdict, "another cluster's binlog"), "{verdict:?}");
 }

@@ -8,22 +8,22 @@ use crate::sql::word::is_any;
 #[derive(Debug, Default)]
 pub(super) struct Text {
     bytes: Vec<u8>,
-    last: Last,
+    last: LastToken,
     full: bool,
 }
 
 /// The kind of the last token, which decides whether a space follows.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Last {
+pub(super) enum LastToken {
     /// Nothing, or something that no space follows.
     #[default]
-    Tight,
+    NoSpace,
     /// A word, a literal, a variable.
     Word,
     /// A keyword that a space separates from a parenthesis.
     Keyword,
     /// A comma or a closing parenthesis.
-    Loose,
+    Separator,
 }
 
 /// Keywords after which a parenthesis is not a function call.
@@ -33,7 +33,7 @@ const SPACED: [&str; 24] = [
 ];
 
 impl Sink for Text {
-    type Mark = (usize, Last);
+    type Mark = (usize, LastToken);
 
     fn mark(&self) -> Self::Mark {
         (self.bytes.len(), self.last)
@@ -51,8 +51,8 @@ impl Sink for Text {
         // Treated as a word to get `SELECT *`; `COUNT(*)` and `t.*` still get no space.
         let kind = if text == b"*" { Kind::Word } else { kind };
         let spaced = match kind {
-            Kind::Word | Kind::Quoted | Kind::Param | Kind::UserVar | Kind::SysVar => self.last != Last::Tight,
-            Kind::Open => matches!(self.last, Last::Keyword | Last::Loose),
+            Kind::Word | Kind::Quoted | Kind::Param | Kind::UserVar | Kind::SysVar => self.last != LastToken::NoSpace,
+            Kind::Open => matches!(self.last, LastToken::Keyword | LastToken::Separator),
             _ => false,
         };
         let len = text.len().saturating_add(usize::from(spaced));
@@ -65,10 +65,10 @@ impl Sink for Text {
         }
         self.bytes.extend_from_slice(text);
         self.last = match kind {
-            Kind::Word if is_any(text, &SPACED) => Last::Keyword,
-            Kind::Word | Kind::Quoted | Kind::Param | Kind::UserVar | Kind::SysVar => Last::Word,
-            Kind::Comma | Kind::Close => Last::Loose,
-            _ => Last::Tight,
+            Kind::Word if is_any(text, &SPACED) => LastToken::Keyword,
+            Kind::Word | Kind::Quoted | Kind::Param | Kind::UserVar | Kind::SysVar => LastToken::Word,
+            Kind::Comma | Kind::Close => LastToken::Separator,
+            _ => LastToken::NoSpace,
         };
     }
 }

@@ -1,8 +1,8 @@
 //! A part of a `SET` as an entry of the session's journal.
 
-use super::{Effect, Target};
+use super::{SetAssignment, Target};
 
-impl Effect<'_> {
+impl SetAssignment<'_> {
     /// Whether reading the value depends on `sql_mode` or the character set, so that the journal has to keep their order.
     pub(crate) fn depends_on_dialect(&self) -> bool {
         self.value.iter().any(|byte| matches!(byte, b'\\' | b'"' | 0x80..))
@@ -27,7 +27,7 @@ impl Effect<'_> {
             Target::GlobalTransaction => "global:transaction".to_owned(),
             Target::Account => "account".to_owned(),
             Target::CausalReads => "quorate:causal_reads".to_owned(),
-            Target::Token => "quorate:token".to_owned(),
+            Target::CausalPosition => "quorate:token".to_owned(),
             Target::Unknown => "unknown".to_owned(),
         }
     }
@@ -46,7 +46,7 @@ impl Effect<'_> {
             Target::NextVariable(name) => [b"SET @@", name, b"="],
             Target::GlobalTransaction => [b"SET GLOBAL TRANSACTION ", b"", b""],
             Target::CausalReads => [b"SET @quorate_causal_reads=", b"", b""],
-            Target::Token => [b"SET @quorate_token=", b"", b""],
+            Target::CausalPosition => [b"SET @quorate_token=", b"", b""],
             Target::Account | Target::Unknown => return Vec::new(),
         };
         [parts.as_slice(), &[self.value]].concat().concat()

@@ -6,7 +6,7 @@ use crate::sql::word::{is, is_any};
 
 /// How a variable's value behaves after it is set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Value {
+pub(crate) enum VariableBehaviour {
     /// The same until it is set again, wherever it is set.
     Constant,
     /// `timestamp`: follows the clock, unless it was set to a fixed time.
@@ -29,17 +29,17 @@ pub(crate) enum Clock {
 }
 
 /// The kind of a variable's value, by its name.
-pub(crate) fn value_of(name: &[u8]) -> Value {
+pub(crate) fn behaviour_of(name: &[u8]) -> VariableBehaviour {
     if is(name, "TIMESTAMP") {
-        Value::Clock
+        VariableBehaviour::Clock
     } else if is(name, "INSERT_ID") {
-        Value::ForOneRow
+        VariableBehaviour::ForOneRow
     } else if is_any(name, &["RAND_SEED1", "RAND_SEED2"]) {
-        Value::Seed
+        VariableBehaviour::Seed
     } else if is_any(name, &["LAST_INSERT_ID", "IDENTITY"]) {
-        Value::LastInsertId
+        VariableBehaviour::LastInsertId
     } else {
-        Value::Constant
+        VariableBehaviour::Constant
     }
 }
 
@@ -65,7 +65,7 @@ pub(crate) fn clock(text: &[u8], dialect: Dialect) -> Clock {
 }
 
 /// Names of the variables that a text sets as `@@name`, wherever in it. Servers report such a change only if it has a scope.
-pub(crate) fn unscoped(text: &[u8], dialect: Dialect) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn unscoped_assignments(text: &[u8], dialect: Dialect) -> impl Iterator<Item = &[u8]> {
     let mut lexer = Lexer::new(text, dialect);
     let mut follows = false;
     std::iter::from_fn(move || {
@@ -119,7 +119,7 @@ mod tests {
     #[test]
     fn variables_without_a_scope_are_found_wherever_they_are_set() {
         let names = |text: &'static str| -> Vec<_> {
-            let names = unscoped(text.as_bytes(), Dialect::default());
+            let names = unscoped_assignments(text.as_bytes(), Dialect::default());
             names.map(|name| std::str::from_utf8(name).unwrap()).collect()
         };
         assert_eq!(names("SET @@sql_mode='', @@`x` := @@y, @a = @@z"), ["sql_mode", "x"]);

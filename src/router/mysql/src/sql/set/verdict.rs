@@ -25,22 +25,24 @@ pub(in crate::sql) fn classify<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -
     if lexer.eat("STATEMENT") {
         return for_statement(lexer, scan);
     }
-    let mut whole = SetKind::Nothing;
+    let mut set_kind = SetKind::Nothing;
     let mut reads = false;
     for effect in effects(lexer.text(), lexer.dialect()) {
         reads |= Lexer::new(effect.value, lexer.dialect()).any(|token| token.kind == Kind::UserVar);
         match effect.target {
             Target::Variable(name) if is_any(name, &BINLOGGING) => scan.facts.add(Facts::CHANGES_BINLOGGING),
             Target::Variable(name) if is(name, "AUTOCOMMIT") => scan.facts.add(Facts::SETS_AUTOCOMMIT),
-            Target::User(_) | Target::CausalReads | Target::Token => scan.facts.add(Facts::SETS_USER_VARIABLES),
+            Target::User(_) | Target::CausalReads | Target::CausalPosition => {
+                scan.facts.add(Facts::SETS_USER_VARIABLES)
+            }
             _ => {}
         }
-        whole = whole.max(SetKind::of(&effect.target));
+        set_kind = set_kind.max(SetKind::of(&effect.target));
     }
     if !reads {
         scan.facts.remove(Facts::READS_USER_VARIABLES);
     }
-    match whole {
+    match set_kind {
         SetKind::Nothing | SetKind::Unknown => UNKNOWN,
         SetKind::Session => (Class::Session, "sets session state"),
         SetKind::NextTransaction => (Class::SetNextTransaction, "for the next transaction alone"),
@@ -71,7 +73,7 @@ impl SetKind {
             | Target::Role
             | Target::Transaction
             | Target::CausalReads
-            | Target::Token => Self::Session,
+            | Target::CausalPosition => Self::Session,
             Target::NextTransaction | Target::NextVariable(_) => Self::NextTransaction,
             Target::Global(_) | Target::GlobalTransaction => Self::Global,
             Target::Account => Self::Account,
@@ -81,7 +83,7 @@ impl SetKind {
 }
 
 /// The variables that determine a new row's id.
-const NUMBERING: [&str; 4] = [
+const AUTO_INCREMENT_VARIABLES: [&str; 4] = [
     "INSERT_ID",
     "LAST_INSERT_ID",
     "AUTO_INCREMENT_INCREMENT",
@@ -93,10 +95,11 @@ const NUMBERING: [&str; 4] = [
 /// failover.
 fn for_statement<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decision<'a> {
     scan.facts.add(Facts::SET_STATEMENT);
-    let mut hides = false;
-    let mut spoils = |name: &[u8]| hides |= is_any(name, &BINLOGGING) || is_any(name, &NUMBERING);
+    let mut is_untraceable = false;
+    let mut check_variable =
+        |name: &[u8]| is_untraceable |= is_any(name, &BINLOGGING) || is_any(name, &AUTO_INCREMENT_VARIABLES);
     if !lexer.any(|token| {
-        token.name().into_iter().for_each(&mut spoils);
+        token.name().into_iter().for_each(&mut check_variable);
         token.is("FOR")
     }) {
         return UNKNOWN;
@@ -111,7 +114,7 @@ fn for_statement<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decision<'a>
         return UNKNOWN;
     };
     match statement(key(verb.text), lexer, scan) {
-        (Class::Write(WriteKind::Dml(_) | WriteKind::DmlReturning(_)), _) if hides => {
+        (Class::Write(WriteKind::Dml(_) | WriteKind::DmlReturning(_)), _) if is_untraceable => {
             (Class::Write(WriteKind::Other), "changes data under SET STATEMENT")
         }
         decision => decision,

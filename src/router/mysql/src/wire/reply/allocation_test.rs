@@ -3,8 +3,8 @@
 use allocation_counter::measure;
 
 use super::super::checksum::Checksum;
-use super::super::command::{Head, InputScanner, ReplyShape};
-use super::super::forward::Forward;
+use super::super::command::{CommandHeader, InputScanner, ReplyShape};
+use super::super::forward::ClientOutput;
 use super::super::ok::Status;
 use super::cases_test::{NEW, OLD};
 use super::reference_test::{Part, TestOk, server_bytes};
@@ -27,7 +27,7 @@ fn result(rows: usize) -> Vec<u8> {
     server_bytes(&parts, 1)
 }
 
-fn run(bytes: &mut [u8], scratch: &mut [u8], forward: &mut Forward, make: &mut impl FnMut() -> Reply) -> Reply {
+fn run(bytes: &mut [u8], scratch: &mut [u8], forward: &mut ClientOutput, make: &mut impl FnMut() -> Reply) -> Reply {
     scratch.copy_from_slice(bytes);
     let mut reply = make();
     let mut at = 0;
@@ -44,7 +44,7 @@ fn replies_cost_no_allocation_however_many_packets_they_have() {
     let mut bytes = result(10_000);
     let mut scratch = bytes.clone();
     for dialect in [NEW, OLD] {
-        let mut forward = Forward::new();
+        let mut forward = ClientOutput::new();
         let mut make = || Reply::new(ReplyShape::ResultSets, dialect, Status(2));
         run(&mut bytes, &mut scratch, &mut forward, &mut make);
         let counted = measure(|| {
@@ -55,7 +55,7 @@ fn replies_cost_no_allocation_however_many_packets_they_have() {
         });
         assert_eq!(counted.count_total, 0, "{dialect:?}");
     }
-    let mut forward = Forward::new();
+    let mut forward = ClientOutput::new();
     let mut lent = Some(Box::new(Checksum::new()));
     let counted = measure(|| {
         let mut make = || Reply::internal(ReplyShape::ResultSets, false).with_checksum(lent.take().unwrap());
@@ -72,7 +72,7 @@ fn commands_cost_no_allocation() {
     let mut command = server_bytes(&[Part::Plain(b"\x03SELECT 1".to_vec())], 0);
     let counted = measure(|| {
         for _ in 0..1000 {
-            assert!(Head::parse(&command).unwrap().is_only());
+            assert!(CommandHeader::parse(&command).unwrap().is_single_packet());
             assert!(InputScanner::command().advance(&mut command).end);
         }
     });
@@ -87,7 +87,7 @@ fn figures() {
         let bytes = result(rows);
         let rounds = 3_000_000 / (rows + 3);
         for (kind, dialect, checked) in [("new", NEW, false), ("old", OLD, false), ("new, checked", NEW, true)] {
-            let mut forward = Forward::new();
+            let mut forward = ClientOutput::new();
             let mut chunk = bytes.clone();
             let mut lent = Some(Box::new(Checksum::new()));
             let started = cpu_nanoseconds();

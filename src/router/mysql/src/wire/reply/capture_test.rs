@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::super::capabilities::{Capabilities, Dialect, Track};
+use super::super::capabilities::{Capabilities, ClientProtocol, TrackingLevel};
 use super::super::checksum::Checksum;
 use super::super::command::Command;
 use super::super::ok::{OkPacket, Status};
@@ -39,7 +39,7 @@ fn captures() -> BTreeMap<&'static str, Vec<Capture>> {
     dialects
 }
 
-fn dialect(name: &str) -> Dialect {
+fn dialect(name: &str) -> ClientProtocol {
     let mut capabilities = Capabilities::PROTOCOL_41;
     if name.starts_with("eof") {
         capabilities = capabilities | Capabilities::DEPRECATE_EOF;
@@ -50,10 +50,10 @@ fn dialect(name: &str) -> Dialect {
     if name.ends_with("cache") {
         capabilities = capabilities | Capabilities::CACHE_METADATA;
     }
-    Dialect::of(capabilities)
+    ClientProtocol::of(capabilities)
 }
 
-fn reply(capture: &Capture, dialect: Dialect, own_id: u32) -> Reply {
+fn reply(capture: &Capture, dialect: ClientProtocol, own_id: u32) -> Reply {
     match capture.command {
         Command::StmtPrepare => Reply::prepare(own_id, dialect, Status::AUTOCOMMIT),
         command => Reply::new(command.reply_shape(), dialect, Status::AUTOCOMMIT),
@@ -117,8 +117,8 @@ fn translated_replies_are_those_a_server_sends_to_such_clients() {
 
 #[test]
 fn a_client_of_today_gets_untouched_chunks() {
-    let dialect = Dialect {
-        track: Track::Everything,
+    let dialect = ClientProtocol {
+        tracking: TrackingLevel::Everything,
         ..dialect("eof-track")
     };
     for capture in &captures()["server"] {
@@ -126,7 +126,7 @@ fn a_client_of_today_gets_untouched_chunks() {
             continue;
         }
         let mut reply = reply(capture, dialect, prepared_id(&capture.bytes));
-        let mut forward = super::super::forward::Forward::new();
+        let mut forward = super::super::forward::ClientOutput::new();
         let mut chunk = capture.bytes.clone();
         reply.advance(&mut chunk, &mut forward).unwrap();
         assert_eq!(forward.only_range(), Some((0, chunk.len())), "{}", capture.name);

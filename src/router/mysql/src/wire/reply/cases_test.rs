@@ -1,24 +1,24 @@
 //! Constructed replies for the cases that no capture covers.
 
-use super::super::capabilities::{Dialect, Track};
+use super::super::capabilities::{ClientProtocol, TrackingLevel};
 use super::super::checksum::Checksum;
 use super::super::command::{InputScanner, ReplyShape};
-use super::super::forward::Forward;
+use super::super::forward::ClientOutput;
 use super::super::ok::Status;
 use super::super::packet::Malformed;
 use super::reference_test::{Part, TestOk, client_bytes, drive, frame, lenenc, server_bytes};
-use super::{End, HELD_MAX, Progress, Reply};
+use super::{BUFFERED_PACKET_MAX, End, Progress, Reply};
 
 const FULL: usize = 0xff_ffff;
-pub(super) const NEW: Dialect = Dialect {
+pub(super) const NEW: ClientProtocol = ClientProtocol {
     deprecate_eof: true,
     cache_metadata: false,
     extended_metadata: false,
-    track: Track::Default,
+    tracking: TrackingLevel::Default,
 };
-pub(super) const OLD: Dialect = Dialect {
+pub(super) const OLD: ClientProtocol = ClientProtocol {
     deprecate_eof: false,
-    track: Track::Nothing,
+    tracking: TrackingLevel::Nothing,
     ..NEW
 };
 
@@ -33,7 +33,7 @@ fn packets(first: u8, payloads: &[&[u8]]) -> Vec<u8> {
 fn malformed(shape: ReplyShape, bytes: &[u8]) -> Malformed {
     let mut chunk = bytes.to_vec();
     Reply::new(shape, NEW, Status::default())
-        .advance(&mut chunk, &mut Forward::new())
+        .advance(&mut chunk, &mut ClientOutput::new())
         .unwrap_err()
 }
 
@@ -53,7 +53,7 @@ fn a_swallowed_reply_forwards_nothing_and_shows_its_first_value() {
             let reply = Reply::internal(ReplyShape::ResultSets, false);
             let (client, outcome, _) = drive(reply, &bytes, &[size]).unwrap();
             assert!(client.is_empty());
-            let first = outcome.first.unwrap();
+            let first = outcome.first_value.unwrap();
             assert_eq!((first.number(), first.value().is_none()), (number, row == b"\xfb"));
             assert_eq!(outcome.rows, 2);
         }
@@ -63,7 +63,7 @@ fn a_swallowed_reply_forwards_nothing_and_shows_its_first_value() {
         &packets(1, &[b"\x01", COLUMN, END]),
         &[2],
     );
-    assert_eq!(empty.unwrap().1.first, None);
+    assert_eq!(empty.unwrap().1.first_value, None);
     let error = packets(1, &[b"\xff\x1e\x04#42S22Unknown column"]);
     let (_, outcome, _) = drive(Reply::internal(ReplyShape::Simple, false), &error, &[4]).unwrap();
     assert_eq!(outcome.message.as_deref(), Some("Unknown column"));
@@ -115,7 +115,7 @@ fn packets_of_16_mib_flow_through() {
 #[test]
 fn only_small_packets_are_held_back() {
     let mut reply = Reply::new(ReplyShape::ResultSets, NEW, Status::default());
-    let mut forward = Forward::new();
+    let mut forward = ClientOutput::new();
     let mut start = packets(1, &[b"\x01", COLUMN, &[b'r'; 5000]]);
     start.truncate(start.len() - 4000);
     assert_eq!(reply.advance(&mut start, &mut forward).unwrap().consumed, start.len());
@@ -125,7 +125,7 @@ fn only_small_packets_are_held_back() {
     assert_eq!(reply.advance(&mut rest, &mut forward).unwrap().consumed, 4000);
     assert!(reply.is_between_packets());
     assert_eq!(reply.next_sequence(), 4);
-    let long = packets(1, &[&[&[0xff][..], &vec![b'x'; HELD_MAX]].concat()]);
+    let long = packets(1, &[&[&[0xff][..], &vec![b'x'; BUFFERED_PACKET_MAX]].concat()]);
     malformed(ReplyShape::ResultSets, &long[..100]);
 }
 
@@ -161,7 +161,7 @@ fn a_file_is_asked_for_and_counted_past() {
     }
     let mut reply = Reply::new(ReplyShape::ResultSets, OLD, Status(10));
     let mut chunk = server;
-    let advance = reply.advance(&mut chunk, &mut Forward::new()).unwrap();
+    let advance = reply.advance(&mut chunk, &mut ClientOutput::new()).unwrap();
     assert_eq!(advance.progress, Progress::SendFile);
     // The client counts one EOF more than the server, so its packets are counted back.
     assert_eq!(reply.next_sequence(), 6);
@@ -169,7 +169,7 @@ fn a_file_is_asked_for_and_counted_past() {
     assert!(InputScanner::file(reply.upload_shift()).advance(&mut upload).end);
     assert_eq!((upload[3], upload[11]), (5, 6));
     let waiting = reply
-        .advance(&mut chunk[advance.consumed..], &mut Forward::new())
+        .advance(&mut chunk[advance.consumed..], &mut ClientOutput::new())
         .unwrap();
     assert_eq!((waiting.consumed, waiting.progress), (0, Progress::SendFile));
 }
@@ -190,7 +190,7 @@ fn shapes_without_status_end_too() {
     assert!(matches!(outcome.end, End::Err { code: 1054, .. }));
     let mut stream = Reply::new(ReplyShape::Stream, OLD, Status::default());
     let mut events = packets(1, &[END, END]);
-    let advance = stream.advance(&mut events, &mut Forward::new()).unwrap();
+    let advance = stream.advance(&mut events, &mut ClientOutput::new()).unwrap();
     assert_eq!((advance.consumed, advance.progress), (events.len(), Progress::More));
 }
 
@@ -269,12 +269,14 @@ fn columns_that_a_server_leaves_out_are_told_to_who_lacks_them() {
     for (server, owed) in [(&left_out, &definitions), (&told, &definitions), (&told, &Vec::new())] {
         for (dialect, expected) in [(NEW, &told), (OLD, &told_old)] {
             for size in [1, 3, usize::MAX] {
-                let dialect = Dialect {
+                let dialect = ClientProtocol {
                     cache_metadata: true,
                     ..dialect
                 };
                 let reply = Reply::new(ReplyShape::ResultSets, dialect, Status::default());
-                let reply = reply.gathering(true).with_unsent_definitions(owed.clone().into());
+                let reply = reply
+                    .capturing_definitions(true)
+                    .with_unsent_definitions(owed.clone().into());
                 let (client, outcome, _) = drive(reply, server, &[size]).unwrap();
                 assert_eq!(&client, expected);
                 assert_eq!(outcome.definitions, definitions);

@@ -1,6 +1,6 @@
 //! Parses the OK and ERR packets that end a result, and rewrites them for the client.
 
-use super::super::capabilities::Track;
+use super::super::capabilities::TrackingLevel;
 use super::super::ok::{EOF, EofPacket, ErrPacket, OkPacket, Status};
 use super::super::packet::{Malformed, put_lenenc, put_string};
 use super::super::track::Entry;
@@ -14,8 +14,8 @@ const ERR_MARK: u64 = 0xffff_ffff_0000_00ff;
 
 impl Reply {
     /// Handles an OK packet, at the start of a result or in place of an EOF.
-    pub(super) fn ok(&mut self, run: &mut ChunkCursor<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
-        let Some(payload) = Self::whole(run, length)? else {
+    pub(super) fn ok(&mut self, cursor: &mut ChunkCursor<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
+        let Some(payload) = Self::complete_payload(cursor, length)? else {
             return Ok(false);
         };
         let ok = OkPacket::parse(payload, true)?;
@@ -25,30 +25,33 @@ impl Reply {
         if as_eof {
             let eof = EofPacket {
                 warnings: ok.warnings,
-                status: self.visible(ok.status),
+                status: self.client_status(ok.status),
             };
-            put_tracked(&ok, self.dialect.track, &mut self.outcome.carried);
-            run.replace(length, sequence.wrapping_add(self.shift), |_, out| {
+            put_tracked(&ok, self.dialect.tracking, &mut self.outcome.pending_tracking);
+            cursor.replace(length, sequence.wrapping_add(self.sequence_shift), |_, out| {
                 out.extend_from_slice(&eof.payload());
             });
-            self.taken(sequence);
+            self.advance_sequence(sequence);
         } else if self.must_rewrite(&ok) {
-            let (track, carried) = (self.dialect.track, std::mem::take(&mut self.outcome.carried));
-            let client_sequence = sequence.wrapping_add(self.shift);
-            run.replace(length, client_sequence, |payload, out| {
-                rewrite(payload, track, &carried, out);
+            let (track, pending_tracking) = (
+                self.dialect.tracking,
+                std::mem::take(&mut self.outcome.pending_tracking),
+            );
+            let client_sequence = sequence.wrapping_add(self.sequence_shift);
+            cursor.replace(length, client_sequence, |payload, out| {
+                rewrite(payload, track, &pending_tracking, out);
             });
-            self.taken(sequence);
+            self.advance_sequence(sequence);
         } else {
-            self.pass_whole(run, length, sequence);
+            self.forward_packet(cursor, length, sequence);
         }
         self.state = if more { State::Head } else { State::Done };
         Ok(more)
     }
 
     /// Handles an ERR packet, which ends the reply at any point.
-    pub(super) fn error(&mut self, run: &mut ChunkCursor<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
-        let Some(payload) = Self::whole(run, length)? else {
+    pub(super) fn error(&mut self, cursor: &mut ChunkCursor<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
+        let Some(payload) = Self::complete_payload(cursor, length)? else {
             return Ok(false);
         };
         let error = ErrPacket::parse(payload)?;
@@ -67,49 +70,49 @@ impl Reply {
             checksum.number(error.message.len() as u64);
             checksum.write(error.message);
         }
-        self.pass_whole(run, length, sequence);
+        self.forward_packet(cursor, length, sequence);
         self.state = State::Done;
         Ok(false)
     }
 
     /// The status flags of the current OK packet, if it is complete.
-    pub(super) fn peek_status(run: &ChunkCursor<'_>, length: u32) -> Result<Option<Status>, Malformed> {
-        Ok(match Self::whole(run, length)? {
+    pub(super) fn peek_status(cursor: &ChunkCursor<'_>, length: u32) -> Result<Option<Status>, Malformed> {
+        Ok(match Self::complete_payload(cursor, length)? {
             Some(payload) => Some(OkPacket::parse(payload, true)?.status),
             None => None,
         })
     }
 
     /// The status flags to show to the client.
-    pub(super) const fn visible(&self, status: Status) -> Status {
-        match self.dialect.track {
-            Track::Everything => status,
-            Track::Nothing | Track::Default => status.without(Status::STATE_CHANGED),
+    pub(super) const fn client_status(&self, status: Status) -> Status {
+        match self.dialect.tracking {
+            TrackingLevel::Everything => status,
+            TrackingLevel::Nothing | TrackingLevel::Default => status.without(Status::STATE_CHANGED),
         }
     }
 
     /// Forwards a complete packet unchanged. It is already in the checksum.
-    fn pass_whole(&mut self, run: &mut ChunkCursor<'_>, length: u32, sequence: u8) {
-        run.pass_header(self.shift);
-        run.at = run.at.saturating_add(length as usize);
-        self.taken(sequence);
+    fn forward_packet(&mut self, cursor: &mut ChunkCursor<'_>, length: u32, sequence: u8) {
+        cursor.forward_header(self.sequence_shift);
+        cursor.at = cursor.at.saturating_add(length as usize);
+        self.advance_sequence(sequence);
     }
 
-    const fn taken(&mut self, sequence: u8) {
+    const fn advance_sequence(&mut self, sequence: u8) {
         self.sequence = Some(sequence.wrapping_add(1));
     }
 
     fn must_rewrite(&self, ok: &OkPacket<'_>) -> bool {
-        if !self.outcome.carried.is_empty() {
+        if !self.outcome.pending_tracking.is_empty() {
             return true;
         }
         if !ok.status.any(Status::STATE_CHANGED) {
             return false;
         }
-        match self.dialect.track {
-            Track::Nothing => true,
-            Track::Everything => false,
-            Track::Default => !ok.entries().flatten().all(|entry| entry.is_default()),
+        match self.dialect.tracking {
+            TrackingLevel::Nothing => true,
+            TrackingLevel::Everything => false,
+            TrackingLevel::Default => !ok.entries().flatten().all(|entry| entry.is_default()),
         }
     }
 
@@ -156,24 +159,26 @@ fn default_entries<'a>(ok: &OkPacket<'a>) -> impl Iterator<Item = Entry<'a>> {
 }
 
 /// Appends the session tracking that the client receives.
-fn put_tracked(ok: &OkPacket<'_>, track: Track, out: &mut Vec<u8>) {
+fn put_tracked(ok: &OkPacket<'_>, track: TrackingLevel, out: &mut Vec<u8>) {
     match track {
-        Track::Nothing => {}
-        Track::Default => default_entries(ok).for_each(|entry| entry.put_default(out)),
-        Track::Everything => out.extend_from_slice(ok.tracked),
+        TrackingLevel::Nothing => {}
+        TrackingLevel::Default => default_entries(ok).for_each(|entry| entry.put_default(out)),
+        TrackingLevel::Everything => out.extend_from_slice(ok.tracked),
     }
 }
 
-/// Rewrites an OK packet with only the session tracking that the client receives. `carried` comes first; it is from an
+/// Rewrites an OK packet with only the session tracking that the client receives. `pending_tracking` comes first; it is from an
 /// earlier EOF, which has no room for tracking. `payload` has already been validated.
-fn rewrite(payload: &[u8], track: Track, carried: &[u8], out: &mut Vec<u8>) {
+fn rewrite(payload: &[u8], track: TrackingLevel, pending_tracking: &[u8], out: &mut Vec<u8>) {
     let Ok(ok) = OkPacket::parse(payload, true) else { return };
     let own = match track {
-        Track::Nothing => 0,
-        Track::Default => default_entries(&ok).fold(0_u64, |sum, entry| sum.saturating_add(entry.default_bytes())),
-        Track::Everything => ok.tracked.len() as u64,
+        TrackingLevel::Nothing => 0,
+        TrackingLevel::Default => {
+            default_entries(&ok).fold(0_u64, |sum, entry| sum.saturating_add(entry.default_bytes()))
+        }
+        TrackingLevel::Everything => ok.tracked.len() as u64,
     };
-    let tracked = own.saturating_add(carried.len() as u64);
+    let tracked = own.saturating_add(pending_tracking.len() as u64);
     let status = ok.status.without(Status::STATE_CHANGED);
     let status = if tracked > 0 {
         status.with(Status::STATE_CHANGED)
@@ -190,7 +195,7 @@ fn rewrite(payload: &[u8], track: Track, carried: &[u8], out: &mut Vec<u8>) {
     }
     if tracked > 0 {
         put_lenenc(out, tracked);
-        out.extend_from_slice(carried);
+        out.extend_from_slice(pending_tracking);
         put_tracked(&ok, track, out);
     }
 }

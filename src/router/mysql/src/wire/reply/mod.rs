@@ -1,8 +1,8 @@
 //! A streaming parser for the reply to one command, which translates it into the client's dialect.
 //!
 //! [`Reply::advance`] takes the bytes read so far, consumes as many as it can up to the end of the reply, and lists the
-//! client's output in a [`Forward`]. Rows and definitions of any size are streamed. Only the packets that end a result,
-//! the column count and the prepare-OK must be complete. The caller therefore retains at most [`HELD_MAX`] unconsumed
+//! client's output in a [`ClientOutput`]. Rows and definitions of any size are streamed. Only the packets that end a result,
+//! the column count and the prepare-OK must be complete. The caller therefore retains at most [`BUFFERED_PACKET_MAX`] unconsumed
 //! bytes, and nearly always fewer than 5.
 //!
 //! ```text
@@ -34,19 +34,19 @@ mod reference_test;
 
 use self::body::DefinitionCapture;
 use self::run::ChunkCursor;
-use super::capabilities::{Dialect, Track};
+use super::capabilities::{ClientProtocol, TrackingLevel};
 use super::checksum::Checksum;
 use super::command::ReplyShape;
-use super::forward::Forward;
+use super::forward::ClientOutput;
 use super::ok::{ERR, Status};
-use super::packet::{Malformed, PACKET_MAX, narrow};
+use super::packet::{Malformed, PACKET_MAX, saturating_u32};
 use super::track::Gtid;
 
 pub(crate) use self::outcome::{Change, End, FirstValue, Outcome, Prepared};
 
 /// The longest packet that is buffered completely, header included. An OK that tracks every system variable is a tenth
 /// of this. A longer one is a protocol error.
-pub(crate) const HELD_MAX: usize = 256 * 1024;
+pub(crate) const BUFFERED_PACKET_MAX: usize = 256 * 1024;
 
 /// The result of [`Reply::advance`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -109,7 +109,7 @@ enum FirstValueCapture {
 /// The state of one reply.
 #[derive(Debug)]
 pub(crate) struct Reply {
-    dialect: Dialect,
+    dialect: ClientProtocol,
     is_internal: bool,
     first_value_capture: FirstValueCapture,
     allows_result_sets: bool,
@@ -123,13 +123,13 @@ pub(crate) struct Reply {
     /// The sequence id expected in the next header; `None` before the first.
     sequence: Option<u8>,
     /// Added to the sequence ids for the client.
-    shift: u8,
+    sequence_shift: u8,
     /// The latest status flags, for generated EOF packets.
     status: Status,
-    own_id: u32,
+    router_statement_id: u32,
     outcome: Outcome,
     checksum: Option<Box<Checksum>>,
-    gathering: DefinitionCapture,
+    capturing_definitions: DefinitionCapture,
     /// Column definitions to insert if the server omits them.
     unsent_definitions: Box<[u8]>,
 }
@@ -137,7 +137,7 @@ pub(crate) struct Reply {
 impl Reply {
     /// A parser for a reply of this shape. `status` is the session's latest flags, which generated EOF packets carry
     /// until the server sends newer ones.
-    pub(crate) fn new(shape: ReplyShape, dialect: Dialect, status: Status) -> Self {
+    pub(crate) fn new(shape: ReplyShape, dialect: ClientProtocol, status: Status) -> Self {
         let state = match shape {
             ReplyShape::None => State::Done,
             ReplyShape::Simple | ReplyShape::ResultSets | ReplyShape::Exchange => State::Head,
@@ -156,20 +156,20 @@ impl Reply {
             left: 0,
             continued: false,
             sequence: None,
-            shift: 0,
+            sequence_shift: 0,
             status,
-            own_id: 0,
+            router_statement_id: 0,
             outcome: Outcome::default(),
             checksum: None,
-            gathering: DefinitionCapture::Off,
+            capturing_definitions: DefinitionCapture::Off,
             unsent_definitions: Box::default(),
         }
     }
 
-    /// A parser for the reply to COM_STMT_PREPARE. The client gets `own_id` instead of the server's statement id.
-    pub(crate) fn prepare(own_id: u32, dialect: Dialect, status: Status) -> Self {
+    /// A parser for the reply to COM_STMT_PREPARE. The client gets `router_statement_id` instead of the server's statement id.
+    pub(crate) fn prepare(router_statement_id: u32, dialect: ClientProtocol, status: Status) -> Self {
         Self {
-            own_id,
+            router_statement_id,
             ..Self::new(ReplyShape::Prepare, dialect, status)
         }
     }
@@ -177,12 +177,12 @@ impl Reply {
     /// A parser for the reply to an internal command, which forwards nothing. `cache_metadata` is the connection's
     /// negotiated capability.
     pub(crate) fn internal(shape: ReplyShape, cache_metadata: bool) -> Self {
-        let track = Track::Everything;
-        let dialect = Dialect {
+        let tracking = TrackingLevel::Everything;
+        let dialect = ClientProtocol {
             deprecate_eof: true,
             cache_metadata,
             extended_metadata: false,
-            track,
+            tracking,
         };
         Self {
             is_internal: true,
@@ -210,9 +210,9 @@ impl Reply {
 
     /// Collects the column definitions ([`Outcome::definitions`]), which servers send only once to clients that cache
     /// them.
-    pub(crate) const fn gathering(mut self, gathers: bool) -> Self {
-        if gathers {
-            self.gathering = DefinitionCapture::On;
+    pub(crate) const fn capturing_definitions(mut self, enabled: bool) -> Self {
+        if enabled {
+            self.capturing_definitions = DefinitionCapture::On;
         }
         self
     }
@@ -229,9 +229,9 @@ impl Reply {
         self
     }
 
-    /// Delivers the session tracking that the previous reply could not ([`Outcome::carried`]).
-    pub(crate) fn carrying(mut self, carried: Vec<u8>) -> Self {
-        self.outcome.carried = carried;
+    /// Delivers the session tracking that the previous reply could not ([`Outcome::pending_tracking`]).
+    pub(crate) fn with_pending_tracking(mut self, pending_tracking: Vec<u8>) -> Self {
+        self.outcome.pending_tracking = pending_tracking;
         self
     }
 
@@ -259,7 +259,7 @@ impl Reply {
 
     /// The amount to add to the sequence ids of a file's packets on their way to the server.
     pub(crate) const fn upload_shift(&self) -> u8 {
-        self.shift.wrapping_neg()
+        self.sequence_shift.wrapping_neg()
     }
 
     /// Records that the requested file has been sent. The server's OK or ERR follows.
@@ -272,7 +272,7 @@ impl Reply {
 
     /// The next sequence id that the client expects, for an ERR from the router in place of the rest of the reply.
     pub(crate) fn next_sequence(&self) -> u8 {
-        self.sequence.unwrap_or(1).wrapping_add(self.shift)
+        self.sequence.unwrap_or(1).wrapping_add(self.sequence_shift)
     }
 
     /// Whether the client has received only complete packets, so that the router can end the reply with an ERR
@@ -285,53 +285,53 @@ impl Reply {
     ///
     /// After an error, neither the parser nor its connection can be used. `forward` then holds a prefix of the correct
     /// output.
-    pub(crate) fn advance(&mut self, chunk: &mut [u8], forward: &mut Forward) -> Result<Advance, Malformed> {
-        let mut run = ChunkCursor::new(chunk, forward, self.is_internal);
-        while self.step(&mut run)? {}
-        run.flush();
-        self.outcome.bytes = self.outcome.bytes.saturating_add(run.at as u64);
+    pub(crate) fn advance(&mut self, chunk: &mut [u8], forward: &mut ClientOutput) -> Result<Advance, Malformed> {
+        let mut cursor = ChunkCursor::new(chunk, forward, self.is_internal);
+        while self.step(&mut cursor)? {}
+        cursor.flush();
+        self.outcome.bytes = self.outcome.bytes.saturating_add(cursor.at as u64);
         let progress = match self.state {
             State::Done => Progress::Done,
             State::File if self.left == 0 && !self.continued => Progress::SendFile,
             _ => Progress::More,
         };
         Ok(Advance {
-            consumed: run.at,
+            consumed: cursor.at,
             progress,
         })
     }
 
     /// Processes one packet, or the available part of it. False when nothing more can be done with this chunk.
-    fn step(&mut self, run: &mut ChunkCursor<'_>) -> Result<bool, Malformed> {
+    fn step(&mut self, cursor: &mut ChunkCursor<'_>) -> Result<bool, Malformed> {
         if self.left > 0 || self.state == State::Stream {
-            self.flow(run);
+            self.forward_payload(cursor);
             if self.left > 0 {
                 return Ok(false);
             }
         }
-        if !self.continued && !self.between(run) {
+        if !self.continued && !self.at_packet_boundary(cursor) {
             return Ok(false);
         }
-        let Some((length, sequence)) = run.header() else {
+        let Some((length, sequence)) = cursor.header() else {
             return Ok(false);
         };
         if self.sequence.is_some_and(|expected| expected != sequence) {
             return Err(Malformed("sequence ids are out of order"));
         }
         if self.continued {
-            self.begin(run, length, sequence);
+            self.begin_packet(cursor, length, sequence);
             return Ok(true);
         }
         if length == 0 && self.state != State::Text {
             return Err(Malformed("an empty packet in a reply"));
         }
         match self.state {
-            State::Columns { left } => self.columns(run, left),
-            State::Rows => self.rows(run),
-            State::Head => self.head(run, length, sequence),
-            State::PrepareHead => self.prepare_head(run, length, sequence),
+            State::Columns { left } => self.columns(cursor, left),
+            State::Rows => self.rows(cursor),
+            State::Head => self.head(cursor, length, sequence),
+            State::PrepareHead => self.prepare_head(cursor, length, sequence),
             State::Definitions { left, then } => {
-                self.begin(run, length, sequence);
+                self.begin_packet(cursor, length, sequence);
                 if then == 0 && self.outcome.prepared.is_some_and(|prepared| prepared.columns > 0) {
                     self.begin_definition(length);
                 }
@@ -341,11 +341,11 @@ impl Reply {
                 };
                 Ok(true)
             }
-            State::BeforeRows => self.before_rows(run, length, sequence),
-            State::Text if length > 0 && run.first().is_none() => Ok(false),
-            State::Text if run.first() == Some(ERR) => self.error(run, length, sequence),
+            State::BeforeRows => self.before_rows(cursor, length, sequence),
+            State::Text if length > 0 && cursor.first().is_none() => Ok(false),
+            State::Text if cursor.first() == Some(ERR) => self.error(cursor, length, sequence),
             State::Text => {
-                self.begin(run, length, sequence);
+                self.begin_packet(cursor, length, sequence);
                 self.state = State::LastPacket;
                 Ok(true)
             }
@@ -354,10 +354,10 @@ impl Reply {
     }
 
     /// Handles a packet boundary. False if no further packet is expected.
-    fn between(&mut self, run: &mut ChunkCursor<'_>) -> bool {
+    fn at_packet_boundary(&mut self, cursor: &mut ChunkCursor<'_>) -> bool {
         match self.state {
             State::Definitions { left: 0, then } => {
-                self.make_eof(run);
+                self.make_eof(cursor);
                 self.state = if then > 0 {
                     State::Definitions { left: then, then: 0 }
                 } else {
@@ -375,28 +375,28 @@ impl Reply {
     }
 
     /// Forwards the available bytes of the current packet.
-    fn flow(&mut self, run: &mut ChunkCursor<'_>) {
-        let available = run.chunk.len().saturating_sub(run.at);
-        let flowing = if self.state == State::Stream {
+    fn forward_payload(&mut self, cursor: &mut ChunkCursor<'_>) {
+        let available = cursor.chunk.len().saturating_sub(cursor.at);
+        let count = if self.state == State::Stream {
             available
         } else {
             available.min(self.left as usize)
         };
-        let end = run.at.saturating_add(flowing);
-        let bytes = run.chunk.get(run.at..end).unwrap_or_default();
+        let end = cursor.at.saturating_add(count);
+        let bytes = cursor.chunk.get(cursor.at..end).unwrap_or_default();
         if let Some(checksum) = &mut self.checksum {
             checksum.write(bytes);
         }
-        if self.gathering == DefinitionCapture::InDefinition {
+        if self.capturing_definitions == DefinitionCapture::InDefinition {
             self.outcome.definitions.extend_from_slice(bytes);
         }
-        self.left = self.left.saturating_sub(narrow(flowing));
-        run.at = end;
+        self.left = self.left.saturating_sub(saturating_u32(count));
+        cursor.at = end;
     }
 
     /// Reads the header of a packet that is streamed.
-    fn begin(&mut self, run: &mut ChunkCursor<'_>, length: u32, sequence: u8) {
-        run.pass_header(self.shift);
+    fn begin_packet(&mut self, cursor: &mut ChunkCursor<'_>, length: u32, sequence: u8) {
+        cursor.forward_header(self.sequence_shift);
         self.sequence = Some(sequence.wrapping_add(1));
         self.left = length;
         self.continued = length == PACKET_MAX;

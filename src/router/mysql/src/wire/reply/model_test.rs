@@ -4,7 +4,7 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::super::capabilities::{Dialect, Track};
+use super::super::capabilities::{ClientProtocol, TrackingLevel};
 use super::super::checksum::Checksum;
 use super::super::command::ReplyShape;
 use super::super::ok::Status;
@@ -14,13 +14,17 @@ use super::{Outcome, Reply};
 const SERVER_ID: u32 = 0x0102_0304;
 const OWN_ID: u32 = 77;
 
-fn dialects() -> impl Strategy<Value = Dialect> {
-    let track = prop_oneof![Just(Track::Nothing), Just(Track::Default), Just(Track::Everything)];
-    (any::<bool>(), any::<bool>(), track).prop_map(|(deprecate_eof, cache_metadata, track)| Dialect {
+fn dialects() -> impl Strategy<Value = ClientProtocol> {
+    let tracking = prop_oneof![
+        Just(TrackingLevel::Nothing),
+        Just(TrackingLevel::Default),
+        Just(TrackingLevel::Everything)
+    ];
+    (any::<bool>(), any::<bool>(), tracking).prop_map(|(deprecate_eof, cache_metadata, tracking)| ClientProtocol {
         deprecate_eof,
         cache_metadata,
         extended_metadata: false,
-        track,
+        tracking,
     })
 }
 
@@ -209,13 +213,13 @@ fn replies(cache: bool) -> impl Strategy<Value = (ReplyShape, Vec<Part>)> {
     ]
 }
 
-fn cases() -> impl Strategy<Value = (Dialect, ReplyShape, Vec<Part>)> {
+fn cases() -> impl Strategy<Value = (ClientProtocol, ReplyShape, Vec<Part>)> {
     dialects().prop_flat_map(|dialect| {
         replies(dialect.cache_metadata).prop_map(move |(shape, parts)| (dialect, shape, parts))
     })
 }
 
-fn reply(shape: ReplyShape, dialect: Dialect) -> Reply {
+fn reply(shape: ReplyShape, dialect: ClientProtocol) -> Reply {
     let reply = match shape {
         ReplyShape::Prepare => Reply::prepare(OWN_ID, dialect, Status(2)),
         shape => Reply::new(shape, dialect, Status(2)),
@@ -302,7 +306,7 @@ proptest! {
 
 /// As `drive`, for replies that may end early, late or never. Returns how many bytes were forwarded and are left.
 fn feed(mut reply: Reply, bytes: &[u8], sizes: &[usize]) -> Result<(usize, usize), super::Malformed> {
-    let mut forward = super::Forward::new();
+    let mut forward = super::ClientOutput::new();
     let (mut buffer, mut fed, mut forwarded) = (Vec::new(), 0_usize, 0_usize);
     for size in sizes.iter().cycle() {
         let piece = &bytes[fed..bytes.len().min(fed.saturating_add(*size))];

@@ -34,14 +34,14 @@ pub(crate) struct Outcome {
     /// Variables (without `last_gtid`) and databases that were set.
     pub(crate) changes: Vec<Change>,
     /// Session tracking that a client without DEPRECATE_EOF must still receive in its next OK. Pass it to the next
-    /// reply ([`super::Reply::carrying`]). Nearly always empty.
-    pub(crate) carried: Vec<u8>,
+    /// reply ([`super::Reply::with_pending_tracking`]). Nearly always empty.
+    pub(crate) pending_tracking: Vec<u8>,
     /// The column definition packets, with sequence ids of 0, if the reply collects them.
     pub(crate) definitions: Vec<u8>,
     /// The statement that a prepare created.
     pub(crate) prepared: Option<Prepared>,
     /// The first column of the first row, for internal replies and those that capture it.
-    pub(crate) first: Option<FirstValue>,
+    pub(crate) first_value: Option<FirstValue>,
     /// The error message, for internal replies only.
     pub(crate) message: Option<Box<str>>,
 }
@@ -106,8 +106,8 @@ impl FirstValue {
                 bytes,
             };
         };
-        for (place, byte) in bytes.iter_mut().zip(value) {
-            *place = *byte;
+        for (slot, byte) in bytes.iter_mut().zip(value) {
+            *slot = *byte;
         }
         let length = u8::try_from(value.len().min(Self::BYTES_MAX)).unwrap_or(0);
         Self { length, bytes }

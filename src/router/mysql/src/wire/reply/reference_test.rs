@@ -3,9 +3,9 @@
 
 use std::io::IoSlice;
 
-use super::super::capabilities::{Dialect, Track};
-use super::super::forward::Forward;
-use super::{HELD_MAX, Outcome, Progress, Reply};
+use super::super::capabilities::{ClientProtocol, TrackingLevel};
+use super::super::forward::ClientOutput;
+use super::{BUFFERED_PACKET_MAX, Outcome, Progress, Reply};
 
 const FULL: usize = 0xff_ffff;
 
@@ -46,7 +46,7 @@ pub(super) fn unframe(mut bytes: &[u8]) -> Vec<(u8, Vec<u8>)> {
 /// Feeds `bytes` in pieces of the given sizes (over and over) as the router would, and returns what the client gets.
 /// `None` if the reply is malformed, or not over when the bytes are.
 pub(super) fn drive(mut reply: Reply, bytes: &[u8], sizes: &[usize]) -> Option<(Vec<u8>, Outcome, Option<u128>)> {
-    let mut forward = Forward::new();
+    let mut forward = ClientOutput::new();
     let mut buffer: Vec<u8> = Vec::new();
     let mut client = Vec::new();
     let mut fed = 0_usize;
@@ -70,7 +70,7 @@ pub(super) fn drive(mut reply: Reply, bytes: &[u8], sizes: &[usize]) -> Option<(
                 }
             }
         }
-        assert!(buffer.len() < HELD_MAX);
+        assert!(buffer.len() < BUFFERED_PACKET_MAX);
         if fed == bytes.len() {
             return None;
         }
@@ -79,7 +79,7 @@ pub(super) fn drive(mut reply: Reply, bytes: &[u8], sizes: &[usize]) -> Option<(
 }
 
 /// Takes the slices two at a time and byte counts that fit nothing, as a slow socket would.
-fn write_out(forward: &Forward, buffer: &[u8], client: &mut Vec<u8>) {
+fn write_out(forward: &ClientOutput, buffer: &[u8], client: &mut Vec<u8>) {
     let mut written = 0;
     while written < forward.len() {
         let mut slices = [IoSlice::new(&[]); 2];
@@ -198,10 +198,16 @@ fn prepare_ok(id: u32, columns: u16, params: u16) -> Vec<u8> {
 }
 
 /// The reference: what a client of `dialect` must get for `parts`. `status` is the session's before.
-pub(super) fn client_bytes(parts: &[Part], dialect: Dialect, first: u8, mut status: u16, own_id: u32) -> Vec<u8> {
+pub(super) fn client_bytes(
+    parts: &[Part],
+    dialect: ClientProtocol,
+    first: u8,
+    mut status: u16,
+    own_id: u32,
+) -> Vec<u8> {
     let (mut out, mut sequence) = (Vec::new(), first);
     let visible = |status: u16| {
-        if dialect.track == Track::Everything {
+        if dialect.tracking == TrackingLevel::Everything {
             status
         } else {
             status & !0x4000
@@ -233,10 +239,10 @@ pub(super) fn client_bytes(parts: &[Part], dialect: Dialect, first: u8, mut stat
                     ok.status | 0x4000
                 };
                 let mut shown = ok.clone();
-                match dialect.track {
-                    Track::Nothing => shown.tracked.clear(),
-                    Track::Default => shown.tracked.retain(|(default, _)| *default),
-                    Track::Everything => {}
+                match dialect.tracking {
+                    TrackingLevel::Nothing => shown.tracked.clear(),
+                    TrackingLevel::Default => shown.tracked.retain(|(default, _)| *default),
+                    TrackingLevel::Everything => {}
                 }
                 if *as_eof && !dialect.deprecate_eof {
                     frame(&mut out, &mut sequence, &eof(ok.warnings, status));

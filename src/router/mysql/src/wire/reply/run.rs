@@ -1,6 +1,6 @@
 //! A cursor over one chunk of a reply, which builds the client's output.
 
-use super::super::forward::Forward;
+use super::super::forward::ClientOutput;
 use super::super::packet::{HEADER_BYTES, header, shift_sequence};
 
 /// A chunk, with the offsets up to which it has been read and forwarded.
@@ -8,17 +8,17 @@ use super::super::packet::{HEADER_BYTES, header, shift_sequence};
 pub(super) struct ChunkCursor<'a> {
     pub(super) chunk: &'a mut [u8],
     pub(super) at: usize,
-    passed: usize,
-    forward: &'a mut Forward,
+    forwarded: usize,
+    forward: &'a mut ClientOutput,
     is_internal: bool,
 }
 
 impl<'a> ChunkCursor<'a> {
-    pub(super) fn new(chunk: &'a mut [u8], forward: &'a mut Forward, is_internal: bool) -> Self {
+    pub(super) fn new(chunk: &'a mut [u8], forward: &'a mut ClientOutput, is_internal: bool) -> Self {
         Self {
             chunk,
             at: 0,
-            passed: 0,
+            forwarded: 0,
             forward,
             is_internal,
         }
@@ -53,7 +53,7 @@ impl<'a> ChunkCursor<'a> {
     }
 
     /// Consumes the current header; the packet is forwarded with its sequence id shifted.
-    pub(super) fn pass_header(&mut self, shift: u8) {
+    pub(super) fn forward_header(&mut self, shift: u8) {
         shift_sequence(self.chunk, self.at, shift);
         self.at = self.at.saturating_add(HEADER_BYTES);
     }
@@ -68,7 +68,7 @@ impl<'a> ChunkCursor<'a> {
             self.forward.packet(sequence, |out| fill(payload, out));
         }
         self.at = end.min(self.chunk.len());
-        self.passed = self.at;
+        self.forwarded = self.at;
     }
 
     /// Inserts a generated packet before the current one.
@@ -82,8 +82,8 @@ impl<'a> ChunkCursor<'a> {
     /// Adds the bytes read since the last call to the output.
     pub(super) fn flush(&mut self) {
         if !self.is_internal {
-            self.forward.pass(self.passed, self.at);
+            self.forward.push_range(self.forwarded, self.at);
         }
-        self.passed = self.at;
+        self.forwarded = self.at;
     }
 }
