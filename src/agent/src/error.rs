@@ -104,7 +104,7 @@ pub enum DurableStoreError {
     },
     /// It belongs to another node or cluster.
     #[error("`{}` belongs to node `{found}`, not to `{wanted}`; point this agent at its own folder", path.display())]
-    Foreign {
+    WrongOwner {
         /// The file.
         path: PathBuf,
         /// The cluster and node in the file.

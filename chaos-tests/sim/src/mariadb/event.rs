@@ -58,7 +58,7 @@ pub(crate) enum SimEvent {
     AgentPersisted {
         node: usize,
         generation: u32,
-        durable: agent::Durable,
+        durable: agent::DurableState,
     },
     Step {
         node: usize,

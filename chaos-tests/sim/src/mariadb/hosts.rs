@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_agent::machine::{self as agent, BinlogRecovery, Durable, ProxyPolicy, Target};
+use quorate_agent::machine::{self as agent, BinlogRecovery, DurableState, ProxyPolicy, SourceEndpoint};
 use quorate_model::mariadb::{AgentReport, ProxyState, RouteTable, RouterReport};
 use quorate_model::{Incarnation, NodeId, OperationId, RouterId, SupervisorId};
 use quorate_router::machine as router;
@@ -50,11 +50,11 @@ pub(crate) struct AgentHost {
     pub(crate) machine: Option<agent::Machine>,
     /// Changes at each start and crash, to invalidate the previous process's events.
     pub(crate) generation: u32,
-    pub(crate) durable: Durable,
+    pub(crate) durable: DurableState,
     /// State file writes that are not durable yet.
-    pub(crate) writing: Vec<Durable>,
+    pub(crate) writing: Vec<DurableState>,
     pub(crate) proxy: ProxyPolicy,
-    pub(crate) relay: Option<Target>,
+    pub(crate) relay: Option<SourceEndpoint>,
     pub(crate) last_report: Option<Box<AgentReport>>,
     /// The rebuild in progress.
     pub(crate) rebuild: Option<agent::RebuildJob>,
@@ -83,7 +83,7 @@ impl Node {
             agent: AgentHost {
                 machine: None,
                 generation: 0,
-                durable: Durable::default(),
+                durable: DurableState::default(),
                 writing: Vec::new(),
                 proxy: ProxyPolicy::closed(),
                 relay: None,

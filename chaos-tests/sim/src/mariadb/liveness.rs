@@ -113,7 +113,7 @@ impl World {
             if !state.ack_set.contains_key(&self.nodes[at].id) {
                 return Some(self.with_wait_reasons(&format!("m{} is not in the ack set", at + 1)));
             }
-            if !self.nodes[primary].agent.proxy.ackable.contains(&self.nodes[at].id) {
+            if !self.nodes[primary].agent.proxy.ack_set.contains(&self.nodes[at].id) {
                 return Some(self.with_wait_reasons(&format!("the acknowledgements of m{} do not pass", at + 1)));
             }
             let old = self.now.saturating_sub(1_000_000);

@@ -146,7 +146,7 @@ impl World {
             let other = &self.nodes[*replica].stream;
             other.source == Some(at)
                 && other.number == *stream
-                && node.agent.proxy.ackable.contains(&self.nodes[*replica].id)
+                && node.agent.proxy.ack_set.contains(&self.nodes[*replica].id)
         };
         let acker = node.tunnels.iter().any(|(replica, stream)| fed(replica, stream));
         !server.read_only && (acker || !server.armed)

@@ -187,7 +187,7 @@ impl World {
             writable: server.is_some_and(|server| !server.read_only),
             semi_sync: server.is_none_or(|server| server.armed),
             ackers: connected
-                .filter(|id| server.is_some() && node.agent.proxy.ackable.contains(id))
+                .filter(|id| server.is_some() && node.agent.proxy.ack_set.contains(id))
                 .collect(),
             proxy,
             leased,

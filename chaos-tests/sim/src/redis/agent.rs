@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use quorate_agent::redis::decision::{AfterExit, ElectionBar, Exit, Files, Rules, Start, WhileFrozen, owns_slots};
+use quorate_agent::redis::decision::{
+    AfterExit, DataDirState, ElectionBar, Exit, Rules, Start, WhileFrozen, owns_slots,
+};
 use quorate_model::Moment;
 use quorate_model::redis::{
     AgentOrder, AgentReport, Observation, Observations, Replication, Step, Takeover, TakeoverCause,
@@ -197,10 +199,10 @@ impl Agent {
     }
 
     /// Describes the server's data files, as the real agent would find them on disk.
-    fn files(&self, model: &Model) -> Files {
+    fn files(&self, model: &Model) -> DataDirState {
         let server = &model.servers[self.node];
         if server.keys.iter().all(Vec::is_empty) {
-            return Files::default();
+            return DataDirState::default();
         }
         let aof =
             self.checkpoint
@@ -211,7 +213,7 @@ impl Agent {
                     covered_offset: observed_offset.min(server.offset),
                     has_unobserved: server.offset > observed_offset,
                 });
-        Files {
+        DataDirState {
             has_all_data: true,
             keeps_role: self.keeps_role.is_some(),
             is_complete: self.keeps_role == Some(Exit::Saved),
@@ -239,11 +241,17 @@ impl Agent {
     }
 
     /// Bars the replicas while the AOF has writes that they lack.
-    fn bar_for_restart(&mut self, tier: &mut Tier, model: &mut Model, files: &Files, observations: &Observations) {
+    fn bar_for_restart(
+        &mut self,
+        tier: &mut Tier,
+        model: &mut Model,
+        files: &DataDirState,
+        observations: &Observations,
+    ) {
         let own = id(self.node);
         let until = self
             .rules(tier)
-            .gap(&own, files, observations)
+            .recoverable_bytes(&own, files, observations)
             .and(files.aof.as_ref())
             .map(|aof| aof.covered_offset);
         for replica in replicas_of(&own, observations)
@@ -278,7 +286,7 @@ impl Agent {
                 servers.model.stop(self.node, ProcessState::Down);
                 self.since = tier.now;
             }
-            WhileFrozen::Wait | WhileFrozen::Held(_) => {}
+            WhileFrozen::Wait | WhileFrozen::Forbidden(_) => {}
         }
     }
 
@@ -300,7 +308,7 @@ impl Agent {
                 }
                 AfterExit::KeepRole { .. } => self.keeps_role = Some(exit),
                 AfterExit::TakeOver(step) => self.promote(tier, servers, &step, TakeoverCause::Exited, &observations),
-                AfterExit::Nothing | AfterExit::Held(_) => {}
+                AfterExit::Nothing | AfterExit::Forbidden(_) => {}
             }
         }
         (self.phase, self.next) = (Phase::Exited, tier.now + tier.rng.range(TICK, 2 * SECOND));
@@ -318,7 +326,7 @@ impl Agent {
                 Start::AfterTakeover(step) if tier.now > self.since + SUPERVISORS_MAX => {
                     return self.promote(tier, servers, step, TakeoverCause::Exited, &observations);
                 }
-                Start::AfterTakeover(_) | Start::Held(_) | Start::Blocked { .. } => return,
+                Start::AfterTakeover(_) | Start::Forbidden(_) | Start::Blocked { .. } => return,
                 Start::Now { .. } | Start::Restart(_) => {
                     tier.log(|| format!("agent {} at the start gate: {decision:?}", own.id));
                 }

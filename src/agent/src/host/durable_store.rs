@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::DurableStoreError;
-use crate::mariadb::machine::{Durable, Event};
+use crate::mariadb::machine::{DurableState, Event};
 
 /// Name of the state file in the node's home directory.
 pub(crate) const STATE_FILE: &str = "quorate-agent.json";
@@ -42,15 +42,16 @@ struct Content {
     version: u32,
     cluster: ClusterId,
     node: NodeId,
-    memory: Durable,
+    #[serde(rename = "memory")]
+    state: DurableState,
     /// CRC-32 of the other fields.
     checksum: u32,
 }
 
 impl Content {
-    fn sum(&self) -> u32 {
-        let cleared = serde_json::to_vec(&(self.version, &self.cluster, &self.node, &self.memory));
-        crc32fast::hash(&cleared.unwrap_or_default())
+    fn compute_checksum(&self) -> u32 {
+        let checksummed_fields = serde_json::to_vec(&(self.version, &self.cluster, &self.node, &self.state));
+        crc32fast::hash(&checksummed_fields.unwrap_or_default())
     }
 }
 
@@ -62,24 +63,24 @@ impl DurableStore {
 
     /// Loads the state, or creates an empty one if the node has no data directory. The file is always written before
     /// the data directory is created, so a data directory without it means that the file was lost.
-    pub(crate) fn load_or_create(&self, has_data: bool) -> Result<Durable, DurableStoreError> {
-        if let Some(memory) = self.load()? {
-            return Ok(memory);
+    pub(crate) fn load_or_create(&self, has_data: bool) -> Result<DurableState, DurableStoreError> {
+        if let Some(state) = self.load()? {
+            return Ok(state);
         }
         if has_data {
             return Err(DurableStoreError::Missing {
                 path: self.path.clone(),
             });
         }
-        self.create(&Durable::default())?;
-        Ok(Durable::default())
+        self.create(&DurableState::default())?;
+        Ok(DurableState::default())
     }
 
-    pub(crate) fn load(&self) -> Result<Option<Durable>, DurableStoreError> {
+    pub(crate) fn load(&self) -> Result<Option<DurableState>, DurableStoreError> {
         let text = match fs::read(&self.path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(source) => return Err(self.access(source)),
+            Err(source) => return Err(self.access_error(source)),
         };
         let (first, second) = text.split_at(text.len().min(COPY_BYTES));
         // If both copies are valid, the first is at least as new.
@@ -91,64 +92,64 @@ impl DurableStore {
             }
         };
         if content.cluster != self.cluster || content.node != self.node {
-            return Err(DurableStoreError::Foreign {
+            return Err(DurableStoreError::WrongOwner {
                 path: self.path.clone(),
                 found: format!("{}/{}", content.cluster, content.node),
                 wanted: format!("{}/{}", self.cluster, self.node),
             });
         }
-        Ok(Some(content.memory))
+        Ok(Some(content.state))
     }
 
-    fn create(&self, memory: &Durable) -> Result<(), DurableStoreError> {
-        let copy = self.copy(memory)?;
+    fn create(&self, state: &DurableState) -> Result<(), DurableStoreError> {
+        let copy = self.copy(state)?;
         quorate_fs::replace(&self.path, &copy.repeat(2), quorate_fs::Options::DEFAULT)
-            .map_err(|source| self.access(source))
+            .map_err(|source| self.access_error(source))
     }
 
     /// Writes the first copy. The state is durable on return.
-    pub(crate) fn store(&self, memory: &Durable) -> Result<(), DurableStoreError> {
-        self.overwrite(0, memory)
+    pub(crate) fn store(&self, state: &DurableState) -> Result<(), DurableStoreError> {
+        self.overwrite(0, state)
     }
 
     /// Makes the second copy equal to the first, unless the first is damaged. Must succeed between two updates.
     fn mirror(&self) -> Result<(), DurableStoreError> {
-        let text = fs::read(&self.path).map_err(|source| self.access(source))?;
+        let text = fs::read(&self.path).map_err(|source| self.access_error(source))?;
         match parse(&text[..text.len().min(COPY_BYTES)]) {
-            Ok(first) => self.overwrite(1, &first.memory),
+            Ok(first) => self.overwrite(1, &first.state),
             Err(_) => Ok(()),
         }
     }
 
-    fn overwrite(&self, which: u64, memory: &Durable) -> Result<(), DurableStoreError> {
-        let copy = self.copy(memory)?;
+    fn overwrite(&self, copy_index: u64, state: &DurableState) -> Result<(), DurableStoreError> {
+        let copy = self.copy(state)?;
         let written = || {
             let file = OpenOptions::new().write(true).open(&self.path)?;
-            file.write_all_at(&copy, which * COPY_BYTES as u64)?;
+            file.write_all_at(&copy, copy_index * COPY_BYTES as u64)?;
             file.sync_data()
         };
-        written().map_err(|source| self.access(source))
+        written().map_err(|source| self.access_error(source))
     }
 
-    fn copy(&self, memory: &Durable) -> Result<Vec<u8>, DurableStoreError> {
+    fn copy(&self, state: &DurableState) -> Result<Vec<u8>, DurableStoreError> {
         let mut content = Content {
             version: 1,
             cluster: self.cluster.clone(),
             node: self.node.clone(),
-            memory: *memory,
+            state: *state,
             checksum: 0,
         };
-        content.checksum = content.sum();
-        let mut text = serde_json::to_vec(&content).map_err(|error| self.access(error.into()))?;
+        content.checksum = content.compute_checksum();
+        let mut text = serde_json::to_vec(&content).map_err(|error| self.access_error(error.into()))?;
         if text.len() >= COPY_BYTES {
-            return Err(self.access(io::ErrorKind::FileTooLarge.into()));
+            return Err(self.access_error(io::ErrorKind::FileTooLarge.into()));
         }
         text.resize(COPY_BYTES - 1, b' ');
         text.push(b'\n');
         Ok(text)
     }
 
-    fn access(&self, source: io::Error) -> DurableStoreError {
+    fn access_error(&self, source: io::Error) -> DurableStoreError {
         DurableStoreError::Access {
             path: self.path.clone(),
             source,
@@ -161,7 +162,7 @@ fn parse(text: &[u8]) -> Result<Content, String> {
     if content.version != 1 {
         return Err(format!("version {} is not known here", content.version));
     }
-    if content.checksum == content.sum() {
+    if content.checksum == content.compute_checksum() {
         Ok(content)
     } else {
         Err("wrong checksum".to_owned())
@@ -170,8 +171,8 @@ fn parse(text: &[u8]) -> Result<Content, String> {
 
 /// Writes the latest requested state, one write at a time, and sends `Event::Persisted` when it is durable.
 pub(crate) async fn run_writer(
-    memory: DurableStore,
-    mut wanted: watch::Receiver<Option<Durable>>,
+    state: DurableStore,
+    mut wanted: watch::Receiver<Option<DurableState>>,
     events: mpsc::Sender<Event>,
     stop: CancellationToken,
 ) {
@@ -186,8 +187,8 @@ pub(crate) async fn run_writer(
             continue;
         };
         loop {
-            is_mirrored = is_mirrored || write_second_copy(&memory).await;
-            if is_mirrored && write_first_copy(&memory, durable).await {
+            is_mirrored = is_mirrored || write_second_copy(&state).await;
+            if is_mirrored && write_first_copy(&state, durable).await {
                 break;
             }
             tokio::select! {
@@ -198,20 +199,20 @@ pub(crate) async fn run_writer(
         if events.send(Event::Persisted(durable)).await.is_err() {
             return;
         }
-        is_mirrored = write_second_copy(&memory).await;
+        is_mirrored = write_second_copy(&state).await;
     }
 }
 
 /// Returns whether the write succeeded.
-async fn write_first_copy(memory: &DurableStore, durable: Durable) -> bool {
-    let writer = memory.clone();
+async fn write_first_copy(state: &DurableStore, durable: DurableState) -> bool {
+    let writer = state.clone();
     let failure = "cannot persist the promised epoch; retrying";
     attempt(move || writer.store(&durable), failure).await
 }
 
 /// Returns whether the write succeeded.
-async fn write_second_copy(memory: &DurableStore) -> bool {
-    let writer = memory.clone();
+async fn write_second_copy(state: &DurableStore) -> bool {
+    let writer = state.clone();
     attempt(
         move || writer.mirror(),
         "cannot write the second copy of the state file",
@@ -237,38 +238,38 @@ mod tests {
     #[test]
     fn it_survives_and_every_kind_of_damage_is_refused_by_name() {
         let home = tempfile::tempdir().unwrap();
-        let memory = DurableStore::new(home.path(), "c".into(), "m1".into());
+        let state = DurableStore::new(home.path(), "c".into(), "m1".into());
         assert!(matches!(
-            memory.load_or_create(true),
+            state.load_or_create(true),
             Err(DurableStoreError::Missing { .. })
         ));
-        assert_eq!(memory.load_or_create(false).unwrap(), Durable::default());
-        let durable = Durable {
+        assert_eq!(state.load_or_create(false).unwrap(), DurableState::default());
+        let durable = DurableState {
             promised: Epoch(7),
             boot: 3,
-            led: Epoch(6),
+            last_primary_epoch: Epoch(6),
             failsafe: Some(Epoch(7)),
         };
-        memory.store(&durable).unwrap();
-        assert_eq!(memory.load_or_create(true).unwrap(), durable);
+        state.store(&durable).unwrap();
+        assert_eq!(state.load_or_create(true).unwrap(), durable);
 
         let other = DurableStore::new(home.path(), "c".into(), "m2".into());
         assert!(matches!(
             other.load_or_create(true),
-            Err(DurableStoreError::Foreign { .. })
+            Err(DurableStoreError::WrongOwner { .. })
         ));
         let path = home.path().join(STATE_FILE);
         let whole = fs::read(&path).unwrap();
         for len in [0, 30, 100] {
             fs::write(&path, &whole[..len]).unwrap();
-            let error = memory.load_or_create(true).unwrap_err();
+            let error = state.load_or_create(true).unwrap_err();
             assert!(matches!(error, DurableStoreError::Damaged { .. }), "{error}");
         }
         let mut spoiled = whole;
         for at in [60, COPY_BYTES + 60] {
             spoiled[at] ^= 1;
             fs::write(&path, &spoiled).unwrap();
-            let damaged = matches!(memory.load_or_create(true), Err(DurableStoreError::Damaged { .. }));
+            let damaged = matches!(state.load_or_create(true), Err(DurableStoreError::Damaged { .. }));
             assert_eq!(damaged, at > COPY_BYTES, "only when both copies are spoiled");
         }
     }
@@ -276,48 +277,48 @@ mod tests {
     #[test]
     fn a_write_that_was_cut_off_leaves_what_was_kept_before() {
         let home = tempfile::tempdir().unwrap();
-        let memory = DurableStore::new(home.path(), "c".into(), "m1".into());
-        memory.load_or_create(false).unwrap();
-        let kept = |promised| Durable {
+        let state = DurableStore::new(home.path(), "c".into(), "m1".into());
+        state.load_or_create(false).unwrap();
+        let kept = |promised| DurableState {
             promised: Epoch(promised),
-            ..Durable::default()
+            ..DurableState::default()
         };
-        memory.store(&kept(7)).unwrap();
+        state.store(&kept(7)).unwrap();
         assert_eq!(
-            memory.load_or_create(true).unwrap(),
+            state.load_or_create(true).unwrap(),
             kept(7),
             "kept before the second copy is written"
         );
-        memory.mirror().unwrap();
+        state.mirror().unwrap();
         let path = home.path().join(STATE_FILE);
         let mut torn = fs::read(&path).unwrap();
         torn[50..COPY_BYTES].fill(0);
         fs::write(&path, torn).unwrap();
-        assert_eq!(memory.load_or_create(true).unwrap(), kept(7));
+        assert_eq!(state.load_or_create(true).unwrap(), kept(7));
     }
 
     #[tokio::test]
     async fn a_promise_is_told_only_when_it_is_on_disk() {
         let home = tempfile::tempdir().unwrap();
-        let memory = DurableStore::new(home.path(), "c".into(), "m1".into());
-        memory.load_or_create(false).unwrap();
+        let state = DurableStore::new(home.path(), "c".into(), "m1".into());
+        state.load_or_create(false).unwrap();
         let (path, away) = (home.path().join(STATE_FILE), home.path().join("away"));
         fs::rename(&path, &away).unwrap();
-        let durable = Durable {
+        let durable = DurableState {
             promised: Epoch(7),
-            ..Durable::default()
+            ..DurableState::default()
         };
         let (want, wanted) = watch::channel(None);
         let (events, mut told) = mpsc::channel(1);
         let stop = CancellationToken::new();
-        let keeper = run_writer(memory.clone(), wanted, events, stop.clone());
+        let keeper = run_writer(state.clone(), wanted, events, stop.clone());
         let witness = async {
             want.send(Some(durable)).unwrap();
             let early = tokio::time::timeout(RETRY_AFTER * 2, told.recv()).await;
             assert!(early.is_err(), "told while it could not be written: {early:?}");
             fs::rename(&away, &path).unwrap();
             assert!(matches!(told.recv().await, Some(Event::Persisted(kept)) if kept == durable));
-            assert_eq!(memory.load_or_create(true).unwrap(), durable);
+            assert_eq!(state.load_or_create(true).unwrap(), durable);
             stop.cancel();
         };
         tokio::join!(keeper, witness);
@@ -326,26 +327,26 @@ mod tests {
     #[tokio::test]
     async fn a_torn_write_never_falls_back_to_a_stale_second_copy() {
         let home = tempfile::tempdir().unwrap();
-        let memory = DurableStore::new(home.path(), "c".into(), "m1".into());
-        memory.load_or_create(false).unwrap();
-        let promise = |epoch| Durable {
+        let state = DurableStore::new(home.path(), "c".into(), "m1".into());
+        state.load_or_create(false).unwrap();
+        let promise = |epoch| DurableState {
             promised: Epoch(epoch),
-            ..Durable::default()
+            ..DurableState::default()
         };
         // Epoch 7 was promised, and its second copy never written.
-        memory.store(&promise(7)).unwrap();
+        state.store(&promise(7)).unwrap();
         let (want, wanted) = watch::channel(None);
         want.send(Some(promise(8))).unwrap();
         // Without a receiver of events, the writer ends right after the first copy.
         let (events, _) = mpsc::channel(1);
-        run_writer(memory.clone(), wanted, events, CancellationToken::new()).await;
-        assert_eq!(memory.load_or_create(true).unwrap(), promise(8));
+        run_writer(state.clone(), wanted, events, CancellationToken::new()).await;
+        assert_eq!(state.load_or_create(true).unwrap(), promise(8));
 
         let path = home.path().join(STATE_FILE);
         let mut torn = fs::read(&path).unwrap();
         torn[50..COPY_BYTES].fill(0);
         fs::write(&path, torn).unwrap();
-        assert_eq!(memory.load_or_create(true).unwrap(), promise(7));
+        assert_eq!(state.load_or_create(true).unwrap(), promise(7));
     }
 
     /// The fixture is from the primary that a failover elected.
@@ -356,10 +357,10 @@ mod tests {
             let status = fs::read(release.join("raft-snapshot/status.json")).unwrap();
             let status = &serde_json::from_slice::<serde_json::Value>(&status).unwrap()["clusters"][0];
             let text = |field: &str| status[field].as_str().unwrap();
-            let memory = DurableStore::new(&release.join("agent"), text("cluster").into(), text("primary").into());
-            let loaded = memory.load_or_create(true).unwrap();
+            let state = DurableStore::new(&release.join("agent"), text("cluster").into(), text("primary").into());
+            let loaded = state.load_or_create(true).unwrap();
             let epoch = Epoch(status["epoch"].as_u64().unwrap());
-            assert_eq!((loaded.promised, loaded.led), (epoch, epoch), "{commit}");
+            assert_eq!((loaded.promised, loaded.last_primary_epoch), (epoch, epoch), "{commit}");
             assert!(loaded.boot > 0, "{commit}");
         }
     }

@@ -71,7 +71,7 @@ pub enum ServeError {
     },
     /// The proxy in front of a master could not be opened.
     #[error("cannot listen at --front; the server needs `-ip.bind=localhost`")]
-    Front(#[source] io::Error),
+    MasterProxy(#[source] io::Error),
     /// A proxy on loopback could not be opened.
     #[error("cannot open a proxy port on loopback")]
     Proxy(#[source] io::Error),

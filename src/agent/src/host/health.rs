@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::endpoints::{self, Scrape};
-use crate::mariadb::proxy::Gate;
+use crate::mariadb::proxy::AdmissionGate;
 use crate::mariadb::rebuild::Donor;
 
 type ReportReceiver = watch::Receiver<Option<AgentReport>>;
@@ -20,7 +20,7 @@ type ReportReceiver = watch::Receiver<Option<AgentReport>>;
 pub(crate) async fn serve(
     listener: TcpListener,
     reports: ReportReceiver,
-    gate: Arc<Gate>,
+    gate: Arc<AdmissionGate>,
     donor: Arc<Donor>,
     tls: Arc<Tls>,
     stop: CancellationToken,
@@ -131,7 +131,7 @@ fn lag(lag_ms: u64, scrape: &Scrape) {
     );
 }
 
-fn proxy_metrics(gate: &Gate, donor: &Donor, scrape: &Scrape) {
+fn proxy_metrics(gate: &AdmissionGate, donor: &Donor, scrape: &Scrape) {
     let (clients, replicas) = gate.count();
     scrape.gauge(
         "quorate_agent_clients",

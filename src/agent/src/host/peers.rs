@@ -16,16 +16,16 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 /// Interval between rounds of checks.
-const EVERY: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Timeout of one connection attempt, including DNS resolution.
-const CONNECT_MAX: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The other nodes' addresses and the results of connecting to them.
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
     /// `host:port` of each node's proxy port, as last sent by a supervisor.
     pub(crate) addresses: watch::Sender<BTreeMap<NodeId, String>>,
-    pub(crate) dials: DialFailures,
+    pub(crate) dial_failures: DialFailures,
 }
 
 impl Peers {
@@ -35,15 +35,15 @@ impl Peers {
     }
 
     async fn round(&self) {
-        sleep(EVERY).await;
+        sleep(CHECK_INTERVAL).await;
         let addresses = self.addresses.borrow().clone();
         let tries = addresses.into_iter().map(|(node, address)| async move {
-            let connected = timeout(CONNECT_MAX, quorate_dns::connect(&address, Freshness::LastGood)).await;
+            let connected = timeout(CONNECT_TIMEOUT, quorate_dns::connect(&address, Freshness::LastGood)).await;
             let error = connected.map_or_else(|late| Some(io::Error::from(late)), Result::err);
             (node, error.map(|error| format!("{address}: {error}")))
         });
         for (node, failure) in JoinSet::from_iter(tries).join_all().await {
-            self.dials.note(&node, failure, Clock.now());
+            self.dial_failures.note(&node, failure, Clock.now());
         }
     }
 }

@@ -16,7 +16,7 @@ use super::error::ServeError;
 /// How long a process must be stopped to count as frozen. Clients do not time out during shorter stops.
 const FROZEN_MIN: Duration = Duration::from_millis(500);
 /// Time between SIGTERM and SIGKILL.
-const STOP_MAX: Duration = Duration::from_secs(30);
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A server's process.
 #[derive(Debug)]
@@ -62,10 +62,10 @@ impl Process {
         if let Some(pid) = self.pid().and_then(|pid| Pid::from_raw(pid.try_into().ok()?)) {
             let _may_have_exited = kill_process(pid, Signal::TERM);
         }
-        if let Ok(status) = timeout(STOP_MAX, self.wait()).await {
+        if let Ok(status) = timeout(STOP_TIMEOUT, self.wait()).await {
             return status;
         }
-        tracing::warn!("the server did not exit within {STOP_MAX:?} and is killed");
+        tracing::warn!("the server did not exit within {STOP_TIMEOUT:?} and is killed");
         self.kill().await
     }
 }

@@ -30,7 +30,7 @@ use crate::mariadb::tuning;
 /// Name of the work directory in the node's home.
 const WORK_DIR: &str = "adopting";
 /// Timeout for starting the server, including crash recovery.
-const START_MAX: Duration = Duration::from_secs(1800);
+const START_TIMEOUT: Duration = Duration::from_secs(1800);
 /// With these, the server would open the original's files instead of the copy's.
 const PATH_OPTIONS: [&str; 4] = [
     "innodb_data_home_dir",
@@ -81,7 +81,7 @@ impl WorkDir {
     fn create(home: &Path) -> Result<Self, AdoptError> {
         let lock = fs::create_dir_all(home)
             .and_then(|()| File::open(home))
-            .map_err(at(home))?;
+            .map_err(file_error(home))?;
         // Some network file systems cannot lock a directory; that is no reason to refuse.
         if matches!(lock.try_lock(), Err(TryLockError::WouldBlock)) {
             return Err(AdoptError::Obstacles(vec![format!(
@@ -91,9 +91,9 @@ impl WorkDir {
         }
         let path = home.join(WORK_DIR);
         if path.exists() {
-            fs::remove_dir_all(&path).map_err(at(&path))?;
+            fs::remove_dir_all(&path).map_err(file_error(&path))?;
         }
-        fs::create_dir(&path).map_err(at(&path))?;
+        fs::create_dir(&path).map_err(file_error(&path))?;
         Ok(Self { path, home: lock })
     }
 }
@@ -104,7 +104,7 @@ impl Drop for WorkDir {
     }
 }
 
-fn at(path: &Path) -> impl FnOnce(io::Error) -> BackupError + use<> {
+fn file_error(path: &Path) -> impl FnOnce(io::Error) -> BackupError + use<> {
     let path = path.to_owned();
     move |source| BackupError::Files { path, source }
 }
@@ -125,7 +125,7 @@ async fn blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(move || work(&owned))
         .await
         .map_err(io::Error::other)
-        .map_err(at(path))?
+        .map_err(file_error(path))?
 }
 
 /// Makes a copy of `source`, a stopped server's directory or a prepared backup, the data of the node that `config` describes.
@@ -155,18 +155,18 @@ pub fn adopt_scratch_datadir<'a>(
 async fn run(config: &Config, source: &Path, mode: Mode) -> Result<Adopted, AdoptError> {
     let secrets = Secrets::from_dir(&config.secrets_dir).map_err(Error::Secrets)?;
     let (binaries, version) = find_binaries(config).await?;
-    let home = std::path::absolute(&config.server.home).map_err(at(&config.server.home))?;
+    let home = std::path::absolute(&config.server.home).map_err(file_error(&config.server.home))?;
     refuse(overlap(source, &home).into_iter().collect())?;
     let work = WorkDir::create(&home)?;
     let identity = new_identity(config);
-    let memory = DurableStore::new(&home, identity.cluster.clone(), identity.node.clone());
+    let state_store = DurableStore::new(&home, identity.cluster.clone(), identity.node.clone());
 
     let source = blocking(source, move |path| SourceDirectory::inspect(path, version)).await?;
     let (bytes, is_backup) = (source.bytes, source.is_backup);
     let mut server = tuning::server_config(config);
     let mut obstacles = source.obstacles.clone();
     let to_copy = if mode == Mode::Move { 0 } else { bytes };
-    obstacles.extend(node_obstacles(&home, &memory, to_copy)?);
+    obstacles.extend(node_obstacles(&home, &state_store, to_copy)?);
     obstacles.extend(apply_include(config, &binaries.server, &mut server).await.err());
     refuse(obstacles)?;
 
@@ -194,7 +194,7 @@ async fn run(config: &Config, source: &Path, mode: Mode) -> Result<Adopted, Adop
         config: &server,
         account: &secrets.agent,
         state: &state,
-        limit: START_MAX,
+        limit: START_TIMEOUT,
     };
     let conversion = Box::pin(convert(&adoption, &secrets, is_backup)).await?;
     refuse(conversion.obstacles)?;
@@ -204,11 +204,11 @@ async fn run(config: &Config, source: &Path, mode: Mode) -> Result<Adopted, Adop
     if mode != Mode::DryRun {
         let run_as = launch.run_as;
         blocking(&copy, move |path| seal(path, &identity, run_as.as_deref())).await?;
-        memory.load_or_create(false).map_err(Error::StateFile)?;
+        state_store.load_or_create(false).map_err(Error::StateFile)?;
         // Fails if an agent has created a data directory meanwhile.
         fs::rename(&copy, &datadir)
             .and_then(|()| work.home.sync_all())
-            .map_err(at(&datadir))?;
+            .map_err(file_error(&datadir))?;
     }
     Ok(Adopted {
         datadir,
@@ -230,10 +230,10 @@ fn overlap(source: &Path, home: &Path) -> Option<String> {
     })
 }
 
-fn node_obstacles(home: &Path, memory: &DurableStore, bytes: u64) -> Result<Vec<String>, AdoptError> {
+fn node_obstacles(home: &Path, state_store: &DurableStore, bytes: u64) -> Result<Vec<String>, AdoptError> {
     let mut obstacles = Vec::new();
     let datadir = Layout::below(home).datadir();
-    if let Some(durable) = memory
+    if let Some(durable) = state_store
         .load()
         .map_err(Error::StateFile)?
         .filter(|it| it.promised > Epoch::ZERO)
@@ -249,7 +249,9 @@ fn node_obstacles(home: &Path, memory: &DurableStore, bytes: u64) -> Result<Vec<
             datadir.display()
         ));
     }
-    let disk = rustix::fs::statvfs(home).map_err(io::Error::from).map_err(at(home))?;
+    let disk = rustix::fs::statvfs(home)
+        .map_err(io::Error::from)
+        .map_err(file_error(home))?;
     let (free, needed) = (
         disk.f_bavail.saturating_mul(disk.f_frsize) >> 20,
         space_for_copy(bytes) >> 20,

@@ -1,7 +1,7 @@
 //! Copies the rows of `ENGINE=MEMORY` tables from the primary's agent to a replica that has restarted.
 //!
-//! The primary's agent sends `Held`, one `Run` per statement, and `All`. The replica's agent replies with `Filled`. The
-//! primary's agent then releases its locks and sends `StillHeld`.
+//! The primary's agent sends `Locked`, one `Statement` per statement, and `AllSent`. The replica's agent replies with `Filled`. The
+//! primary's agent then releases its locks and sends `LockHeldThroughout`.
 
 use std::time::Duration;
 
@@ -14,32 +14,36 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
-use crate::mariadb::feed::{Caller, DialError, dial};
-use crate::mariadb::machine::Target;
+use crate::mariadb::feed::{DialContext, DialError, dial};
+use crate::mariadb::machine::SourceEndpoint;
 use quorate_api::chain;
 
 /// Timeout of one statement.
-const LIMIT: Duration = Duration::from_secs(5);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum time for which writes to these tables are blocked.
-const HELD_MAX: Duration = Duration::from_secs(10);
+const LOCK_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// A message from the primary's agent.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum PrimaryMessage {
     /// The tables are locked against writes, and all earlier writes are in the binlog up to `position`.
-    Held { position: GtidSet, left_out: Vec<String> },
+    #[serde(rename = "held")]
+    Locked { position: GtidSet, left_out: Vec<String> },
     /// A statement that transfers some of the rows.
-    Run { sql: String },
+    #[serde(rename = "run")]
+    Statement { sql: String },
     /// All statements have been sent.
-    All,
+    #[serde(rename = "all")]
+    AllSent,
     /// The lock was held throughout, so the copy is consistent.
-    StillHeld,
+    #[serde(rename = "still_held")]
+    LockHeldThroughout,
     /// The transfer failed.
     Failed { why: String },
 }
 
-/// The replica's reply to [`PrimaryMessage::All`].
+/// The replica's reply to [`PrimaryMessage::AllSent`].
 #[derive(Debug, Serialize, Deserialize)]
 struct Filled {}
 
@@ -65,28 +69,28 @@ pub(crate) async fn send_rows(
     mut to: impl AsyncRead + AsyncWrite + Unpin,
 ) -> Result<(), LinkError> {
     let transfer = async {
-        let mut locked = LockedTables::on(connector, layout, LIMIT).await?;
-        let held = PrimaryMessage::Held {
+        let mut locked = LockedTables::on(connector, layout, QUERY_TIMEOUT).await?;
+        let lock_message = PrimaryMessage::Locked {
             position: locked.position.clone(),
             left_out: std::mem::take(&mut locked.left_out),
         };
-        send(&mut to, &held).await?;
-        while let Some(statements) = locked.next(LIMIT).await? {
+        send(&mut to, &lock_message).await?;
+        while let Some(statements) = locked.next(QUERY_TIMEOUT).await? {
             for sql in statements {
-                send(&mut to, &PrimaryMessage::Run { sql }).await?;
+                send(&mut to, &PrimaryMessage::Statement { sql }).await?;
             }
         }
-        send(&mut to, &PrimaryMessage::All).await?;
+        send(&mut to, &PrimaryMessage::AllSent).await?;
         let Filled {} = receive(&mut to).await?;
-        locked.release(LIMIT).await?;
+        locked.release(QUERY_TIMEOUT).await?;
         Ok::<(), FillError>(())
     };
-    let last = match timeout(HELD_MAX, transfer).await {
-        Ok(Ok(())) => PrimaryMessage::StillHeld,
+    let last = match timeout(LOCK_TIME_MAX, transfer).await {
+        Ok(Ok(())) => PrimaryMessage::LockHeldThroughout,
         Ok(Err(FillError::Link(error))) => return Err(error),
         Ok(Err(error)) => PrimaryMessage::Failed { why: chain(&error) },
         Err(_) => PrimaryMessage::Failed {
-            why: format!("it took longer than {HELD_MAX:?}"),
+            why: format!("it took longer than {LOCK_TIME_MAX:?}"),
         },
     };
     send(&mut to, &last).await
@@ -95,25 +99,25 @@ pub(crate) async fn send_rows(
 /// Fills this replica's MEMORY tables. Returns the tables that were left out, each with the reason.
 pub(crate) async fn fetch_rows(
     connector: &Connector,
-    caller: &Caller,
-    target: &Target,
+    dial_context: &DialContext,
+    target: &SourceEndpoint,
 ) -> Result<Vec<String>, FillError> {
     let purpose = Purpose::MemoryTables {
-        node: caller.node.clone(),
+        node: dial_context.node.clone(),
     };
-    let mut session = connector.connect(LIMIT).await?;
-    begin_to_fill(&mut session, LIMIT).await?;
-    let mut from = dial(caller, target, purpose).await?;
+    let mut session = connector.connect(QUERY_TIMEOUT).await?;
+    begin_to_fill(&mut session, QUERY_TIMEOUT).await?;
+    let mut from = dial(dial_context, target, purpose).await?;
     let mut missing = Vec::new();
     loop {
         match receive(&mut from).await? {
-            PrimaryMessage::Held { position, left_out } => {
-                drain(&mut session, &position, LIMIT).await?;
+            PrimaryMessage::Locked { position, left_out } => {
+                drain(&mut session, &position, QUERY_TIMEOUT).await?;
                 missing = left_out;
             }
-            PrimaryMessage::Run { sql } => fill(&mut session, &sql, LIMIT).await?,
-            PrimaryMessage::All => send(&mut from, &Filled {}).await?,
-            PrimaryMessage::StillHeld => return Ok(missing),
+            PrimaryMessage::Statement { sql } => fill(&mut session, &sql, QUERY_TIMEOUT).await?,
+            PrimaryMessage::AllSent => send(&mut from, &Filled {}).await?,
+            PrimaryMessage::LockHeldThroughout => return Ok(missing),
             PrimaryMessage::Failed { why } => return Err(FillError::Refused(why)),
         }
     }

@@ -17,20 +17,20 @@ use rand::{Rng as _, SeedableRng as _};
 use crate::error::Error;
 use crate::host::durable_store::DurableStore;
 use crate::mariadb::config::Config;
-use crate::mariadb::machine::Durable;
+use crate::mariadb::machine::DurableState;
 use crate::mariadb::tuning;
 
 /// Timeout of `mariadbd --version`.
-const VERSION_MAX: Duration = Duration::from_secs(20);
+const VERSION_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for initialising a data directory, sized for a slow disk.
-const INSTALL_MAX: Duration = Duration::from_secs(600);
+const INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Everything needed to start the server.
 pub(crate) struct Prepared {
     pub(crate) identity: Identity,
     pub(crate) launch: Launch,
     pub(crate) config: ServerConfig,
-    pub(crate) durable: Durable,
+    pub(crate) durable: DurableState,
     pub(crate) store: DurableStore,
 }
 
@@ -105,7 +105,7 @@ pub(crate) async fn find_binaries(config: &Config) -> Result<(Binaries, ServerVe
     if let Some(install_db) = &server.install_db {
         binaries.install_db.clone_from(install_db);
     }
-    let version = binaries.check_version(VERSION_MAX).await.map_err(Error::Binaries)?;
+    let version = binaries.check_version(VERSION_TIMEOUT).await.map_err(Error::Binaries)?;
     Ok((binaries, version))
 }
 
@@ -140,7 +140,7 @@ async fn install(config: &Config, binaries: &Binaries, secrets: &Secrets, datadi
                 })
             })
         }
-        None => prepare(binaries, &spec, INSTALL_MAX).await,
+        None => prepare(binaries, &spec, INSTALL_TIMEOUT).await,
     };
     Ok(installed.map_err(Error::Install)?.identity().clone())
 }

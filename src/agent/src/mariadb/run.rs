@@ -29,21 +29,21 @@ use crate::host::peers::Peers;
 use crate::host::signals::Signals;
 use crate::mariadb::config::Config;
 use crate::mariadb::durability::Durability;
-use crate::mariadb::feed::{Caller, FailsafeResponder, OwnServer, Relay, Stream};
+use crate::mariadb::feed::{DialContext, FailsafeResponder, LocalServer, Relay, StreamStatus};
 use crate::mariadb::machine;
-use crate::mariadb::machine::{Event, Machine, RebuildJob, Target};
+use crate::mariadb::machine::{Event, Machine, RebuildJob, SourceEndpoint};
 use crate::mariadb::prepare::{Prepared, prepare_server};
-use crate::mariadb::proxy::{Gate, Listener, Passwords, Positions, Searches, waiting_limit};
-use crate::mariadb::rebuild::{Donor, Worker};
+use crate::mariadb::proxy::{AdmissionGate, BinlogSearches, Listener, Passwords, Positions, waiting_limit};
+use crate::mariadb::rebuild::{Donor, RebuildWorker};
 use crate::mariadb::server::{BinlogWatch, ServerContext, StateSnapshot, watch_disk};
-use crate::mariadb::shell::Shell;
+use crate::mariadb::shell::EffectExecutor;
 
 /// Capacity of the state machine's event queue.
 const EVENTS_MAX: usize = 256;
 /// Capacity of the queue of failsafe grants.
 const GRANTS_MAX: usize = 4;
 /// How long shutdown waits for tasks. Any that remain end with the process.
-const TASKS_END_MAX: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs an agent until a signal or `shutdown` requests a stop and its server has exited.
 ///
@@ -82,7 +82,7 @@ pub fn run_with_build(
 
         let (events, inbox) = mpsc::channel(EVENTS_MAX);
         let agent = Agent {
-            caller: Caller {
+            dial_context: DialContext {
                 client: tls.client(),
                 tls: tls.clone(),
                 cluster: ClusterId::new(config.cluster.as_str()),
@@ -102,11 +102,14 @@ pub fn run_with_build(
         agent.spawn(agent.peers.clone().run(agent.stop.clone()));
         let (disk, disk_requests) = mpsc::channel(1);
         watch_disk(agent.config.server.home.clone(), disk_requests, agent.events.clone()).map_err(Error::DiskProbe)?;
-        let shell = agent.assemble(server, secrets, listeners, disk);
-        shell.run(inbox).await;
+        let executor = agent.assemble(server, secrets, listeners, disk);
+        executor.run(inbox).await;
         agent.stop.cancel();
         agent.tasks.close();
-        if tokio::time::timeout(TASKS_END_MAX, agent.tasks.wait()).await.is_err() {
+        if tokio::time::timeout(SHUTDOWN_TIMEOUT, agent.tasks.wait())
+            .await
+            .is_err()
+        {
             tracing::warn!("some tasks did not end in time");
         }
         Ok(())
@@ -117,7 +120,7 @@ pub fn run_with_build(
 struct Agent {
     config: Config,
     build: BuildInfo,
-    caller: Caller,
+    dial_context: DialContext,
     tls: Arc<Tls>,
     peers: Arc<Peers>,
     events: mpsc::Sender<Event>,
@@ -135,7 +138,13 @@ impl Agent {
     }
 
     /// Starts the background tasks and returns the executor that owns the state machine.
-    fn assemble(&self, server: Prepared, secrets: Secrets, listeners: Listeners, disk: mpsc::Sender<()>) -> Shell {
+    fn assemble(
+        &self,
+        server: Prepared,
+        secrets: Secrets,
+        listeners: Listeners,
+        disk: mpsc::Sender<()>,
+    ) -> EffectExecutor {
         let stop = || self.stop.clone();
         let machine = self.machine(&server);
         let (persist, wanted) = watch::channel(None);
@@ -146,12 +155,12 @@ impl Agent {
             stop(),
         ));
 
-        let nudge = Arc::new(Notify::new());
+        let observe_now = Arc::new(Notify::new());
         let (relay, target) = watch::channel(None);
-        let context = self.context(server, secrets, &listeners.relay, nudge.clone(), target.clone());
+        let context = self.context(server, secrets, &listeners.relay, observe_now.clone(), target.clone());
         let clients_max = usize::try_from(self.config.door.connections_max).unwrap_or(usize::MAX);
-        let gate = Gate::new(clients_max, context.binlog.clone());
-        let rebuild = self.rebuilds(context.clone());
+        let gate = AdmissionGate::new(clients_max, context.binlog.clone());
+        let rebuild = self.start_rebuild_worker(context.clone());
         let donor = Donor::new(
             context.launch.layout.clone(),
             context.secrets.agent.clone(),
@@ -160,7 +169,7 @@ impl Agent {
         let proxy = Listener {
             gate: gate.clone(),
             tls: self.tls.clone(),
-            cluster: self.caller.cluster.clone(),
+            cluster: self.dial_context.cluster.clone(),
             socket: context.config.layout.socket().to_owned(),
             direct_clients: self.config.door.direct_clients,
             routers: self.config.door.routers.clone(),
@@ -170,13 +179,13 @@ impl Agent {
             waiting: waiting_limit(),
             passwords: Passwords::new(context.clone()),
             positions: Positions::default(),
-            searches: Searches::new(context.secrets.replication.clone()),
+            searches: BinlogSearches::new(context.secrets.replication.clone()),
             context: context.clone(),
         };
         self.spawn(proxy.run(listeners.proxy, stop()));
-        let stream = Stream::new(self.events.clone(), nudge);
+        let stream = StreamStatus::new(self.events.clone(), observe_now);
         let grants = self.feed(listeners.relay, stream.clone(), &context, target);
-        let reports = self.links();
+        let reports = self.start_supervisor_links();
         let (latest_report, report_receiver) = watch::channel(None);
         if let Some(listener) = listeners.health {
             let tls = self.tls.clone();
@@ -189,7 +198,7 @@ impl Agent {
                 stop(),
             ));
         }
-        Shell {
+        EffectExecutor {
             machine,
             context,
             gate,
@@ -210,18 +219,18 @@ impl Agent {
 
     fn machine(&self, server: &Prepared) -> Machine {
         let identity = machine::Identity {
-            node: self.caller.node.clone(),
+            node: self.dial_context.node.clone(),
             incarnation: server.identity.incarnation.clone(),
             server_id: server.identity.server_id,
         };
         Machine::new(identity, self.config.timing.settings(), server.durable, Clock.now())
     }
 
-    fn rebuilds(&self, context: Arc<ServerContext>) -> watch::Sender<Option<RebuildJob>> {
+    fn start_rebuild_worker(&self, context: Arc<ServerContext>) -> watch::Sender<Option<RebuildJob>> {
         let (rebuild, wanted) = watch::channel(None);
-        let worker = Worker {
+        let worker = RebuildWorker {
             context,
-            caller: self.caller.clone(),
+            dial_context: self.dial_context.clone(),
             events: self.events.clone(),
             wanted,
             config: self.config.rebuild,
@@ -235,13 +244,13 @@ impl Agent {
         server: Prepared,
         secrets: Secrets,
         relay: &TcpListener,
-        nudge: Arc<Notify>,
-        primary: watch::Receiver<Option<Target>>,
+        observe_now: Arc<Notify>,
+        primary: watch::Receiver<Option<SourceEndpoint>>,
     ) -> Arc<ServerContext> {
         let configured = self.config.relay.listen;
         let relay = relay.local_addr().unwrap_or(configured);
         Arc::new(ServerContext {
-            node: self.caller.node.clone(),
+            node: self.dial_context.node.clone(),
             connector: Connector::new(&server.launch.layout, &secrets.agent),
             durability: Durability::new(&server.launch.layout, self.config.door.allow_unlogged_writes),
             launch: server.launch,
@@ -255,35 +264,35 @@ impl Agent {
             secrets,
             events: self.events.clone(),
             tasks: self.tasks.clone(),
-            nudge,
+            observe_now,
             snapshot: StateSnapshot::new(),
             binlog: Arc::<BinlogWatch>::default(),
             is_lab: self.config.door.listen.ip().is_loopback(),
-            caller: self.caller.clone(),
+            dial_context: self.dial_context.clone(),
             primary,
-            own: OwnServer::new(),
+            local_server: LocalServer::new(),
         })
     }
 
     fn feed(
         &self,
         listener: TcpListener,
-        stream: Arc<Stream>,
+        stream: Arc<StreamStatus>,
         context: &ServerContext,
-        target: watch::Receiver<Option<Target>>,
+        target: watch::Receiver<Option<SourceEndpoint>>,
     ) -> GrantSender {
         let (grants, grant_receiver) = mpsc::channel(GRANTS_MAX);
         let feed = Relay {
-            caller: self.caller.clone(),
+            dial_context: self.dial_context.clone(),
             target: target.clone(),
             stream,
             relay_logs: context.connector.relay_logs().clone(),
-            own: context.own.clone(),
+            local_server: context.local_server.clone(),
             tasks: self.tasks.clone(),
         };
         self.spawn(feed.run(listener, self.stop.clone()));
         let failsafe = FailsafeResponder {
-            caller: self.caller.clone(),
+            dial_context: self.dial_context.clone(),
             target,
             events: self.events.clone(),
             grants: grant_receiver,
@@ -292,23 +301,23 @@ impl Agent {
         grants
     }
 
-    fn links(&self) -> watch::Sender<Option<Frame>> {
+    fn start_supervisor_links(&self) -> watch::Sender<Option<Frame>> {
         let (reports, frames) = watch::channel(None);
         for supervisor in &self.config.supervisors {
-            let (caller, peers) = (self.caller.clone(), self.peers.clone());
+            let (dial_context, peers) = (self.dial_context.clone(), self.peers.clone());
             let link = Link {
                 address: supervisor.address.clone(),
                 hello: Hello {
                     protocol: PROTOCOL,
-                    cluster: self.caller.cluster.clone(),
+                    cluster: self.dial_context.cluster.clone(),
                     peer: Peer::Agent {
-                        node: self.caller.node.clone(),
+                        node: self.dial_context.node.clone(),
                     },
                     build: Some(self.build.clone()),
                 },
                 tls: self.tls.clone(),
                 reports: frames.clone(),
-                translate: Box::new(move |frame| translate(frame, &caller, &peers)),
+                translate: Box::new(move |frame| translate(frame, &dial_context, &peers)),
                 events: self.events.clone(),
                 linked: Arc::default(),
                 renewed: self.tls.changes(),
@@ -320,13 +329,13 @@ impl Agent {
 }
 
 /// Returns orders and leases as events for the machine, and handles the other frames itself.
-fn translate(frame: FromSupervisor, caller: &Caller, peers: &Peers) -> Option<Event> {
+fn translate(frame: FromSupervisor, dial_context: &DialContext, peers: &Peers) -> Option<Event> {
     match frame {
         FromSupervisor::Order(order) => return Some(Event::Order(order)),
         FromSupervisor::Lease(grant) => return Some(Event::Lease(grant)),
-        FromSupervisor::Certificate(pem) => caller.tls.adopt(&pem),
+        FromSupervisor::Certificate(pem) => dial_context.tls.adopt(&pem),
         FromSupervisor::ProxyAddresses(mut addresses) => {
-            addresses.remove(&caller.node);
+            addresses.remove(&dial_context.node);
             quorate_dns::prefetch(addresses.values());
             peers.addresses.send_replace(addresses);
         }

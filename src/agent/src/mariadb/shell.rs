@@ -12,9 +12,11 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
 use crate::host::peers::Peers;
-use crate::mariadb::feed::Stream;
-use crate::mariadb::machine::{Durable, Effect, Event, Machine, Probe, RebuildJob, Step, StepResult, Target};
-use crate::mariadb::proxy::Gate;
+use crate::mariadb::feed::StreamStatus;
+use crate::mariadb::machine::{
+    DurableState, Effect, Event, Machine, Probe, RebuildJob, SourceEndpoint, Step, StepResult,
+};
+use crate::mariadb::proxy::AdmissionGate;
 use crate::mariadb::rebuild::Donor;
 use crate::mariadb::server::{Boot, ServerContext};
 
@@ -24,13 +26,13 @@ const LINGER: Duration = Duration::from_millis(100);
 const SLEEP_MIN: Duration = Duration::from_millis(1);
 
 /// The state machine and the handles through which its effects are executed.
-pub(crate) struct Shell {
+pub(crate) struct EffectExecutor {
     pub(crate) machine: Machine,
     pub(crate) context: Arc<ServerContext>,
-    pub(crate) gate: Arc<Gate>,
-    pub(crate) stream: Arc<Stream>,
-    pub(crate) persist: watch::Sender<Option<Durable>>,
-    pub(crate) relay: watch::Sender<Option<Target>>,
+    pub(crate) gate: Arc<AdmissionGate>,
+    pub(crate) stream: Arc<StreamStatus>,
+    pub(crate) persist: watch::Sender<Option<DurableState>>,
+    pub(crate) relay: watch::Sender<Option<SourceEndpoint>>,
     pub(crate) rebuild: watch::Sender<Option<RebuildJob>>,
     pub(crate) donor: Arc<Donor>,
     pub(crate) reports: watch::Sender<Option<Frame>>,
@@ -43,14 +45,14 @@ pub(crate) struct Shell {
     pub(crate) local_events: Vec<Event>,
 }
 
-impl Shell {
+impl EffectExecutor {
     /// Runs until the machine emits `Effect::Exit`, when the server is already dead.
     pub(crate) async fn run(mut self, mut events: mpsc::Receiver<Event>) {
         if self.process(Event::Tick) {
             return;
         }
         loop {
-            let pause = Clock.now().until_at_least(self.machine.wake(), SLEEP_MIN);
+            let pause = Clock.now().until_at_least(self.machine.next_wake_time(), SLEEP_MIN);
             let event = tokio::select! {
                 biased;
                 event = events.recv() => match event {
@@ -79,16 +81,16 @@ impl Shell {
         if !matches!(event, Event::Stream(_)) {
             self.local_events.push(event);
         }
-        let mut ends = false;
+        let mut should_exit = false;
         while !self.local_events.is_empty() {
             let event = self.local_events.remove(0);
             let effects = self.machine.handle(Clock.now(), event);
             for effect in effects {
-                ends |= self.execute(effect);
+                should_exit |= self.execute(effect);
             }
         }
-        self.gate.serve_until(self.machine.clients_until());
-        ends
+        self.gate.set_lease_deadline(self.machine.lease_deadline());
+        should_exit
     }
 
     fn execute(&mut self, effect: Effect) -> bool {
@@ -110,8 +112,8 @@ impl Shell {
                 if matches!(step, Step::Freeze { .. }) {
                     self.donor.abort_copy();
                 }
-                let taken = self.boot.as_mut().is_some_and(|boot| boot.step(id, step));
-                if !taken {
+                let queued = self.boot.as_mut().is_some_and(|boot| boot.step(id, step));
+                if !queued {
                     let result = StepResult::Failed("the server is gone".into());
                     self.local_events.push(Event::StepDone { id, result });
                 }
@@ -122,8 +124,8 @@ impl Shell {
                 }
             }
             Effect::ProxyPolicy(policy) => {
-                tracing::info!(state = ?policy.state, ackable = ?policy.ackable, "door");
-                self.gate.serve_until(self.machine.clients_until());
+                tracing::info!(state = ?policy.state, ackable = ?policy.ack_set, "door");
+                self.gate.set_lease_deadline(self.machine.lease_deadline());
                 self.gate.apply(policy);
             }
             Effect::Relay(target) => {
@@ -155,35 +157,39 @@ impl Shell {
             let _hanging = self.disk.try_send(());
             return;
         }
-        let taken = self.boot.as_ref().is_some_and(|boot| boot.probe(probe));
-        if !taken {
+        let queued = self.boot.as_ref().is_some_and(|boot| boot.probe(probe));
+        if !queued {
             tracing::debug!(?probe, "the probes are not taken in");
         }
     }
 
     fn report(&mut self, mut report: AgentReport) {
-        report.unreachable = self.peers.dials.unreachable(Clock.now());
+        report.unreachable = self.peers.dial_failures.unreachable(Clock.now());
         self.gate.set_stuck(report.is_stuck());
-        report.findings.extend(self.gate.refused_router());
-        report.findings.extend(self.gate.outdated_routers());
+        report.findings.extend(self.gate.refused_router_finding());
+        report.findings.extend(self.gate.outdated_routers_finding());
         // A serving primary keeps its role even if `read_only` was set manually, since the machine soon reverts that.
-        let serves = matches!(report.progress, Progress::Serving { .. });
+        let is_serving = matches!(report.progress, Progress::Serving { .. });
         let role = match (&report.door, &report.progress) {
             (ProxyState::Open { .. } | ProxyState::Replicas { .. }, _) => match &report.server {
-                ServerState::Running { facts, .. } if (serves || !facts.read_only) && self.machine.is_unprotected() => {
+                ServerState::Running { facts, .. }
+                    if (is_serving || !facts.read_only) && self.machine.is_unprotected() =>
+                {
                     Role::Unprotected
                 }
-                ServerState::Running { facts, .. } if serves || !facts.read_only => Role::Primary,
+                ServerState::Running { facts, .. } if is_serving || !facts.read_only => Role::Primary,
                 _ => Role::Armed,
             },
             _ => Role::Replica,
         };
         self.context.snapshot.set(self.machine.observe_every(), role);
         self.context.snapshot.set_commits_blocked(commits_blocked(&report));
-        self.context.snapshot.set_must_apply(must_apply(&report));
         self.context
             .snapshot
-            .set_space_freed(self.machine.may_be_waiting_for_space());
+            .set_failover_awaits_applier(failover_awaits_applier(&report));
+        self.context
+            .snapshot
+            .set_may_be_waiting_for_space(self.machine.may_be_waiting_for_space());
         self.latest_report.send_if_modified(|latest_report| {
             let same = latest_report
                 .as_ref()
@@ -210,7 +216,7 @@ fn commits_blocked(report: &AgentReport) -> bool {
 }
 
 /// Whether a failover may be waiting for this node to apply its relay log.
-fn must_apply(report: &AgentReport) -> bool {
+fn failover_awaits_applier(report: &AgentReport) -> bool {
     let behind = matches!(&report.server, ServerState::Running { facts, .. } if !facts.applied.covers(&facts.received));
     behind && matches!(report.progress, Progress::Revoked { .. } | Progress::Busy { .. })
 }

@@ -33,7 +33,7 @@ const REFRESH_EVERY: usize = 1200;
 /// Nodes whose versions are read together.
 const PEERS_MAX: usize = 8;
 /// A change is published after this delay. A router sends it to every node, and a node that had copied it first would apply it twice.
-const SETTLE_MS: u64 = 3000;
+const PUBLISH_DELAY_MS: u64 = 3000;
 /// The interval between repetitions of a warning.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
@@ -63,7 +63,7 @@ pub(super) async fn run(users: Option<&mut UserSync<'_>>) -> Infallible {
         let Ok(mut server) = users.client.peer(&users.data_dir.address).await else {
             continue;
         };
-        let Err(error) = users.follow(&mut server).await;
+        let Err(error) = users.sync_loop(&mut server).await;
         if let Some(code @ ("NOPERM" | "NOAUTH" | "ERR")) = error.code() {
             users.warn(&format!(
                 "the server returned {code}. Grant the agent's account ACL and CLIENT, or use --no-sync-users"
@@ -102,7 +102,7 @@ impl<'a> UserSync<'a> {
         }
     }
 
-    async fn follow(&mut self, server: &mut Peer) -> Result<Infallible, NodeQueryError> {
+    async fn sync_loop(&mut self, server: &mut Peer) -> Result<Infallible, NodeQueryError> {
         let (mut round, mut polls) = (0_usize, 0_u64);
         let mut fetched = Vec::new();
         loop {
@@ -115,7 +115,7 @@ impl<'a> UserSync<'a> {
             self.save().await;
             // Routers wait for this count before they acknowledge a change.
             polls = polls.saturating_add(1);
-            let versions = settled(self.state.versions(), Clock.unix().0);
+            let versions = publishable_versions(self.state.versions(), Clock.unix().0);
             server.publish_user_versions(&versions, polls).await?;
             // A new node stays in round 0, and so reads all users as soon as it has joined.
             if !is_alone {
@@ -221,8 +221,8 @@ impl<'a> UserSync<'a> {
     }
 }
 
-fn settled(mut versions: BTreeMap<String, u64>, now_ms: u64) -> BTreeMap<String, u64> {
-    versions.retain(|_, version| version.abs_diff(now_ms) >= SETTLE_MS);
+fn publishable_versions(mut versions: BTreeMap<String, u64>, now_ms: u64) -> BTreeMap<String, u64> {
+    versions.retain(|_, version| version.abs_diff(now_ms) >= PUBLISH_DELAY_MS);
     versions
 }
 
@@ -255,6 +255,10 @@ mod tests {
     #[test]
     fn a_change_that_a_router_may_still_be_sending_is_not_published() {
         let versions = [("old", 1000), ("fresh", 9000), ("skewed", 99_000)].map(|(name, at)| (name.to_owned(), at));
-        assert!(settled(versions.into(), 10_000).keys().eq(["old", "skewed"]));
+        assert!(
+            publishable_versions(versions.into(), 10_000)
+                .keys()
+                .eq(["old", "skewed"])
+        );
     }
 }

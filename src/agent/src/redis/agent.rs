@@ -59,7 +59,7 @@ impl Agent {
     }
 
     /// Records the masters' offsets, and sets the lag of the replicas of unreachable masters.
-    pub(super) fn compare(&self, observations: &mut Observations) {
+    pub(super) fn record_offsets(&self, observations: &mut Observations) {
         self.offsets.borrow_mut().compare(observations, Clock.now());
     }
 

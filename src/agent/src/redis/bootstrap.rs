@@ -17,12 +17,12 @@ use super::decision::Start;
 /// Returns once the server belongs to a cluster and no replica is attached to it by mistake.
 pub(super) async fn guard_until_joined(agent: &Agent) {
     let mut last_logged = None;
-    let (client, mut kept) = (agent.client.polling(), None);
+    let (client, mut cached_peer) = (agent.client.polling(), None);
     loop {
         sleep(POLL_EVERY).await;
-        let problem = match check_membership(agent, &client, &mut kept).await {
+        let problem = match check_membership(agent, &client, &mut cached_peer).await {
             Ok(Membership::Member) => return,
-            Ok(Membership::Waits { why }) => why,
+            Ok(Membership::SyncWithheld { why }) => why,
             Err(NodeQueryError::Server(error)) if matches!(error.code(), Some("NOPERM" | "NOAUTH" | "WRONGPASS")) => {
                 format!("this account may not run CLUSTER NODES, INFO and CONFIG SET ({error})")
             }
@@ -49,40 +49,42 @@ enum Membership {
     /// It knows no other node.
     Alone,
     /// A replica has data that a full synchronization would delete.
-    Waits { why: String },
+    SyncWithheld { why: String },
 }
 
 async fn check_membership(
     agent: &Agent,
     client: &Client,
-    kept: &mut Option<Peer>,
+    cached_peer: &mut Option<Peer>,
 ) -> Result<Membership, NodeQueryError> {
     let data_dir = &agent.data_dir;
-    let mut server = match kept.take() {
+    let mut server = match cached_peer.take() {
         Some(server) => server,
         None => client.peer(&data_dir.address).await?,
     };
-    let followers = server.followers().await?;
+    let replica_addresses = server.followers().await?;
     let nodes = server.nodes().await?;
-    *kept = Some(server.clone());
+    *cached_peer = Some(server.clone());
     let others = nodes.values().filter(|line| !line.myself);
     let mut seeds: Vec<String> = others.filter_map(|line| line.address.clone()).collect();
-    seeds.extend(followers.iter().cloned());
+    seeds.extend(replica_addresses.iter().cloned());
     let observations = client.poll(&seeds).await;
     // Include masters whose replicas are suspended and have not connected yet.
     let mut lost = vanished_masters(&data_dir.address, &observations);
     // Add the master IDs that the connected replicas expect at this address.
-    let expected = followers.iter().filter_map(|address| master_of(&observations, address));
+    let expected = replica_addresses
+        .iter()
+        .filter_map(|address| master_of(&observations, address));
     lost.extend(expected.filter(|id| !nodes.contains_key(id)));
     for master in &lost {
         let why = match agent.decide(|rules| rules.after_disk_loss(master, &observations)) {
             Start::Now { .. } | Start::Restart(_) => continue,
             Start::AfterTakeover(step) => agent.promote(&step, TakeoverCause::DiskLost, &observations).await,
-            Start::Held(hold) => format!("no replica is promoted, because {hold}"),
+            Start::Forbidden(hold) => format!("no replica is promoted, because {hold}"),
             Start::Blocked { why } => why,
         };
         let why = format!("it has lost the data of master {master}; {why}");
-        return Ok(Membership::Waits { why });
+        return Ok(Membership::SyncWithheld { why });
     }
     if nodes.len() < 2 {
         return Ok(Membership::Alone);

@@ -12,4 +12,4 @@ mod types;
 
 pub use fences::{ElectionBar, WriteFence, write_fence};
 pub use rules::{Rules, owns_slots};
-pub use types::{AfterExit, Exit, Files, Restart, Start, WhileFrozen};
+pub use types::{AfterExit, DataDirState, Exit, Restart, Start, WhileFrozen};

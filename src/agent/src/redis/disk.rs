@@ -14,7 +14,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::agent::Agent;
-use super::integrity::on_disk;
+use super::integrity::blocking_io;
 
 /// The interval between measurements.
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
@@ -31,16 +31,20 @@ const ABANDONED_AFTER: Duration = Duration::from_mins(10);
 /// Monitors the disk for as long as the server runs.
 pub(super) async fn monitor(agent: &Agent) -> Infallible {
     let Agent { client, data_dir, .. } = agent;
-    let (mut notice, mut full_for) = (None, 0_u64);
+    let (mut announcement, mut full_measurements) = (None, 0_u64);
     loop {
         sleep(MEASURE_EVERY).await;
         let Some(percent) = disk_percent(data_dir).await else {
-            (notice, full_for) = (None, 0);
+            (announcement, full_measurements) = (None, 0);
             continue;
         };
-        notice = announce(client, data_dir, notice, percent).await.ok();
-        full_for = if is_nearly_full(percent) { full_for + 1 } else { 0 };
-        if full_for > 0 && full_for.is_multiple_of(TRY_EVERY) {
+        announcement = announce(client, data_dir, announcement, percent).await.ok();
+        full_measurements = if is_nearly_full(percent) {
+            full_measurements + 1
+        } else {
+            0
+        };
+        if full_measurements > 0 && full_measurements.is_multiple_of(TRY_EVERY) {
             hand_over(agent, percent).await;
         }
     }
@@ -50,7 +54,7 @@ pub(super) async fn monitor(agent: &Agent) -> Infallible {
 pub(super) async fn remove_temporary_files(data_dir: &DataDir) -> Infallible {
     loop {
         let before = UnixMillis(Clock.unix().0.saturating_sub(ABANDONED_AFTER.as_secs() * 1000));
-        on_disk(data_dir, move |data_dir| data_dir.remove_temporary_files(before)).await;
+        blocking_io(data_dir, move |data_dir| data_dir.remove_temporary_files(before)).await;
         sleep(ABANDONED_AFTER).await;
     }
 }
@@ -59,10 +63,10 @@ pub(super) async fn remove_temporary_files(data_dir: &DataDir) -> Infallible {
 async fn announce(
     client: &Client,
     data_dir: &DataDir,
-    open: Option<Peer>,
+    cached_peer: Option<Peer>,
     percent: u64,
 ) -> Result<Peer, NodeQueryError> {
-    let mut server = match open {
+    let mut server = match cached_peer {
         Some(server) => server,
         None => client.peer(&data_dir.address).await?,
     };

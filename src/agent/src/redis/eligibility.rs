@@ -21,10 +21,10 @@ pub(super) async fn enforce(agent: &Agent) -> Infallible {
     let Agent { client, data_dir, .. } = agent;
     let (mut bar, mut master, mut is_failing) = (ElectionBar::default(), None, false);
     let client = client.polling();
-    let mut kept: Option<(String, Peer)> = None;
+    let mut cached_peer: Option<(String, Peer)> = None;
     while agent.node.state_dir().is_some() {
         sleep(POLL_EVERY).await;
-        let (earlier, open) = (master.take(), kept.take());
+        let (previous_position, previous_peer) = (master.take(), cached_peer.take());
         if bar.is_idle(&agent.node.order()) {
             continue;
         }
@@ -32,7 +32,7 @@ pub(super) async fn enforce(agent: &Agent) -> Infallible {
             continue;
         };
         let source = view.replication.source.clone();
-        if let Some(barred) = agent.decide(|rules| bar.next(rules, &view, earlier.as_ref())) {
+        if let Some(barred) = agent.decide(|rules| bar.next(rules, &view, previous_position.as_ref())) {
             let step = Step::Bar {
                 node: view.id.clone(),
                 barred,
@@ -48,14 +48,14 @@ pub(super) async fn enforce(agent: &Agent) -> Infallible {
         }
         let position = async {
             let source = source?;
-            let mut peer = match open {
+            let mut peer = match previous_peer {
                 Some((address, peer)) if address == source => peer,
                 _ => client.peer(&source).await.ok()?,
             };
             let position = peer.replication().await.ok()?;
             Some((position, (source, peer)))
         };
-        (master, kept) = timeout(POLL_EVERY, position).await.ok().flatten().unzip();
+        (master, cached_peer) = timeout(POLL_EVERY, position).await.ok().flatten().unzip();
     }
     pending().await
 }

@@ -22,7 +22,7 @@ pub(super) async fn track_offset(agent: &Agent) -> Infallible {
         sleep(if has_answered { SAMPLE_EVERY } else { POLL_EVERY }).await;
         let observation = agent.client.poll_address(&agent.data_dir.address).await;
         if matches!(observation, Observation::Reachable(_)) {
-            agent.compare(&mut Observations::from([(agent.data_dir.address.clone(), observation)]));
+            agent.record_offsets(&mut Observations::from([(agent.data_dir.address.clone(), observation)]));
             if !std::mem::replace(&mut has_answered, true) {
                 agent.data_dir.clear_ahead();
             }
@@ -40,8 +40,8 @@ pub(super) async fn after_exit(agent: &Agent, exit: Exit) -> bool {
     if (data_dir.is_ahead() && has_all_data(data_dir)) || recovery.fall_back(&own.id, &others).await {
         return false;
     }
-    let mut observations = recovery.drain(&own.id, &others).await;
-    agent.compare(&mut observations);
+    let mut observations = recovery.await_replica_drain(&own.id, &others).await;
+    agent.record_offsets(&mut observations);
     let mut files = recovery.files();
     loop {
         match agent.decide(|rules| rules.after_exit(&own.id, exit, &files, &observations)) {
@@ -55,7 +55,7 @@ pub(super) async fn after_exit(agent: &Agent, exit: Exit) -> bool {
                 let outcome = agent.promote(&step, TakeoverCause::Exited, &observations).await;
                 warn!("master {} has exited: {outcome}", own.id);
             }
-            AfterExit::Held(hold) => warn!("master {} has exited and is not replaced, because {hold}", own.id),
+            AfterExit::Forbidden(hold) => warn!("master {} has exited and is not replaced, because {hold}", own.id),
             AfterExit::KeepRole { why } => {
                 warn!(
                     "master {} has exited and is not replaced ({why}). Start it again with its data",
@@ -83,7 +83,7 @@ pub(super) async fn until_frozen_and_replaced(agent: &Agent, pid: Option<u32>) {
             continue;
         };
         let mut observations = agent.client.poll(&others).await;
-        agent.compare(&mut observations);
+        agent.record_offsets(&mut observations);
         let files = Recovery::new(agent).files();
         match agent.decide(|rules| rules.while_frozen(&own, &files, &observations)) {
             WhileFrozen::Kill { why } => return warn!("master {} is frozen and is killed: {why}", own.id),
@@ -91,10 +91,10 @@ pub(super) async fn until_frozen_and_replaced(agent: &Agent, pid: Option<u32>) {
                 let outcome = agent.promote(&step, TakeoverCause::Frozen, &observations).await;
                 warn!("master {} is frozen: {outcome}", own.id);
             }
-            WhileFrozen::Held(hold) if logged.replace(hold) != Some(hold) => {
+            WhileFrozen::Forbidden(hold) if logged.replace(hold) != Some(hold) => {
                 warn!("master {} is frozen and is not replaced, because {hold}", own.id);
             }
-            WhileFrozen::Held(_) | WhileFrozen::Wait => {}
+            WhileFrozen::Forbidden(_) | WhileFrozen::Wait => {}
         }
     }
 }

@@ -25,9 +25,9 @@ pub(super) fn arguments() -> [String; 4] {
     ["--min-replicas-to-write", "0", "--min-replicas-max-lag", "2"].map(str::to_owned)
 }
 
-/// Holds the connection that shows supervisors that the server has an agent. With `fences`, also maintains the write
+/// Holds the connection that shows supervisors that the server has an agent. With `fence_writes`, also maintains the write
 /// fence.
-pub(super) async fn maintain(client: &Client, data_dir: &DataDir, fences: bool) -> Infallible {
+pub(super) async fn maintain(client: &Client, data_dir: &DataDir, fence_writes: bool) -> Infallible {
     let mut has_warned = false;
     loop {
         sleep(POLL_EVERY).await;
@@ -35,7 +35,7 @@ pub(super) async fn maintain(client: &Client, data_dir: &DataDir, fences: bool) 
         let Ok(mut server) = client.peer(&data_dir.address).await else {
             continue;
         };
-        let Err(error) = watch(client, data_dir, &mut server, fences).await;
+        let Err(error) = watch(client, data_dir, &mut server, fence_writes).await;
         if matches!(&error, NodeQueryError::Server(error) if matches!(error.code(), Some("NOPERM" | "NOAUTH" | "ERR")))
         {
             if !std::mem::replace(&mut has_warned, true) {
@@ -53,13 +53,13 @@ async fn watch(
     client: &Client,
     data_dir: &DataDir,
     server: &mut Peer,
-    fences: bool,
+    fence_writes: bool,
 ) -> Result<Infallible, NodeQueryError> {
     server.announce_agent().await?;
     let mut polling: Option<Client> = None;
     loop {
         let protection = server.protection().await?;
-        let fence = fences.then(|| write_fence(&protection));
+        let fence = fence_writes.then(|| write_fence(&protection));
         // Connections to the other nodes are kept only while they are polled.
         polling.take_if(|_| !matches!(fence, Some(WriteFence::LiftUnlessReplaced)));
         let client: &Client = polling.get_or_insert_with(|| client.polling());
@@ -74,7 +74,7 @@ async fn watch(
             }
             _ => {}
         }
-        sleep(if fences && protection.is_master {
+        sleep(if fence_writes && protection.is_master {
             POLL_EVERY
         } else {
             SLOW_POLL
@@ -84,9 +84,9 @@ async fn watch(
 }
 
 async fn is_still_master(client: &Client, data_dir: &DataDir) -> bool {
-    let Some((own, mut all)) = data_dir.cluster() else {
+    let Some((own, mut addresses)) = data_dir.cluster() else {
         return true;
     };
-    all.push(data_dir.address.clone());
-    may_write_alone(&own.id, &client.poll(&all).await)
+    addresses.push(data_dir.address.clone());
+    may_write_alone(&own.id, &client.poll(&addresses).await)
 }

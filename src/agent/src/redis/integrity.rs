@@ -63,12 +63,12 @@ pub(super) async fn quarantine_unique_data(
     } else {
         return Ok(());
     };
-    let kept = data_dir
+    let quarantine_path = data_dir
         .quarantine_data(Clock.unix())
         .map_err(|source| ServeError::Quarantine { why, source })?;
     tracing::warn!(
         "{why}; the server starts empty, and its data is quarantined in {}",
-        kept.display()
+        quarantine_path.display()
     );
     Ok(())
 }
@@ -78,7 +78,7 @@ pub(super) async fn back_up_nodes_conf(data_dir: &DataDir) -> Infallible {
     let mut worked = true;
     loop {
         sleep(BACK_UP_EVERY).await;
-        let failure = on_disk(data_dir, |data_dir| data_dir.back_up_nodes_conf().err()).await;
+        let failure = blocking_io(data_dir, |data_dir| data_dir.back_up_nodes_conf().err()).await;
         if let Some(error) = failure.as_ref().filter(|_| worked) {
             tracing::warn!("cannot back up `nodes.conf`: {error}");
         }
@@ -89,27 +89,31 @@ pub(super) async fn back_up_nodes_conf(data_dir: &DataDir) -> Infallible {
 /// Records the AOF's end while the server runs, so that the next start can detect an AOF that is truncated or has
 /// missed writes.
 pub(super) async fn record_aof_end(client: &Client, data_dir: &DataDir) -> Infallible {
-    let (mut recorded, mut seen) = (None, None);
+    let (mut recorded, mut previous_end) = (None, None);
     loop {
         sleep(RECORD_AOF_END_EVERY).await;
         // Read the end first: if a rewrite finishes in between, the record must not demand another one.
         let (end, is_superseded) =
-            on_disk(data_dir, |data_dir| (data_dir.aof_end(), data_dir.is_aof_superseded())).await;
+            blocking_io(data_dir, |data_dir| (data_dir.aof_end(), data_dir.is_aof_superseded())).await;
         let is_off = async { client.peer(&data_dir.address).await?.is_aof_off().await };
-        let has_lapsed = is_superseded || is_off.await.unwrap_or(false);
-        let due = if has_lapsed { end.map(AofEnd::rewritten) } else { seen };
+        let is_not_logging = is_superseded || is_off.await.unwrap_or(false);
+        let to_record = if is_not_logging {
+            end.map(AofEnd::rewritten)
+        } else {
+            previous_end
+        };
         // If the disk is full, the previous record remains and is still valid.
-        if let Some(due) = due.filter(|_| due > recorded)
-            && on_disk(data_dir, move |data_dir| data_dir.record_aof_end(due).is_ok()).await
+        if let Some(to_record) = to_record.filter(|_| to_record > recorded)
+            && blocking_io(data_dir, move |data_dir| data_dir.record_aof_end(to_record).is_ok()).await
         {
-            recorded = Some(due);
+            recorded = Some(to_record);
         }
-        seen = end;
+        previous_end = end;
     }
 }
 
 /// Runs file I/O on a blocking thread, so that a slow disk cannot keep the agent from noticing the server's exit.
-pub(super) async fn on_disk<T: Default + Send + 'static>(
+pub(super) async fn blocking_io<T: Default + Send + 'static>(
     data_dir: &DataDir,
     work: impl FnOnce(&DataDir) -> T + Send + 'static,
 ) -> T {
@@ -121,7 +125,7 @@ pub(super) async fn on_disk<T: Default + Send + 'static>(
 
 /// Quarantines the AOF after the server has exited with an error, if the AOF is damaged and a master has the data.
 pub(super) async fn quarantine_aof(client: &Client, data_dir: &DataDir, program: &str) {
-    let (Some(manifest), Some((own, mut all))) = (data_dir.aof_manifest(), data_dir.cluster()) else {
+    let (Some(manifest), Some((own, mut addresses))) = (data_dir.aof_manifest(), data_dir.cluster()) else {
         return;
     };
     // The checker is the server's own binary under another name. A wrapper cannot act as the checker, so nothing is
@@ -132,8 +136,8 @@ pub(super) async fn quarantine_aof(client: &Client, data_dir: &DataDir, program:
     let Some(damaged) = find_damage(data_dir, program, manifest).await else {
         return;
     };
-    all.push(data_dir.address.clone());
-    if !is_expendable(&own, &client.poll(&all).await) {
+    addresses.push(data_dir.address.clone());
+    if !is_expendable(&own, &client.poll(&addresses).await) {
         return tracing::warn!(
             "the AOF is damaged, and no master is known to have its data. Start the shard's other nodes. If only a replica has \
              keys, promote it: `redis-cli -h HOST -p PORT cluster failover takeover`. Only if no node has any, copy the directory and run \
@@ -142,9 +146,9 @@ pub(super) async fn quarantine_aof(client: &Client, data_dir: &DataDir, program:
         );
     }
     match data_dir.quarantine_aof(Clock.unix()) {
-        Ok(kept) => tracing::warn!(
+        Ok(quarantine_path) => tracing::warn!(
             "the AOF is damaged, and is quarantined as {}; the next start resynchronizes from the master",
-            kept.display()
+            quarantine_path.display()
         ),
         Err(error) => tracing::warn!("the AOF is damaged, and cannot be quarantined: {error}"),
     }

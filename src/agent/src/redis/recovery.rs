@@ -18,8 +18,8 @@ use quorate_redis::{Checkpoint, Checkpoints, Client, DataDir, Divergence};
 use tokio::time::{sleep, timeout};
 
 use super::agent::{Agent, LOG_EVERY, POLL_EVERY};
-use super::decision::{Files, Restart};
-use super::integrity::on_disk;
+use super::decision::{DataDirState, Restart};
+use super::integrity::blocking_io;
 use crate::host::error::ServeError;
 use crate::host::process::bytes_read;
 
@@ -65,7 +65,7 @@ impl<'a> Recovery<'a> {
             while let Ok(position) = server.write_position().await {
                 let pause = if position.is_some() { POLL_EVERY } else { SLOW_POLL };
                 if let Some(position) = position
-                    && let Some(end) = on_disk(self.data_dir, |data_dir| {
+                    && let Some(end) = blocking_io(self.data_dir, |data_dir| {
                         data_dir.aof_end().filter(|_| !data_dir.is_aof_superseded())
                     })
                     .await
@@ -73,7 +73,7 @@ impl<'a> Recovery<'a> {
                     && saved.as_ref() != Some(&checkpoint)
                 {
                     // If this fails, the previous checkpoint remains valid.
-                    saved = on_disk(self.data_dir, |data_dir| {
+                    saved = blocking_io(self.data_dir, |data_dir| {
                         data_dir.save_checkpoint(&checkpoint).ok().map(|()| checkpoint)
                     })
                     .await;
@@ -94,12 +94,12 @@ impl<'a> Recovery<'a> {
     }
 
     /// Reads the data directory.
-    pub(super) fn files(self) -> Files {
+    pub(super) fn files(self) -> DataDirState {
         if !has_all_data(self.data_dir) {
-            return Files::default();
+            return DataDirState::default();
         }
         let intact = self.extent(DataDir::covered_offset);
-        Files {
+        DataDirState {
             has_all_data: true,
             keeps_role: self.data_dir.is_ahead(),
             is_complete: self.data_dir.is_complete(),
@@ -112,7 +112,7 @@ impl<'a> Recovery<'a> {
 
     /// Polls the other nodes until the replicas have read all that the dead master sent. Replicas with a gap are barred at once, so that
     /// neither supervisors nor Redis promote them. The result does not show these bars.
-    pub(super) async fn drain(self, own: &NodeId, others: &[String]) -> Observations {
+    pub(super) async fn await_replica_drain(self, own: &NodeId, others: &[String]) -> Observations {
         let (begun, files) = (Clock.now(), self.files());
         let extent = self.agent.decide(|rules| rules.restartable(&files));
         let (mut polls, mut barred) = (0, BTreeSet::new());
@@ -167,7 +167,7 @@ impl<'a> Recovery<'a> {
         }
     }
 
-    /// Records the restart of the master `from`, and returns whether that worked. `observations` are those of [`Recovery::drain`].
+    /// Records the restart of the master `from`, and returns whether that worked. `observations` are those of [`Recovery::await_replica_drain`].
     pub(super) async fn begin(self, from: &NodeId, restart: &Restart, observations: &Observations) -> bool {
         let Restart { fallback: node, gap } = restart;
         if let Err(error) = self.data_dir.save_fallback(node) {
@@ -199,7 +199,11 @@ impl<'a> Recovery<'a> {
             self.until_stalled(pid).await;
             // Killing the server is of no use while the replica may not be promoted.
             let fallback = self.data_dir.fallback();
-            while self.agent.decide(|rules| rules.hold_on(fallback.as_ref()?)).is_some() {
+            while self
+                .agent
+                .decide(|rules| rules.promotion_hold(fallback.as_ref()?))
+                .is_some()
+            {
                 sleep(SLOW_POLL).await;
             }
         };
@@ -218,17 +222,17 @@ impl<'a> Recovery<'a> {
     /// Returns once loading has made no progress for the restart timeout. A loading server replies only occasionally,
     /// and not every kernel counts a process's reads, so either source counts as progress.
     async fn until_stalled(self, pid: Option<u32>) {
-        let (mut most, mut advanced_at, mut logged_at) = ((None, None), Clock.now(), Clock.now());
+        let (mut progress, mut advanced_at, mut logged_at) = ((None, None), Clock.now(), Clock.now());
         while Clock.now().since(advanced_at) < self.agent.options.restart_timeout {
             sleep(SLOW_POLL).await;
             let status = async { self.client.peer(&self.data_dir.address).await?.sync_status().await };
             let loaded = status.await.ok().map(|it| it.read_bytes);
-            let current = (most.0.max(loaded), most.1.max(pid.and_then(bytes_read)));
-            if current != most {
-                (most, advanced_at) = (current, Clock.now());
+            let current = (progress.0.max(loaded), progress.1.max(pid.and_then(bytes_read)));
+            if current != progress {
+                (progress, advanced_at) = (current, Clock.now());
             }
             if Clock.now().since(logged_at) >= LOG_EVERY {
-                tracing::info!(read_bytes = most.0.or(most.1), "the server is loading its AOF");
+                tracing::info!(read_bytes = progress.0.or(progress.1), "the server is loading its AOF");
                 logged_at = Clock.now();
             }
         }

@@ -34,14 +34,14 @@ pub(super) async fn stop(agent: &Agent, server: &mut Process) -> Result<ExitStat
     server.stop().await
 }
 
-pub(super) fn may_succeed(agent: &Agent, own: &NodeId, other: &NodeLine) -> bool {
+pub(super) fn is_promotable_replica(agent: &Agent, own: &NodeId, other: &NodeLine) -> bool {
     other.master() == Some(own) && !agent.decide(|rules| rules.order.is_in_maintenance(&other.id, rules.now))
 }
 
 /// Whether the server still has slots and a replica, and neither process is known to be gone. This reads `nodes.conf`,
 /// which works even while the server is unresponsive.
 fn may_hand_over(agent: &Agent, observations: &Observations) -> bool {
-    let may_live = |address: &String| {
+    let may_be_alive = |address: &String| {
         !matches!(
             observations.get(address),
             Some(Observation::ConnectionRefused | Observation::Unreachable { .. })
@@ -51,6 +51,8 @@ fn may_hand_over(agent: &Agent, observations: &Observations) -> bool {
     let Some(own) = known.values().find(|line| line.myself && !line.slots.is_empty()) else {
         return false;
     };
-    let replicas = known.values().filter(|line| may_succeed(agent, &own.id, line));
-    may_live(&agent.data_dir.address) && replicas.filter_map(|line| line.address.as_ref()).any(may_live)
+    let replicas = known
+        .values()
+        .filter(|line| is_promotable_replica(agent, &own.id, line));
+    may_be_alive(&agent.data_dir.address) && replicas.filter_map(|line| line.address.as_ref()).any(may_be_alive)
 }

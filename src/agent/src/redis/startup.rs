@@ -46,10 +46,10 @@ pub(super) async fn wait(agent: &Agent) -> Result<bool, ServeError> {
         let (mut observations, mut files) = (client.poll(&others).await, recovery.files());
         files.may_restart &= may_restart;
         if agent
-            .decide(|rules| rules.gap(&own.id, &files, &observations))
+            .decide(|rules| rules.recoverable_bytes(&own.id, &files, &observations))
             .is_some()
         {
-            observations = recovery.drain(&own.id, &others).await;
+            observations = recovery.await_replica_drain(&own.id, &others).await;
         }
         let now = Clock.now();
         let why = match agent.decide(|rules| rules.start(&own.id, has_replicas, &files, &observations)) {
@@ -64,7 +64,7 @@ pub(super) async fn wait(agent: &Agent) -> Result<bool, ServeError> {
             }
             Start::AfterTakeover(step) if now.since(begun) < SUPERVISORS_MAX => format!("until {step}"),
             Start::AfterTakeover(step) => agent.promote(&step, TakeoverCause::Exited, &observations).await,
-            Start::Held(hold) => format!(
+            Start::Forbidden(hold) => format!(
                 "a replica may have writes that this server lacks, and is not promoted because {hold}. End that, or {PROMOTE_BY_HAND}"
             ),
             Start::Blocked { why } => format!(
@@ -85,8 +85,8 @@ pub(super) async fn wait(agent: &Agent) -> Result<bool, ServeError> {
         }
         sleep(POLL_EVERY).await;
         addresses::refresh(client, data_dir, &agent.options.nodes).await;
-        if let Some((_, present)) = data_dir.cluster() {
-            others = present;
+        if let Some((_, current_addresses)) = data_dir.cluster() {
+            others = current_addresses;
         }
     }
 }
@@ -108,13 +108,13 @@ fn rejoin(agent: &Agent, own: &NodeLine, observations: &Observations) -> Result<
 /// Some nodes still flag a restarted master as failed. Its replica could then be elected while clients write to it, and those writes
 /// would be lost. So this also runs during a pause.
 pub(super) async fn clear_failure_flags(client: &Client, data_dir: &DataDir) {
-    let Some((own, mut all)) = data_dir.cluster() else {
+    let Some((own, mut addresses)) = data_dir.cluster() else {
         return;
     };
-    all.push(data_dir.address.clone());
+    addresses.push(data_dir.address.clone());
     let (client, begun) = (client.polling(), Clock.now());
     while Clock.now().since(begun) < CLEAR_FLAGS_FOR {
-        let observations = client.poll(&all).await;
+        let observations = client.poll(&addresses).await;
         for step in clear_fail_flag(&own.id, &observations) {
             // Supervisors do the same, and may have been first.
             if let Err(error) = client.execute(&step, &observations).await {

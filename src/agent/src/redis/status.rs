@@ -15,7 +15,7 @@ use quorate_redis::SyncStatus;
 use tokio::time::sleep;
 
 use super::agent::Agent;
-use super::integrity::on_disk;
+use super::integrity::blocking_io;
 use crate::host::endpoints::Scrape;
 use crate::host::node::Report;
 use crate::host::orders::Order;
@@ -66,7 +66,7 @@ async fn awaits_sync(agent: &Agent, status: &SyncStatus) -> bool {
         return !status.is_linked;
     }
     // `INFO` reports a restarted replica as a master at first, so read the role from `nodes.conf`.
-    let master = on_disk(&agent.data_dir, |data_dir| {
+    let master = blocking_io(&agent.data_dir, |data_dir| {
         let nodes = data_dir.nodes()?;
         nodes
             .get(nodes.values().find(|it| it.myself)?.master()?)?
@@ -83,7 +83,7 @@ async fn awaits_sync(agent: &Agent, status: &SyncStatus) -> bool {
 /// Tracks the node's identity and disk, also while its server does not run.
 pub(super) async fn measure(agent: &Agent) -> Infallible {
     while agent.node.is_monitored() {
-        let (cluster, disk) = on_disk(&agent.data_dir, |data_dir| {
+        let (cluster, disk) = blocking_io(&agent.data_dir, |data_dir| {
             (data_dir.cluster(), disk_space(data_dir.dir()).ok())
         })
         .await;

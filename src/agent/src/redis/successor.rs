@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::agent::{Agent, LOG_EVERY, POLL_EVERY};
-use super::shutdown::may_succeed;
+use super::shutdown::is_promotable_replica;
 
 /// How long to wait for a replica that refuses connections, because a service manager may be starting it.
 const START_MAX: Duration = Duration::from_secs(2);
@@ -66,7 +66,7 @@ async fn pending(agent: &Agent, may_be_starting: bool) -> Option<Pending> {
     let ((own, _), known) = (agent.data_dir.cluster()?, agent.data_dir.nodes()?);
     let mut replicas = known
         .values()
-        .filter(|line| may_succeed(agent, &own.id, line))
+        .filter(|line| is_promotable_replica(agent, &own.id, line))
         .peekable();
     replicas.peek()?;
     let observations = agent.poll_cluster().await;
@@ -104,7 +104,7 @@ async fn pending(agent: &Agent, may_be_starting: bool) -> Option<Pending> {
             gap,
         });
     }
-    let is_feeding = statuses.values().any(|it| !it.loading_replicas.is_empty());
+    let has_loading_replica = statuses.values().any(|it| !it.loading_replicas.is_empty());
     let mut until = None;
     for (id, address) in replicas.filter_map(|line| Some((&line.id, line.address.as_ref()?))) {
         match observations.get(address) {
@@ -113,7 +113,7 @@ async fn pending(agent: &Agent, may_be_starting: bool) -> Option<Pending> {
             }
             Some(Observation::ConnectionRefused) if may_be_starting => {}
             // A busy server can appear unreachable once its listen queue is full.
-            Some(Observation::Unreachable { .. }) if is_feeding => {}
+            Some(Observation::Unreachable { .. }) if has_loading_replica => {}
             _ => continue,
         }
         until = Some(format!("{id} has finished its full synchronization"));

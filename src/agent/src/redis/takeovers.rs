@@ -43,11 +43,11 @@ impl Takeovers {
         let (Step::TakeOver { node, from } | Step::HandOver { node, from }) = step else {
             return;
         };
-        let stream = replicas_of(from, observations)
+        let replication = replicas_of(from, observations)
             .find(|it| it.id == *node)
             .map(|it| &it.replication);
         // A handover waits for the replica to catch up.
-        let stream = stream.filter(|_| matches!(step, Step::TakeOver { .. }));
+        let replication = replication.filter(|_| matches!(step, Step::TakeOver { .. }));
         self.node.update(|report| {
             let next = report.takeovers.last().map_or(0, |last| last.at.0.saturating_add(1));
             report.takeovers.push(Takeover {
@@ -55,7 +55,7 @@ impl Takeovers {
                 node: node.clone(),
                 from: from.clone(),
                 cause,
-                gap_bytes: stream.map_or(0, |it| it.awaited_bytes.max(it.behind_bytes.unwrap_or(0))),
+                gap_bytes: replication.map_or(0, |it| it.awaited_bytes.max(it.behind_bytes.unwrap_or(0))),
             });
             let surplus = report.takeovers.len().saturating_sub(KEPT_MAX);
             report.takeovers.drain(..surplus);

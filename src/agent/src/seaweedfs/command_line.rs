@@ -20,7 +20,7 @@ pub(super) struct CommandLine<'a>(pub(super) &'a [String]);
 
 impl CommandLine<'_> {
     /// Whether it has one of these subcommands.
-    pub(super) fn runs(self, subcommands: &[&str]) -> bool {
+    pub(super) fn has_subcommand(self, subcommands: &[&str]) -> bool {
         self.0.iter().any(|word| subcommands.contains(&word.as_str()))
     }
 
@@ -34,7 +34,7 @@ impl CommandLine<'_> {
         values
     }
 
-    fn switch(self, name: &str) -> Option<bool> {
+    fn bool_flag(self, name: &str) -> Option<bool> {
         self.0.iter().rev().find_map(|word| {
             match word.strip_prefix('-')?.trim_start_matches('-').strip_prefix(name)? {
                 "" => Some(true),
@@ -50,11 +50,11 @@ impl CommandLine<'_> {
         // A later word, such as the host in `-ip master`, is no subcommand.
         let mut words = self.0.iter().map(String::as_str);
         let subcommand = words.find(|word| *word == "server" || ROLES.iter().any(|(_, name, _)| name == word));
-        let has_gateway = self.switch("s3") == Some(true);
+        let has_gateway = self.bool_flag("s3") == Some(true);
         let roles = ROLES.into_iter().filter(|(role, name, _)| match (subcommand, role) {
             (Some("server" | "filer"), ServerRole::Gateway) => has_gateway,
-            (Some("server"), ServerRole::Filer) => has_gateway || self.switch(name) == Some(true),
-            (Some("server"), _) => self.switch(name) != Some(false),
+            (Some("server"), ServerRole::Filer) => has_gateway || self.bool_flag(name) == Some(true),
+            (Some("server"), _) => self.bool_flag(name) != Some(false),
             _ => subcommand == Some(*name),
         });
         roles.map(|(role, ..)| role).collect()

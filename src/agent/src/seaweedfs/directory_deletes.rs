@@ -21,7 +21,7 @@ use super::directory::Directory;
 const DELETION_LIMIT: &str = "1026";
 const CLEANER_LIMIT: &str = "1002";
 /// The statements of a deletion are consecutive, but a database failover may come between them.
-const STEP_MAX: Duration = Duration::from_mins(10);
+const STEP_TIMEOUT: Duration = Duration::from_mins(10);
 /// A client's listing can have the cleaner's limit too, and passes when it is retried. The cleaner runs only every 10 s.
 const RETRY_WITHIN: Duration = Duration::from_secs(5);
 /// The most entries per queue: far more than a filer has connections.
@@ -30,13 +30,13 @@ const PENDING_MAX: usize = 4096;
 /// The handling of a statement from the filer.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Guard {
-    /// Forward it, and call [`DirectoryDeletes::listed_empty`] if it returns no row.
+    /// Forward it, and call [`DirectoryDeletes::record_empty_listing`] if it returns no row.
     WatchListing(Directory),
     /// Report success without running it.
     Skip,
     DeleteIfEmpty(Directory),
     /// Forward it, and restore this directory and its ancestors before the reply.
-    KeepListed(Directory),
+    RestoreAncestors(Directory),
     /// Forward it only if the path is a directory; otherwise call [`DirectoryDeletes::refused`].
     RequireDirectory(Directory),
 }
@@ -68,7 +68,7 @@ impl DirectoryDeletes {
         let verb = verb.split_whitespace().next()?.to_ascii_uppercase();
         let (table, rest) = rest.split_once('`').filter(|_| verb == "INSERT" || verb == "REPLACE")?;
         let (_name, rest) = next_string(rest)?;
-        Directory::new(table, &next_string(rest)?.0).map(Guard::KeepListed)
+        Directory::new(table, &next_string(rest)?.0).map(Guard::RestoreAncestors)
     }
 
     fn listing(&self, sql: &str, now: Moment) -> Option<Guard> {
@@ -110,12 +110,12 @@ impl DirectoryDeletes {
     }
 
     fn take(&mut self, directory: &Directory, step: Step, now: Moment) -> Option<Directory> {
-        self.pending.retain(|(.., at)| now.since(*at) < STEP_MAX);
+        self.pending.retain(|(.., at)| now.since(*at) < STEP_TIMEOUT);
         let index = self.pending.iter().position(|it| it.0 == *directory && it.1 == step)?;
         self.pending.remove(index).map(|(directory, ..)| directory)
     }
 
-    pub(super) fn listed_empty(&mut self, directory: Directory, now: Moment) {
+    pub(super) fn record_empty_listing(&mut self, directory: Directory, now: Moment) {
         push(&mut self.pending, (directory, Step::ListedEmpty, now));
     }
 
@@ -171,7 +171,7 @@ mod tests {
     fn only_a_deletion_that_saw_no_children_spares_them() {
         let (mut deletes, now) = (DirectoryDeletes::default(), Moment::ZERO);
         for concurrent in 0..3 {
-            (0..concurrent).for_each(|_| deletes.listed_empty(directory(), now));
+            (0..concurrent).for_each(|_| deletes.record_empty_listing(directory(), now));
             for _ in 0..concurrent {
                 assert_eq!(deletes.decide(CHILDREN, now), Some(Guard::Skip));
                 assert_eq!(deletes.decide(ROW, now), Some(Guard::DeleteIfEmpty(directory())));
@@ -186,7 +186,7 @@ mod tests {
         let listing = "SELECT `name`, `meta` FROM `b` WHERE `dirhash` = -7 AND `name` > '' AND `directory` = '/a/it''s' \
                        AND `name` LIKE '%' ESCAPE '!' ORDER BY `name` ASC LIMIT 1026";
         assert_eq!(deletes.decide(listing, now), Some(Guard::WatchListing(directory())));
-        deletes.listed_empty(directory(), now);
+        deletes.record_empty_listing(directory(), now);
         assert_eq!(deletes.decide(ROW, now), Some(Guard::DeleteIfEmpty(directory())));
         assert_eq!(deletes.decide(ROW, now), None);
     }
@@ -197,7 +197,7 @@ mod tests {
             r"INSERT INTO `b` (`dirhash`,`name`,`directory`,`meta`) VALUES (1,'x\',\'/y\\','/a/it\'s',_binary'cut";
         assert_eq!(
             DirectoryDeletes::default().decide(sql, Moment::ZERO),
-            Some(Guard::KeepListed(directory()))
+            Some(Guard::RestoreAncestors(directory()))
         );
     }
 }

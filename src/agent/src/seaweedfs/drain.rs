@@ -21,7 +21,7 @@ use super::{sockets, timeouts};
 
 /// The time for routers to finish their requests. Routers of earlier releases and direct clients keep their
 /// connections, and so use all of it.
-const DRAIN_MAX: Duration = Duration::from_secs(5);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Routers poll the notices every second. They need no connection to a filer, so this time replaces their acknowledgement.
 const FILER_NOTICE_MIN: Duration = Duration::from_millis(1500);
 /// The delay between withdrawing a filer's notice and stopping it. Routers begin to hold writes within 100 ms, and
@@ -64,7 +64,7 @@ impl Ports {
     }
 }
 
-/// Returns when the server should get SIGTERM: within [`DRAIN_MAX`] and a few calls to a filer.
+/// Returns when the server should get SIGTERM: within [`DRAIN_TIMEOUT`] and a few calls to a filer.
 pub(super) async fn run(client: &Client, command: CommandLine<'_>, pid: Option<u32>) {
     let (Some(ports), Some(pid)) = (Ports::of(command), pid) else {
         return;
@@ -108,8 +108,8 @@ impl Drain<'_> {
             store.publish(*notice, now_unix_s).await?;
         }
         info!(?notices, "waiting for the S3 routers to drain the server");
-        if timeout(DRAIN_MAX, self.drained(&store)).await.is_err() {
-            info!("a gateway still has clients after {DRAIN_MAX:?}: the server stops anyway");
+        if timeout(DRAIN_TIMEOUT, self.drained(&store)).await.is_err() {
+            info!("a gateway still has clients after {DRAIN_TIMEOUT:?}: the server stops anyway");
         }
         try_join_all(notices.iter().map(|notice| store.withdraw(*notice))).await?;
         if self.ports.filer.is_some() {

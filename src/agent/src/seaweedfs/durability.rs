@@ -77,7 +77,7 @@ async fn maintain(directory: PathBuf, mode: Mode, node: &Node<AgentReport>) {
     let result = match mode {
         Mode::Periodic(interval) => return sync_periodically(&directory, interval).await,
         Mode::Synchronous(None) => Ok(()),
-        Mode::Synchronous(Some(watch)) => synchronous::follow(&directory, watch).await,
+        Mode::Synchronous(Some(watch)) => synchronous::watch_new_files(&directory, watch).await,
         Mode::Unsupported(error) => Err(error),
     };
     if let Err(error) = result {

@@ -17,7 +17,7 @@ const INSPECT_TIMEOUT: Duration = Duration::from_secs(60);
 const LOCK_WAIT_SECONDS: u32 = 5;
 
 /// Warns at a filer's start if its store needs converting. The filer itself reports a database that it cannot reach.
-pub(super) async fn remind(config: &StoreConfig) {
+pub(super) async fn warn_if_conversion_needed(config: &StoreConfig) {
     if let Some(warning) = template_warning(config) {
         tracing::warn!("{warning}");
     }

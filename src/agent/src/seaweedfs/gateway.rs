@@ -22,7 +22,7 @@ use super::status::{address, is_responsive};
 /// The interval between probes.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 /// The timeout of one probe, in which the gateway may wait twice for each lost host.
-const PROBE_MAX: Duration = Duration::from_secs(30);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The number of consecutive probes that must agree. A healthy gateway fails one before it skips the lost filer, and a
 /// stuck one passes one in 30 s.
 const PROBES: usize = 3;
@@ -42,7 +42,11 @@ pub(super) struct Monitor<'a> {
 
 impl Monitor<'_> {
     /// Returns the unreachable filers once the gateway is stuck and may be restarted.
-    pub(super) async fn stuck(&self, pid: Option<u32>, mut may_restart: impl FnMut() -> bool) -> BTreeSet<String> {
+    pub(super) async fn wait_until_stuck(
+        &self,
+        pid: Option<u32>,
+        mut may_restart: impl FnMut() -> bool,
+    ) -> BTreeSet<String> {
         let (Some(path), Some(pid)) = (socket_path(self.command), pid) else {
             return pending().await;
         };
@@ -53,15 +57,15 @@ impl Monitor<'_> {
         }
         // Like the gateway, this keeps the filers that the masters have dropped.
         let mut known = BTreeSet::from_iter(self.command.values("filer"));
-        let mut survived = BTreeSet::new();
+        let mut tolerated_losses = BTreeSet::new();
         loop {
             known.extend(self.listed_filers());
             let lost = unreachable(&known).await;
-            survived.retain(|filer| lost.contains(filer));
+            tolerated_losses.retain(|filer| lost.contains(filer));
             // Each probe counts as a failure and stays in the gateway's cache, so they are sent only after a new loss.
-            if lost != survived {
+            if lost != tolerated_losses {
                 match self.works(&gateway).await {
-                    Some(true) => survived = lost,
+                    Some(true) => tolerated_losses = lost,
                     Some(false) if may_restart() => return lost,
                     Some(false) | None => {}
                 }
@@ -154,7 +158,7 @@ impl Gateway {
                 .starts_with("HTTP/1.0 200 ")
                 .then(|| response.contains("\r\nVary: Origin\r\n"))
         };
-        timeout(PROBE_MAX, probe).await.ok()?
+        timeout(PROBE_TIMEOUT, probe).await.ok()?
     }
 }
 

@@ -27,20 +27,20 @@ pub(super) async fn monitor(
         return Ok(());
     }
     let client = StatusClient::new(limit)?;
-    let mut before = BTreeSet::new();
+    let mut previously_blocked = BTreeSet::new();
     loop {
-        let left = masters_to_disconnect(&client.roles(&masters).await);
-        for master in left.difference(&before) {
+        let blocked = masters_to_disconnect(&client.roles(&masters).await);
+        for master in blocked.difference(&previously_blocked) {
             tracing::warn!(
                 "master {master} has not answered for {limit:?} and another is the leader: closing the server's connections to it"
             );
         }
         let mut peers = BTreeSet::new();
-        for master in &left {
+        for master in &blocked {
             peers.extend(client.resolve(master).await);
         }
         blocker.set(peers);
-        before = left;
+        previously_blocked = blocked;
         sleep(POLL_EVERY).await;
     }
 }

@@ -69,13 +69,13 @@ impl Monitor {
     }
 
     async fn probe(&self, listed: &watch::Sender<BTreeSet<Member>>, mut blocker: Blocker) -> Infallible {
-        let (mut detector, mut before) = (FailureDetector::default(), BTreeMap::<Member, SocketAddr>::new());
+        let (mut detector, mut previously_hung) = (FailureDetector::default(), BTreeMap::<Member, SocketAddr>::new());
         loop {
-            let (beat, targets) = (sleep(self.limit), detector.targets(&listed.borrow()));
+            let (tick, targets) = (sleep(self.limit), detector.targets(&listed.borrow()));
             let probe = async |member| {
                 Some((
                     member,
-                    probe_silence(member, self.limit, before.get(member).copied()).await?,
+                    probe_silence(member, self.limit, previously_hung.get(member).copied()).await?,
                 ))
             };
             let mut silent: BTreeMap<_, _> = join_all(targets.iter().map(probe))
@@ -84,29 +84,29 @@ impl Monitor {
                 .flatten()
                 .collect();
             let hung = detector.record_probes(&targets, |member| silent.contains_key(member));
-            for member in hung.symmetric_difference(&before.into_keys().collect()) {
-                let news = if hung.contains(member) {
+            for member in hung.symmetric_difference(&previously_hung.into_keys().collect()) {
+                let message = if hung.contains(member) {
                     "is unresponsive: closing the server's connections to it"
                 } else {
                     "is no longer blocked"
                 };
-                tracing::warn!("{} {news}", member.address);
+                tracing::warn!("{} {message}", member.address);
             }
             silent.retain(|member, _| hung.contains(member));
             let to_drop = silent.iter().filter(|(member, _)| listed.borrow().contains(member));
-            let sessions = self.sessions(&to_drop.map(|(_, [grpc, _])| grpc.ip()).collect());
-            before = silent
+            let heartbeat_connections = self.heartbeat_connections(&to_drop.map(|(_, [grpc, _])| grpc.ip()).collect());
+            previously_hung = silent
                 .iter()
                 .map(|(member, [grpc, _])| ((*member).clone(), *grpc))
                 .collect();
-            blocker.set(silent.into_values().flatten().chain(sessions).collect());
-            beat.await;
+            blocker.set(silent.into_values().flatten().chain(heartbeat_connections).collect());
+            tick.await;
         }
     }
 
     /// The connections that keep hung members on these hosts registered with a master. They cannot be distinguished
     /// from other idle connections of the same host, whose owners reconnect.
-    fn sessions(&self, hosts: &BTreeSet<IpAddr>) -> Vec<SocketAddr> {
+    fn heartbeat_connections(&self, hosts: &BTreeSet<IpAddr>) -> Vec<SocketAddr> {
         if !self.is_master || hosts.is_empty() {
             return Vec::new();
         }

@@ -34,16 +34,16 @@ pub(super) async fn run(config: &StoreConfig) {
 }
 
 async fn search(config: &StoreConfig) -> Result<(), Error> {
-    let mut connection = in_time(Conn::new(config.options())).await?;
-    let buckets: Vec<String> = in_time(connection.query(BUCKETS)).await?;
+    let mut connection = with_timeout(Conn::new(config.options())).await?;
+    let buckets: Vec<String> = with_timeout(connection.query(BUCKETS)).await?;
     for bucket in buckets {
         let mut next = Some(i64::MIN);
         while let Some(from) = next {
-            next = in_time(repair_page(&mut connection, &bucket, from)).await?;
+            next = with_timeout(repair_page(&mut connection, &bucket, from)).await?;
             sleep(PAGE_PAUSE).await;
         }
     }
-    in_time(connection.disconnect()).await
+    with_timeout(connection.disconnect()).await
 }
 
 /// Checks the directories whose hash is at least `from`. Returns where the next page starts.
@@ -77,6 +77,6 @@ async fn repair_page(connection: &mut Conn, bucket: &str, from: i64) -> Result<O
     Ok(page.get(PAGE - 1).and_then(|(last, _)| last.checked_add(1)))
 }
 
-async fn in_time<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+async fn with_timeout<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     timeout(PAGE_TIMEOUT, work).await.map_err(io::Error::from)?
 }

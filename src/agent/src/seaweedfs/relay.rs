@@ -2,7 +2,7 @@
 //! forbids `pidfd_getfd`.
 //!
 //! gRPC obeys `HTTPS_PROXY`, so the agent acts as the server's proxy (`CONNECT`, RFC 9110, 9.3.6) and owns its outgoing
-//! connections. It owns the incoming ones too if the server listens only on loopback, behind [`front`].
+//! connections. It owns the incoming ones too if the server listens only on loopback, behind [`reverse_proxy`].
 
 use std::convert::Infallible;
 use std::io;
@@ -46,10 +46,10 @@ impl Relay {
         Ok(format!("http://{}", self.0.local_addr()?))
     }
 
-    /// Proxies connections. It closes those whose peer acknowledges nothing for `limit` or is on the blocklist. `limit`
+    /// Proxies connections. It closes those whose peer acknowledges nothing for `peer_timeout` or is on the blocklist. `peer_timeout`
     /// also bounds connecting.
-    pub(super) async fn serve(&self, limit: Duration, blocklist: &Blocklist) -> Infallible {
-        accept(&self.0, |local| forward(local, limit, blocklist.clone())).await
+    pub(super) async fn serve(&self, peer_timeout: Duration, blocklist: &Blocklist) -> Infallible {
+        accept(&self.0, |local| forward(local, peer_timeout, blocklist.clone())).await
     }
 }
 
@@ -58,25 +58,29 @@ impl Relay {
 ///
 /// # Errors
 /// The address is in use, or does not belong to this machine.
-pub(super) async fn front(address: SocketAddr, limit: Duration, blocklist: &Blocklist) -> io::Result<Infallible> {
+pub(super) async fn reverse_proxy(
+    address: SocketAddr,
+    peer_timeout: Duration,
+    blocklist: &Blocklist,
+) -> io::Result<Infallible> {
     let server = (Ipv4Addr::LOCALHOST, address.port());
     // An open port signals readiness, so bind only once the server listens.
     while TcpStream::connect(server).await.is_err() {
         sleep(PAUSE).await;
     }
-    let pass = |remote| {
+    let handle_connection = |remote| {
         let blocklist = blocklist.clone();
         async move {
-            join(
+            copy_both_ways(
                 BufReader::new(TcpStream::connect(server).await?),
                 remote,
-                limit,
+                peer_timeout,
                 blocklist,
             )
             .await
         }
     };
-    Ok(accept(&TcpListener::bind(address).await?, pass).await)
+    Ok(accept(&TcpListener::bind(address).await?, handle_connection).await)
 }
 
 /// Runs `forward` for each connection, up to a limit.
@@ -97,10 +101,10 @@ where
     }
 }
 
-async fn forward(local: TcpStream, limit: Duration, blocklist: Blocklist) -> io::Result<()> {
+async fn forward(local: TcpStream, peer_timeout: Duration, blocklist: Blocklist) -> io::Result<()> {
     let mut local = BufReader::new(local);
-    let target = timeout(limit, target(&mut local)).await??;
-    let remote = match async { timeout(limit, quorate_dns::connect(&target, Freshness::CURRENT)).await? }.await {
+    let target = timeout(peer_timeout, target(&mut local)).await??;
+    let remote = match async { timeout(peer_timeout, quorate_dns::connect(&target, Freshness::CURRENT)).await? }.await {
         Ok(remote) => remote,
         Err(error) => {
             return local
@@ -109,20 +113,20 @@ async fn forward(local: TcpStream, limit: Duration, blocklist: Blocklist) -> io:
         }
     };
     local.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
-    join(local, remote, limit, blocklist).await
+    copy_both_ways(local, remote, peer_timeout, blocklist).await
 }
 
 /// Copies bytes between `local`, the local server, and `remote`, a remote peer.
-async fn join(
+async fn copy_both_ways(
     mut local: BufReader<TcpStream>,
     mut remote: TcpStream,
-    limit: Duration,
+    peer_timeout: Duration,
     mut blocklist: Blocklist,
 ) -> io::Result<()> {
     local.get_ref().set_nodelay(true)?;
     remote.set_nodelay(true)?;
-    if !limit.is_zero() {
-        set_timeout(remote.as_fd(), limit)?;
+    if !peer_timeout.is_zero() {
+        set_timeout(remote.as_fd(), peer_timeout)?;
     }
     let peer = remote.peer_addr()?;
     let blocked = async { blocklist.wait_for(|peers| peers.contains(&peer)).await.is_ok() };

@@ -68,7 +68,7 @@ impl<'a> WatchedFiles<'a> {
 }
 
 /// Returns once the server is frozen.
-pub(super) async fn frozen(node: &Node<AgentReport>, pid: Option<u32>) {
+pub(super) async fn wait_until_frozen(node: &Node<AgentReport>, pid: Option<u32>) {
     let (mut detector, mut logged) = (FreezeDetector::new(pid), None);
     while !(detector.is_frozen() && is_allowed(node, Trigger::Frozen, &mut logged)) {
         sleep(POLL_EVERY).await;
@@ -76,7 +76,7 @@ pub(super) async fn frozen(node: &Node<AgentReport>, pid: Option<u32>) {
 }
 
 /// Returns once the agent continues after a suspension, as in a paused container.
-pub(super) async fn resumed(node: &Node<AgentReport>) {
+pub(super) async fn wait_until_resumed(node: &Node<AgentReport>) {
     let mut before = Clock.now();
     loop {
         sleep(POLL_EVERY).await;
@@ -89,13 +89,13 @@ pub(super) async fn resumed(node: &Node<AgentReport>) {
 }
 
 /// Returns the unreachable filers once the server's gateway is stuck on one of them.
-pub(super) async fn stuck(
+pub(super) async fn wait_until_gateway_stuck(
     node: &Node<AgentReport>,
     gateway: &gateway::Monitor<'_>,
     pid: Option<u32>,
 ) -> BTreeSet<String> {
     let mut logged = None;
-    Box::pin(gateway.stuck(pid, move || is_allowed(node, Trigger::StuckGateway, &mut logged))).await
+    Box::pin(gateway.wait_until_stuck(pid, move || is_allowed(node, Trigger::StuckGateway, &mut logged))).await
 }
 
 fn is_allowed(node: &Node<AgentReport>, trigger: Trigger, logged: &mut Option<Hold>) -> bool {

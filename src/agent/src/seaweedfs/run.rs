@@ -19,7 +19,7 @@ use tracing::{info, warn};
 use super::blocklist::{Blocker, Blocklist};
 use super::command_line::CommandLine;
 use super::durability::{self, Durability};
-use super::relay::{Relay, front};
+use super::relay::{Relay, reverse_proxy};
 use super::restarts::{self, WatchedFiles};
 use super::store_proxy::StoreProxy;
 use super::{drain, gateway, leftovers, masters, members, status, timeouts, unmounted};
@@ -39,7 +39,7 @@ pub struct Options {
     /// synchronous.
     pub fsync_interval: Option<Duration>,
     /// Addresses at which the agent accepts connections for a server that has the same ports on loopback.
-    pub fronts: Vec<SocketAddr>,
+    pub reverse_proxies: Vec<SocketAddr>,
     /// Files whose change restarts the server.
     pub restart_for: Vec<PathBuf>,
     /// The longest random delay of such a restart.
@@ -56,18 +56,18 @@ pub fn serve(
     node: NodeOptions,
 ) -> LocalBoxFuture<'static, Result<ExitStatus, ServeError>> {
     Box::pin(async move {
-        let has_data = CommandLine(&options.command).runs(&["master", "volume", "server"]);
-        let home = named_data_dir(&options.command).filter(|_| has_data);
-        if let Some(home) = &home {
-            quorate_dns::persist(Path::new(home).join(quorate_dns::CACHE_FILE));
+        let has_data = CommandLine(&options.command).has_subcommand(&["master", "volume", "server"]);
+        let data_dir = named_data_dir(&options.command).filter(|_| has_data);
+        if let Some(data_dir) = &data_dir {
+            quorate_dns::persist(Path::new(data_dir).join(quorate_dns::CACHE_FILE));
         }
-        let node = Node::open(node, Path::new(home.as_deref().unwrap_or(".")), client.has_tls())?;
+        let node = Node::open(node, Path::new(data_dir.as_deref().unwrap_or(".")), client.has_tls())?;
         node.serve(Box::pin(run(client, &options, &node))).await
     })
 }
 
 async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Result<ExitStatus, ServeError> {
-    let (command, limit) = (CommandLine(&options.command), options.peer_timeout);
+    let (command, peer_timeout) = (CommandLine(&options.command), options.peer_timeout);
     let listed = watch::Sender::new(BTreeSet::new());
     let gateway = gateway::Monitor {
         client: client.clone(),
@@ -76,11 +76,11 @@ async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Res
     };
     let members = members::Monitor {
         client,
-        limit,
-        is_master: command.runs(&["master", "server"]),
+        limit: peer_timeout,
+        is_master: command.has_subcommand(&["master", "server"]),
     };
     let mut folders = Vec::from_iter(named_folders(&options.command).into_iter().map(PathBuf::from));
-    folders.retain(|_| command.runs(&["volume", "server"]));
+    folders.retain(|_| command.has_subcommand(&["volume", "server"]));
     let index_folders = Vec::from_iter(command.index_directories().into_iter().map(PathBuf::from));
     let durability = Durability::prepare(&folders, options.fsync_interval, node);
     let store = StoreProxy::bind(&options.command).await.map_err(ServeError::Proxy)?;
@@ -91,23 +91,26 @@ async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Res
         .chain(super::growth::defaults(&options.command))
         .filter(|(name, _)| std::env::var_os(name).is_none());
     environment.extend(defaults.map(|(name, value)| (name, value.to_owned())));
-    let relay = relay(limit).await?;
+    let relay = relay(peer_timeout).await?;
     if let Some(relay) = &relay {
         environment.push((Relay::VARIABLE, relay.url().map_err(ServeError::Proxy)?));
     }
     let (block, blocklist) = watch::channel(BTreeSet::new());
-    let fronts = options.fronts.iter().map(|address| front(*address, limit, &blocklist));
+    let reverse_proxies = options
+        .reverse_proxies
+        .iter()
+        .map(|address| reverse_proxy(*address, peer_timeout, &blocklist));
     let shares_store = store.is_some();
     tokio::select! {
         never = Box::pin(unmounted::run(&gateway.client, node, &folders, &index_folders)), if !folders.is_empty() => match never {},
         never = Box::pin(leftovers::run(&gateway.client, node)), if shares_store => match never {},
-        Err(error) = masters::monitor(&options.command, limit, Blocker::new(&block)) => Err(ServeError::Masters(Box::new(error))),
+        Err(error) = masters::monitor(&options.command, peer_timeout, Blocker::new(&block)) => Err(ServeError::Masters(Box::new(error))),
         never = Box::pin(members.run(&listed, Blocker::new(&block))) => match never {},
         never = durability.run(node) => match never {},
         never = status::measure(node, &options.command) => match never {},
-        Some(never) = async { Some(Box::pin(store?.serve(limit)).await) } => match never {},
-        Some(never) = async { Some(relay?.serve(limit, &blocklist).await) } => match never {},
-        Err(error) = try_join_all(fronts) => Err(ServeError::Front(error)),
+        Some(never) = async { Some(Box::pin(store?.serve(peer_timeout)).await) } => match never {},
+        Some(never) = async { Some(relay?.serve(peer_timeout, &blocklist).await) } => match never {},
+        Err(error) = try_join_all(reverse_proxies) => Err(ServeError::MasterProxy(error)),
         status = supervise(options, node, &environment, &blocklist, &gateway) => {
             if status.as_ref().is_ok_and(ExitStatus::success) {
                 durability::stopped(&folders);
@@ -118,8 +121,8 @@ async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Res
 }
 
 /// Opens a relay if the server's sockets cannot be duplicated with `pidfd_getfd`.
-async fn relay(limit: Duration) -> Result<Option<Relay>, ServeError> {
-    if limit.is_zero() || timeouts::can_borrow() {
+async fn relay(peer_timeout: Duration) -> Result<Option<Relay>, ServeError> {
+    if peer_timeout.is_zero() || timeouts::can_duplicate_sockets() {
         return Ok(None);
     }
     if [Relay::VARIABLE, "https_proxy"]
@@ -157,7 +160,7 @@ async fn supervise(
         node.started();
         let pid = server.pid();
         let timeouts = async {
-            if let Some(pid) = pid.filter(|_| !options.peer_timeout.is_zero() && timeouts::can_borrow()) {
+            if let Some(pid) = pid.filter(|_| !options.peer_timeout.is_zero() && timeouts::can_duplicate_sockets()) {
                 timeouts::enforce(pid, options.peer_timeout, blocklist).await;
             }
             pending::<Infallible>().await
@@ -170,17 +173,17 @@ async fn supervise(
             () = files.changed(node, options.restart_within) => {
                 drain_and_stop(&mut server).await?;
             }
-            () = restarts::resumed(node), if command.runs(&["filer", "s3"]) => {
+            () = restarts::wait_until_resumed(node), if command.has_subcommand(&["filer", "s3"]) => {
                 // Kill before logging: the resumed server may already be applying old requests.
                 server.kill().await?;
                 warn!("the agent was suspended: the server is restarted, so that it applies no old request over a newer one");
             }
-            lost = restarts::stuck(node, gateway, pid) => {
+            lost = restarts::wait_until_gateway_stuck(node, gateway, pid) => {
                 warn!(?lost, "the S3 gateway is stuck on a lost filer: the server is restarted, so that it uses its own filer");
                 node.set_state(ProcessState::Stopping);
                 server.stop().await?;
             }
-            () = restarts::frozen(node, pid) => {
+            () = restarts::wait_until_frozen(node, pid) => {
                 warn!("the server is frozen: it is killed and restarted");
                 server.kill().await?;
             }

@@ -14,7 +14,7 @@ use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink, recv, send, socket_with};
 
 /// The receive timeout. The kernel replies immediately or never.
-const ANSWER_MAX: Duration = Duration::from_secs(1);
+const RECEIVE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The largest datagram that the kernel sends.
 const DATAGRAM_BYTES: usize = 32 * 1024;
 /// The offset of `tcpi_last_data_recv` in `struct tcp_info`. The library's parser is not used, because it requires the
@@ -78,7 +78,7 @@ fn dump(family: u8, socket_id: SocketId, states: StateFlags) -> io::Result<Vec<I
         SocketFlags::CLOEXEC,
         Some(netlink::SOCK_DIAG),
     )?;
-    set_socket_timeout(&kernel, Timeout::Recv, Some(ANSWER_MAX))?;
+    set_socket_timeout(&kernel, Timeout::Recv, Some(RECEIVE_TIMEOUT))?;
     send(&kernel, &request(family, socket_id, states), SendFlags::empty())?;
     let (mut found, mut datagram) = (Vec::new(), vec![0; DATAGRAM_BYTES]);
     loop {

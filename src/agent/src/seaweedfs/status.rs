@@ -28,7 +28,7 @@ use crate::host::process::FreezeDetector;
 /// The interval between probes of the server, and between measurements of its disks.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 /// The timeout of one probe.
-const PROBE_MAX: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Tracks the address and state of one server process.
 pub(super) async fn probe(node: &Node<AgentReport>, command: CommandLine<'_>, pid: Option<u32>) -> Infallible {
@@ -75,7 +75,7 @@ pub(super) async fn is_responsive(address: String) -> bool {
         stream.shutdown().await.ok()?;
         Some(stream.read_u8().await)
     };
-    matches!(timeout(PROBE_MAX, probe).await, Ok(Some(_)))
+    matches!(timeout(PROBE_TIMEOUT, probe).await, Ok(Some(_)))
 }
 
 /// Tracks the free space of the data directories.

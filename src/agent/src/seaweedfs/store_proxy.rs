@@ -99,7 +99,7 @@ impl StoreProxy {
         let serving = accept(&self.listener, |filer| upstream.clone().relay(filer));
         tokio::join!(
             serving,
-            filer_schema::remind(&upstream.config),
+            filer_schema::warn_if_conversion_needed(&upstream.config),
             Box::pin(orphans::run(&upstream.config))
         )
         .0
@@ -182,7 +182,7 @@ impl Upstream {
                 let (columns, first) = while_connected(filer, read_columns(database)).await?;
                 // A rename lists with the same limit, in a transaction.
                 if first.is_autocommit_eof() {
-                    self.deletes.lock().await.listed_empty(directory, Clock.now());
+                    self.deletes.lock().await.record_empty_listing(directory, Clock.now());
                 }
                 filer.write_all(&columns).await?;
                 first.forward(database, filer).await
@@ -195,7 +195,7 @@ impl Upstream {
                 .await?;
                 send_query(database, &directory.delete_if_empty()).await
             }
-            Guard::KeepListed(directory) => {
+            Guard::RestoreAncestors(directory) => {
                 packet.forward(filer, database).await?;
                 let reply = while_connected(filer, finish_insert(database, &directory)).await?;
                 reply.forward(database, filer).await

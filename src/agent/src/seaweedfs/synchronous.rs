@@ -51,7 +51,7 @@ fn set_files(directory: &Path, wanted: bool) -> io::Result<()> {
 }
 
 /// Sets the attribute. Only its owner may set it on the directory, and the root of a Kubernetes volume belongs to root. In that case
-/// this returns a watch for [`follow`].
+/// this returns a watch for [`watch_new_files`].
 pub(super) fn enable(directory: &Path) -> io::Result<Option<OwnedFd>> {
     let handle = File::open(directory)?;
     if is_mounted_sync(&handle) || u64::try_from(fstatfs(&handle)?.f_type) == Ok(TMPFS_MAGIC) {
@@ -80,7 +80,7 @@ pub(super) fn disable(directory: &Path) {
 
 /// Sets the attribute on each new file, and syncs the directory. Returns only after an error.
 #[expect(deprecated, reason = "the replacement is unsafe, and an OwnedFd meets its contract")]
-pub(super) async fn follow(directory: &Path, watch: OwnedFd) -> io::Result<()> {
+pub(super) async fn watch_new_files(directory: &Path, watch: OwnedFd) -> io::Result<()> {
     let (watch, mut events) = (AsyncFd::new(watch)?, vec![0_u8; 16 << 10]);
     loop {
         watch

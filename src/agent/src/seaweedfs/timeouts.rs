@@ -36,7 +36,7 @@ const KEEPALIVE_PROBES: u32 = 2;
 type Inode = String;
 
 /// Whether the kernel, and the container if there is one, allow `pidfd_getfd`.
-pub(super) fn can_borrow() -> bool {
+pub(super) fn can_duplicate_sockets() -> bool {
     let own = pidfd_open(getpid(), PidfdFlags::empty());
     own.and_then(|own| pidfd_getfd(&own, own.as_raw_fd(), PidfdGetfdFlags::empty()))
         .is_ok()

@@ -25,26 +25,26 @@ const ALIGNMENT: u64 = 8;
 
 /// Repairs every volume. Indexes may be in any of the directories.
 pub(super) fn repair(directories: &[PathBuf]) {
-    for home in directories {
-        let files = fs::read_dir(home)
+    for data_dir in directories {
+        let files = fs::read_dir(data_dir)
             .into_iter()
             .flatten()
             .flatten()
             .map(|entry| entry.path());
         for data in files.filter(|path| path.extension().is_some_and(|it| it == "dat")) {
             let name = Path::new(data.file_name().unwrap_or_default()).with_extension("idx");
-            let index = std::iter::once(home)
+            let index = std::iter::once(data_dir)
                 .chain(directories)
                 .map(|it| it.join(&name))
                 .find(|it| it.exists());
-            if let Some(Err(error)) = index.map(|index| repair_volume(home, &data, &index)) {
+            if let Some(Err(error)) = index.map(|index| repair_volume(data_dir, &data, &index)) {
                 tracing::warn!("cannot check the end of `{}`: {error}", data.display());
             }
         }
     }
 }
 
-fn repair_volume(home: &Path, data: &Path, index: &Path) -> io::Result<()> {
+fn repair_volume(data_dir: &Path, data: &Path, index: &Path) -> io::Result<()> {
     finish_vacuum(data, index)?;
     let (data_file, index_file) = (File::open(data)?, File::open(index)?);
     if !synchronous::is_set(&data_file) || !synchronous::is_set(&index_file) {
@@ -55,7 +55,7 @@ fn repair_volume(home: &Path, data: &Path, index: &Path) -> io::Result<()> {
     };
     for (path, length) in [(index, index_bytes), (data, data_bytes)] {
         if length < fs::metadata(path)?.len() {
-            let kept = cut_tail(path, length, home)?;
+            let kept = cut_tail(path, length, data_dir)?;
             tracing::warn!(
                 "`{}` ended in an interrupted write, which was moved to `{}`",
                 path.display(),
@@ -73,7 +73,7 @@ fn finish_vacuum(data: &Path, index: &Path) -> io::Result<()> {
         return Ok(());
     }
     let data = File::open(data)?;
-    if !describes(&File::open(index)?, &data)? && describes(&File::open(&new_index)?, &data)? {
+    if !index_matches_data(&File::open(index)?, &data)? && index_matches_data(&File::open(&new_index)?, &data)? {
         fs::rename(new_index, index)?;
         tracing::warn!("completed the interrupted vacuum of `{}`", index.display());
     }
@@ -81,9 +81,9 @@ fn finish_vacuum(data: &Path, index: &Path) -> io::Result<()> {
 }
 
 /// Whether the needle at the highest offset of the index is in `data`. An empty index describes only an empty volume.
-fn describes(index: &File, data: &File) -> io::Result<bool> {
+fn index_matches_data(index: &File, data: &File) -> io::Result<bool> {
     let length = data.metadata()?.len();
-    Ok(furthest(index)?.map_or(length <= ALIGNMENT, |entry| entry.is_in(data, length)))
+    Ok(highest_entry(index)?.map_or(length <= ALIGNMENT, |entry| entry.is_in(data, length)))
 }
 
 /// The lengths of data and index without an interrupted write. None if they are damaged in another way.
@@ -103,21 +103,21 @@ fn intact_lengths(data: &File, index: &File) -> io::Result<Option<(u64, u64)>> {
     }
     let end = last.end();
     if end < length {
-        let one_more = Entry::header(data, end).map_or(length, Entry::end);
-        if length_without_zeros(data)? > one_more || furthest(index)? != Some(last) {
+        let next_needle_end = Entry::header(data, end).map_or(length, Entry::end);
+        if length_without_zeros(data)? > next_needle_end || highest_entry(index)? != Some(last) {
             return Ok(None);
         }
     }
     Ok(Some((end, entries * ENTRY_BYTES)))
 }
 
-fn furthest(index: &File) -> io::Result<Option<Entry>> {
-    let (mut reader, mut bytes, mut furthest) = (BufReader::new(index), [0; ENTRY_BYTES as usize], None);
+fn highest_entry(index: &File) -> io::Result<Option<Entry>> {
+    let (mut reader, mut bytes, mut highest_entry) = (BufReader::new(index), [0; ENTRY_BYTES as usize], None);
     for _ in 0..index.metadata()?.len() / ENTRY_BYTES {
         reader.read_exact(&mut bytes)?;
-        furthest = furthest.max(Some(Entry::parse(bytes)).filter(|entry| entry.offset > 0));
+        highest_entry = highest_entry.max(Some(Entry::parse(bytes)).filter(|entry| entry.offset > 0));
     }
-    Ok(furthest)
+    Ok(highest_entry)
 }
 
 /// The location of a needle. A deletion is a needle of size 0.

@@ -20,7 +20,7 @@ use crate::host::node::Node;
 const POLL_EVERY: Duration = Duration::from_secs(30);
 /// How long the files are kept for a repair to reuse. A copy that could not be deleted is checked again after the same
 /// time.
-const KEEP: Duration = Duration::from_hours(24);
+const RETENTION: Duration = Duration::from_hours(24);
 /// The extension of a marker file whose modification time records since when a copy has been unmounted.
 const MARKER: &str = "quorate-unmounted";
 /// The extensions of the files that `-dir.idx` moves to another directory.
@@ -93,15 +93,15 @@ fn due(file: PathBuf, topology: &Topology, address: &str) -> Option<(VolumeId, P
     }
     let _usually_present = fs::File::create_new(&marker);
     let since = marker.metadata().ok()?.modified().ok()?;
-    (since + KEEP < UNIX_EPOCH + Duration::from_millis(Clock.unix().0)).then_some((volume, file))
+    (since + RETENTION < UNIX_EPOCH + Duration::from_millis(Clock.unix().0)).then_some((volume, file))
 }
 
 /// Deletes the copy whose data file is `data`. A server finds a volume by its settings file or its index, so those go
 /// first, and an interrupted deletion leaves nothing that it would load.
 fn delete_files(data: &Path, index_folders: &[PathBuf]) -> io::Result<()> {
     let name = data.file_name().unwrap_or_default();
-    let homes = std::iter::once(data.to_owned()).chain(index_folders.iter().map(|folder| folder.join(name)));
-    let indexes = homes.flat_map(|home| INDEXES.map(|extension| home.with_extension(extension)));
+    let base_paths = std::iter::once(data.to_owned()).chain(index_folders.iter().map(|folder| folder.join(name)));
+    let indexes = base_paths.flat_map(|home| INDEXES.map(|extension| home.with_extension(extension)));
     let [settings, marker] = ["vif", MARKER].map(|extension| data.with_extension(extension));
     let mut files = [settings].into_iter().chain(indexes).chain([data.to_owned(), marker]);
     files.try_for_each(|file| match fs::remove_file(file) {

@@ -3,7 +3,7 @@
 mod effects;
 mod rebuild;
 
-use quorate_agent::machine::{Durable, Event, Identity, Machine, ProxyPolicy, Settings};
+use quorate_agent::machine::{DurableState, Event, Identity, Machine, ProxyPolicy, Settings};
 use quorate_model::mariadb::ProxyState;
 
 use crate::kernel::clock::Micros;
@@ -113,7 +113,7 @@ impl World {
     fn schedule_wake(&mut self, at: usize) {
         let node = &self.nodes[at];
         let Some(machine) = &node.agent.machine else { return };
-        let wake = node.clock.real(machine.wake()).max(self.now + 1);
+        let wake = node.clock.real(machine.next_wake_time()).max(self.now + 1);
         if wake < node.agent.wake_at || node.agent.wake_at <= self.now {
             let generation = node.agent.generation;
             self.nodes[at].agent.wake_at = wake;
@@ -179,7 +179,7 @@ impl World {
     }
 
     /// Completes a write of the state file, and checks that the promise does not decrease (I2).
-    pub(crate) fn persisted(&mut self, at: usize, generation: u32, durable: Durable) {
+    pub(crate) fn persisted(&mut self, at: usize, generation: u32, durable: DurableState) {
         if self.nodes[at].agent.generation != generation {
             return;
         }
@@ -229,7 +229,7 @@ impl World {
                 .agent
                 .machine
                 .as_ref()
-                .is_some_and(|machine| node.clock.local(self.now) < machine.clients_until());
+                .is_some_and(|machine| node.clock.local(self.now) < machine.lease_deadline());
         open && leased
     }
 }

@@ -1,7 +1,7 @@
 //! Replication streams from a primary to its replicas through the tunnel between their agents, and the acknowledgements
 //! that return.
 
-use quorate_agent::machine::{Event, Target};
+use quorate_agent::machine::{Event, SourceEndpoint};
 use quorate_model::mariadb::{IoThread, ReplicationError};
 
 use crate::kernel::clock::Micros;
@@ -18,7 +18,7 @@ const BATCH: usize = 16;
 
 impl World {
     /// Changes the relay's target, which closes the current stream.
-    pub(crate) fn set_relay(&mut self, at: usize, target: Option<Target>) {
+    pub(crate) fn set_relay(&mut self, at: usize, target: Option<SourceEndpoint>) {
         if self.sabotage == Some(Sabotage::RevokeSkipped) && target.is_none() {
             return;
         }
@@ -272,7 +272,7 @@ impl World {
             );
             return;
         }
-        let passes = node.agent.proxy.ackable.contains(&self.nodes[replica].id);
+        let passes = node.agent.proxy.ack_set.contains(&self.nodes[replica].id);
         if gate && !passes {
             return;
         }

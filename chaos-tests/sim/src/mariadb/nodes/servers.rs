@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use quorate_agent::machine::{BinlogRecovery, Disk, Event, Probe, Step, StepResult};
+use quorate_agent::machine::{BinlogRecovery, DiskStatus, Event, Probe, Step, StepResult};
 use quorate_model::Epoch;
 use quorate_model::mariadb::IoThread;
 
@@ -219,14 +219,14 @@ impl World {
         match step {
             Step::Salvage => self.salvage(at, id),
             Step::StopReceiving => self.stop_receiving(at, id),
-            Step::Drain { received } => self.drain(at, id, &received, again),
+            Step::DrainRelayLog { received } => self.drain(at, id, &received, again),
             Step::Attach { .. } => self.attach(at, id),
-            Step::Arm => self.arm(at, id),
+            Step::ArmSemiSync => self.arm(at, id),
             Step::WriteEpoch { .. } => self.write_epoch(at, generation, id, &step, again),
-            Step::Protect { on } => self.protect(at, id, on),
-            Step::Unlock => self.unlock(at, id),
+            Step::SetProtection { on } => self.protect(at, id, on),
+            Step::AllowWrites => self.unlock(at, id),
             Step::Freeze { limit } => self.request_freeze(at, generation, boot, id, limit),
-            Step::Thaw => {
+            Step::Unfreeze => {
                 self.thaw_commits(at);
                 self.step_done(at, id, Ok(()));
             }
@@ -435,7 +435,7 @@ impl World {
                     },
                 );
             }
-            Probe::Disk => self.deliver_to_agent_if_current(at, generation, Event::DiskProbed(Disk::Writable)),
+            Probe::Disk => self.deliver_to_agent_if_current(at, generation, Event::DiskProbed(DiskStatus::Writable)),
             Probe::Commit { .. } | Probe::Nudge { .. } => self.commit_on(at, Waiter::Probe { generation, probe }),
         }
     }

@@ -17,13 +17,13 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 /// Timeout for reading the commit position. An acknowledgement releases replies without it.
-const QUERY_MAX: Duration = Duration::from_secs(5);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause after a failed query, and between polls for a reply that is still held.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 /// Tracks the acknowledged part of a primary's binlog, and delays replies to clients until it includes their commits.
 #[derive(Debug)]
-pub(crate) struct Barrier {
+pub(crate) struct ReplyBarrier {
     binlog: Arc<ActiveBinlog>,
     progress: watch::Sender<Progress>,
     /// Number of the last poll of the commit position that has started.
@@ -42,7 +42,7 @@ struct Progress {
     committed: Position,
 }
 
-impl Barrier {
+impl ReplyBarrier {
     pub(super) fn new(layout: &Layout) -> Self {
         Self {
             binlog: Arc::new(ActiveBinlog::new(layout)),
@@ -81,7 +81,7 @@ impl Barrier {
     }
 
     /// A position before every commit of a command that is sent now.
-    pub(crate) fn mark(&self) -> Position {
+    pub(crate) fn start_position(&self) -> Position {
         if !self.progress.borrow().enforced {
             return Position::START;
         }
@@ -140,10 +140,10 @@ impl Barrier {
     async fn poll(&self, connector: &Connector, idle: &mut Option<Session>) -> Result<(), SqlError> {
         let mut session = match idle.take() {
             Some(session) => session,
-            None => connector.connect(QUERY_MAX).await?,
+            None => connector.connect(QUERY_TIMEOUT).await?,
         };
         let poll = self.polls.fetch_add(1, Ordering::SeqCst) + 1;
-        let position = committed(&mut session, QUERY_MAX).await?;
+        let position = committed(&mut session, QUERY_TIMEOUT).await?;
         *idle = Some(session);
         self.progress
             .send_modify(|progress| (progress.poll, progress.committed) = (poll, position));

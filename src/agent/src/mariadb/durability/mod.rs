@@ -17,22 +17,22 @@ mod unlogged;
 
 use quorate_mariadb::Layout;
 
-pub(crate) use barrier::Barrier;
+pub(crate) use barrier::ReplyBarrier;
 pub(crate) use replies::Replies;
-pub(crate) use statement::{Effect, Scanner};
+pub(crate) use statement::{CommitEffect, Scanner};
 pub(crate) use unlogged::{REFUSAL, UnloggedWrites};
 
 /// The state that all client connections of one server share.
 #[derive(Debug)]
 pub(crate) struct Durability {
-    pub(crate) barrier: Barrier,
+    pub(crate) reply_barrier: ReplyBarrier,
     pub(crate) unlogged: UnloggedWrites,
 }
 
 impl Durability {
     pub(crate) fn new(layout: &Layout, allow_unlogged_writes: bool) -> Self {
         Self {
-            barrier: Barrier::new(layout),
+            reply_barrier: ReplyBarrier::new(layout),
             unlogged: UnloggedWrites::new(layout, allow_unlogged_writes),
         }
     }

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use quorate_mariadb::active_binlog::Position;
 use quorate_model::mariadb::Gtid;
 
-use super::Effect;
+use super::CommitEffect;
 use super::ok_packet::OkPacket;
 
 /// Pipelined commands that are tracked individually. Further ones share the last entry.
@@ -23,7 +23,7 @@ const DUPLICATE_KEY: [u8; 3] = [ERR, 0x26, 0x04];
 
 /// The conditions for forwarding some bytes from the server.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Release {
+pub(crate) struct ReleaseCondition {
     /// They can report commits after this position.
     pub(crate) since: Option<Position>,
     /// They report no commit after this one.
@@ -35,7 +35,7 @@ pub(crate) struct Release {
 #[derive(Debug, Clone, Copy, Default)]
 struct Command {
     since: Position,
-    effect: Effect,
+    effect: CommitEffect,
     /// Sequence number of the reply's first packet.
     sequence: u8,
     /// Number of later commands that share this entry.
@@ -66,7 +66,7 @@ pub(crate) struct Replies {
 
 impl Replies {
     /// Registers a command before the server receives it. `since` is the end of the binlog.
-    pub(crate) fn expect(&mut self, effect: Effect, sequence: u8, since: Position) {
+    pub(crate) fn expect(&mut self, effect: CommitEffect, sequence: u8, since: Position) {
         if let Some(last) = self.pending.get_mut(PENDING_MAX - 1) {
             last.merged += 1;
             last.effect = last.effect.max(effect);
@@ -81,8 +81,8 @@ impl Replies {
     }
 
     /// Follows the next bytes from the server.
-    pub(crate) fn inspect(&mut self, bytes: &[u8]) -> Release {
-        let mut release = Release::default();
+    pub(crate) fn inspect(&mut self, bytes: &[u8]) -> ReleaseCondition {
+        let mut release = ReleaseCondition::default();
         let mut at = 0;
         while at < bytes.len() {
             if self.packet.remaining == 0 {
@@ -102,7 +102,7 @@ impl Replies {
             if ok.binlog_disabled && release.binlog_disabled_at.is_none() {
                 release.binlog_disabled_at = Some(at.saturating_sub(HEADER));
             }
-            if self.current.effect != Effect::NoCommit || !self.pending.is_empty() {
+            if self.current.effect != CommitEffect::NoCommit || !self.pending.is_empty() {
                 release.since = Some(release.since.unwrap_or(Position::MAX).min(self.current.since));
             }
             at += payload.len();
@@ -150,13 +150,13 @@ impl Replies {
             return None;
         }
         self.packet.first_byte = payload.first().copied();
-        if !self.packet.starts_reply || self.current.effect == Effect::NoCommit {
+        if !self.packet.starts_reply || self.current.effect == CommitEffect::NoCommit {
             return None;
         }
         let ok = OkPacket::parse(payload);
         let in_transaction = ok.as_ref().is_some_and(|ok| ok.in_transaction);
         let confirms = payload.starts_with(&DUPLICATE_KEY) || (payload.starts_with(&[OK]) && !in_transaction);
-        if confirms && self.current.effect == Effect::Write {
+        if confirms && self.current.effect == CommitEffect::Write {
             // A retry that finds its row already there logs nothing, but confirms the first attempt.
             self.current.since = Position::START;
         }
@@ -202,7 +202,11 @@ mod tests {
             let mut replies = logged_in();
             let commands = (0..300).zip(lengths.into_iter().cycle());
             for (n, _) in commands.clone() {
-                replies.expect([Effect::MayCommit, Effect::NoCommit][n as usize % 2], 1, at(n));
+                replies.expect(
+                    [CommitEffect::MayCommit, CommitEffect::NoCommit][n as usize % 2],
+                    1,
+                    at(n),
+                );
             }
             for (n, packets) in commands {
                 let reply = result_set(packets);
@@ -219,7 +223,7 @@ mod tests {
     fn tracking_stays_exact_after_a_reply_of_any_length() {
         let mut replies = logged_in();
         for packets in 1..600 {
-            replies.expect(Effect::MayCommit, 1, at(packets));
+            replies.expect(CommitEffect::MayCommit, 1, at(packets));
             let since = replies.inspect(&result_set(packets as usize)).since;
             let after_wrap = packets > 1 && packets % 256 == 1;
             assert_eq!(since, Some(at(packets - u64::from(after_wrap))));
@@ -229,11 +233,11 @@ mod tests {
     #[test]
     fn a_finished_write_depends_on_earlier_commits_too() {
         for (effect, reply, since) in [
-            (Effect::Write, DONE, Some(Position::START)),
-            (Effect::Write, b"\xff\x26\x04#23000", Some(Position::START)),
-            (Effect::Write, b"\0\0\0\x03\0\0\0", Some(at(9))),
-            (Effect::MayCommit, DONE, Some(at(9))),
-            (Effect::NoCommit, DONE, None),
+            (CommitEffect::Write, DONE, Some(Position::START)),
+            (CommitEffect::Write, b"\xff\x26\x04#23000", Some(Position::START)),
+            (CommitEffect::Write, b"\0\0\0\x03\0\0\0", Some(at(9))),
+            (CommitEffect::MayCommit, DONE, Some(at(9))),
+            (CommitEffect::NoCommit, DONE, None),
         ] {
             let mut replies = logged_in();
             replies.expect(effect, 1, at(9));
@@ -247,10 +251,10 @@ mod tests {
         let mut replies = logged_in();
         let padded = packet(1, b"\0\x01\0\x02\x40\0\0\0\0\x12\0\x10\x09last_gtid\x050-1-7");
         for reply in [&tracked, &padded] {
-            replies.expect(Effect::Write, 1, at(1));
+            replies.expect(CommitEffect::Write, 1, at(1));
             assert_eq!(replies.inspect(reply).last_gtid, Some("0-1-7".parse().unwrap()));
         }
-        replies.expect(Effect::Write, 1, at(2));
+        replies.expect(CommitEffect::Write, 1, at(2));
         assert_eq!(replies.inspect(&[tracked, packet(2, DONE)].concat()).last_gtid, None);
     }
 }

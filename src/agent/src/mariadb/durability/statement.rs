@@ -5,7 +5,7 @@ use super::lexer::{Lexer, Token};
 
 /// Whether a command's reply can imply a commit.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Effect {
+pub(crate) enum CommitEffect {
     /// Nothing. Such replies are never held, so that an operator can still list and kill sessions.
     #[default]
     NoCommit,
@@ -15,7 +15,7 @@ pub(crate) enum Effect {
     Write,
 }
 
-/// The part of a statement that decides its [`Effect`].
+/// The part of a statement that decides its [`CommitEffect`].
 #[derive(Debug, Clone, Copy)]
 enum Clause {
     Start,
@@ -35,7 +35,7 @@ enum Clause {
 pub(crate) struct Scanner {
     lexer: Lexer,
     clause: Clause,
-    effect: Effect,
+    effect: CommitEffect,
     assignments: Assignments,
     dynamic: DynamicSql,
 }
@@ -67,7 +67,7 @@ impl Scanner {
         Self {
             lexer: Lexer::new(false),
             clause: Clause::Start,
-            effect: Effect::NoCommit,
+            effect: CommitEffect::NoCommit,
             assignments: Assignments::default(),
             dynamic: DynamicSql {
                 lexer: Lexer::new(false),
@@ -90,7 +90,7 @@ impl Scanner {
     }
 
     /// Ends a command. Returns its effect, and whether it disables replication.
-    pub(crate) fn finish(&mut self) -> (Effect, bool) {
+    pub(crate) fn finish(&mut self) -> (CommitEffect, bool) {
         {
             let (lexer, mut emit) = self.split();
             lexer.finish(&mut emit);
@@ -149,26 +149,28 @@ impl DynamicSql {
     }
 }
 
-fn classify(clause: Clause, token: Token<'_>) -> (Clause, Effect) {
-    let metadata = |after_name, after_from| (Clause::Metadata { after_name, after_from }, Effect::NoCommit);
-    let may_commit = (Clause::Decided, Effect::MayCommit);
+fn classify(clause: Clause, token: Token<'_>) -> (Clause, CommitEffect) {
+    let metadata = |after_name, after_from| (Clause::Metadata { after_name, after_from }, CommitEffect::NoCommit);
+    let may_commit = (Clause::Decided, CommitEffect::MayCommit);
     match (clause, token) {
-        (_, Token::Symbol(b';')) | (Clause::SetStatement, Token::Word(b"FOR")) => (Clause::Start, Effect::NoCommit),
-        (Clause::Decided | Clause::SetStatement, _) | (_, Token::Text(_)) => (clause, Effect::NoCommit),
+        (_, Token::Symbol(b';')) | (Clause::SetStatement, Token::Word(b"FOR")) => {
+            (Clause::Start, CommitEffect::NoCommit)
+        }
+        (Clause::Decided | Clause::SetStatement, _) | (_, Token::Text(_)) => (clause, CommitEffect::NoCommit),
         (Clause::Start, Token::Word(keyword)) => match keyword {
-            b"KILL" => (Clause::Decided, Effect::NoCommit),
+            b"KILL" => (Clause::Decided, CommitEffect::NoCommit),
             b"SELECT" | b"SHOW" => metadata(false, false),
-            b"SET" => (Clause::Set, Effect::MayCommit),
+            b"SET" => (Clause::Set, CommitEffect::MayCommit),
             b"INSERT" | b"REPLACE" | b"UPDATE" | b"DELETE" | b"LOAD" | b"COMMIT" | b"XA" | b"CALL" | b"EXECUTE"
-            | b"CREATE" | b"ALTER" | b"DROP" => (Clause::Decided, Effect::Write),
+            | b"CREATE" | b"ALTER" | b"DROP" => (Clause::Decided, CommitEffect::Write),
             _ => may_commit,
         },
-        (Clause::Set, Token::Word(b"STATEMENT")) => (Clause::SetStatement, Effect::MayCommit),
+        (Clause::Set, Token::Word(b"STATEMENT")) => (Clause::SetStatement, CommitEffect::MayCommit),
         (Clause::From, Token::Word(b"INFORMATION_SCHEMA") | Token::Quoted(b"INFORMATION_SCHEMA")) => {
             metadata(true, true)
         }
         (Clause::Metadata { after_name, after_from }, _) => match token {
-            Token::Word(b"FROM" | b"JOIN" | b"STRAIGHT_JOIN") => (Clause::From, Effect::NoCommit),
+            Token::Word(b"FROM" | b"JOIN" | b"STRAIGHT_JOIN") => (Clause::From, CommitEffect::NoCommit),
             Token::Word(b"NEXT" | b"NEXTVAL") => may_commit,
             Token::Symbol(b'(') if after_name => may_commit,
             Token::Symbol(b',') if after_from => may_commit,
@@ -186,7 +188,7 @@ mod tests {
     use super::*;
 
     /// The result must not depend on how the text is split, or on the previous command.
-    fn scan(sql: &str) -> (Effect, bool) {
+    fn scan(sql: &str) -> (CommitEffect, bool) {
         let mut scanner = Scanner::new();
         let results = [1, 2, 3, 7, 1000].map(|piece| {
             sql.as_bytes().chunks(piece).for_each(|text| scanner.feed(text));
@@ -255,20 +257,26 @@ mod tests {
     #[test]
     fn only_statements_that_cannot_commit_are_exempt() {
         for (sql, effect) in [
-            ("KILL QUERY 7", Effect::NoCommit),
-            ("SHOW FULL PROCESSLIST;", Effect::NoCommit),
+            ("KILL QUERY 7", CommitEffect::NoCommit),
+            ("SHOW FULL PROCESSLIST;", CommitEffect::NoCommit),
             (
                 "SELECT id, COUNT(*) FROM information_schema.processlist WHERE (a)",
-                Effect::NoCommit,
+                CommitEffect::NoCommit,
             ),
-            ("SELECT * FROM information_schema.processlist, v", Effect::MayCommit),
-            ("SELECT * FROM v", Effect::MayCommit),
-            ("SELECT `f` ()", Effect::MayCommit),
-            ("SELECT NEXT VALUE FOR s", Effect::MayCommit),
-            ("SET autocommit=1", Effect::MayCommit),
-            ("KILL 7; BEGIN", Effect::MayCommit),
-            ("/*q:00*/insert ignore into t values (1)", Effect::Write),
-            ("SET STATEMENT max_statement_time=1 FOR DELETE FROM t", Effect::Write),
+            (
+                "SELECT * FROM information_schema.processlist, v",
+                CommitEffect::MayCommit,
+            ),
+            ("SELECT * FROM v", CommitEffect::MayCommit),
+            ("SELECT `f` ()", CommitEffect::MayCommit),
+            ("SELECT NEXT VALUE FOR s", CommitEffect::MayCommit),
+            ("SET autocommit=1", CommitEffect::MayCommit),
+            ("KILL 7; BEGIN", CommitEffect::MayCommit),
+            ("/*q:00*/insert ignore into t values (1)", CommitEffect::Write),
+            (
+                "SET STATEMENT max_statement_time=1 FOR DELETE FROM t",
+                CommitEffect::Write,
+            ),
         ] {
             assert_eq!(scan(sql).0, effect, "{sql}");
         }

@@ -12,11 +12,11 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::Caller;
-use crate::mariadb::machine::Target;
+use super::DialContext;
+use crate::mariadb::machine::SourceEndpoint;
 
 /// Timeout of one attempt, including the handshake.
-const ATTEMPT_MAX: Duration = Duration::from_millis(1500);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Why a connection to a proxy port failed.
 #[derive(Debug, thiserror::Error)]
@@ -25,7 +25,7 @@ pub(crate) enum DialError {
     #[error("cannot reach the source's agent")]
     Io(#[source] io::Error),
     /// The attempt timed out.
-    #[error("no answer from the source's agent within {ATTEMPT_MAX:?}")]
+    #[error("no answer from the source's agent within {ATTEMPT_TIMEOUT:?}")]
     Timeout,
     /// The agent refused the connection.
     #[error("the source's agent refused: {why}")]
@@ -52,11 +52,11 @@ impl DialError {
 
 /// Connects, sends the hello message, and waits for admission.
 pub(crate) async fn dial(
-    caller: &Caller,
-    target: &Target,
+    dial_context: &DialContext,
+    target: &SourceEndpoint,
     purpose: Purpose,
 ) -> Result<TlsStream<TcpStream>, DialError> {
-    match timeout(ATTEMPT_MAX, attempt(caller, target, purpose)).await {
+    match timeout(ATTEMPT_TIMEOUT, attempt(dial_context, target, purpose)).await {
         Ok(Ok((stream, ProxyWelcome::Admitted { .. }))) => Ok(stream),
         Ok(Ok((_, ProxyWelcome::Refused { code, why, .. }))) => Err(DialError::Refused { code, why }),
         Ok(Ok((_, ProxyWelcome::Searches { .. } | ProxyWelcome::Accounts { .. } | ProxyWelcome::Positions { .. }))) => {
@@ -70,17 +70,19 @@ pub(crate) async fn dial(
 }
 
 async fn attempt(
-    caller: &Caller,
-    target: &Target,
+    dial_context: &DialContext,
+    target: &SourceEndpoint,
     purpose: Purpose,
 ) -> io::Result<(TlsStream<TcpStream>, ProxyWelcome)> {
     let stream = quorate_dns::connect(&target.address, Freshness::LastGood).await?;
     tune_socket(&stream);
     let name = server_name(Role::Agent, Some(target.node.as_str()))?;
-    let mut tls = TlsConnector::from(caller.client.clone()).connect(name, stream).await?;
+    let mut tls = TlsConnector::from(dial_context.client.clone())
+        .connect(name, stream)
+        .await?;
     let hello = ProxyHello {
         protocol: PROTOCOL,
-        cluster: caller.cluster.clone(),
+        cluster: dial_context.cluster.clone(),
         epoch: target.epoch,
         purpose,
     };

@@ -7,17 +7,17 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::Caller;
+use super::DialContext;
 use super::dial::dial;
-use crate::mariadb::machine::{Event, Target};
+use crate::mariadb::machine::{Event, SourceEndpoint};
 
 /// Delay before reconnecting. The connection is not needed while the supervisors are reachable.
 const RETRY_AFTER: Duration = Duration::from_millis(300);
 
 /// Passes lease requests to the state machine and sends its grants back.
 pub(crate) struct FailsafeResponder {
-    pub(crate) caller: Caller,
-    pub(crate) target: watch::Receiver<Option<Target>>,
+    pub(crate) dial_context: DialContext,
+    pub(crate) target: watch::Receiver<Option<SourceEndpoint>>,
     pub(crate) events: mpsc::Sender<Event>,
     pub(crate) grants: mpsc::Receiver<FailsafeGrant>,
 }
@@ -51,14 +51,14 @@ impl FailsafeResponder {
         }
     }
 
-    async fn serve_connection(&mut self, target: &Target) {
+    async fn serve_connection(&mut self, target: &SourceEndpoint) {
         let purpose = Purpose::Failsafe {
-            node: self.caller.node.clone(),
+            node: self.dial_context.node.clone(),
         };
-        let Ok(primary) = dial(&self.caller, target, purpose).await else {
+        let Ok(primary) = dial(&self.dial_context, target, purpose).await else {
             return;
         };
-        let revoked = self.caller.tls.server_revoked(&primary);
+        let revoked = self.dial_context.tls.server_revoked(&primary);
         let (mut from, mut to) = tokio::io::split(primary);
         let requests = async {
             loop {

@@ -7,21 +7,21 @@ const HEADER: usize = 4;
 /// Distinguishes a replica's login and setup queries from packets that may be acknowledgements. Acknowledgements wait
 /// for the disk. The handshake need not, which shortens a failover.
 #[derive(Debug, Default)]
-pub(super) struct Greeting {
-    over: bool,
+pub(super) struct HandshakeTracker {
+    finished: bool,
 }
 
-impl Greeting {
-    /// Whether `piece`, the next bytes from the replica, certainly contains no acknowledgement. During the handshake a
+impl HandshakeTracker {
+    /// Whether `bytes`, the next bytes from the replica, certainly contains no acknowledgement. During the handshake a
     /// replica sends one packet at a time and waits for the reply, so anything else ends the handshake.
-    pub(super) fn includes(&mut self, piece: &[u8]) -> bool {
-        let whole = matches!(piece, [a, b, c, _, ..] if usize::from(*a) | usize::from(*b) << 8 | usize::from(*c) << 16 == piece.len() - HEADER);
-        if self.over || !whole {
-            self.over = true;
+    pub(super) fn is_handshake(&mut self, bytes: &[u8]) -> bool {
+        let is_single_packet = matches!(bytes, [a, b, c, _, ..] if usize::from(*a) | usize::from(*b) << 8 | usize::from(*c) << 16 == bytes.len() - HEADER);
+        if self.finished || !is_single_packet {
+            self.finished = true;
             return false;
         }
         // `COM_BINLOG_DUMP` is the last packet of the handshake. A command has sequence number 0; login packets do not.
-        self.over = piece.get(3..=HEADER) == Some(&[0, COM_BINLOG_DUMP]);
+        self.finished = bytes.get(3..=HEADER) == Some(&[0, COM_BINLOG_DUMP]);
         true
     }
 }
@@ -36,22 +36,22 @@ mod tests {
 
     #[test]
     fn what_follows_the_request_for_the_stream_waits_for_the_disk() {
-        let mut greeting = Greeting::default();
+        let mut greeting = HandshakeTracker::default();
         // A login whose first byte is that of the request.
-        assert!(greeting.includes(b"\x02\0\0\x01\x12a"));
-        assert!(greeting.includes(QUESTION));
-        assert!(greeting.includes(REQUEST));
-        assert!(!greeting.includes(ACKNOWLEDGEMENT));
-        assert!(!greeting.includes(QUESTION));
+        assert!(greeting.is_handshake(b"\x02\0\0\x01\x12a"));
+        assert!(greeting.is_handshake(QUESTION));
+        assert!(greeting.is_handshake(REQUEST));
+        assert!(!greeting.is_handshake(ACKNOWLEDGEMENT));
+        assert!(!greeting.is_handshake(QUESTION));
     }
 
     /// Part of a packet, several of them, or the request with an acknowledgement behind it.
     #[test]
     fn what_is_not_one_whole_packet_ends_the_greeting() {
-        for piece in [&QUESTION[..3], &QUESTION[..6], &[REQUEST, ACKNOWLEDGEMENT].concat()] {
-            let mut greeting = Greeting::default();
-            assert!(!greeting.includes(piece), "{piece:?}");
-            assert!(!greeting.includes(ACKNOWLEDGEMENT));
+        for bytes in [&QUESTION[..3], &QUESTION[..6], &[REQUEST, ACKNOWLEDGEMENT].concat()] {
+            let mut greeting = HandshakeTracker::default();
+            assert!(!greeting.is_handshake(bytes), "{bytes:?}");
+            assert!(!greeting.is_handshake(ACKNOWLEDGEMENT));
         }
     }
 }

@@ -12,9 +12,9 @@ mod stream;
 
 pub(crate) use dial::{DialError, dial, tune_socket};
 pub(crate) use failsafe::FailsafeResponder;
-pub(crate) use own::OwnServer;
+pub(crate) use own::LocalServer;
 pub(crate) use relay::Relay;
-pub(crate) use stream::Stream;
+pub(crate) use stream::StreamStatus;
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ use rustls::ClientConfig;
 
 /// This agent's identity and TLS configuration for connections to other agents.
 #[derive(Debug, Clone)]
-pub(crate) struct Caller {
+pub(crate) struct DialContext {
     /// Shared between connections, so that TLS sessions are resumed, which saves a round trip.
     pub(crate) client: Arc<ClientConfig>,
     pub(crate) tls: Arc<Tls>,

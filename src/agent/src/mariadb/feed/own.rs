@@ -22,20 +22,20 @@ use super::sockets;
 /// Number of lookups. The kernel's socket list can miss a socket while others are opened and closed.
 const LOOKUPS: usize = 3;
 /// Delay between lookups.
-const PAUSE: Duration = Duration::from_millis(5);
+const LOOKUP_DELAY: Duration = Duration::from_millis(5);
 
 /// Refused connections are logged at most once in this interval.
 const LOG_EVERY: Duration = Duration::from_secs(60);
 
 /// The process of the agent's server.
 #[derive(Debug)]
-pub(crate) struct OwnServer {
+pub(crate) struct LocalServer {
     /// 0 before its first start.
     pid: AtomicU32,
     log_limit: LogLimit<()>,
 }
 
-impl OwnServer {
+impl LocalServer {
     pub(crate) fn new() -> Arc<Self> {
         Arc::new(Self {
             pid: AtomicU32::new(0),
@@ -65,14 +65,14 @@ impl OwnServer {
     /// more than this check.
     async fn is_peer(&self, stream: &TcpStream) -> bool {
         let pid = self.pid.load(Ordering::Acquire);
-        let (Ok(theirs), Ok(ours)) = (stream.peer_addr(), stream.local_addr()) else {
+        let (Ok(peer_addr), Ok(local_addr)) = (stream.peer_addr(), stream.local_addr()) else {
             return false;
         };
         for _ in 0..LOOKUPS {
-            let found = spawn_blocking(move || is_owned_by(pid, theirs, ours)).await;
+            let found = spawn_blocking(move || is_owned_by(pid, peer_addr, local_addr)).await;
             match found.unwrap_or_else(|error| Err(io::Error::other(error))) {
                 Ok(true) => return true,
-                Ok(false) => sleep(PAUSE).await,
+                Ok(false) => sleep(LOOKUP_DELAY).await,
                 Err(error) => {
                     tracing::warn!(%error, "cannot identify the relay's client; accepting it");
                     return true;
@@ -83,13 +83,13 @@ impl OwnServer {
     }
 }
 
-/// Whether the connection from `theirs` to `ours` belongs to process `pid`.
-fn is_owned_by(pid: u32, theirs: SocketAddr, ours: SocketAddr) -> io::Result<bool> {
-    let Some(socket) = sockets::find(theirs, ours)? else {
+/// Whether the connection from `peer_addr` to `local_addr` belongs to process `pid`.
+fn is_owned_by(pid: u32, peer_addr: SocketAddr, local_addr: SocketAddr) -> io::Result<bool> {
+    let Some(socket) = sockets::find(peer_addr, local_addr)? else {
         return Ok(false);
     };
     let process = Path::new("/proc").join(pid.to_string());
-    match holds(&process, socket.inode) {
+    match has_socket(&process, socket.inode) {
         // Listing the file descriptors of another user's process needs a capability that containers lack, so compare
         // user ids.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
@@ -97,12 +97,12 @@ fn is_owned_by(pid: u32, theirs: SocketAddr, ours: SocketAddr) -> io::Result<boo
             Ok(effective_uid(&status) == Some(socket.uid))
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        held => held,
+        result => result,
     }
 }
 
 /// Whether a process has the socket among its files.
-fn holds(process: &Path, inode: u64) -> io::Result<bool> {
+fn has_socket(process: &Path, inode: u64) -> io::Result<bool> {
     let wanted = format!("socket:[{inode}]");
     for file in fs::read_dir(process.join("fd"))? {
         // A descriptor that was closed meanwhile is not the relay connection.
@@ -135,7 +135,7 @@ mod tests {
             let port = listener.local_addr().unwrap().port();
             let _here = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
             let (stream, _) = listener.accept().await.unwrap();
-            let own = OwnServer::new();
+            let own = LocalServer::new();
             assert!(!own.is_peer(&stream).await, "no server was started");
             own.started(std::process::id());
             assert!(own.is_peer(&stream).await);

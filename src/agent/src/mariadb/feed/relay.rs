@@ -18,12 +18,12 @@ use tokio_rustls::client::TlsStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::Caller;
+use super::DialContext;
 use super::dial::{DialError, dial};
-use super::greeting::Greeting;
-use super::own::OwnServer;
-use super::stream::Stream;
-use crate::mariadb::machine::Target;
+use super::greeting::HandshakeTracker;
+use super::own::LocalServer;
+use super::stream::StreamStatus;
+use crate::mariadb::machine::SourceEndpoint;
 use crate::mariadb::proxy::Buffer;
 
 /// Delay between attempts while the primary's proxy is not open yet.
@@ -32,20 +32,20 @@ const RETRY_AFTER: Duration = Duration::from_millis(5);
 const RETRY_AFTER_FAILURE: Duration = Duration::from_millis(50);
 /// How long the I/O thread's connection is held while the primary is dialled; below the thread's 2 s timeout. If
 /// refused, the thread would retry only after a second.
-const HELD_MAX: Duration = Duration::from_millis(1700);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(1700);
 /// A stream is idle once no data has followed the last read for this long.
-const QUIET_AFTER: Duration = Duration::from_millis(8);
+const IDLE_AFTER: Duration = Duration::from_millis(8);
 /// Delay after `accept` fails.
-const PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The relay's listener.
 pub(crate) struct Relay {
-    pub(crate) caller: Caller,
-    pub(crate) target: watch::Receiver<Option<Target>>,
-    pub(crate) stream: Arc<Stream>,
+    pub(crate) dial_context: DialContext,
+    pub(crate) target: watch::Receiver<Option<SourceEndpoint>>,
+    pub(crate) stream: Arc<StreamStatus>,
     pub(crate) relay_logs: Arc<RelayLogs>,
     /// Verifies that connections come from the agent's own server.
-    pub(crate) own: Arc<OwnServer>,
+    pub(crate) local_server: Arc<LocalServer>,
     pub(crate) tasks: TaskTracker,
 }
 
@@ -58,7 +58,7 @@ impl Relay {
                 accepted = listener.accept() => accepted,
             };
             let Ok((local, _)) = accepted else {
-                sleep(PAUSE).await;
+                sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             };
             let (relay, stop) = (shared.clone(), stop.clone());
@@ -91,31 +91,31 @@ impl Relay {
         }
     }
 
-    async fn tunnel(&self, local: TcpStream, target: &Target) -> io::Result<()> {
+    async fn tunnel(&self, local: TcpStream, target: &SourceEndpoint) -> io::Result<()> {
         // Run both concurrently, so that the ownership check does not delay a change of primary.
         let connect_to_primary = async { self.connect_to_primary(target).await.map_err(io::Error::other) };
-        let (remote, ()) = tokio::try_join!(connect_to_primary, self.own.verify_peer(&local))?;
+        let (remote, ()) = tokio::try_join!(connect_to_primary, self.local_server.verify_peer(&local))?;
         let guard = self.stream.opened().await;
         tracing::info!(primary = %target.node, epoch = %target.epoch, "replication stream established");
-        let revoked = self.caller.tls.server_revoked(&remote);
+        let revoked = self.dial_context.tls.server_revoked(&remote);
         let (mut from_primary, mut to_primary) = tokio::io::split(remote);
         let (mut from_server, mut to_server) = local.into_split();
-        let up = async {
+        let forward_to_primary = async {
             let mut buffer = Buffer::new();
-            let mut greeting = Greeting::default();
+            let mut handshake = HandshakeTracker::default();
             let mut acknowledged = false;
             loop {
-                let piece = buffer.read(&mut from_server).await?;
-                if piece.is_empty() {
+                let chunk = buffer.read(&mut from_server).await?;
+                if chunk.is_empty() {
                     return io::Result::Ok(());
                 }
-                let is_handshake = greeting.includes(piece);
+                let is_handshake = handshake.is_handshake(chunk);
                 if !is_handshake {
                     // These bytes may acknowledge anything that the server has written to its relay log, so sync it
                     // first. Acknowledgements that arrive meanwhile share the next sync.
                     self.relay_logs.make_durable().await?;
                 }
-                to_primary.write_all(piece).await?;
+                to_primary.write_all(chunk).await?;
                 to_primary.flush().await?;
                 if is_handshake {
                     continue;
@@ -123,53 +123,53 @@ impl Relay {
                 if !acknowledged {
                     acknowledged = true;
                     // Trigger an observation: the epoch opens once a replica reports that it has the epoch row.
-                    self.stream.quiet.notify_one();
+                    self.stream.observe_now.notify_one();
                 }
             }
         };
-        let down = async {
+        let forward_to_replica = async {
             let mut buffer = Buffer::new();
-            let mut fresh = false;
+            let mut received_since_idle = false;
             loop {
                 let read = buffer.read(&mut from_primary);
-                let piece = if fresh {
-                    let Ok(piece) = timeout(QUIET_AFTER, read).await else {
-                        self.stream.quiet.notify_one();
-                        fresh = false;
+                let chunk = if received_since_idle {
+                    let Ok(chunk) = timeout(IDLE_AFTER, read).await else {
+                        self.stream.observe_now.notify_one();
+                        received_since_idle = false;
                         continue;
                     };
-                    piece?
+                    chunk?
                 } else {
                     read.await?
                 };
-                if piece.is_empty() {
+                if chunk.is_empty() {
                     return io::Result::Ok(());
                 }
                 self.stream.touch();
-                fresh = true;
-                to_server.write_all(piece).await?;
+                received_since_idle = true;
+                to_server.write_all(chunk).await?;
                 // The write can block while the server receives a large transaction. That must not count as silence
                 // from the primary.
                 self.stream.touch();
             }
         };
         let ended = tokio::select! {
-            ended = up => ended,
-            ended = down => ended,
+            ended = forward_to_primary => ended,
+            ended = forward_to_replica => ended,
             error = revoked => Err(error),
         };
         drop(guard);
         ended
     }
 
-    /// Dials the primary until it admits the connection or `HELD_MAX` has passed.
-    async fn connect_to_primary(&self, target: &Target) -> Result<TlsStream<TcpStream>, DialError> {
-        let until = Instant::now() + HELD_MAX;
+    /// Dials the primary until it admits the connection or `CONNECT_TIMEOUT` has passed.
+    async fn connect_to_primary(&self, target: &SourceEndpoint) -> Result<TlsStream<TcpStream>, DialError> {
+        let until = Instant::now() + CONNECT_TIMEOUT;
         loop {
             let purpose = Purpose::Replicate {
-                node: self.caller.node.clone(),
+                node: self.dial_context.node.clone(),
             };
-            match dial(&self.caller, target, purpose).await {
+            match dial(&self.dial_context, target, purpose).await {
                 Ok(stream) => return Ok(stream),
                 Err(error) if Instant::now() >= until => return Err(error),
                 Err(error) => {

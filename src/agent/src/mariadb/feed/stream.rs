@@ -11,21 +11,21 @@ use crate::mariadb::machine::Event;
 
 /// The stream's status, shared by the relay's connections and the task that owns the state machine.
 #[derive(Debug)]
-pub(crate) struct Stream {
+pub(crate) struct StreamStatus {
     open: AtomicUsize,
     last_byte: AtomicU64,
     events: mpsc::Sender<Event>,
     /// Notified when the stream becomes idle, which is the time to observe the received position.
-    pub(super) quiet: Arc<Notify>,
+    pub(super) observe_now: Arc<Notify>,
 }
 
-impl Stream {
-    pub(crate) fn new(events: mpsc::Sender<Event>, quiet: Arc<Notify>) -> Arc<Self> {
+impl StreamStatus {
+    pub(crate) fn new(events: mpsc::Sender<Event>, observe_now: Arc<Notify>) -> Arc<Self> {
         Arc::new(Self {
             open: AtomicUsize::new(0),
             last_byte: AtomicU64::new(0),
             events,
-            quiet,
+            observe_now,
         })
     }
 
@@ -48,7 +48,7 @@ impl Stream {
 
 /// Counts a stream as connected until it is dropped.
 #[derive(Debug)]
-pub(super) struct StreamGuard(Arc<Stream>);
+pub(super) struct StreamGuard(Arc<StreamStatus>);
 
 impl Drop for StreamGuard {
     fn drop(&mut self) {

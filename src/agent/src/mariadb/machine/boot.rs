@@ -19,7 +19,7 @@ const FAILED_STARTS_MAX: u32 = 6;
 
 /// How long a former primary's restart waits for an order that states how much of its binlog other nodes have. Its
 /// successor opens meanwhile.
-const KEPT_POSITION_WAIT: Duration = Duration::from_secs(1);
+const KEEP_POSITION_WAIT: Duration = Duration::from_secs(1);
 /// Additional wait while the supervisors are in contact but have not determined that position. The nodes that know it
 /// are then unreachable, and this binlog may be the only copy.
 const UNDECIDED_EXTRA_WAIT: Duration = Duration::from_secs(4);
@@ -37,20 +37,20 @@ impl Machine {
             self.now,
             self.retry_at,
             self.durable.boot,
-            self.latest().boot.saturating_add(1),
+            self.latest_durable().boot.saturating_add(1),
         );
         // A failed start may not have truncated the binlog yet, and later orders no longer mention that tail, so repeat
         // the same truncation.
         let binlog_to_keep = self.pending_truncation.clone().or_else(|| self.binlog_to_keep());
-        let kept_deadline = self.kept_deadline();
+        let keep_position_deadline = self.keep_position_deadline();
         let Server::Down(down) = &mut self.server else {
             return;
         };
-        if !down.examined || now < retry_at {
+        if !down.binlog_examined || now < retry_at {
             return;
         }
         let Some(binlog_to_keep) =
-            binlog_to_keep.or_else(|| (now >= kept_deadline).then_some(BinlogRecovery::Truncated))
+            binlog_to_keep.or_else(|| (now >= keep_position_deadline).then_some(BinlogRecovery::Truncated))
         else {
             return;
         };
@@ -67,7 +67,7 @@ impl Machine {
                     self.pending_truncation = Some(binlog_to_keep.clone());
                 }
                 self.server = Server::Starting { boot, killed: false };
-                self.out.push(Effect::Start {
+                self.effects.push(Effect::Start {
                     boot,
                     binlog: binlog_to_keep,
                 });
@@ -77,25 +77,25 @@ impl Machine {
     }
 
     /// When a former primary starts even without a `keep_binlog_until` position from the supervisors.
-    fn kept_deadline(&self) -> Moment {
+    fn keep_position_deadline(&self) -> Moment {
         let Server::Down(down) = &self.server else {
             return self.now;
         };
         let is_undecided = |order: &Order| order.task == Task::Revoke && order.keep_binlog_until.is_none();
         match down.was_primary && self.final_binlog.is_some() && self.order.as_ref().is_some_and(is_undecided) {
-            true => down.kept_deadline.after(UNDECIDED_EXTRA_WAIT),
-            false => down.kept_deadline,
+            true => down.keep_position_deadline.after(UNDECIDED_EXTRA_WAIT),
+            false => down.keep_position_deadline,
         }
     }
 
     /// How much of the binlog to keep. `None` unless both its final position and the order's `keep_binlog_until` position are known.
     fn binlog_to_keep(&self) -> Option<BinlogRecovery> {
         let end = self.final_binlog.as_ref()?;
-        let kept = self.order.as_ref()?.keep_binlog_until.as_ref()?;
-        Some(if kept.covers(end) {
+        let keep_until = self.order.as_ref()?.keep_binlog_until.as_ref()?;
+        Some(if keep_until.covers(end) {
             BinlogRecovery::Kept
         } else {
-            BinlogRecovery::KeptUpTo(kept.clone())
+            BinlogRecovery::KeptUpTo(keep_until.clone())
         })
     }
 
@@ -111,7 +111,7 @@ impl Machine {
 
     pub(super) fn boot_deadline(&self) -> Option<Moment> {
         match &self.server {
-            Server::Down(_) if self.kept_deadline() > self.now => Some(self.kept_deadline()),
+            Server::Down(_) if self.keep_position_deadline() > self.now => Some(self.keep_position_deadline()),
             Server::Down(down) => Some(down.start_at),
             Server::Starting { .. } | Server::Up(_) => None,
         }
@@ -126,8 +126,8 @@ impl Machine {
         };
         if !*killed {
             *killed = true;
-            self.sync_ports();
-            self.out.push(Effect::Kill { boot, why });
+            self.sync_proxy_and_relay();
+            self.effects.push(Effect::Kill { boot, why });
         }
     }
 
@@ -137,10 +137,10 @@ impl Machine {
         }
         // Update the relay and the proxy first: a step may rely on the relay being cut or retargeted, or on replicas
         // being admitted.
-        self.sync_ports();
-        self.steps = self.steps.saturating_add(1);
-        let id = self.steps;
-        self.out.push(Effect::Step { id, step: step.clone() });
+        self.sync_proxy_and_relay();
+        self.last_step_id = self.last_step_id.saturating_add(1);
+        let id = self.last_step_id;
+        self.effects.push(Effect::Step { id, step: step.clone() });
         self.step = Some(PendingStep {
             id,
             step,
@@ -157,7 +157,7 @@ impl Machine {
                 boot,
                 killed,
                 facts,
-                at: self.now,
+                observed_at: self.now,
                 role,
             }));
             self.stuck_reason = None;
@@ -167,12 +167,12 @@ impl Machine {
     }
 
     pub(super) fn on_server_exit(&mut self, boot: u64, exit: ExitReason) {
-        let (early, was_primary) = match &self.server {
+        let (failed_to_start, was_primary) = match &self.server {
             Server::Starting { boot: running, killed } if *running == boot => (!killed, false),
             Server::Up(up) if up.boot == boot => (false, matches!(up.role, Role::Primary(_))),
             Server::Starting { .. } | Server::Up(_) | Server::Down(_) => return,
         };
-        if early {
+        if failed_to_start {
             self.stuck_reason = Some(format!("the server ended while it started ({exit}); see its error log").into());
             let pause = self
                 .settings
@@ -191,8 +191,8 @@ impl Machine {
             exit: Some(exit),
             boot,
             was_primary,
-            examined: false,
-            kept_deadline: self.now,
+            binlog_examined: false,
+            keep_position_deadline: self.now,
             start_at: self.now.after(self.settings.restart_after),
             next_boot: None,
         });
@@ -206,9 +206,9 @@ impl Machine {
         if let Server::Down(down) = &mut self.server
             && down.boot == boot
         {
-            down.examined = true;
+            down.binlog_examined = true;
             if down.was_primary {
-                down.kept_deadline = self.now.after(KEPT_POSITION_WAIT);
+                down.keep_position_deadline = self.now.after(KEEP_POSITION_WAIT);
                 if self.final_binlog.is_none() {
                     self.final_binlog = position;
                 }
@@ -224,22 +224,22 @@ impl Machine {
         {
             // A successful salvage can also end with this error, at the partial event that a full disk leaves. It is no
             // reason for a rebuild.
-            if (is_salvaging || now < self.salvaged_by) && up.facts.apply_failure.is_none() {
+            if (is_salvaging || now < self.salvage_observable_until) && up.facts.apply_failure.is_none() {
                 facts
                     .apply_failure
                     .take_if(|error| error.kind() == ReplicationErrorKind::RelayLogUnreadable);
             }
             if up.facts.received != facts.received {
-                self.last_received_at = up.at;
+                self.last_received_at = up.observed_at;
             }
             if facts.acknowledged_commits > up.facts.acknowledged_commits {
                 self.probes.acknowledged(now);
             }
-            self.unknown_ackers.count(&facts, now);
+            self.unknown_semi_sync_clients.count(&facts, now);
             // Semi-sync was disabled outside the agent. Record that, so that it is enabled again unless the order
             // allows unprotected commits.
             if let Role::Primary(primary) = &mut up.role
-                && primary.unlocked
+                && primary.writes_allowed
                 && primary.protected
                 && !facts.semi_sync_armed
             {
@@ -247,9 +247,9 @@ impl Machine {
                 self.retry_at = now.after(self.settings.retry_after);
             }
             // Require two consecutive observations, because the first may predate the unlock.
-            let relocked = up.facts.read_only && facts.read_only;
+            let stays_read_only = up.facts.read_only && facts.read_only;
             if let Role::Primary(primary) = &mut up.role {
-                primary.relocked = primary.unlocked && relocked;
+                primary.read_only_reenabled = primary.writes_allowed && stays_read_only;
             }
             merge(up, facts, now);
             self.count_observation();
@@ -284,28 +284,28 @@ impl Machine {
                 return;
             }
             (Step::Salvage, StepResult::Done(_)) => {
-                self.salvaged_by = now.after(OBSERVATION_DELAY_MAX);
-                self.set_role(Role::Quiet);
+                self.salvage_observable_until = now.after(OBSERVATION_DELAY_MAX);
+                self.set_role(Role::Detached);
             }
-            (Step::StopReceiving, StepResult::Done(_)) => self.set_role(Role::Quiet),
+            (Step::StopReceiving, StepResult::Done(_)) => self.set_role(Role::Detached),
             (Step::Attach { .. }, StepResult::Done(_)) => self.attached(),
-            (Step::Arm, StepResult::Done(facts)) => {
-                self.alarm = None;
+            (Step::ArmSemiSync, StepResult::Done(facts)) => {
+                self.self_fence_finding = None;
                 self.edit_primary(|primary| {
-                    primary.armed = true;
+                    primary.semi_sync_armed = true;
                     primary.protected = true;
-                    primary.local = facts.local;
+                    primary.local_domain_position = facts.local;
                 });
             }
-            (Step::Protect { on }, StepResult::Done(_)) => self.edit_primary(|primary| primary.protected = on),
-            (Step::Unlock, StepResult::Done(_)) => self.edit_primary(|primary| {
-                primary.unlocked = true;
-                primary.relocked = false;
+            (Step::SetProtection { on }, StepResult::Done(_)) => self.edit_primary(|primary| primary.protected = on),
+            (Step::AllowWrites, StepResult::Done(_)) => self.edit_primary(|primary| {
+                primary.writes_allowed = true;
+                primary.read_only_reenabled = false;
             }),
-            (Step::Thaw, StepResult::Done(_)) => self.edit_primary(|primary| primary.frozen = None),
+            (Step::Unfreeze, StepResult::Done(_)) => self.edit_primary(|primary| primary.frozen = None),
             (Step::WriteEpoch { epoch, .. }, StepResult::Written(gtid)) => self.edit_primary(|primary| {
                 if primary.epoch == epoch {
-                    primary.barrier = Some(gtid);
+                    primary.epoch_row = Some(gtid);
                 }
             }),
             (Step::Freeze { .. }, StepResult::Frozen(at)) => self.edit_primary(|primary| primary.frozen = Some(at)),
@@ -335,5 +335,5 @@ fn merge(up: &mut Up, mut facts: ServerFacts, now: Moment) {
         }
     }
     up.facts = facts;
-    up.at = now;
+    up.observed_at = now;
 }

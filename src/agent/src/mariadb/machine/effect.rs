@@ -6,14 +6,14 @@ use std::time::Duration;
 use quorate_model::mariadb::{Admission, AgentReport, GtidSet, ProxyState};
 use quorate_model::{Epoch, Incarnation, NodeId, OperationId};
 
-use super::Durable;
+use super::DurableState;
 
 /// An action for the agent to execute. The effects of one call are started in order and are not awaited; their results
 /// come back as an [`super::Event`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Write and sync this state, then send [`super::Event::Persisted`]. It supersedes an earlier request.
-    Persist(Durable),
+    Persist(DurableState),
     /// Start the server behind the boot gate: read-only, replication stopped, semi-sync master off, events off.
     Start {
         /// Number of this start; the report's `boot_nonce`.
@@ -43,7 +43,7 @@ pub enum Effect {
     /// Set the proxy's admission policy. Connections that it no longer admits are cancelled before any later effect.
     ProxyPolicy(ProxyPolicy),
     /// Set the relay's target. `None` closes the current stream and refuses new connections.
-    Relay(Option<Target>),
+    Relay(Option<SourceEndpoint>),
     /// Send this to every supervisor.
     Report(Box<AgentReport>),
     /// Request a failsafe lease from every connected ack set member, or release it.
@@ -95,7 +95,7 @@ pub struct ProxyPolicy {
     /// Refuses direct clients, because only the route table shows whether this node is fit for reads.
     pub routers_only: bool,
     /// The replicas whose acknowledgements are forwarded.
-    pub ackable: BTreeSet<NodeId>,
+    pub ack_set: BTreeSet<NodeId>,
     /// Routers that are admitted as clients.
     pub admitted: Admission,
 }
@@ -107,7 +107,7 @@ impl ProxyPolicy {
         Self {
             state: ProxyState::Closed,
             routers_only: false,
-            ackable: BTreeSet::new(),
+            ack_set: BTreeSet::new(),
             admitted: Admission::Named(BTreeSet::new()),
         }
     }
@@ -115,7 +115,7 @@ impl ProxyPolicy {
 
 /// The primary from which a replica replicates.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Target {
+pub struct SourceEndpoint {
     /// The primary's epoch.
     pub epoch: Epoch,
     /// The primary.
@@ -134,23 +134,23 @@ pub enum Step {
     /// facts in [`super::StepResult::Done`] are read afterwards, so the received position is final.
     StopReceiving,
     /// Wait until the applier reaches a position.
-    Drain {
+    DrainRelayLog {
         /// The received position.
         received: GtidSet,
     },
-    /// Start replicating through the relay, without discarding received transactions other than `expendable` ones.
+    /// Start replicating through the relay, without discarding received transactions other than `discardable` ones.
     Attach {
         /// The epoch, for logging.
         epoch: Epoch,
         /// The end of the primary's transactions in the local GTID domain, which are not replicated.
         source_local: GtidSet,
         /// Received transactions up to this position may be discarded unapplied, because the source has them.
-        expendable: GtidSet,
+        discardable: GtidSet,
     },
     /// Stop replication permanently and enable semi-sync. The server stays read-only.
-    Arm,
+    ArmSemiSync,
     /// Enable or disable the wait for acknowledgements. Disabling it completes the commits that are waiting.
-    Protect {
+    SetProtection {
         /// Whether commits wait.
         on: bool,
     },
@@ -162,14 +162,14 @@ pub enum Step {
         operation: OperationId,
     },
     /// Turn off `read_only` and enable scheduled events.
-    Unlock,
+    AllowWrites,
     /// Freeze commits, or fail within `limit`.
     Freeze {
         /// Longest wait.
         limit: Duration,
     },
     /// End a freeze.
-    Thaw,
+    Unfreeze,
 }
 
 /// The write probes.

@@ -8,7 +8,7 @@ use quorate_model::mariadb::{
 };
 use quorate_model::{DiskSpace, Epoch, Finding, Moment, NodeId};
 
-use super::{Durable, Identity, Probe};
+use super::{DurableState, Identity, Probe};
 
 /// An input to the state machine. Any event may be late, duplicated or lost, so each applies only to its own epoch,
 /// boot or step.
@@ -19,7 +19,7 @@ pub enum Event {
     /// A supervisor's lease.
     Lease(LeaseGrant),
     /// [`super::Effect::Persist`] is on disk, synced.
-    Persisted(Durable),
+    Persisted(DurableState),
     /// The server of this boot answered for the first time.
     ServerUp {
         /// The boot number, as in [`super::Effect::Start`].
@@ -58,8 +58,8 @@ pub enum Event {
     },
     /// The size and free space of the disk that holds the data and binlogs.
     DiskSpace(DiskSpace),
-    /// The result of [`Probe::Disk`].
-    DiskProbed(Disk),
+    /// The result of [`Probe::DiskStatus`].
+    DiskProbed(DiskStatus),
     /// The disk has free space again, but a server thread is still sleeping in its disk-full wait.
     StillWaitingForSpace {
         /// The boot number.
@@ -123,7 +123,7 @@ pub enum Event {
     /// The rebuild has stopped using the data directory.
     RebuildEnded {
         /// The identity of the new data directory, or `None` if the old one is still in place.
-        placed: Option<Identity>,
+        installed: Option<Identity>,
     },
     /// A planned stop was requested (SIGTERM). A second request skips the wait for a handover.
     Terminate,
@@ -133,7 +133,7 @@ pub enum Event {
 
 /// The result of the disk probe. The messages are for operators and name the directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Disk {
+pub enum DiskStatus {
     /// The write succeeded and there is free space.
     Writable,
     /// The disk is full.

@@ -12,27 +12,27 @@ use quorate_model::mariadb::Task;
 use quorate_model::{Epoch, Moment, NodeId};
 
 use super::server::Role;
-use super::{Durable, Effect, Machine, Settings};
+use super::{DurableState, Effect, Machine, Settings};
 
 /// The number of requests whose send time is remembered.
 const REQUESTS_MAX: usize = 16;
 
 /// The primary's side: its recent requests and the lease that it holds.
 #[derive(Debug, Default)]
-pub(super) struct Requester {
+pub(super) struct FailsafeRequester {
     seq: u64,
     sent: VecDeque<(u64, Moment)>,
     next: Option<Moment>,
-    held: Option<(NodeId, Moment)>,
+    current_lease: Option<(NodeId, Moment)>,
 }
 
-impl Requester {
-    pub(super) fn holds(&self, now: Moment) -> bool {
-        self.held.as_ref().is_some_and(|(_, until)| now < *until)
+impl FailsafeRequester {
+    pub(super) fn is_valid(&self, now: Moment) -> bool {
+        self.current_lease.as_ref().is_some_and(|(_, until)| now < *until)
     }
 
     pub(super) fn until(&self) -> Option<Moment> {
-        self.held.as_ref().map(|(_, until)| *until)
+        self.current_lease.as_ref().map(|(_, until)| *until)
     }
 
     pub(super) const fn due(&self) -> Option<Moment> {
@@ -40,28 +40,28 @@ impl Requester {
     }
 
     /// Drops the lease if its grantor has left the ack set, because a promotion no longer needs that node's revocation.
-    pub(super) fn keep_only(&mut self, ack_set: &BTreeSet<NodeId>) {
-        if self.held.as_ref().is_some_and(|(by, _)| !ack_set.contains(by)) {
-            self.held = None;
+    pub(super) fn drop_unless_granted_by(&mut self, ack_set: &BTreeSet<NodeId>) {
+        if self.current_lease.as_ref().is_some_and(|(by, _)| !ack_set.contains(by)) {
+            self.current_lease = None;
         }
     }
 }
 
 /// The replica's side: the lease that it has granted to a primary.
 #[derive(Debug, Default)]
-pub(super) struct Grantor {
+pub(super) struct FailsafeGrantor {
     epoch: Epoch,
     /// The highest sequence number seen. Requests at or below it are stale.
-    seen: u64,
+    highest_seq: u64,
     until: Option<Moment>,
 }
 
-impl Grantor {
+impl FailsafeGrantor {
     /// A restarted agent does not know when it last granted a lease, so it assumes that it just did.
-    pub(super) fn after_restart(settings: &Settings, durable: &Durable, now: Moment) -> Self {
+    pub(super) fn after_restart(settings: &Settings, durable: &DurableState, now: Moment) -> Self {
         Self {
             epoch: durable.failsafe.unwrap_or_default(),
-            seen: 0,
+            highest_seq: 0,
             until: durable.failsafe.map(|_| now.after(settings.failsafe_wait)),
         }
     }
@@ -82,15 +82,15 @@ impl Machine {
     pub(super) fn request_failsafe(&mut self) {
         let serving = self.serving_epoch();
         let Some(epoch) = serving else {
-            let epoch = self.requester_epoch;
-            if self.requester.next.take().is_some() {
-                self.requester.held = None;
-                self.requester.sent.clear();
-                self.requester.seq = self.requester.seq.saturating_add(1);
+            let epoch = self.failsafe_request_epoch;
+            if self.failsafe_requester.next.take().is_some() {
+                self.failsafe_requester.current_lease = None;
+                self.failsafe_requester.sent.clear();
+                self.failsafe_requester.seq = self.failsafe_requester.seq.saturating_add(1);
                 // Close the proxy first, so that the lease is no longer in use when it is released.
-                self.sync_ports();
-                let seq = self.requester.seq;
-                self.out.push(Effect::RequestFailsafe {
+                self.sync_proxy_and_relay();
+                let seq = self.failsafe_requester.seq;
+                self.effects.push(Effect::RequestFailsafe {
                     epoch,
                     seq,
                     release: true,
@@ -98,18 +98,18 @@ impl Machine {
             }
             return;
         };
-        self.requester_epoch = epoch;
+        self.failsafe_request_epoch = epoch;
         let waited = self.now.since(self.order_at);
         let silence = self
             .lease
-            .silence(epoch, self.now)
+            .time_since_renewal(epoch, self.now)
             .map_or(waited, |silence| silence.min(waited));
         let silent = silence >= self.settings.failsafe_after;
         if !silent {
             return;
         }
-        if self.requester.next.is_none_or(|next| self.now >= next) {
-            let requester = &mut self.requester;
+        if self.failsafe_requester.next.is_none_or(|next| self.now >= next) {
+            let requester = &mut self.failsafe_requester;
             requester.seq = requester.seq.saturating_add(1);
             requester.sent.push_back((requester.seq, self.now));
             if requester.sent.len() > REQUESTS_MAX {
@@ -117,7 +117,7 @@ impl Machine {
             }
             requester.next = Some(self.now.after(self.settings.failsafe_after / 2));
             let seq = requester.seq;
-            self.out.push(Effect::RequestFailsafe {
+            self.effects.push(Effect::RequestFailsafe {
                 epoch,
                 seq,
                 release: false,
@@ -129,7 +129,7 @@ impl Machine {
     pub(super) fn serving_epoch(&self) -> Option<Epoch> {
         let order = self.order.as_ref()?;
         let primary = self.primary()?;
-        let open = primary.barrier.is_some() && primary.unlocked && primary.frozen.is_none();
+        let open = primary.epoch_row.is_some() && primary.writes_allowed && primary.frozen.is_none();
         let current = primary.epoch == order.epoch && matches!(order.task, Task::Serve { .. });
         (open && current).then_some(primary.epoch)
     }
@@ -138,45 +138,45 @@ impl Machine {
         if self.serving_epoch() != Some(epoch) || ttl.is_zero() {
             return;
         }
-        let member = self.primary().is_some_and(|primary| primary.ackable.contains(&by));
-        let Some(&(_, sent)) = self.requester.sent.iter().find(|(number, _)| *number == seq) else {
+        let member = self.primary().is_some_and(|primary| primary.ack_set.contains(&by));
+        let Some(&(_, sent)) = self.failsafe_requester.sent.iter().find(|(number, _)| *number == seq) else {
             return;
         };
         let until = sent.after(ttl);
-        if member && self.requester.until().is_none_or(|present| until > present) {
-            self.requester.held = Some((by, until));
+        if member && self.failsafe_requester.until().is_none_or(|current| until > current) {
+            self.failsafe_requester.current_lease = Some((by, until));
         }
     }
 
     /// Handles a primary's request. A lease is granted only to the primary that this node follows in its promised
-    /// epoch, and only once `Durable::failsafe` records that epoch on disk.
+    /// epoch, and only once `DurableState::failsafe` records that epoch on disk.
     pub(super) fn on_failsafe_requested(&mut self, from: NodeId, epoch: Epoch, seq: u64, release: bool) {
-        let late = self.grantor.epoch == epoch && seq <= self.grantor.seen;
-        if late || epoch < self.grantor.epoch {
+        let is_stale = self.failsafe_grantor.epoch == epoch && seq <= self.failsafe_grantor.highest_seq;
+        if is_stale || epoch < self.failsafe_grantor.epoch {
             return;
         }
-        let follows = self.top_epoch() == epoch
+        let follows = self.highest_epoch() == epoch
             && self.durable.promised == epoch
             && matches!(self.role(), Some(Role::Replica { epoch: of, source, attached: Some(_) })
                 if *of == epoch && *source == from);
         if release {
-            if self.grantor.epoch == epoch {
-                self.grantor.seen = seq;
-                self.grantor.until = None;
+            if self.failsafe_grantor.epoch == epoch {
+                self.failsafe_grantor.highest_seq = seq;
+                self.failsafe_grantor.until = None;
                 self.reports.send_now();
             }
             return;
         }
         let mut ttl = Duration::ZERO;
         if follows && self.durable.failsafe == Some(epoch) {
-            self.grantor.epoch = epoch;
-            self.grantor.seen = seq;
-            self.grantor.until = Some(self.now.after(self.settings.failsafe_wait));
+            self.failsafe_grantor.epoch = epoch;
+            self.failsafe_grantor.highest_seq = seq;
+            self.failsafe_grantor.until = Some(self.now.after(self.settings.failsafe_wait));
             ttl = self.settings.failsafe_ttl;
         } else if follows {
             self.persist_failsafe(epoch);
         }
-        self.out.push(Effect::ReplyFailsafe {
+        self.effects.push(Effect::ReplyFailsafe {
             to: from,
             epoch,
             seq,
@@ -186,18 +186,18 @@ impl Machine {
 
     /// Records the epoch on disk. The request that triggered this is refused, and the primary repeats it.
     fn persist_failsafe(&mut self, epoch: Epoch) {
-        let wanted = Durable {
+        let wanted = DurableState {
             failsafe: Some(epoch),
-            ..self.latest()
+            ..self.latest_durable()
         };
-        if self.latest() != wanted {
-            self.writing = Some(wanted);
-            self.out.push(Effect::Persist(wanted));
+        if self.latest_durable() != wanted {
+            self.pending_durable = Some(wanted);
+            self.effects.push(Effect::Persist(wanted));
         }
     }
 
     /// Whether a granted lease currently forbids confirming a revocation.
-    pub(super) fn promised_failsafe(&self) -> bool {
-        !self.grantor.expired(self.now)
+    pub(super) fn has_unexpired_failsafe_grant(&self) -> bool {
+        !self.failsafe_grantor.expired(self.now)
     }
 }

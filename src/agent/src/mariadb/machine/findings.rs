@@ -7,7 +7,7 @@ use quorate_model::mariadb::{ServerFacts, recommended_free_space, space_for_copy
 use quorate_model::{Bytes, Finding, FindingCode, Moment, Severity};
 
 use super::server::Role;
-use super::{Disk, Machine};
+use super::{DiskStatus, Machine};
 
 /// The server can still count a replica for this long after its stream through the proxy ended.
 const STALE_MAX: Duration = Duration::from_secs(1);
@@ -16,16 +16,16 @@ const STALLED_AFTER: Duration = Duration::from_secs(1);
 
 /// Detects semi-sync clients that can acknowledge commits but are not replicas connected through the proxy.
 #[derive(Debug, Default)]
-pub(super) struct UnknownAckers {
+pub(super) struct UnknownSemiSyncClients {
     /// The number of replicas connected through the proxy.
     pub(super) proxied_replicas: u64,
     since: Option<Moment>,
 }
 
-impl UnknownAckers {
+impl UnknownSemiSyncClients {
     pub(super) fn count(&mut self, facts: &ServerFacts, now: Moment) {
-        let more = facts.semi_sync_armed && facts.acknowledgers > self.proxied_replicas;
-        self.since = more.then(|| self.since.unwrap_or(now));
+        let has_unknown_clients = facts.semi_sync_armed && facts.acknowledgers > self.proxied_replicas;
+        self.since = has_unknown_clients.then(|| self.since.unwrap_or(now));
     }
 
     fn finding(&self, now: Moment) -> Option<Finding> {
@@ -47,46 +47,52 @@ impl Machine {
     pub(super) fn all_findings(&self) -> Vec<Finding> {
         // A deposed primary is killed only once the promise is on disk, which may hang. Until then it correctly has a
         // primary's variables.
-        let deposed = self.primary().is_some_and(|primary| primary.epoch < self.top_epoch());
-        let doctors = self
+        let deposed = self
+            .primary()
+            .is_some_and(|primary| primary.epoch < self.highest_epoch());
+        let doctor_findings = self
             .findings
             .iter()
             .filter(|finding| !(deposed && matches!(finding.code, FindingCode::Variable(_))));
-        let own = [
+        let machine_findings = [
             self.disk_finding(),
-            self.rebuild_space(),
+            self.rebuild_space_finding(),
             // A server that is about to be killed still counts replicas that have disconnected.
-            self.unknown_ackers
+            self.unknown_semi_sync_clients
                 .finding(self.now)
                 .filter(|_| !deposed && matches!(self.role(), Some(Role::Primary(_)))),
-            self.probes.is_asleep(self.now).then(disk_wait_finding),
+            self.probes.is_in_disk_wait(self.now).then(disk_wait_finding),
             self.commits_blocked.clone(),
             self.lagging.clone(),
             self.memory_rows_missing.clone(),
-            self.alarm.clone(),
+            self.self_fence_finding.clone(),
         ];
-        own.into_iter().flatten().chain(doctors.cloned()).collect()
+        machine_findings
+            .into_iter()
+            .flatten()
+            .chain(doctor_findings.cloned())
+            .collect()
     }
 
     fn disk_finding(&self) -> Option<Finding> {
         let stalled = self.probes.facts(self.now).disk_stalled;
         let (code, problem, remedy) = match self.probes.disk_fault() {
-            Some(Disk::Full(why)) => (
+            Some(DiskStatus::Full(why)) => (
                 FindingCode::DiskFull,
                 why.clone(),
                 "free space there, or enlarge the file system",
             ),
-            Some(Disk::Failing(why)) => (
+            Some(DiskStatus::Failing(why)) => (
                 FindingCode::DiskRefuses,
                 why.clone(),
                 "see the kernel's log; repair or replace the disk",
             ),
-            Some(Disk::Writable) | None if stalled >= STALLED_AFTER => (
+            Some(DiskStatus::Writable) | None if stalled >= STALLED_AFTER => (
                 FindingCode::DiskStalled,
                 "the disk's write probe timed out".to_owned(),
                 "see the kernel's log and what else writes to the disk",
             ),
-            Some(Disk::Writable) | None => return self.filling(),
+            Some(DiskStatus::Writable) | None => return self.disk_filling_finding(),
         };
         Some(Finding {
             code,
@@ -97,7 +103,7 @@ impl Machine {
         })
     }
 
-    fn rebuild_space(&self) -> Option<Finding> {
+    fn rebuild_space_finding(&self) -> Option<Finding> {
         let free = self.probes.space?.free.saturating_add(self.reclaimable_bytes);
         (self.data_bytes > 0 && free < recommended_free_space(self.data_bytes)).then(|| Finding {
             code: FindingCode::DiskRebuild,
@@ -112,7 +118,7 @@ impl Machine {
         })
     }
 
-    fn filling(&self) -> Option<Finding> {
+    fn disk_filling_finding(&self) -> Option<Finding> {
         let space = self.probes.space.filter(|space| space.is_filling())?;
         Some(Finding {
             code: FindingCode::DiskFilling,

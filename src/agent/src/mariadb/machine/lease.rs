@@ -38,12 +38,12 @@ impl Lease {
         self.until
     }
 
-    pub(super) fn holds(&self, epoch: Epoch, now: Moment) -> bool {
+    pub(super) fn is_valid(&self, epoch: Epoch, now: Moment) -> bool {
         self.epoch == epoch && self.until.is_some_and(|until| now < until)
     }
 
     /// The time since the supervisors last renewed this epoch's lease, or `None` if they never did.
-    pub(super) fn silence(&self, epoch: Epoch, now: Moment) -> Option<Duration> {
+    pub(super) fn time_since_renewal(&self, epoch: Epoch, now: Moment) -> Option<Duration> {
         self.renewed
             .filter(|_| self.epoch == epoch)
             .map(|renewed| now.since(renewed))
@@ -69,10 +69,10 @@ impl Machine {
     }
 
     /// The kind of lease under which a primary of `epoch` may currently serve clients.
-    pub(super) fn authority(&self, epoch: Epoch) -> LeaseKind {
-        if self.lease.holds(epoch, self.now) {
+    pub(super) fn current_lease_kind(&self, epoch: Epoch) -> LeaseKind {
+        if self.lease.is_valid(epoch, self.now) {
             LeaseKind::Supervisors
-        } else if self.requester.holds(self.now) {
+        } else if self.failsafe_requester.is_valid(self.now) {
             LeaseKind::Failsafe
         } else {
             LeaseKind::None

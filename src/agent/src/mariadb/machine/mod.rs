@@ -45,14 +45,14 @@ use std::time::Duration;
 use quorate_model::mariadb::{GtidSet, Order, ServerVersion, StuckReason, Task};
 use quorate_model::{Epoch, Finding, Moment, NodeId};
 
-pub use durable::Durable;
-pub use effect::{BinlogRecovery, Effect, Probe, ProxyPolicy, RebuildJob, Step, Target};
-pub use event::{Disk, Event, StepResult};
+pub use durable::DurableState;
+pub use effect::{BinlogRecovery, Effect, Probe, ProxyPolicy, RebuildJob, SourceEndpoint, Step};
+pub use event::{DiskStatus, Event, StepResult};
 pub use identity::Identity;
 pub use settings::Settings;
 
-use failsafe::{Grantor, Requester};
-use findings::UnknownAckers;
+use failsafe::{FailsafeGrantor, FailsafeRequester};
+use findings::UnknownSemiSyncClients;
 use lease::Lease;
 use probe::Probes;
 use rebuild::Rebuilding;
@@ -65,45 +65,45 @@ pub struct Machine {
     identity: Identity,
     settings: Settings,
     /// The state that is on disk.
-    durable: Durable,
+    durable: DurableState,
     /// The state that is being written to disk.
-    writing: Option<Durable>,
+    pending_durable: Option<DurableState>,
     /// The last accepted order; carried out only once its epoch is promised on disk.
     order: Option<Order>,
     order_at: Moment,
     server: Server,
     step: Option<PendingStep>,
-    steps: u64,
+    last_step_id: u64,
     /// No step or start is attempted before this time.
     retry_at: Moment,
     failed_starts: u32,
     /// The pending binlog truncation, kept until the server has started with it.
     pending_truncation: Option<BinlogRecovery>,
     /// The number of observations since the order's task changed. The first may have started before the change.
-    observed: u32,
+    observation_count: u32,
     /// Why the order cannot be executed. Cleared by the next success.
     stuck_reason: Option<StuckReason>,
     /// The epoch and boot in which the promotion began. Another boot cannot continue it.
-    leading: Option<(Epoch, u64)>,
+    promotion_started_in: Option<(Epoch, u64)>,
     lease: Lease,
-    requester: Requester,
+    failsafe_requester: FailsafeRequester,
     /// The epoch of the last failsafe request.
-    requester_epoch: Epoch,
-    grantor: Grantor,
+    failsafe_request_epoch: Epoch,
+    failsafe_grantor: FailsafeGrantor,
     probes: Probes,
-    stream: Option<Moment>,
+    stream_last_byte_at: Option<Moment>,
     /// A lower bound on when the server last received a transaction. More data may be buffered between the relay and
     /// the server.
     last_received_at: Moment,
     final_binlog: Option<GtidSet>,
     findings: Vec<Finding>,
     /// Why the agent itself ended this server's last term as primary.
-    alarm: Option<Finding>,
+    self_fence_finding: Option<Finding>,
     /// The applied position at which the server was last restarted to clear error 1950, so that this happens once per
     /// position.
-    salvaged_again: Option<GtidSet>,
+    last_restart_position: Option<GtidSet>,
     /// Until this time, an observation may have been read during the last salvage.
-    salvaged_by: Moment,
+    salvage_observable_until: Moment,
     /// Since when the applier has been stopped without an error.
     applier_stopped_at: Option<Moment>,
     /// The earliest time of the next relay log replay.
@@ -114,7 +114,7 @@ pub struct Machine {
     lagging: Option<Finding>,
     /// The MEMORY tables that lack rows.
     memory_rows_missing: Option<Finding>,
-    unknown_ackers: UnknownAckers,
+    unknown_semi_sync_clients: UnknownSemiSyncClients,
     shared_settings: BTreeMap<String, String>,
     data_bytes: u64,
     reclaimable_bytes: u64,
@@ -125,56 +125,56 @@ pub struct Machine {
     /// The policy last sent to the proxy. `relay` is the same for the relay.
     proxy: ProxyPolicy,
     /// The last epoch in which the running server was an attached replica.
-    followed: Option<Epoch>,
+    last_replica_epoch: Option<Epoch>,
     /// Nodes that were just cut off, and how many more observations must arrive before reports omit them.
-    leaving: Option<(BTreeSet<NodeId>, u8)>,
-    relay: Option<Target>,
+    recently_removed_ackers: Option<(BTreeSet<NodeId>, u8)>,
+    relay: Option<SourceEndpoint>,
     /// While this is set, a rebuild may be using the data directory, and the server is not started.
     rebuild: Option<Rebuilding>,
     reports: Reports,
     now: Moment,
-    out: Vec<Effect>,
+    effects: Vec<Effect>,
 }
 
 impl Machine {
     /// A machine whose server is down; the first [`Event::Tick`] boots it behind the gate.
     #[must_use]
-    pub fn new(identity: Identity, settings: Settings, durable: Durable, now: Moment) -> Self {
-        let grantor = Grantor::after_restart(&settings, &durable, now);
+    pub fn new(identity: Identity, settings: Settings, durable: DurableState, now: Moment) -> Self {
+        let failsafe_grantor = FailsafeGrantor::after_restart(&settings, &durable, now);
         Self {
             identity,
             settings,
             durable,
-            writing: None,
+            pending_durable: None,
             order: None,
             order_at: now,
             server: Server::never_started(now),
             step: None,
-            steps: 0,
+            last_step_id: 0,
             retry_at: now,
             failed_starts: 0,
             pending_truncation: None,
-            observed: 0,
+            observation_count: 0,
             stuck_reason: None,
-            leading: None,
+            promotion_started_in: None,
             lease: Lease::default(),
-            requester: Requester::default(),
-            requester_epoch: Epoch::ZERO,
-            grantor,
+            failsafe_requester: FailsafeRequester::default(),
+            failsafe_request_epoch: Epoch::ZERO,
+            failsafe_grantor,
             probes: Probes::default(),
-            stream: None,
+            stream_last_byte_at: None,
             last_received_at: Moment::ZERO,
             final_binlog: None,
             findings: Vec::new(),
-            alarm: None,
-            salvaged_again: None,
-            salvaged_by: Moment::ZERO,
+            self_fence_finding: None,
+            last_restart_position: None,
+            salvage_observable_until: Moment::ZERO,
             applier_stopped_at: None,
             replay_at: now,
             commits_blocked: None,
             lagging: None,
             memory_rows_missing: None,
-            unknown_ackers: UnknownAckers::default(),
+            unknown_semi_sync_clients: UnknownSemiSyncClients::default(),
             shared_settings: BTreeMap::new(),
             data_bytes: 0,
             reclaimable_bytes: 0,
@@ -182,13 +182,13 @@ impl Machine {
             stop_deadline: None,
             exited: false,
             proxy: ProxyPolicy::closed(),
-            followed: None,
-            leaving: None,
+            last_replica_epoch: None,
+            recently_removed_ackers: None,
             relay: None,
             rebuild: None,
             reports: Reports::default(),
             now,
-            out: Vec::new(),
+            effects: Vec::new(),
         }
     }
 
@@ -198,14 +198,14 @@ impl Machine {
         self.apply_event(event);
         self.kill_on_local_write();
         // Apply restrictions to the proxy and the relay before taking the next action.
-        self.sync_ports();
+        self.sync_proxy_and_relay();
         self.advance();
         self.request_failsafe();
         self.start_probes();
-        self.sync_ports();
+        self.sync_proxy_and_relay();
         self.report_if_due();
         self.finish_stop();
-        std::mem::take(&mut self.out)
+        std::mem::take(&mut self.effects)
     }
 
     fn apply_event(&mut self, event: Event) {
@@ -220,13 +220,13 @@ impl Machine {
             Event::StepDone { id, result } => self.on_step_done(id, result),
             Event::DiskSpace(space) => self.probes.space = Some(space),
             Event::DiskProbed(disk) => self.on_disk_probed(disk),
-            Event::StillWaitingForSpace { boot } => self.restart_sleeping_server(boot),
-            Event::ReplicaCount(replicas) => self.unknown_ackers.proxied_replicas = replicas,
+            Event::StillWaitingForSpace { boot } => self.restart_if_waiting_for_space(boot),
+            Event::ReplicaCount(replicas) => self.unknown_semi_sync_clients.proxied_replicas = replicas,
             Event::CommitsBlocked(finding) => self.commits_blocked = finding,
             Event::Lagging(finding) => self.lagging = finding,
             Event::MemoryRowsMissing(finding) => self.memory_rows_missing = finding,
-            Event::ProbeDone { probe, ok } => self.probes.take(probe, ok),
-            Event::Stream(last_byte) => self.stream = last_byte,
+            Event::ProbeDone { probe, ok } => self.probes.record_result(probe, ok),
+            Event::Stream(last_byte) => self.stream_last_byte_at = last_byte,
             Event::FailsafeRequested {
                 from,
                 epoch,
@@ -239,7 +239,7 @@ impl Machine {
             Event::Sizes { data, reclaimable } => (self.data_bytes, self.reclaimable_bytes) = (data, reclaimable),
             Event::Version(version) => self.version = Some(version),
             Event::RebuildProgressed(progress) => self.on_rebuild_progress(progress),
-            Event::RebuildEnded { placed } => self.on_rebuild_ended(placed),
+            Event::RebuildEnded { installed } => self.on_rebuild_ended(installed),
             Event::Terminate => self.on_terminate(),
             Event::Tick => {}
         }
@@ -280,9 +280,9 @@ impl Machine {
             Task::Follow {
                 source,
                 source_local,
-                source_holds,
+                source_holds: source_position,
                 ..
-            } => self.follow(order.epoch, source, source_local, source_holds),
+            } => self.follow(order.epoch, source, source_local, source_position),
             Task::Freeze { limit } => self.freeze(limit),
             Task::Promote {
                 operation, required, ..
@@ -293,7 +293,7 @@ impl Machine {
 
     /// When [`Event::Tick`] is needed next, if nothing else happens before.
     #[must_use]
-    pub fn wake(&self) -> Moment {
+    pub fn next_wake_time(&self) -> Moment {
         let report = self.reports.due(&self.settings);
         [
             Some(self.retry_at),
@@ -301,9 +301,9 @@ impl Machine {
             self.task_deadline(),
             self.stop_deadline,
             self.lease.until(),
-            self.requester.until(),
-            self.requester.due(),
-            self.grantor.until(),
+            self.failsafe_requester.until(),
+            self.failsafe_requester.due(),
+            self.failsafe_grantor.until(),
             self.probes.due(&self.settings),
         ]
         .into_iter()
@@ -315,8 +315,8 @@ impl Machine {
     /// How often the server should be observed.
     #[must_use]
     pub fn observe_every(&self) -> Duration {
-        let calm = self.step.is_none() && !matches!(self.role(), Some(Role::Primary(_)));
-        Duration::from_millis(if calm { 250 } else { 100 })
+        let is_idle_replica = self.step.is_none() && !matches!(self.role(), Some(Role::Primary(_)));
+        Duration::from_millis(if is_idle_replica { 250 } else { 100 })
     }
 
     /// Whether the current order lets commits complete without an acknowledgement.
@@ -333,7 +333,7 @@ impl Machine {
 
     /// The state that is known to be on disk.
     #[must_use]
-    pub const fn durable(&self) -> &Durable {
+    pub const fn durable(&self) -> &DurableState {
         &self.durable
     }
 }

@@ -7,19 +7,19 @@
 use quorate_model::Epoch;
 use quorate_model::mariadb::{Order, Task};
 
-use super::{Durable, Effect, Machine, Step};
+use super::{DurableState, Effect, Machine, Step};
 
 impl Machine {
     /// The highest epoch promised or about to be.
-    pub(super) fn top_epoch(&self) -> Epoch {
+    pub(super) fn highest_epoch(&self) -> Epoch {
         let ordered = self.order.as_ref().map_or(Epoch::ZERO, |order| order.epoch);
-        self.latest().promised.max(ordered)
+        self.latest_durable().promised.max(ordered)
     }
 
     /// Accepts an order unless it is stale: of a lower epoch, or derived from an older state of the same epoch.
     pub(super) fn on_order(&mut self, order: Order) {
         self.reports.send_now();
-        if order.epoch < self.top_epoch() {
+        if order.epoch < self.highest_epoch() {
             return;
         }
         if let Some(last) = &self.order {
@@ -31,10 +31,13 @@ impl Machine {
                 return;
             }
         }
-        let task_changed = !self.order.as_ref().is_some_and(|last| same_work(last, &order));
+        let task_changed = !self
+            .order
+            .as_ref()
+            .is_some_and(|last| same_epoch_and_task_kind(last, &order));
         if task_changed {
             self.order_at = self.now;
-            self.observed = 0;
+            self.observation_count = 0;
             self.stuck_reason = None;
             self.retry_at = self.now;
             self.cancel_step();
@@ -43,8 +46,8 @@ impl Machine {
             && let Some(primary) = self.primary_mut()
             && primary.epoch == order.epoch
         {
-            primary.ackable.clone_from(ack_set);
-            self.requester.keep_only(ack_set);
+            primary.ack_set.clone_from(ack_set);
+            self.failsafe_requester.drop_unless_granted_by(ack_set);
         }
         self.order = Some(order);
     }
@@ -55,42 +58,42 @@ impl Machine {
             && !pending.cancelled
             && matches!(
                 pending.step,
-                Step::Drain { .. } | Step::Attach { .. } | Step::Freeze { .. }
+                Step::DrainRelayLog { .. } | Step::Attach { .. } | Step::Freeze { .. }
             )
         {
             pending.cancelled = true;
-            self.out.push(Effect::CancelStep { id: pending.id });
+            self.effects.push(Effect::CancelStep { id: pending.id });
         }
     }
 
     /// The state that will be on disk once the pending write completes.
-    pub(super) fn latest(&self) -> Durable {
-        self.writing.unwrap_or(self.durable)
+    pub(super) fn latest_durable(&self) -> DurableState {
+        self.pending_durable.unwrap_or(self.durable)
     }
 
-    pub(super) fn persist(&mut self, change: impl FnOnce(&mut Durable)) {
-        let latest = self.latest();
-        let mut wanted = latest;
+    pub(super) fn persist(&mut self, change: impl FnOnce(&mut DurableState)) {
+        let latest_durable = self.latest_durable();
+        let mut wanted = latest_durable;
         change(&mut wanted);
-        if wanted == latest {
+        if wanted == latest_durable {
             return;
         }
-        if self.grantor.expired(self.now) {
+        if self.failsafe_grantor.expired(self.now) {
             wanted.failsafe = None;
         }
-        self.writing = Some(wanted);
-        self.out.push(Effect::Persist(wanted));
+        self.pending_durable = Some(wanted);
+        self.effects.push(Effect::Persist(wanted));
     }
 
-    pub(super) fn on_persisted(&mut self, durable: Durable) {
+    pub(super) fn on_persisted(&mut self, durable: DurableState) {
         self.durable = durable;
-        if self.writing == Some(durable) {
-            self.writing = None;
+        if self.pending_durable == Some(durable) {
+            self.pending_durable = None;
         }
     }
 }
 
 /// Whether two orders have the same epoch and kind of task, so that a running step serves both.
-fn same_work(a: &Order, b: &Order) -> bool {
+fn same_epoch_and_task_kind(a: &Order, b: &Order) -> bool {
     a.epoch == b.epoch && std::mem::discriminant(&a.task) == std::mem::discriminant(&b.task)
 }

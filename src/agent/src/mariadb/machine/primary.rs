@@ -15,7 +15,7 @@ use super::server::{Primary, Role};
 use super::{Effect, Machine, Step};
 
 /// How long after a `Promote` order a finding of a missing replication account causes a restart.
-const REFUSED_MAX: Duration = Duration::from_secs(1);
+const MISSING_ACCOUNT_GRACE: Duration = Duration::from_secs(1);
 
 impl Machine {
     /// Executes a `Promote` order: drains the relay log, arms semi-sync and writes the epoch row. Clients are not
@@ -28,16 +28,16 @@ impl Machine {
             }
             Some(Role::Gated) => self.start_step(Step::Salvage),
             Some(Role::Replica { .. }) => self.start_step(Step::StopReceiving),
-            Some(Role::Quiet) => self.begin_promotion(epoch, required),
+            Some(Role::Detached) => self.begin_promotion(epoch, required),
             Some(Role::Primary(primary)) if primary.epoch < epoch => self.stay_primary(epoch, required),
-            Some(Role::Primary(primary)) if !primary.armed => self.start_step(Step::Arm),
-            Some(Role::Primary(_)) if self.must_protect().is_some() => self.protect(),
-            Some(Role::Primary(primary)) if primary.barrier.is_none() => {
+            Some(Role::Primary(primary)) if !primary.semi_sync_armed => self.start_step(Step::ArmSemiSync),
+            Some(Role::Primary(_)) if self.pending_protection_change().is_some() => self.apply_protection(),
+            Some(Role::Primary(primary)) if primary.epoch_row.is_none() => {
                 if self.replication_account_missing() {
                     self.restart_for_accounts(epoch);
-                // `led` must be on disk before the epoch's first row, so that a restarted server cannot resume the
+                // `last_primary_epoch` must be on disk before the epoch's first row, so that a restarted server cannot resume the
                 // epoch.
-                } else if self.durable.led >= epoch {
+                } else if self.durable.last_primary_epoch >= epoch {
                     self.start_step(Step::WriteEpoch { epoch, operation });
                 }
             }
@@ -49,7 +49,7 @@ impl Machine {
     /// recreate it, because every server is read-only until there is a primary.
     fn replication_account_missing(&self) -> bool {
         let is_gone = |finding: &Finding| finding.code == FindingCode::AccountReplication;
-        self.now >= self.order_at.after(REFUSED_MAX) && self.findings.iter().any(is_gone)
+        self.now >= self.order_at.after(MISSING_ACCOUNT_GRACE) && self.findings.iter().any(is_gone)
     }
 
     /// Kills the server, which recreates Quorate's accounts when it starts. The next epoch can then open.
@@ -70,8 +70,8 @@ impl Machine {
                 Some(format!("holds {received}, but the primary of epoch {epoch} must hold {required}").into());
             return;
         }
-        let began = self.leading == Some((epoch, up.boot));
-        if self.durable.led >= epoch && !began {
+        let promotion_started = self.promotion_started_in == Some((epoch, up.boot));
+        if self.durable.last_primary_epoch >= epoch && !promotion_started {
             self.stuck_reason = Some(
                 format!(
                     "the server was restarted since it was made primary of epoch {epoch}; that requires a new epoch"
@@ -80,28 +80,28 @@ impl Machine {
             );
             return;
         }
-        if !began {
-            self.leading = Some((epoch, up.boot));
-            self.persist(|durable| durable.led = epoch);
+        if !promotion_started {
+            self.promotion_started_in = Some((epoch, up.boot));
+            self.persist(|durable| durable.last_primary_epoch = epoch);
         }
-        // The drain and arm steps overlap with persisting `led`. Only the epoch row has to wait for that.
-        if self.drain() || self.step.is_some() || self.now < self.retry_at {
+        // The drain and arm steps overlap with persisting `last_primary_epoch`. Only the epoch row has to wait for that.
+        if self.drain_relay_log() || self.step.is_some() || self.now < self.retry_at {
             return;
         }
-        let ackable = self.ordered_ack_set();
+        let ack_set = self.ordered_ack_set();
         self.set_role(Role::Primary(Primary {
             epoch,
-            armed: false,
+            semi_sync_armed: false,
             protected: false,
-            barrier: None,
-            unlocked: false,
-            relocked: false,
+            epoch_row: None,
+            writes_allowed: false,
+            read_only_reenabled: false,
             frozen: None,
-            ackable,
-            local: GtidSet::new(),
+            ack_set,
+            local_domain_position: GtidSet::new(),
         }));
         self.final_binlog = None;
-        self.start_step(Step::Arm);
+        self.start_step(Step::ArmSemiSync);
     }
 
     /// Kills a primary that has logged a transaction in the local GTID domain. Replicas acknowledge such transactions
@@ -110,14 +110,14 @@ impl Machine {
         let Some((up, primary)) = self.up().zip(self.primary()) else {
             return;
         };
-        if !primary.armed || primary.local.covers(&up.facts.local) {
+        if !primary.semi_sync_armed || primary.local_domain_position.covers(&up.facts.local) {
             return;
         }
         let problem = format!(
             "as primary of epoch {} this server logged up to {} for itself; its term was ended",
             primary.epoch, up.facts.local
         );
-        self.alarm = Some(Finding {
+        self.self_fence_finding = Some(Finding {
             code: FindingCode::PrimaryLocalWrite,
             severity: Severity::Critical,
             problem,
@@ -133,34 +133,34 @@ impl Machine {
     /// Continues as primary after an aborted switchover, in a new epoch and with a new epoch row.
     fn stay_primary(&mut self, epoch: Epoch, required: &GtidSet) {
         let frozen = self.primary().and_then(|primary| primary.frozen.as_ref());
-        let holds = frozen.is_some_and(|position| position.covers(required))
+        let has_required = frozen.is_some_and(|position| position.covers(required))
             || self.up().is_some_and(|up| up.facts.applied.covers(required));
-        if !holds {
+        if !has_required {
             self.stuck_reason =
                 Some(format!("does not hold {required}, which the primary of epoch {epoch} must hold").into());
             return;
         }
-        if self.durable.led < epoch {
-            self.persist(|durable| durable.led = epoch);
+        if self.durable.last_primary_epoch < epoch {
+            self.persist(|durable| durable.last_primary_epoch = epoch);
             return;
         }
         if self.step.is_some() {
             return;
         }
         if self.primary().is_some_and(|primary| primary.frozen.is_some()) {
-            self.start_step(Step::Thaw);
+            self.start_step(Step::Unfreeze);
             return;
         }
-        if self.must_protect().is_some() {
+        if self.pending_protection_change().is_some() {
             // Restore protection before the epoch row, whose commit must prove that a replica acknowledges.
-            self.protect();
+            self.apply_protection();
             return;
         }
         let ack_set = self.ordered_ack_set();
         if let Some(primary) = self.primary_mut() {
             primary.epoch = epoch;
-            primary.barrier = None;
-            primary.ackable = ack_set;
+            primary.epoch_row = None;
+            primary.ack_set = ack_set;
         }
         self.reports.send_now();
         let order = self.order.clone();
@@ -170,15 +170,17 @@ impl Machine {
     }
 
     /// The protection setting that the order requires, if it differs from the current one.
-    fn must_protect(&self) -> Option<bool> {
+    fn pending_protection_change(&self) -> Option<bool> {
         let wanted = !self.order.as_ref()?.unprotected;
         self.primary()
-            .filter(|primary| primary.armed && primary.frozen.is_none() && primary.protected != wanted)
+            .filter(|primary| primary.semi_sync_armed && primary.frozen.is_none() && primary.protected != wanted)
             .map(|_| wanted)
     }
 
-    fn protect(&mut self) {
-        let Some(on) = self.must_protect() else { return };
+    fn apply_protection(&mut self) {
+        let Some(on) = self.pending_protection_change() else {
+            return;
+        };
         if !on {
             self.cancel_epoch_row();
         }
@@ -189,7 +191,7 @@ impl Machine {
             // Report the server as unprotected from before the step, because its outcome may be unknown.
             primary.protected = false;
         }
-        self.start_step(Step::Protect { on });
+        self.start_step(Step::SetProtection { on });
     }
 
     /// Cancels a pending epoch row, which waits for an acknowledgement that no replica can give. It is written again
@@ -200,7 +202,7 @@ impl Machine {
             && !pending.cancelled
         {
             pending.cancelled = true;
-            self.out.push(Effect::CancelStep { id: pending.id });
+            self.effects.push(Effect::CancelStep { id: pending.id });
         }
     }
 
@@ -220,13 +222,13 @@ impl Machine {
                 self.stuck_reason = Some("the server is down".into());
                 self.boot_when_due();
             }
-            Some(Role::Primary(primary)) if primary.epoch == epoch && primary.barrier.is_some() => {
+            Some(Role::Primary(primary)) if primary.epoch == epoch && primary.epoch_row.is_some() => {
                 if primary.frozen.is_some() {
-                    self.start_step(Step::Thaw);
-                } else if self.must_protect().is_some() {
-                    self.protect();
-                } else if !primary.unlocked || primary.relocked {
-                    self.start_step(Step::Unlock);
+                    self.start_step(Step::Unfreeze);
+                } else if self.pending_protection_change().is_some() {
+                    self.apply_protection();
+                } else if !primary.writes_allowed || primary.read_only_reenabled {
+                    self.start_step(Step::AllowWrites);
                 }
             }
             Some(Role::Gated) => {
@@ -236,7 +238,7 @@ impl Machine {
                 ));
                 self.boot_when_due();
             }
-            Some(Role::Quiet | Role::Replica { .. } | Role::Primary(_)) => {
+            Some(Role::Detached | Role::Replica { .. } | Role::Primary(_)) => {
                 self.stuck_reason = Some(StuckReason::new(
                     StuckCode::NotPromoted,
                     format!("not ready under epoch {epoch} in this run of the server"),
@@ -251,7 +253,7 @@ impl Machine {
         let left = self.now.until(self.order_at.after(limit));
         match self.role() {
             Some(Role::Primary(primary)) if primary.frozen.is_some() => {}
-            Some(Role::Primary(primary)) if primary.barrier.is_some() => {
+            Some(Role::Primary(primary)) if primary.epoch_row.is_some() => {
                 if !left.is_zero() {
                     self.start_step(Step::Freeze { limit: left });
                     return;
@@ -259,16 +261,16 @@ impl Machine {
                 if let Some(pending) = &mut self.step {
                     if matches!(pending.step, Step::Freeze { .. }) && !pending.cancelled {
                         pending.cancelled = true;
-                        self.out.push(Effect::CancelStep { id: pending.id });
+                        self.effects.push(Effect::CancelStep { id: pending.id });
                     }
-                } else if self.observed > 1 {
+                } else if self.observation_count > 1 {
                     // Wait for the second observation. The report then carries positions that were read after clients
                     // were disconnected, and so bound every acknowledged write.
                     self.stuck_reason =
                         Some(format!("commits could not be frozen within {} ms", limit.as_millis()).into());
                 }
             }
-            Some(Role::Gated | Role::Quiet | Role::Replica { .. } | Role::Primary(_)) | None => {
+            Some(Role::Gated | Role::Detached | Role::Replica { .. } | Role::Primary(_)) | None => {
                 self.stuck_reason = Some("only an open primary can be frozen".into());
                 self.boot_when_due();
             }

@@ -30,12 +30,12 @@ impl Machine {
         match &self.server {
             Server::Up(_) | Server::Starting { .. } => self.kill("its data directory is replaced by a copy"),
             // The dead server's binlog is still being read.
-            Server::Down(down) if !down.examined => {}
-            Server::Down(_) => self.want_rebuild(job),
+            Server::Down(down) if !down.binlog_examined => {}
+            Server::Down(_) => self.request_rebuild(job),
         }
     }
 
-    fn want_rebuild(&mut self, job: RebuildJob) {
+    fn request_rebuild(&mut self, job: RebuildJob) {
         if self
             .rebuild
             .as_ref()
@@ -52,7 +52,7 @@ impl Machine {
             elapsed: Duration::ZERO,
             error: None,
         };
-        self.out.push(Effect::Rebuild(Some(job.clone())));
+        self.effects.push(Effect::Rebuild(Some(job.clone())));
         self.rebuild = Some(Rebuilding {
             wanted: Some(job),
             progress,
@@ -63,7 +63,7 @@ impl Machine {
         if let Some(rebuild) = &mut self.rebuild
             && rebuild.wanted.take().is_some()
         {
-            self.out.push(Effect::Rebuild(None));
+            self.effects.push(Effect::Rebuild(None));
         }
     }
 
@@ -77,16 +77,16 @@ impl Machine {
 
     /// Handles the end of a rebuild. A cancelled rebuild may already have installed its directory, whose identity then
     /// applies.
-    pub(super) fn on_rebuild_ended(&mut self, placed: Option<Identity>) {
+    pub(super) fn on_rebuild_ended(&mut self, installed: Option<Identity>) {
         let Some(rebuild) = &self.rebuild else { return };
-        let open = rebuild.wanted.clone();
-        let Some(identity) = placed else {
-            if open.is_none() {
+        let requested_job = rebuild.wanted.clone();
+        let Some(identity) = installed else {
+            if requested_job.is_none() {
                 self.rebuild = None;
             }
             return;
         };
-        if open.is_none_or(|job| job.incarnation(&identity.node) == identity.incarnation) {
+        if requested_job.is_none_or(|job| job.incarnation(&identity.node) == identity.incarnation) {
             self.cancel_rebuild();
             self.rebuild = None;
         }
@@ -102,8 +102,8 @@ impl Machine {
                 exit: None,
                 boot: down.boot,
                 was_primary: false,
-                examined: true,
-                kept_deadline: self.now,
+                binlog_examined: true,
+                keep_position_deadline: self.now,
                 start_at: self.now,
                 next_boot: None,
             });
@@ -118,13 +118,13 @@ impl Machine {
     pub(super) fn rebuild_stage(&self, epoch: Epoch) -> Option<Progress> {
         let progress = self.rebuild_progress()?;
         let source = &progress.source;
-        let doing = match (progress.step, progress.error) {
+        let activity = match (progress.step, progress.error) {
             (RebuildStep::Waiting, Some(why)) => return Some(Progress::Stuck { epoch, why: why.into() }),
             (RebuildStep::Waiting, None) => format!("about to copy the data of {source}"),
             (RebuildStep::Copying, _) => format!("copying the data of {source}"),
             (RebuildStep::Preparing, _) => "making the copied data consistent".to_owned(),
             (RebuildStep::Placing, _) => "checking the copied data and putting it in place".to_owned(),
         };
-        Some(Progress::Busy { epoch, doing })
+        Some(Progress::Busy { epoch, doing: activity })
     }
 }

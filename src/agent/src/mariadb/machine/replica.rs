@@ -11,7 +11,7 @@ use quorate_model::mariadb::{GtidSet, IoThread, ReplicationError, ReplicationErr
 use quorate_model::{Epoch, Moment, NodeId};
 
 use super::server::{Role, Server, Up};
-use super::{Disk, Machine, Step};
+use super::{DiskStatus, Machine, Step};
 
 /// An I/O thread that is still stopped this long after attaching will not start by itself.
 const ATTACH_GRACE: Duration = Duration::from_millis(500);
@@ -21,7 +21,7 @@ const REATTACH_AFTER: Duration = Duration::from_secs(2);
 const REPLAY_PAUSE: Duration = Duration::from_secs(5);
 /// How long an applier that an operator or a backup tool stopped is left alone. It is then restarted, or the
 /// supervisors would rebuild a healthy node.
-const HALTED_MAX: Duration = Duration::from_secs(600);
+const MANUAL_STOP_MAX: Duration = Duration::from_secs(600);
 
 /// Why a former primary is killed.
 const DEPOSED: &str = "its epoch as the primary was over";
@@ -33,11 +33,11 @@ impl Machine {
             None => self.start_server(),
             Some(Role::Primary(_)) => self.kill(DEPOSED),
             Some(Role::Gated) => self.start_step(Step::Salvage),
-            Some(Role::Quiet) => {
-                self.replay();
+            Some(Role::Detached) => {
+                self.replay_relay_log();
             }
             Some(Role::Replica { .. }) => {
-                if self.now >= self.order_at.after(self.settings.hard_revoke_after) {
+                if self.now >= self.order_at.after(self.settings.revoke_kill_after) {
                     // A hung server could still write to its relay log; a dead one cannot.
                     self.kill("it did not stop receiving when a new epoch began");
                 } else {
@@ -48,7 +48,7 @@ impl Machine {
     }
 
     /// Replicates from `source` in `epoch`, skipping the source's transactions in the local GTID domain.
-    pub(super) fn follow(&mut self, epoch: Epoch, source: NodeId, source_local: GtidSet, source_holds: GtidSet) {
+    pub(super) fn follow(&mut self, epoch: Epoch, source: NodeId, source_local: GtidSet, source_position: GtidSet) {
         if source == self.identity.node {
             self.stuck_reason = Some("a node cannot replicate from itself".into());
             return;
@@ -59,19 +59,19 @@ impl Machine {
             Some(Role::Gated) => self.start_step(Step::Salvage),
             // Attaching truncates `mysql.gtid_slave_pos`. If that fails on a full disk, InnoDB cannot recover from its
             // next crash ("Missing FILE_CREATE", seen on 10.11.19).
-            Some(Role::Quiet) if matches!(self.probes.disk_fault(), Some(Disk::Full(_))) => {}
-            Some(Role::Quiet) => {
+            Some(Role::Detached) if matches!(self.probes.disk_fault(), Some(DiskStatus::Full(_))) => {}
+            Some(Role::Detached) => {
                 // Give up a relay log that cannot be applied if the source has all of it. Otherwise, if every replica
                 // were in this state, none could acknowledge the epoch row.
                 let discard_relay_log = self.up().is_some_and(|up| {
-                    up.facts.apply_failure.is_some() && !up.facts.applier && source_holds.covers(&up.facts.received)
+                    up.facts.apply_failure.is_some() && !up.facts.applier && source_position.covers(&up.facts.received)
                 });
-                let expendable = if discard_relay_log {
-                    source_holds
+                let discardable = if discard_relay_log {
+                    source_position
                 } else {
                     GtidSet::new()
                 };
-                if (discard_relay_log || self.applier_has_backlog() || !self.drain())
+                if (discard_relay_log || self.applier_has_backlog() || !self.drain_relay_log())
                     && self.step.is_none()
                     && self.now >= self.retry_at
                 {
@@ -83,15 +83,15 @@ impl Machine {
                     self.start_step(Step::Attach {
                         epoch,
                         source_local,
-                        expendable,
+                        discardable,
                     });
                 }
             }
             Some(Role::Replica {
-                epoch: present,
+                epoch: current_epoch,
                 source: from,
                 attached,
-            }) if *present == epoch && *from == source => {
+            }) if *current_epoch == epoch && *from == source => {
                 match attached {
                     // A failed attempt may have started the I/O thread, so stop it and start over.
                     None => self.start_step(Step::StopReceiving),
@@ -111,14 +111,14 @@ impl Machine {
 
     /// Starts applying the relay log, because attaching would discard unapplied events (I12 in docs/protocol.md).
     /// Returns whether any remain.
-    pub(super) fn drain(&mut self) -> bool {
+    pub(super) fn drain_relay_log(&mut self) -> bool {
         let Some(up) = self.up() else { return false };
         if up.facts.applied.covers(&up.facts.received) {
             return false;
         }
         let received = up.facts.received.clone();
-        if !self.replay() {
-            self.start_step(Step::Drain { received });
+        if !self.replay_relay_log() {
+            self.start_step(Step::DrainRelayLog { received });
         }
         true
     }
@@ -126,7 +126,7 @@ impl Machine {
     /// Replays the relay logs as after a boot, if an operator or an error stopped the applier before their end. This
     /// node may have the only copy of the rest, and restarting replication in GTID mode would delete them. Returns
     /// whether a replay started.
-    fn replay(&mut self) -> bool {
+    fn replay_relay_log(&mut self) -> bool {
         let stopped = |up: &Up| !up.facts.applier && !up.facts.applied.covers(&up.facts.received);
         if self.step.is_some() || self.now < self.replay_at.max(self.retry_at) || !self.up().is_some_and(stopped) {
             return false;
@@ -148,9 +148,10 @@ impl Machine {
     fn keep_replicating(&mut self, since: Moment) {
         let Some(up) = self.up() else { return };
         let facts = &up.facts;
-        if up.at < since.after(ATTACH_GRACE) || (facts.applier && facts.io != IoThread::No) {
+        if up.observed_at < since.after(ATTACH_GRACE) || (facts.applier && facts.io != IoThread::No) {
             let healthy = facts.applier && facts.io == IoThread::Yes;
-            let not_acknowledging = healthy && facts.semi_sync_replica_off && up.at >= since.after(REATTACH_AFTER);
+            let not_acknowledging =
+                healthy && facts.semi_sync_replica_off && up.observed_at >= since.after(REATTACH_AFTER);
             if healthy {
                 (self.stuck_reason, self.applier_stopped_at) = (None, None);
             }
@@ -171,8 +172,8 @@ impl Machine {
             // The server was killed between logging a DDL statement and recording its position. A salvage starts after
             // the binlog's end, which clears the error.
             let is_logged = error.map(ReplicationError::kind) == Some(ReplicationErrorKind::AlreadyLogged);
-            if is_logged && self.salvaged_again.as_ref() != Some(&applied) {
-                self.salvaged_again = Some(applied);
+            if is_logged && self.last_restart_position.as_ref() != Some(&applied) {
+                self.last_restart_position = Some(applied);
                 self.kill("its applier needs a restart to skip a transaction that is already applied");
                 return;
             }
@@ -194,14 +195,14 @@ impl Machine {
         }
     }
 
-    /// Handles a manually stopped applier. After `HALTED_MAX` the relay log is replayed and replication restarts.
+    /// Handles a manually stopped applier. After `MANUAL_STOP_MAX` the relay log is replayed and replication restarts.
     fn wait_for_the_applier(&mut self) {
         let since = *self.applier_stopped_at.get_or_insert(self.now);
-        if self.now < since.after(HALTED_MAX) {
+        if self.now < since.after(MANUAL_STOP_MAX) {
             let text = format!(
                 "its applier was stopped manually, with transactions in the relay log: run START SLAVE there; \
                  after {} min the agent does",
-                HALTED_MAX.as_secs() / 60
+                MANUAL_STOP_MAX.as_secs() / 60
             );
             self.stuck_reason = Some(StuckReason::new(StuckCode::ApplierStopped, text));
             return;
@@ -214,7 +215,7 @@ impl Machine {
     pub(super) fn task_deadline(&self) -> Option<Moment> {
         match self.order.as_ref().map(|order| &order.task)? {
             Task::Revoke if matches!(self.server, Server::Up(_)) => {
-                Some(self.order_at.after(self.settings.hard_revoke_after))
+                Some(self.order_at.after(self.settings.revoke_kill_after))
             }
             Task::Freeze { limit } => Some(self.order_at.after(*limit)),
             Task::Revoke | Task::Follow { .. } | Task::Promote { .. } | Task::Serve { .. } | Task::Rebuild { .. } => {

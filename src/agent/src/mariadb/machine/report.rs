@@ -18,8 +18,8 @@ pub(super) struct Reports {
     last: Option<Box<AgentReport>>,
     /// The next report is sent immediately, even if nothing changed.
     send_now: bool,
-    /// Positions changed within `report_apart` of the last report and have not been sent yet.
-    moved: bool,
+    /// Positions changed within `report_min_interval` of the last report and have not been sent yet.
+    positions_changed: bool,
 }
 
 impl Reports {
@@ -29,8 +29,8 @@ impl Reports {
     }
 
     pub(super) fn due(&self, settings: &Settings) -> Moment {
-        self.at.after(if self.moved {
-            settings.report_apart
+        self.at.after(if self.positions_changed {
+            settings.report_min_interval
         } else {
             settings.report_every
         })
@@ -38,20 +38,20 @@ impl Reports {
 }
 
 impl Machine {
-    /// Sends a report immediately after a state change, after `report_apart` if only positions changed, and otherwise
+    /// Sends a report immediately after a state change, after `report_min_interval` if only positions changed, and otherwise
     /// every `report_every`.
     pub(super) fn report_if_due(&mut self) {
         let mut report = self.report();
         let since = self.now.since(self.reports.at);
         let last = self.reports.last.as_ref();
-        let moved = last.is_some_and(|last| positions(last) != positions(&report));
+        let positions_changed = last.is_some_and(|last| positions(last) != positions(&report));
         let due = last.is_none_or(|last| {
             self.reports.send_now
                 || since >= self.settings.report_every
                 || stable_fields(last) != stable_fields(&report)
-                || (moved && since >= self.settings.report_apart)
+                || (positions_changed && since >= self.settings.report_min_interval)
         });
-        self.reports.moved = moved && !due;
+        self.reports.positions_changed = positions_changed && !due;
         if !due {
             return;
         }
@@ -62,15 +62,15 @@ impl Machine {
         self.lease.sent(report.seq, self.now);
         let report = Box::new(report);
         self.reports.last = Some(report.clone());
-        self.out.push(Effect::Report(report));
+        self.effects.push(Effect::Report(report));
     }
 
     fn report(&self) -> AgentReport {
         let up = self.up();
-        let door = self.proxy();
+        let policy = self.proxy();
         let lease = self
             .serving_epoch()
-            .map_or(LeaseKind::None, |epoch| self.authority(epoch));
+            .map_or(LeaseKind::None, |epoch| self.current_lease_kind(epoch));
         AgentReport {
             node: self.identity.node.clone(),
             incarnation: self.identity.incarnation.clone(),
@@ -79,16 +79,16 @@ impl Machine {
             seq: 0,
             promised: self.durable.promised,
             fenced: self.fenced(),
-            door: door.state,
-            ackable: self.reported_ackable(),
-            admitted: door.admitted.clone(),
+            door: policy.state,
+            ackable: self.reported_ack_set(),
+            admitted: policy.admitted.clone(),
             server: self.server_state(),
             order_index: self.order.as_ref().map_or(0, |order| order.index),
             progress: self.progress(),
             vouch: up.is_some_and(|up| !matches!(up.role, Role::Gated)),
-            pristine: up.is_some_and(|up| pristine(&up.facts)),
+            pristine: up.is_some_and(|up| has_no_transactions(&up.facts)),
             source_silence: self
-                .stream
+                .stream_last_byte_at
                 .map(|last_byte| self.now.since(last_byte.max(self.last_received_at))),
             probes: self.probes.facts(self.now),
             lease,
@@ -112,7 +112,7 @@ impl Machine {
         match &self.server {
             Server::Up(up) => match &up.role {
                 Role::Primary(primary) => promised.min(primary.epoch),
-                Role::Gated | Role::Quiet | Role::Replica { .. } => promised,
+                Role::Gated | Role::Detached | Role::Replica { .. } => promised,
             },
             Server::Down(_) | Server::Starting { .. } => promised,
         }
@@ -127,10 +127,12 @@ impl Machine {
             Server::Up(up) => {
                 let mut facts = up.facts.clone();
                 // The observation may predate an attempt to disable protection.
-                facts.semi_sync_armed &= self.primary().is_none_or(|primary| !primary.armed || primary.protected);
+                facts.semi_sync_armed &= self
+                    .primary()
+                    .is_none_or(|primary| !primary.semi_sync_armed || primary.protected);
                 ServerState::Running {
                     facts,
-                    age: self.now.since(up.at),
+                    age: self.now.since(up.observed_at),
                 }
             }
         }
@@ -142,11 +144,13 @@ impl Machine {
         };
         let epoch = order.epoch;
         if self.durable.promised < epoch {
-            let doing = "persisting the promised epoch".to_owned();
-            return Progress::Busy { epoch, doing };
+            let activity = "persisting the promised epoch".to_owned();
+            return Progress::Busy { epoch, doing: activity };
         }
         match (&order.task, self.role()) {
-            (Task::Revoke, Some(Role::Quiet)) if !self.promised_failsafe() => return Progress::Revoked { epoch },
+            (Task::Revoke, Some(Role::Detached)) if !self.has_unexpired_failsafe_grant() => {
+                return Progress::Revoked { epoch };
+            }
             (Task::Freeze { .. }, Some(Role::Primary(primary))) => {
                 if let Some(position) = primary.frozen.clone() {
                     return Progress::Frozen { epoch, position };
@@ -164,13 +168,16 @@ impl Machine {
                 return Progress::Following { epoch, source };
             }
             (Task::Serve { .. }, Some(Role::Primary(primary)))
-                if primary.epoch == epoch && primary.barrier.is_some() && primary.unlocked =>
+                if primary.epoch == epoch && primary.epoch_row.is_some() && primary.writes_allowed =>
             {
                 return Progress::Serving { epoch };
             }
             (Task::Promote { .. } | Task::Serve { .. }, Some(Role::Primary(primary))) if primary.epoch == epoch => {
-                if let Some(barrier) = primary.barrier {
-                    return Progress::Ready { epoch, barrier };
+                if let Some(epoch_row) = primary.epoch_row {
+                    return Progress::Ready {
+                        epoch,
+                        barrier: epoch_row,
+                    };
                 }
             }
             (Task::Rebuild { .. }, _) => {
@@ -187,12 +194,12 @@ impl Machine {
             },
             None => Progress::Busy {
                 epoch,
-                doing: self.doing().to_owned(),
+                doing: self.activity().to_owned(),
             },
         }
     }
 
-    fn doing(&self) -> &'static str {
+    fn activity(&self) -> &'static str {
         match (&self.server, &self.step) {
             (Server::Down(_), _) => "about to start the server",
             (Server::Starting { .. }, _) => "starting the server",
@@ -200,23 +207,23 @@ impl Machine {
             (Server::Up(_), Some(pending)) => match &pending.step {
                 Step::Salvage => "applying the previous run's relay log",
                 Step::StopReceiving => "stopping the replica I/O thread",
-                Step::Drain { .. } => "applying the relay log",
+                Step::DrainRelayLog { .. } => "applying the relay log",
                 Step::Attach { .. } => "attaching to the primary",
-                Step::Arm => "switching semi-sync on",
+                Step::ArmSemiSync => "switching semi-sync on",
                 Step::WriteEpoch { .. } => "waiting for the epoch row to be acknowledged",
-                Step::Protect { on: true } => "enabling semi-sync",
-                Step::Protect { on: false } => "disabling semi-sync",
-                Step::Unlock => "allowing writes",
+                Step::SetProtection { on: true } => "enabling semi-sync",
+                Step::SetProtection { on: false } => "disabling semi-sync",
+                Step::AllowWrites => "allowing writes",
                 Step::Freeze { .. } => "freezing commits",
-                Step::Thaw => "ending the freeze",
+                Step::Unfreeze => "ending the freeze",
             },
-            (Server::Up(_), None) if self.promised_failsafe() => "waiting for a failsafe lease to expire",
+            (Server::Up(_), None) if self.has_unexpired_failsafe_grant() => "waiting for a failsafe lease to expire",
             (Server::Up(_), None) => "between two steps",
         }
     }
 }
 
-fn pristine(facts: &ServerFacts) -> bool {
+fn has_no_transactions(facts: &ServerFacts) -> bool {
     facts.binlog_state.is_empty() && facts.applied.is_empty() && facts.received.is_empty()
 }
 

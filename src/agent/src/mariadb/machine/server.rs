@@ -33,9 +33,9 @@ pub(super) struct Down {
     /// Whether it died in the primary role.
     pub(super) was_primary: bool,
     /// Whether its binlog has been examined. A start may truncate the binlog, so it waits for this.
-    pub(super) examined: bool,
+    pub(super) binlog_examined: bool,
     /// Until when a former primary waits for an order that states how much of its binlog other nodes have.
-    pub(super) kept_deadline: Moment,
+    pub(super) keep_position_deadline: Moment,
     /// When the server is restarted even if no order requires it.
     pub(super) start_at: Moment,
     /// The number of the next boot, while it is being persisted.
@@ -52,7 +52,7 @@ pub(super) struct Up {
     /// The latest observation.
     pub(super) facts: ServerFacts,
     /// When it arrived.
-    pub(super) at: Moment,
+    pub(super) observed_at: Moment,
     /// The server's role.
     pub(super) role: Role,
 }
@@ -63,7 +63,7 @@ pub(super) enum Role {
     /// Behind the boot gate. Relay logs from an earlier boot may contain unapplied transactions.
     Gated,
     /// Not receiving, and its received position is known and final.
-    Quiet,
+    Detached,
     /// Replicating, or possibly so: this is set before the attempt to attach.
     Replica {
         epoch: Epoch,
@@ -80,21 +80,21 @@ pub(super) enum Role {
 pub(super) struct Primary {
     pub(super) epoch: Epoch,
     /// Semi-sync is on.
-    pub(super) armed: bool,
+    pub(super) semi_sync_armed: bool,
     /// Commits wait for an acknowledgement. Cleared before any attempt to disable the wait.
     pub(super) protected: bool,
     /// The epoch row, once acknowledged.
-    pub(super) barrier: Option<Gtid>,
+    pub(super) epoch_row: Option<Gtid>,
     /// Writes are allowed.
-    pub(super) unlocked: bool,
+    pub(super) writes_allowed: bool,
     /// `read_only` was turned on again outside the agent.
-    pub(super) relocked: bool,
+    pub(super) read_only_reenabled: bool,
     /// The position at which commits are frozen, if they are.
     pub(super) frozen: Option<GtidSet>,
     /// The replicas whose acknowledgements are forwarded.
-    pub(super) ackable: BTreeSet<NodeId>,
+    pub(super) ack_set: BTreeSet<NodeId>,
     /// The position in the local GTID domain when the server was armed. It must not advance.
-    pub(super) local: GtidSet,
+    pub(super) local_domain_position: GtidSet,
 }
 
 /// A step under way.
@@ -111,8 +111,8 @@ impl Server {
             exit: None,
             boot: 0,
             was_primary: false,
-            examined: true,
-            kept_deadline: now,
+            binlog_examined: true,
+            keep_position_deadline: now,
             start_at: now,
             next_boot: None,
         })
@@ -148,14 +148,14 @@ impl Machine {
     pub(super) fn primary(&self) -> Option<&Primary> {
         match self.role() {
             Some(Role::Primary(primary)) => Some(primary),
-            Some(Role::Gated | Role::Quiet | Role::Replica { .. }) | None => None,
+            Some(Role::Gated | Role::Detached | Role::Replica { .. }) | None => None,
         }
     }
 
     pub(super) fn primary_mut(&mut self) -> Option<&mut Primary> {
         match self.up_mut().map(|up| &mut up.role) {
             Some(Role::Primary(primary)) => Some(primary),
-            Some(Role::Gated | Role::Quiet | Role::Replica { .. }) | None => None,
+            Some(Role::Gated | Role::Detached | Role::Replica { .. }) | None => None,
         }
     }
 }

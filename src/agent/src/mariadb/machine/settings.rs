@@ -9,7 +9,7 @@ pub struct Settings {
     /// Longest time between two reports.
     pub report_every: Duration,
     /// Shortest time between two reports that differ in positions only.
-    pub report_apart: Duration,
+    pub report_min_interval: Duration,
     /// Lease that a failsafe grant gives.
     pub failsafe_ttl: Duration,
     /// How long a grantor waits until a failsafe lease has ended on the holder's clock.
@@ -18,7 +18,7 @@ pub struct Settings {
     /// repeated at half this interval.
     pub failsafe_after: Duration,
     /// A server that does not stop receiving within this is killed.
-    pub hard_revoke_after: Duration,
+    pub revoke_kill_after: Duration,
     /// Delay before a dead server is restarted without an order, which is safe behind the boot gate.
     pub restart_after: Duration,
     /// Pause before a failed step or start is tried again.
@@ -33,11 +33,11 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             report_every: Duration::from_millis(100),
-            report_apart: Duration::from_millis(20),
+            report_min_interval: Duration::from_millis(20),
             failsafe_ttl: Duration::from_millis(1500),
             failsafe_wait: Duration::from_millis(1581),
             failsafe_after: Duration::from_millis(500),
-            hard_revoke_after: Duration::from_secs(2),
+            revoke_kill_after: Duration::from_secs(2),
             restart_after: Duration::from_secs(5),
             retry_after: Duration::from_millis(200),
             handover_wait: Duration::from_secs(10),

@@ -25,7 +25,7 @@ impl Machine {
     pub(super) fn finish_stop(&mut self) {
         if self.stopping_now() && matches!(self.server, Server::Down(_)) && !self.exited {
             self.exited = true;
-            self.out.push(Effect::Exit);
+            self.effects.push(Effect::Exit);
         }
     }
 }

@@ -18,11 +18,11 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::gate::{ConnectionKind, ConnectionPermit, Gate, Refusal};
+use super::gate::{AdmissionGate, ConnectionKind, ConnectionPermit, Refusal};
 use super::login_policy::LoginPolicy;
 use super::passwords::Passwords;
 use super::positions::Positions;
-use super::searches::Searches;
+use super::searches::BinlogSearches;
 use super::{archive, client, failsafe, replica};
 use crate::mariadb::feed::tune_socket;
 use crate::mariadb::machine::Event;
@@ -34,7 +34,7 @@ use crate::mariadb::server::ServerContext;
 const HELLO_TIMEOUT: Duration = Duration::from_secs(3);
 /// A connection that sends nothing for this long is a direct MySQL client, because in that protocol the server speaks
 /// first.
-const PLAIN_AFTER: Duration = Duration::from_millis(250);
+const DIRECT_CLIENT_AFTER: Duration = Duration::from_millis(250);
 /// How long a replica's connection waits for a primary that is still being promoted. Shorter than the replica's dial
 /// timeout.
 const REPLICA_ADMISSION_TIMEOUT: Duration = Duration::from_millis(1000);
@@ -56,11 +56,11 @@ const FAILSAFE_QUEUE_MAX: usize = 4;
 /// Timeout of an accounts request; longer than the router's timeout.
 const ACCOUNTS_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay after `accept` fails, for example because of too many open files.
-const PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The listener of the agent's proxy port.
 pub(crate) struct Listener {
-    pub(crate) gate: Arc<Gate>,
+    pub(crate) gate: Arc<AdmissionGate>,
     pub(crate) tls: Arc<Tls>,
     pub(crate) cluster: ClusterId,
     pub(crate) socket: PathBuf,
@@ -74,7 +74,7 @@ pub(crate) struct Listener {
     /// Limits the router connections that wait for the proxy to open; see [`waiting_limit`].
     pub(crate) waiting: Semaphore,
     /// Serves routers' binlog searches for statements whose replies were lost.
-    pub(crate) searches: Searches,
+    pub(crate) searches: BinlogSearches,
     pub(crate) passwords: Passwords,
     pub(crate) positions: Positions,
     pub(crate) context: Arc<ServerContext>,
@@ -96,7 +96,7 @@ impl Listener {
                 accepted = listener.accept() => accepted,
             };
             let Ok((stream, from)) = accepted else {
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             };
             let Some(pre_auth_slot) = pre_auth.admit(from.ip()) else {
@@ -106,14 +106,14 @@ impl Listener {
             tune_socket(&stream);
             let (proxy, acceptor, stop) = (shared.clone(), acceptor.clone(), stop.clone());
             shared.tasks.spawn(async move {
-                let visit = async {
+                let connection = async {
                     if let Err(error) = proxy.receive(stream, &acceptor, pre_auth_slot).await {
                         tracing::debug!(%from, %error, "a connection to the proxy port ended");
                     }
                 };
                 tokio::select! {
                     () = stop.cancelled() => {}
-                    () = visit => {}
+                    () = connection => {}
                 }
             });
         }
@@ -122,16 +122,16 @@ impl Listener {
     async fn receive(&self, stream: TcpStream, acceptor: &TlsAcceptor, pre_auth_slot: PreAuthPermit) -> io::Result<()> {
         if self.direct_clients {
             let mut first = [0];
-            if timeout(PLAIN_AFTER, stream.peek(&mut first)).await.is_err() {
+            if timeout(DIRECT_CLIENT_AFTER, stream.peek(&mut first)).await.is_err() {
                 drop(pre_auth_slot);
-                return self.plain_client(stream).await;
+                return self.serve_direct_client(stream).await;
             }
         }
-        let greeted = tokio::select! {
-            greeted = timeout(HELLO_TIMEOUT, greet(stream, acceptor)) => greeted,
+        let handshake = tokio::select! {
+            handshake = timeout(HELLO_TIMEOUT, read_hello(stream, acceptor)) => handshake,
             () = pre_auth_slot.evicted() => return Err(io::Error::other("silent while others wait")),
         };
-        let (tls, peer, hello) = greeted.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+        let (tls, peer, hello) = handshake.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
         pre_auth_slot.mark_authenticated();
         let certificates = tls.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
         tokio::select! {
@@ -143,18 +143,25 @@ impl Listener {
         }
     }
 
-    async fn plain_client(&self, stream: TcpStream) -> io::Result<()> {
+    async fn serve_direct_client(&self, stream: TcpStream) -> io::Result<()> {
         let kind = ConnectionKind::Client {
             router: None,
             write: true,
             epoch: self.gate.epoch(),
         };
         // A direct client does not speak the link protocol, so it is disconnected without a refusal message.
-        let Ok(pass) = self.gate.admit(kind, None) else {
+        let Ok(admission) = self.gate.admit(kind, None) else {
             return Ok(());
         };
         let server = UnixStream::connect(&self.socket).await?;
-        client::relay(stream, server, &pass, LoginPolicy::DIRECT, &self.context.durability).await
+        client::relay(
+            stream,
+            server,
+            &admission,
+            LoginPolicy::DIRECT,
+            &self.context.durability,
+        )
+        .await
     }
 
     async fn serve(&self, mut tls: TlsStream<TcpStream>, peer: &PeerName, hello: ProxyHello) -> io::Result<()> {
@@ -183,17 +190,19 @@ impl Listener {
                 if positions {
                     return self.positions(tls, kind).await;
                 }
-                let permit = self.waiting.try_acquire().ok().filter(|_| waits);
-                let max_wait = permit.as_ref().map_or(Duration::ZERO, |_| CLIENT_ADMISSION_TIMEOUT);
-                let entered = self.admit_and_connect(&mut tls, kind, max_wait).await?;
-                drop(permit);
-                let Some((pass, server)) = entered else {
+                let waiting_permit = self.waiting.try_acquire().ok().filter(|_| waits);
+                let max_wait = waiting_permit
+                    .as_ref()
+                    .map_or(Duration::ZERO, |_| CLIENT_ADMISSION_TIMEOUT);
+                let admitted = self.admit_and_connect(&mut tls, kind, max_wait).await?;
+                drop(waiting_permit);
+                let Some((admission, server)) = admitted else {
                     return Ok(());
                 };
                 client::relay(
                     tls,
                     server,
-                    &pass,
+                    &admission,
                     LoginPolicy::of(login.as_ref()),
                     &self.context.durability,
                 )
@@ -201,13 +210,13 @@ impl Listener {
             }
             Purpose::Replicate { node } => {
                 let kind = ConnectionKind::Replica { node, epoch };
-                let Some((pass, server)) = self
+                let Some((admission, server)) = self
                     .admit_and_connect(&mut tls, kind, REPLICA_ADMISSION_TIMEOUT)
                     .await?
                 else {
                     return Ok(());
                 };
-                replica::relay(tls, server, pass, &self.context.durability.barrier).await
+                replica::relay(tls, server, admission, &self.context.durability.reply_barrier).await
             }
             Purpose::Failsafe { node } => self.failsafe(tls, node, epoch).await,
             Purpose::Backup { node } => self.backup(tls, &node).await,
@@ -228,10 +237,10 @@ impl Listener {
             epoch,
         };
         match self.gate.admit(kind, None) {
-            Ok(pass) => {
-                let welcome = ProxyWelcome::Searches { epoch: pass.epoch };
+            Ok(admission) => {
+                let welcome = ProxyWelcome::Searches { epoch: admission.epoch };
                 send(&mut tls, &welcome).await.map_err(to_io_error)?;
-                self.searches.serve(tls, &self.context, &pass, router).await
+                self.searches.serve(tls, &self.context, &admission, router).await
             }
             Err(Refusal { code, epoch, why }) => refuse(&mut tls, code, epoch, why).await,
         }
@@ -250,30 +259,30 @@ impl Listener {
             write,
             epoch,
         };
-        let pass = match self.gate.admit(kind, None) {
-            Ok(pass) => pass,
+        let admission = match self.gate.admit(kind, None) {
+            Ok(admission) => admission,
             Err(Refusal { code, epoch, why }) => return refuse(&mut tls, code, epoch, why).await,
         };
-        send(&mut tls, &ProxyWelcome::Accounts { epoch: pass.epoch })
+        send(&mut tls, &ProxyWelcome::Accounts { epoch: admission.epoch })
             .await
             .map_err(to_io_error)?;
         tokio::select! {
             served = timeout(ACCOUNTS_TIMEOUT, Box::pin(self.passwords.serve(tls, router))) => served?.map_err(to_io_error),
-            () = pass.cancel.cancelled() => Ok(()),
+            () = admission.cancel.cancelled() => Ok(()),
         }
     }
 
     /// Serves position requests. They are admitted like a client connection.
     async fn positions(&self, mut tls: TlsStream<TcpStream>, kind: ConnectionKind) -> io::Result<()> {
-        let pass = match self.gate.admit(kind, None) {
-            Ok(pass) => pass,
+        let admission = match self.gate.admit(kind, None) {
+            Ok(admission) => admission,
             Err(Refusal { code, epoch, why }) => return refuse(&mut tls, code, epoch, why).await,
         };
-        let welcome = ProxyWelcome::Positions { epoch: pass.epoch };
+        let welcome = ProxyWelcome::Positions { epoch: admission.epoch };
         send(&mut tls, &welcome).await.map_err(to_io_error)?;
         tokio::select! {
             served = Box::pin(self.positions.serve(tls, &self.context.connector)) => served.map_err(to_io_error),
-            () = pass.cancel.cancelled() => Ok(()),
+            () = admission.cancel.cancelled() => Ok(()),
         }
     }
 
@@ -301,7 +310,7 @@ impl Listener {
             );
             return Err((RefusalCode::WrongName, why));
         }
-        let declared = self.routers.as_ref().is_none_or(|them| them.contains(name));
+        let declared = self.routers.as_ref().is_none_or(|routers| routers.contains(name));
         if role == Role::Router && !declared {
             let why = format!("{peer} is not declared; add it to `door.routers` of the agents");
             return Err((RefusalCode::UnknownPeer, why));
@@ -317,8 +326,8 @@ impl Listener {
         max_wait: Duration,
     ) -> io::Result<Option<(ConnectionPermit, UnixStream)>> {
         let admitted = self.gate.admit_within(kind, None, max_wait).await;
-        let pass = match admitted {
-            Ok(pass) => pass,
+        let admission = match admitted {
+            Ok(admission) => admission,
             Err(Refusal { code, epoch, why }) => {
                 refuse(tls, code, epoch, why).await?;
                 return Ok(None);
@@ -326,12 +335,12 @@ impl Listener {
         };
         match UnixStream::connect(&self.socket).await {
             Ok(server) => {
-                welcome(tls, pass.epoch).await?;
-                Ok(Some((pass, server)))
+                welcome(tls, admission.epoch).await?;
+                Ok(Some((admission, server)))
             }
             Err(error) => {
                 let why = format!("the server's socket refuses ({error})");
-                refuse(tls, RefusalCode::NotOpen, pass.epoch, why).await?;
+                refuse(tls, RefusalCode::NotOpen, admission.epoch, why).await?;
                 Ok(None)
             }
         }
@@ -340,23 +349,25 @@ impl Listener {
     /// Serves a copy for a rebuild. The epoch is not checked, because the supervisors chose this node as the source.
     async fn backup(&self, mut tls: TlsStream<TcpStream>, node: &NodeId) -> io::Result<()> {
         let epoch = self.gate.epoch();
-        let Some(turn) = self.donor.permit_for_rebuild().await else {
+        let Some(donor_permit) = self.donor.permit_for_rebuild().await else {
             let why = "this node is already the source of another rebuild".to_owned();
             return refuse(&mut tls, RefusalCode::Busy, epoch, why).await;
         };
         welcome(&mut tls, epoch).await?;
-        self.donor.serve(tls, node, || self.gate.is_primary(), turn).await
+        self.donor
+            .serve(tls, node, || self.gate.is_primary(), donor_permit)
+            .await
     }
 
     async fn memory_tables(&self, mut tls: TlsStream<TcpStream>, node: NodeId, epoch: Epoch) -> io::Result<()> {
-        let pass = match self.gate.admit(ConnectionKind::Agent { node, epoch }, None) {
-            Ok(pass) => pass,
+        let admission = match self.gate.admit(ConnectionKind::Agent { node, epoch }, None) {
+            Ok(admission) => admission,
             Err(Refusal { code, epoch, why }) => return refuse(&mut tls, code, epoch, why).await,
         };
-        welcome(&mut tls, pass.epoch).await?;
+        welcome(&mut tls, admission.epoch).await?;
         tokio::select! {
-            given = send_rows(&self.context.connector, &self.context.config.layout, tls) => given.map_err(to_io_error),
-            () = pass.cancel.cancelled() => Ok(()),
+            sent = send_rows(&self.context.connector, &self.context.config.layout, tls) => sent.map_err(to_io_error),
+            () = admission.cancel.cancelled() => Ok(()),
         }
     }
 
@@ -371,9 +382,9 @@ impl Listener {
             .admit_within(kind, Some(requests), REPLICA_ADMISSION_TIMEOUT)
             .await
         {
-            Ok(pass) => {
-                welcome(&mut tls, pass.epoch).await?;
-                failsafe::request_leases(tls, &pass, node, request_receiver, &self.events).await
+            Ok(admission) => {
+                welcome(&mut tls, admission.epoch).await?;
+                failsafe::request_leases(tls, &admission, node, request_receiver, &self.events).await
             }
             Err(Refusal { code, epoch, why }) => refuse(&mut tls, code, epoch, why).await,
         }
@@ -381,7 +392,10 @@ impl Listener {
 }
 
 /// Completes the TLS handshake, and returns the peer's name and its hello message.
-async fn greet(stream: TcpStream, acceptor: &TlsAcceptor) -> io::Result<(TlsStream<TcpStream>, PeerName, ProxyHello)> {
+async fn read_hello(
+    stream: TcpStream,
+    acceptor: &TlsAcceptor,
+) -> io::Result<(TlsStream<TcpStream>, PeerName, ProxyHello)> {
     let mut tls = acceptor.accept(stream).await?;
     let peer = peer_name(tls.get_ref().1.peer_certificates().unwrap_or_default())?;
     let hello = receive(&mut tls).await.map_err(to_io_error)?;

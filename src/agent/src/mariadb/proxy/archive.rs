@@ -19,7 +19,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tokio_rustls::server::TlsStream;
 
-use super::gate::Gate;
+use super::gate::AdmissionGate;
 use crate::mariadb::rebuild::Donor;
 use crate::mariadb::server::{ServerContext, retention};
 
@@ -31,7 +31,7 @@ const IDLE_TIMEOUT_MS: u32 = 120_000;
 
 /// Answers requests until the worker disconnects.
 pub(super) async fn serve(
-    gate: &Gate,
+    gate: &AdmissionGate,
     donor: &Donor,
     context: &Arc<ServerContext>,
     mut tls: TlsStream<TcpStream>,
@@ -73,7 +73,7 @@ pub(super) async fn serve(
 
 /// One connection's view of the binlog.
 struct Binlog<'a> {
-    gate: &'a Gate,
+    gate: &'a AdmissionGate,
     context: &'a ServerContext,
     epoch: Epoch,
     /// Kept between requests, so that each reads only new events.
@@ -83,11 +83,11 @@ struct Binlog<'a> {
 impl Binlog<'_> {
     async fn read(&mut self, position: GtidPosition, batch_bytes: u64) -> io::Result<(Reply, Vec<Excerpt>)> {
         let context = self.context;
-        let kept = self.cursor.take().filter(|cursor| *cursor.position() == position);
-        let mut cursor = kept.unwrap_or_else(|| Cursor::new(context.config.layout.binlog_index(), position));
+        let cached = self.cursor.take().filter(|cursor| *cursor.position() == position);
+        let mut cursor = cached.unwrap_or_else(|| Cursor::new(context.config.layout.binlog_index(), position));
         self.require_primary()?;
         // Not the server's commit position: a cancelled commit is visible before any replica has it.
-        let limit = context.durability.barrier.durable_end();
+        let limit = context.durability.reply_barrier.durable_end();
         let now = Clock.unix();
         let (next, cursor) = spawn_blocking(move || (cursor.read(limit, batch_bytes), cursor)).await?;
         // A restart in between would have reset the limit, and may have truncated the files.

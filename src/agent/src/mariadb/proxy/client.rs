@@ -7,13 +7,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
-use super::commands::{Commands, Rest};
+use super::commands::{CommandScanner, Remainder};
 use super::gate::ConnectionPermit;
-use super::login::{greet, payload_len};
+use super::login::{forward_server_handshake, payload_len};
 use super::login_policy::{Denied, LoginPolicy};
 use super::pump::Buffer;
 use super::reader::{Request, ServerReplies, serve};
-use super::requests::Sent;
+use super::requests::SentCommand;
 use crate::mariadb::durability::{Durability, REFUSAL, Replies};
 
 /// Maximum size of a `COM_BINLOG_DUMP` packet, which holds a file name and a few numbers.
@@ -24,14 +24,14 @@ const REQUEST_MAX: usize = 4096;
 pub(super) async fn relay(
     client: impl AsyncRead + AsyncWrite + Unpin,
     server: UnixStream,
-    pass: &ConnectionPermit,
-    terms: LoginPolicy,
+    admission: &ConnectionPermit,
+    login_policy: LoginPolicy,
     durability: &Durability,
 ) -> io::Result<()> {
     tokio::select! {
         biased;
-        () = pass.cancel.cancelled() => Ok(()),
-        ended = relay_session(client, server, pass, terms, durability) => ended,
+        () = admission.cancel.cancelled() => Ok(()),
+        ended = relay_session(client, server, admission, login_policy, durability) => ended,
     }
 }
 
@@ -55,14 +55,14 @@ impl Connection<'_> {
     }
 
     /// Registers commands before the server receives their last byte.
-    async fn register(&self, sent: &mut Vec<Sent>) -> io::Result<()> {
+    async fn register(&self, sent: &mut Vec<SentCommand>) -> io::Result<()> {
         if sent.is_empty() {
             return Ok(());
         }
         if sent.iter().any(|command| command.unlogged) {
             self.durability.unlogged.record().await?;
         }
-        let since = self.durability.barrier.mark();
+        let since = self.durability.reply_barrier.start_position();
         let mut replies = self.replies();
         for command in sent.drain(..) {
             replies.expect(command.effect, command.sequence, since);
@@ -74,35 +74,40 @@ impl Connection<'_> {
 async fn relay_session(
     client: impl AsyncRead + AsyncWrite + Unpin,
     server: UnixStream,
-    pass: &ConnectionPermit,
-    terms: LoginPolicy,
+    admission: &ConnectionPermit,
+    login_policy: LoginPolicy,
     durability: &Durability,
 ) -> io::Result<()> {
     let (mut from_client, mut to_client) = tokio::io::split(client);
     let (mut from_server, mut to_server) = server.into_split();
-    greet(&mut from_server, &mut to_client).await?;
+    forward_server_handshake(&mut from_server, &mut to_client).await?;
     let connection = Connection {
         durability,
         replies: Mutex::default(),
         binlog_requested: AtomicBool::new(false),
     };
     let (intercepted, unread_replies) = {
-        let mut up = std::pin::pin!(forward_commands(
+        let mut command_loop = std::pin::pin!(forward_commands(
             &mut from_client,
             &mut to_server,
-            pass,
+            admission,
             &connection,
-            terms
+            login_policy
         ));
-        let mut down = std::pin::pin!(forward_replies(&mut from_server, &mut to_client, pass, &connection));
+        let mut reply_loop = std::pin::pin!(forward_replies(
+            &mut from_server,
+            &mut to_client,
+            admission,
+            &connection
+        ));
         tokio::select! {
             biased;
-            intercepted = &mut up => match intercepted? {
-                Some(Intercepted::Binlog(request)) => (Some(Intercepted::Binlog(request)), down.await?),
+            intercepted = &mut command_loop => match intercepted? {
+                Some(Intercepted::Binlog(request)) => (Some(Intercepted::Binlog(request)), reply_loop.await?),
                 other => (other, None),
             },
-            unread_replies = &mut down => match unread_replies? {
-                Some(unread_replies) => (up.await?, Some(unread_replies)),
+            unread_replies = &mut reply_loop => match unread_replies? {
+                Some(unread_replies) => (command_loop.await?, Some(unread_replies)),
                 None => (None, None),
             },
         }
@@ -110,13 +115,13 @@ async fn relay_session(
     let (request, bytes) = match (intercepted, unread_replies) {
         (Some(Intercepted::Binlog(request)), Some(unread_replies)) => (request, unread_replies),
         (Some(Intercepted::Forbidden(denied)), _) => {
-            pass.denied(&denied.why);
+            admission.log_denial(&denied.why);
             to_client.write_all(&denied.packet()).await?;
             return to_client.shutdown().await;
         }
         // A clean TLS shutdown shows the client that the server closed the session, not the network. It is not sent
         // once the lease has expired.
-        (None, None) if pass.is_valid() => return to_client.shutdown().await,
+        (None, None) if admission.is_valid() => return to_client.shutdown().await,
         (Some(Intercepted::Binlog(_)), None) | (None, _) => return Ok(()),
     };
     let client = (&mut from_client, &mut to_client);
@@ -124,9 +129,9 @@ async fn relay_session(
         from: &mut from_server,
         bytes,
         buffer: Buffer::new(),
-        barrier: &durability.barrier,
+        barrier: &durability.reply_barrier,
     };
-    serve(client, &request, server, &mut to_server, pass).await
+    serve(client, &request, server, &mut to_server, admission).await
 }
 
 /// Forwards commands to the server until the connection ends, a command is denied, or the client requests the binlog. A
@@ -134,38 +139,38 @@ async fn relay_session(
 async fn forward_commands(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),
-    pass: &ConnectionPermit,
+    admission: &ConnectionPermit,
     connection: &Connection<'_>,
-    terms: LoginPolicy,
+    login_policy: LoginPolicy,
 ) -> io::Result<Option<Intercepted>> {
-    let mut commands = Commands::new(terms);
+    let mut commands = CommandScanner::new(login_policy);
     commands.requests.allow_unlogged = connection.durability.unlogged.allowed;
     let mut outdated = None;
     let mut buffer = Buffer::new();
     loop {
         let bytes = buffer.read_append(from).await?;
-        if bytes.is_empty() || !pass.is_valid() {
+        if bytes.is_empty() || !admission.is_valid() {
             return Ok(None);
         }
         commands.requests.no_backslash_escapes = connection.replies().no_backslash_escapes;
         let mut at = 0;
         loop {
-            let seen = commands.scan(&mut bytes[at..]);
+            let scanned = commands.scan(&mut bytes[at..]);
             if commands.outdated_router && outdated.is_none() {
-                outdated = pass.track_outdated();
+                outdated = admission.track_outdated();
             }
             connection.register(&mut commands.requests.sent).await?;
-            to.write_all(&bytes[at..at + seen.pass]).await?;
-            at += seen.pass;
-            match seen.rest {
-                Rest::Incomplete => break,
-                Rest::Replaced { len, by } => {
-                    pass.denied(REFUSAL);
+            to.write_all(&bytes[at..at + scanned.forward_len]).await?;
+            at += scanned.forward_len;
+            match scanned.rest {
+                Remainder::Incomplete => break,
+                Remainder::Replaced { len, by } => {
+                    admission.log_denial(REFUSAL);
                     to.write_all(&by).await?;
                     at += len;
                 }
-                Rest::Denied(denied) => return Ok(Some(Intercepted::Forbidden(denied))),
-                Rest::Dump => {
+                Remainder::Denied(denied) => return Ok(Some(Intercepted::Forbidden(denied))),
+                Remainder::Dump => {
                     let request = Request::new(read_whole_packet(bytes[at..].to_vec(), from).await?);
                     // Set the flag first, so that `forward_replies` sees it before any reply to these statements.
                     connection.binlog_requested.store(true, Ordering::Release);
@@ -185,11 +190,11 @@ async fn read_whole_packet(mut packet: Vec<u8>, from: &mut (impl AsyncRead + Unp
     }
     let mut buffer = Buffer::new();
     while packet.len() < end {
-        let piece = buffer.read(from).await?;
-        if piece.is_empty() {
+        let chunk = buffer.read(from).await?;
+        if chunk.is_empty() {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        packet.extend_from_slice(piece);
+        packet.extend_from_slice(chunk);
     }
     packet.truncate(end);
     Ok(packet)
@@ -200,22 +205,25 @@ async fn read_whole_packet(mut packet: Vec<u8>, from: &mut (impl AsyncRead + Unp
 async fn forward_replies(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),
-    pass: &ConnectionPermit,
+    admission: &ConnectionPermit,
     connection: &Connection<'_>,
 ) -> io::Result<Option<Vec<u8>>> {
-    let Durability { barrier, unlogged } = connection.durability;
+    let Durability {
+        reply_barrier,
+        unlogged,
+    } = connection.durability;
     let mut buffer = Buffer::new();
     loop {
         let bytes = buffer.read(from).await?;
         let binlog_requested = connection.binlog_requested.load(Ordering::Acquire);
         let release = connection.replies().inspect(bytes);
         if let Some(since) = release.since.filter(|_| !binlog_requested) {
-            barrier.wait(since, release.last_gtid).await;
+            reply_barrier.wait(since, release.last_gtid).await;
         }
         if release.binlog_disabled_at.is_some() {
             unlogged.record().await?;
         }
-        if bytes.is_empty() || !pass.is_valid() {
+        if bytes.is_empty() || !admission.is_valid() {
             return Ok(None);
         }
         if binlog_requested {
@@ -224,7 +232,7 @@ async fn forward_replies(
         if let Some(at) = release.binlog_disabled_at.filter(|_| !unlogged.allowed) {
             // A stored procedure or dynamic SQL disabled the binlog. Closing the session prevents further unlogged
             // writes.
-            pass.denied(REFUSAL);
+            admission.log_denial(REFUSAL);
             to.write_all(&[&bytes[..at], &Denied::unlogged(0).packet()].concat())
                 .await?;
             return Ok(None);
@@ -246,7 +254,7 @@ mod tests {
     use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
     use tokio::io::AsyncReadExt as _;
 
-    use super::super::gate::{ConnectionKind, Gate};
+    use super::super::gate::{AdmissionGate, ConnectionKind};
     use super::*;
     use crate::mariadb::machine::ProxyPolicy;
 
@@ -293,44 +301,44 @@ mod tests {
 
     #[tokio::test]
     async fn commands_and_replies_pass_without_an_allocation() {
-        let gate = Gate::new(1, Arc::default());
+        let gate = AdmissionGate::new(1, Arc::default());
         let epoch = Epoch(1);
         gate.apply(ProxyPolicy {
             state: ProxyState::Open { epoch },
             ..ProxyPolicy::closed()
         });
-        gate.serve_until(Moment::from_micros(u64::MAX));
+        gate.set_lease_deadline(Moment::from_micros(u64::MAX));
         let guest = ConnectionKind::Client {
             router: None,
             write: true,
             epoch,
         };
-        let pass = gate.admit(guest, None).unwrap();
+        let admission = gate.admit(guest, None).unwrap();
         let durability = Durability::new(&Layout::below("unused"), false);
         let (client, outside) = UnixStream::pair().unwrap();
         let (inside, server) = UnixStream::pair().unwrap();
         tokio::select! {
             () = talk(client, server) => {}
-            ended = relay(outside, inside, &pass, LoginPolicy::DIRECT, &durability) => panic!("{ended:?}"),
+            ended = relay(outside, inside, &admission, LoginPolicy::DIRECT, &durability) => panic!("{ended:?}"),
         }
     }
 
     /// The finding after router r1 has relayed a login as `user`.
     async fn finding_after_login(login: Option<&LoginAs>, user: &str) -> Option<Finding> {
-        let gate = Gate::new(1, Arc::default());
+        let gate = AdmissionGate::new(1, Arc::default());
         let epoch = Epoch(1);
         gate.apply(ProxyPolicy {
             state: ProxyState::Open { epoch },
             admitted: Admission::Any,
             ..ProxyPolicy::closed()
         });
-        gate.serve_until(Moment::from_micros(u64::MAX));
+        gate.set_lease_deadline(Moment::from_micros(u64::MAX));
         let guest = ConnectionKind::Client {
             router: Some("r1".into()),
             write: true,
             epoch,
         };
-        let pass = gate.admit(guest, None).unwrap();
+        let admission = gate.admit(guest, None).unwrap();
         let durability = Durability::new(&Layout::below("unused"), false);
         let (mut client, outside) = UnixStream::pair().unwrap();
         let (inside, mut server) = UnixStream::pair().unwrap();
@@ -341,11 +349,11 @@ mod tests {
             let mut read = [0; 128];
             carry(&mut server, &mut client, b"\x01\0\0\0\x09", 5, &mut read).await;
             carry(&mut client, &mut server, &packet, 8, &mut read).await;
-            gate.outdated_routers()
+            gate.outdated_routers_finding()
         };
         tokio::select! {
             finding = log_in => finding,
-            ended = relay(outside, inside, &pass, LoginPolicy::of(login), &durability) => panic!("{ended:?}"),
+            ended = relay(outside, inside, &admission, LoginPolicy::of(login), &durability) => panic!("{ended:?}"),
         }
     }
 

@@ -13,7 +13,7 @@ const COM_BINLOG_DUMP: u8 = 0x12;
 /// Command byte of a login as another user.
 const COM_CHANGE_USER: u8 = 0x11;
 /// A packet of this size is continued by the next one.
-const FULL: usize = 0xff_ffff;
+const MAX_PACKET_LEN: usize = 0xff_ffff;
 /// Size of a packet's header.
 const HEADER: usize = 4;
 /// A command up to this size is buffered, so that it can be refused without closing the connection. Half of the relay's buffer.
@@ -29,14 +29,14 @@ const PROXY_HEAD: usize = 16;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ScanResult {
     /// The number of leading bytes that may be forwarded.
-    pub(super) pass: usize,
+    pub(super) forward_len: usize,
     /// How to handle the remaining bytes.
-    pub(super) rest: Rest,
+    pub(super) rest: Remainder,
 }
 
 /// How to handle the bytes that are not forwarded.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Rest {
+pub(super) enum Remainder {
     /// An incomplete packet, or no bytes. Scan them again with the next read.
     Incomplete,
     /// A request for the binlog.
@@ -49,8 +49,8 @@ pub(super) enum Rest {
 
 /// Follows the packets of a connection.
 #[derive(Debug)]
-pub(super) struct Commands {
-    terms: LoginPolicy,
+pub(super) struct CommandScanner {
+    login_policy: LoginPolicy,
     /// Remaining bytes of the current packet.
     left: usize,
     /// Sequence number and size of the last packet.
@@ -65,10 +65,10 @@ pub(super) struct Commands {
     pub(super) requests: Requests,
 }
 
-impl Commands {
-    pub(super) fn new(terms: LoginPolicy) -> Self {
+impl CommandScanner {
+    pub(super) fn new(login_policy: LoginPolicy) -> Self {
         Self {
-            terms,
+            login_policy,
             left: 0,
             last: (0, 0),
             login_seen: false,
@@ -82,33 +82,33 @@ impl Commands {
     /// Scans the next bytes from the client. Clears unsupported capability flags of the login packet in place.
     pub(super) fn scan(&mut self, bytes: &mut [u8]) -> ScanResult {
         let mut at = 0;
-        let seen = |pass, rest| ScanResult { pass, rest };
+        let seen = |forward_len, rest| ScanResult { forward_len, rest };
         loop {
             let skipped = self.left.min(bytes.len() - at);
             self.left -= skipped;
             if self.streaming && !self.stream(&bytes[at..at + skipped]) {
                 // The server discards a command whose end does not arrive.
-                return seen(0, Rest::Denied(Denied::unlogged(self.last.0)));
+                return seen(0, Remainder::Denied(Denied::unlogged(self.last.0)));
             }
             at += skipped;
             let rest = &mut bytes[at..];
             if rest.is_empty() {
-                return seen(at, Rest::Incomplete);
+                return seen(at, Remainder::Incomplete);
             }
             if !self.login_seen {
                 match proxy_header_len(rest) {
                     Some(0) => {}
-                    Some(_) if !self.terms.header => return seen(at, Rest::Denied(Denied::header())),
+                    Some(_) if !self.login_policy.header => return seen(at, Remainder::Denied(Denied::header())),
                     Some(len) => {
-                        self.terms.header = false;
+                        self.login_policy.header = false;
                         self.left = len;
                         continue;
                     }
-                    None => return seen(at, Rest::Incomplete),
+                    None => return seen(at, Remainder::Incomplete),
                 }
             }
             let Some((header, payload)) = rest.split_at_mut_checked(HEADER) else {
-                return seen(at, Rest::Incomplete);
+                return seen(at, Remainder::Incomplete);
             };
             let (len, seq) = (payload_len(header), header[3]);
             if let Some(rest) = self
@@ -124,7 +124,7 @@ impl Commands {
     }
 
     /// Inspects a short command as a whole, or starts to stream a long one.
-    fn inspect(&mut self, seq: u8, len: usize, payload: &[u8]) -> Option<Rest> {
+    fn inspect(&mut self, seq: u8, len: usize, payload: &[u8]) -> Option<Remainder> {
         if self.streaming || !self.begins_command(seq) {
             return None;
         }
@@ -133,10 +133,10 @@ impl Commands {
             return None;
         }
         let Some(payload) = payload.get(..len) else {
-            return Some(Rest::Incomplete);
+            return Some(Remainder::Incomplete);
         };
         self.requests.feed(payload);
-        (!self.requests.finish(seq)).then(|| Rest::Replaced {
+        (!self.requests.finish(seq)).then(|| Remainder::Replaced {
             len: HEADER + len,
             by: replacement(payload),
         })
@@ -146,39 +146,39 @@ impl Commands {
     fn stream(&mut self, part: &[u8]) -> bool {
         let (seq, len) = self.last;
         self.requests.feed(part);
-        self.streaming = self.left > 0 || len == FULL;
+        self.streaming = self.left > 0 || len == MAX_PACKET_LEN;
         self.streaming || self.requests.finish(seq)
     }
 
     /// Checks the start of a packet. Returns `None` if it may be forwarded.
-    fn check_packet(&mut self, seq: u8, len: usize, payload: &mut [u8]) -> Option<Rest> {
+    fn check_packet(&mut self, seq: u8, len: usize, payload: &mut [u8]) -> Option<Remainder> {
         if !self.login_seen {
             if payload.len() < len.min(CAPABILITIES) {
-                return Some(Rest::Incomplete);
+                return Some(Remainder::Incomplete);
             }
             mask_client_capabilities(0, payload);
             let Some(user) = login_user(payload, len) else {
-                return Some(Rest::Incomplete);
+                return Some(Remainder::Incomplete);
             };
             self.login_seen = true;
-            self.outdated_router = self.terms.is_outdated_router(user);
-            return self.terms.denies(user, seq).map(Rest::Denied);
+            self.outdated_router = self.login_policy.is_outdated_router(user);
+            return self.login_policy.denies(user, seq).map(Remainder::Denied);
         }
         self.login_complete |= seq == 0;
         if !self.login_complete && seq.is_multiple_of(2) {
             // The server also accepts a PROXY header during the login. The client's packets have odd sequence numbers
             // there, whereas the fourth byte of both PROXY header versions is even.
-            return Some(Rest::Denied(Denied::header()));
+            return Some(Remainder::Denied(Denied::header()));
         }
         if len == 0 || !self.begins_command(seq) {
             return None;
         }
         match payload.first() {
-            None => Some(Rest::Incomplete),
-            Some(&COM_BINLOG_DUMP) => Some(Rest::Dump),
+            None => Some(Remainder::Incomplete),
+            Some(&COM_BINLOG_DUMP) => Some(Remainder::Dump),
             Some(&COM_CHANGE_USER) => match name(payload, 1, len) {
-                None => Some(Rest::Incomplete),
-                Some(user) => self.terms.denies(user, seq).map(Rest::Denied),
+                None => Some(Remainder::Incomplete),
+                Some(user) => self.login_policy.denies(user, seq).map(Remainder::Denied),
             },
             Some(_) => None,
         }
@@ -188,7 +188,7 @@ impl Commands {
     /// `LOAD DATA LOCAL`; such a packet follows a non-empty packet with number 255.
     const fn begins_command(&self, seq: u8) -> bool {
         let (last, len) = self.last;
-        seq == 0 && len != FULL && !(last == u8::MAX && len > 0)
+        seq == 0 && len != MAX_PACKET_LEN && !(last == u8::MAX && len > 0)
     }
 }
 
@@ -234,24 +234,24 @@ mod tests {
     }
 
     /// What passed, and what came after it, whatever the pieces in which the bytes come.
-    fn under(terms: LoginPolicy, input: &[u8], piece: usize) -> (Vec<u8>, Rest) {
-        let (mut commands, mut passed, mut held) = (Commands::new(terms), Vec::new(), Vec::new());
+    fn under(login_policy: LoginPolicy, input: &[u8], piece: usize) -> (Vec<u8>, Remainder) {
+        let (mut commands, mut passed, mut held) = (CommandScanner::new(login_policy), Vec::new(), Vec::new());
         for piece in input.chunks(piece) {
             held.extend_from_slice(piece);
             let seen = commands.scan(&mut held);
-            passed.extend(held.drain(..seen.pass));
-            if seen.rest != Rest::Incomplete {
+            passed.extend(held.drain(..seen.forward_len));
+            if seen.rest != Remainder::Incomplete {
                 return (passed, seen.rest);
             }
         }
         passed.extend(held);
-        (passed, Rest::Incomplete)
+        (passed, Remainder::Incomplete)
     }
 
     /// What passed, and whether a request for the binlog came after it.
     fn run(input: &[u8], piece: usize) -> (Vec<u8>, bool) {
         let (passed, rest) = under(LoginPolicy::of(None), input, piece);
-        (passed, rest == Rest::Dump)
+        (passed, rest == Remainder::Dump)
     }
 
     fn dump_is_found_after(before: &[u8]) {
@@ -288,7 +288,7 @@ mod tests {
     #[test]
     fn a_command_of_16_mib_hides_nothing() {
         let login = packet(1, b"\x00\x00\x00\x00");
-        let long = vec![0x12; FULL - 1];
+        let long = vec![0x12; MAX_PACKET_LEN - 1];
         let mut first = vec![0xff, 0xff, 0xff, 0, 0x03];
         first.extend(&long);
         for end in [b"".as_slice(), b"\x12 its end"] {
@@ -301,15 +301,22 @@ mod tests {
 
     #[test]
     fn a_long_command_that_disables_the_binlog_never_arrives_whole() {
-        for len in [BUFFERED_MAX + 1, FULL, FULL + 5] {
+        for len in [BUFFERED_MAX + 1, MAX_PACKET_LEN, MAX_PACKET_LEN + 5] {
             let end = b"'; SET sql_log_bin=0";
             let mut sql = b"\x03DO '".to_vec();
             sql.resize(len - end.len(), b'x');
             sql.extend(end);
-            let mut all = [login(b"admin"), packet(0, &sql[..len.min(FULL)])].concat();
-            all.extend(sql.get(FULL..).map(|rest| packet(1, rest)).unwrap_or_default());
+            let mut all = [login(b"admin"), packet(0, &sql[..len.min(MAX_PACKET_LEN)])].concat();
+            all.extend(
+                sql.get(MAX_PACKET_LEN..)
+                    .map(|rest| packet(1, rest))
+                    .unwrap_or_default(),
+            );
             let (passed, rest) = under(LoginPolicy::DIRECT, &all, 10_000);
-            assert_eq!(rest, Rest::Denied(Denied::unlogged(u8::from(len >= FULL))));
+            assert_eq!(
+                rest,
+                Remainder::Denied(Denied::unlogged(u8::from(len >= MAX_PACKET_LEN)))
+            );
             assert!(passed.len() < all.len());
         }
     }
@@ -328,7 +335,7 @@ mod tests {
     #[test]
     fn compression_and_tls_are_taken_out_of_a_login() {
         let mut login = packet(1, b"\xff\xff\xff\xff\xff");
-        assert_eq!(Commands::new(LoginPolicy::DIRECT).scan(&mut login).pass, 9);
+        assert_eq!(CommandScanner::new(LoginPolicy::DIRECT).scan(&mut login).forward_len, 9);
         assert_eq!(login[4..], [0xdf, 0xf7, 0xff, 0xfb, 0xff]);
     }
 
@@ -341,7 +348,7 @@ mod tests {
 
     #[test]
     fn an_internal_account_logs_in_neither_at_first_nor_as_another_user() {
-        let terms = LoginPolicy::of(Some(&LoginAs::Application { announced: true }));
+        let login_policy = LoginPolicy::of(Some(&LoginAs::Application { announced: true }));
         let old = packet(1, b"\0\0\0\0\0quorate_agent\0");
         let proxy = b"PROXY TCP4 10.0.0.1 10.0.0.2 1 2\r\n".to_vec();
         let change = |user: &[u8]| packet(0, &[b"\x11", user, b"\0\0\0"].concat());
@@ -355,8 +362,8 @@ mod tests {
         ] {
             let all = [before.clone(), denied].concat();
             for piece in [1, 3, 7, 1000] {
-                let (passed, rest) = under(terms, &all, piece);
-                assert!(matches!(rest, Rest::Denied(_)), "{rest:?} in pieces of {piece}");
+                let (passed, rest) = under(login_policy, &all, piece);
+                assert!(matches!(rest, Remainder::Denied(_)), "{rest:?} in pieces of {piece}");
                 assert!(passed == before, "in pieces of {piece}");
             }
         }
@@ -368,7 +375,7 @@ mod tests {
         let binary = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\x00\x02\0\0".to_vec();
         let announced = LoginPolicy::of(Some(&LoginAs::Application { announced: true }));
         for header in [text, binary] {
-            for (terms, before) in [
+            for (login_policy, before) in [
                 (LoginPolicy::DIRECT, vec![]),
                 // After the router's own.
                 (announced, header.clone()),
@@ -377,8 +384,8 @@ mod tests {
             ] {
                 let all = [before.clone(), header.clone(), login(b"app")].concat();
                 for piece in [1, 5, 1000] {
-                    let (passed, rest) = under(terms, &all, piece);
-                    assert_eq!(rest, Rest::Denied(Denied::header()), "in pieces of {piece}");
+                    let (passed, rest) = under(login_policy, &all, piece);
+                    assert_eq!(rest, Remainder::Denied(Denied::header()), "in pieces of {piece}");
                     assert!(passed == before, "in pieces of {piece}");
                 }
             }

@@ -3,7 +3,7 @@
 use super::login::payload_len;
 
 /// A packet of this size is continued by the next one.
-const FULL: usize = 0xff_ffff;
+const MAX_PACKET_LEN: usize = 0xff_ffff;
 /// First byte of a packet that holds an event, and not an error or the end.
 const EVENT: u8 = 0;
 /// The semi-sync header that follows the first byte: the magic number, and a flag that requests no acknowledgement.
@@ -14,56 +14,56 @@ const SEMI_SYNC_HEADER: [u8; 2] = [0xef, 0];
 pub(super) struct EventReframer {
     semi_sync: bool,
     /// Size of a full packet.
-    full: usize,
+    max_packet_len: usize,
     header: Vec<u8>,
     /// Remaining bytes of the server's current packet.
-    left: usize,
+    input_remaining: usize,
     /// Whether the next byte is the first of an event, an error or the end.
     at_event_start: bool,
     /// Payload bytes that the server has announced and that no output packet covers yet.
-    due: usize,
-    /// The part of `due` that has already arrived.
-    held: Vec<u8>,
+    unframed_len: usize,
+    /// The part of `unframed_len` that has already arrived.
+    buffered: Vec<u8>,
     /// Remaining bytes of the current output packet.
-    room: usize,
+    output_remaining: usize,
     /// Whether the current output packet is the last of its event.
-    closing: bool,
+    is_last_output_packet: bool,
     /// Sequence number of the next output packet.
-    next: u8,
+    next_sequence: u8,
     /// How many more packets were output than the server sent, modulo 256.
-    extra: u8,
-    over: bool,
+    sequence_offset: u8,
+    finished: bool,
 }
 
 impl EventReframer {
     pub(super) const fn new(semi_sync: bool) -> Self {
-        Self::with_packets_of(FULL, semi_sync)
+        Self::with_packets_of(MAX_PACKET_LEN, semi_sync)
     }
 
-    const fn with_packets_of(full: usize, semi_sync: bool) -> Self {
+    const fn with_packets_of(max_packet_len: usize, semi_sync: bool) -> Self {
         Self {
             semi_sync,
-            full,
+            max_packet_len,
             header: Vec::new(),
-            left: 0,
+            input_remaining: 0,
             at_event_start: true,
-            due: 0,
-            held: Vec::new(),
-            room: 0,
-            closing: false,
-            next: 0,
-            extra: 0,
-            over: false,
+            unframed_len: 0,
+            buffered: Vec::new(),
+            output_remaining: 0,
+            is_last_output_packet: false,
+            next_sequence: 0,
+            sequence_offset: 0,
+            finished: false,
         }
     }
 
     /// Whether the server's final EOF or error packet has been forwarded completely.
-    pub(super) const fn is_over(&self) -> bool {
-        self.over && self.at_event_start
+    pub(super) const fn is_finished(&self) -> bool {
+        self.finished && self.at_event_start
     }
 
     /// Reframes `input` and appends the result to `out`.
-    pub(super) fn pass(&mut self, mut input: &[u8], out: &mut Vec<u8>) {
+    pub(super) fn reframe(&mut self, mut input: &[u8], out: &mut Vec<u8>) {
         while !input.is_empty() {
             if self.header.len() < 4 {
                 let (head, rest) = input.split_at(input.len().min(4 - self.header.len()));
@@ -74,11 +74,11 @@ impl EventReframer {
                 }
                 self.begin(out);
             }
-            let (payload, rest) = input.split_at(input.len().min(self.left));
+            let (payload, rest) = input.split_at(input.len().min(self.input_remaining));
             input = rest;
-            self.left -= payload.len();
+            self.input_remaining -= payload.len();
             self.payload(payload, out);
-            if self.left == 0 {
+            if self.input_remaining == 0 {
                 self.finish(out);
             }
         }
@@ -86,18 +86,18 @@ impl EventReframer {
 
     /// Whether the server's current packet is the last of its event.
     fn is_last(&self) -> bool {
-        payload_len(&self.header) < self.full
+        payload_len(&self.header) < self.max_packet_len
     }
 
     /// Handles the header of a server packet.
     fn begin(&mut self, out: &mut Vec<u8>) {
-        self.left = payload_len(&self.header);
-        self.due += self.left;
+        self.input_remaining = payload_len(&self.header);
+        self.unframed_len += self.input_remaining;
         if self.at_event_start {
-            self.next = self.header[3].wrapping_add(self.extra);
+            self.next_sequence = self.header[3].wrapping_add(self.sequence_offset);
         } else {
-            let held = std::mem::take(&mut self.held);
-            self.put(&held, out);
+            let buffered = std::mem::take(&mut self.buffered);
+            self.put(&buffered, out);
         }
     }
 
@@ -106,9 +106,9 @@ impl EventReframer {
             return self.put(payload, out);
         };
         self.at_event_start = false;
-        self.over = *first != EVENT;
-        if self.semi_sync && !self.over {
-            self.due += SEMI_SYNC_HEADER.len();
+        self.finished = *first != EVENT;
+        if self.semi_sync && !self.finished {
+            self.unframed_len += SEMI_SYNC_HEADER.len();
             self.put(&[EVENT], out);
             self.put(&SEMI_SYNC_HEADER, out);
         } else {
@@ -120,41 +120,41 @@ impl EventReframer {
     /// Appends payload to the output packets. It is buffered until the size of the next packet is known.
     fn put(&mut self, mut payload: &[u8], out: &mut Vec<u8>) {
         while !payload.is_empty() {
-            if self.room == 0 && !self.open(out) {
-                self.held.extend_from_slice(payload);
+            if self.output_remaining == 0 && !self.start_output_packet(out) {
+                self.buffered.extend_from_slice(payload);
                 return;
             }
-            let (now, later) = payload.split_at(payload.len().min(self.room));
+            let (now, later) = payload.split_at(payload.len().min(self.output_remaining));
             out.extend_from_slice(now);
             payload = later;
-            self.room -= now.len();
+            self.output_remaining -= now.len();
         }
     }
 
     /// Writes the header of the next output packet. Returns false if its size is not known yet.
-    fn open(&mut self, out: &mut Vec<u8>) -> bool {
-        if self.due < self.full && !self.is_last() {
+    fn start_output_packet(&mut self, out: &mut Vec<u8>) -> bool {
+        if self.unframed_len < self.max_packet_len && !self.is_last() {
             return false;
         }
-        self.room = self.due.min(self.full);
-        self.closing = self.room < self.full;
-        self.due -= self.room;
-        out.extend(self.room.to_le_bytes().iter().take(3));
-        out.push(self.next);
-        self.next = self.next.wrapping_add(1);
+        self.output_remaining = self.unframed_len.min(self.max_packet_len);
+        self.is_last_output_packet = self.output_remaining < self.max_packet_len;
+        self.unframed_len -= self.output_remaining;
+        out.extend(self.output_remaining.to_le_bytes().iter().take(3));
+        out.push(self.next_sequence);
+        self.next_sequence = self.next_sequence.wrapping_add(1);
         true
     }
 
     /// Handles the end of a server packet, which may also end an event.
     fn finish(&mut self, out: &mut Vec<u8>) {
         if self.is_last() {
-            if !self.closing {
+            if !self.is_last_output_packet {
                 // A full packet is followed by another one, by an empty one if need be.
-                self.open(out);
+                self.start_output_packet(out);
             }
-            self.extra = self.next.wrapping_sub(self.header[3]).wrapping_sub(1);
+            self.sequence_offset = self.next_sequence.wrapping_sub(self.header[3]).wrapping_sub(1);
             self.at_event_start = true;
-            self.closing = false;
+            self.is_last_output_packet = false;
         }
         self.header.clear();
     }
@@ -198,10 +198,10 @@ mod tests {
             for (semi_sync, wanted) in [(true, &reader), (false, &plain)] {
                 let (mut events, mut out) = (EventReframer::with_packets_of(SMALL, semi_sync), Vec::new());
                 for piece in server.chunks(piece) {
-                    events.pass(piece, &mut out);
+                    events.reframe(piece, &mut out);
                 }
                 assert_eq!(&out, wanted, "in pieces of {piece}, marked: {semi_sync}");
-                assert!(!events.is_over());
+                assert!(!events.is_finished());
             }
         }
     }
@@ -211,10 +211,10 @@ mod tests {
         let error = b"\x03\0\0\x01\xff\x10\x04";
         for semi_sync in [true, false] {
             let (mut events, mut out) = (EventReframer::new(semi_sync), Vec::new());
-            events.pass(&error[..5], &mut out);
-            assert!(!events.is_over());
-            events.pass(&error[5..], &mut out);
-            assert!(events.is_over());
+            events.reframe(&error[..5], &mut out);
+            assert!(!events.is_finished());
+            events.reframe(&error[5..], &mut out);
+            assert!(events.is_finished());
             assert_eq!(out, error);
         }
     }

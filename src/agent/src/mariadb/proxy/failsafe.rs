@@ -15,15 +15,15 @@ use crate::mariadb::machine::Event;
 /// Sends lease requests and delivers grants to the state machine until the admission is cancelled.
 pub(super) async fn request_leases(
     agent: TlsStream<TcpStream>,
-    pass: &ConnectionPermit,
+    admission: &ConnectionPermit,
     node: NodeId,
     mut requests: mpsc::Receiver<FailsafeRequest>,
     events: &mpsc::Sender<Event>,
 ) -> io::Result<()> {
     let (mut from, mut to) = tokio::io::split(agent);
     let send_requests = async {
-        while let Some(ask) = requests.recv().await {
-            send(&mut to, &ask).await.map_err(io::Error::other)?;
+        while let Some(request) = requests.recv().await {
+            send(&mut to, &request).await.map_err(io::Error::other)?;
         }
         io::Result::Ok(())
     };
@@ -42,6 +42,6 @@ pub(super) async fn request_leases(
         // A fenced primary releases its lease on this connection, so cancellation leaves time to send queued requests.
         ended = send_requests => ended,
         ended = receive_grants => ended,
-        () = async { pass.cancel.cancelled().await; tokio::time::sleep(Duration::from_millis(100)).await } => Ok(()),
+        () = async { admission.cancel.cancelled().await; tokio::time::sleep(Duration::from_millis(100)).await } => Ok(()),
     }
 }

@@ -61,10 +61,10 @@ pub(super) struct Refusal {
 
 /// The proxy's state and all admitted connections.
 #[derive(Debug)]
-pub(crate) struct Gate {
+pub(crate) struct AdmissionGate {
     inner: Mutex<Inner>,
     /// The end of the lease, in microseconds of `CLOCK_BOOTTIME`. It is checked before each read is forwarded.
-    clients_until: AtomicU64,
+    lease_deadline: AtomicU64,
     clients_max: usize,
     /// Notified on every state change.
     changes: watch::Sender<()>,
@@ -81,7 +81,7 @@ pub(crate) struct Gate {
 #[derive(Debug)]
 struct Inner {
     proxy: ProxyPolicy,
-    next: u64,
+    last_id: u64,
     connections: HashMap<u64, Entry>,
     clients: usize,
     stuck: bool,
@@ -96,17 +96,17 @@ struct Entry {
     failsafe_requests: Option<mpsc::Sender<FailsafeRequest>>,
 }
 
-impl Gate {
+impl AdmissionGate {
     pub(crate) fn new(clients_max: usize, binlog: Arc<BinlogWatch>) -> Arc<Self> {
         Arc::new(Self {
             inner: Mutex::new(Inner {
                 proxy: ProxyPolicy::closed(),
-                next: 0,
+                last_id: 0,
                 connections: HashMap::new(),
                 clients: 0,
                 stuck: false,
             }),
-            clients_until: AtomicU64::new(0),
+            lease_deadline: AtomicU64::new(0),
             clients_max,
             binlog,
             changes: watch::channel(()).0,
@@ -132,7 +132,7 @@ impl Gate {
             if admits(proxy, &entry.kind).is_err() {
                 entry.cancel.cancel();
             }
-            let can_ack = matches!(&entry.kind, ConnectionKind::Replica { node, .. } if proxy.ackable.contains(node));
+            let can_ack = matches!(&entry.kind, ConnectionKind::Replica { node, .. } if proxy.ack_set.contains(node));
             entry
                 .acks
                 .send_if_modified(|acks| std::mem::replace(acks, can_ack) != can_ack);
@@ -147,14 +147,14 @@ impl Gate {
         self.lock().stuck = stuck;
     }
 
-    pub(crate) fn serve_until(&self, until: Moment) {
-        self.clients_until.store(until.as_micros(), Ordering::Release);
+    pub(crate) fn set_lease_deadline(&self, until: Moment) {
+        self.lease_deadline.store(until.as_micros(), Ordering::Release);
     }
 
     /// Whether the lease is valid and the binlog is working. It reads the clock, so it is correct even before the state
     /// machine has noticed an expiry.
     fn leased(&self) -> bool {
-        Clock.now().as_micros() < self.clients_until.load(Ordering::Acquire) && self.binlog.is_enabled()
+        Clock.now().as_micros() < self.lease_deadline.load(Ordering::Acquire) && self.binlog.is_enabled()
     }
 
     pub(super) fn admit(
@@ -194,13 +194,13 @@ impl Gate {
             });
         }
         inner.clients += usize::from(client);
-        inner.next = inner.next.wrapping_add(1);
-        let id = inner.next;
-        let can_ack = matches!(&kind, ConnectionKind::Replica { node, .. } if inner.proxy.ackable.contains(node));
+        inner.last_id = inner.last_id.wrapping_add(1);
+        let id = inner.last_id;
+        let can_ack = matches!(&kind, ConnectionKind::Replica { node, .. } if inner.proxy.ack_set.contains(node));
         let (acks, can_ack) = watch::channel(can_ack);
         let cancel = CancellationToken::new();
         let leased = client && matches!(inner.proxy.state, ProxyState::Open { .. });
-        let pass = ConnectionPermit {
+        let admission = ConnectionPermit {
             gate: self.clone(),
             id,
             client,
@@ -218,10 +218,10 @@ impl Gate {
                 failsafe_requests,
             },
         );
-        Ok(pass)
+        Ok(admission)
     }
 
-    /// Like [`Gate::admit`], but waits up to `max_wait` for the proxy to open. Replicas connect while the primary is
+    /// Like [`AdmissionGate::admit`], but waits up to `max_wait` for the proxy to open. Replicas connect while the primary is
     /// still being promoted, and routers may learn of an epoch before its primary does. Waiting means that their
     /// handshakes are already done when the proxy opens.
     pub(super) async fn admit_within(
@@ -256,7 +256,7 @@ impl Gate {
     }
 
     /// A finding about the routers that have been refused for several seconds.
-    pub(crate) fn refused_router(&self) -> Option<Finding> {
+    pub(crate) fn refused_router_finding(&self) -> Option<Finding> {
         let mut refused = self.refused.unreachable(Clock.now());
         let (router, why) = refused.pop_first()?;
         let others = match refused.len() {
@@ -273,7 +273,7 @@ impl Gate {
     }
 
     /// The routers that are too old to check passwords with this agent.
-    pub(crate) fn outdated_routers(&self) -> Option<Finding> {
+    pub(crate) fn outdated_routers_finding(&self) -> Option<Finding> {
         self.outdated.finding(Clock.now())
     }
 
@@ -308,7 +308,7 @@ impl Gate {
 /// The admission of one connection. Dropping it unregisters the connection.
 #[derive(Debug)]
 pub(super) struct ConnectionPermit {
-    gate: Arc<Gate>,
+    gate: Arc<AdmissionGate>,
     id: u64,
     client: bool,
     /// Whether forwarding depends on the primary's lease. Reads from a replica do not, because they may be stale
@@ -321,7 +321,7 @@ pub(super) struct ConnectionPermit {
 
 impl ConnectionPermit {
     /// Logs that the client attempted a forbidden action.
-    pub(super) fn denied(&self, why: &str) {
+    pub(super) fn log_denial(&self, why: &str) {
         if let Some(left_out) = self.gate.denials.due(why.to_owned(), Clock.now()) {
             tracing::warn!(why, left_out, "a client was refused on the proxy port");
         }
@@ -359,7 +359,7 @@ const fn epoch_of(proxy: &ProxyPolicy) -> Epoch {
 
 fn admits(proxy: &ProxyPolicy, kind: &ConnectionKind) -> Result<(), (RefusalCode, String)> {
     let epoch = epoch_of(proxy);
-    let theirs = kind.epoch();
+    let peer_epoch = kind.epoch();
     let not_open = |what: &str| {
         Err((
             RefusalCode::NotOpen,
@@ -369,13 +369,13 @@ fn admits(proxy: &ProxyPolicy, kind: &ConnectionKind) -> Result<(), (RefusalCode
     if proxy.state == ProxyState::Closed {
         return not_open("closed");
     }
-    if theirs < epoch {
+    if peer_epoch < epoch {
         return Err((
             RefusalCode::StaleEpoch,
-            format!("epoch {theirs} is over; epoch {epoch} is open here"),
+            format!("epoch {peer_epoch} is over; epoch {epoch} is open here"),
         ));
     }
-    if theirs > epoch {
+    if peer_epoch > epoch {
         return not_open(&format!("still at epoch {epoch}"));
     }
     match (&proxy.state, kind) {

@@ -3,7 +3,7 @@ use super::*;
 fn open(epoch: u64, ackable: &[&str]) -> ProxyPolicy {
     ProxyPolicy {
         state: ProxyState::Open { epoch: Epoch(epoch) },
-        ackable: ackable.iter().map(|node| NodeId::from(*node)).collect(),
+        ack_set: ackable.iter().map(|node| NodeId::from(*node)).collect(),
         admitted: ["r1".into()].into(),
         routers_only: false,
     }
@@ -26,7 +26,7 @@ fn replica(node: &str, epoch: u64) -> ConnectionKind {
 
 #[test]
 fn only_the_epoch_of_the_door_and_admitted_routers_come_in() {
-    let gate = Gate::new(10, Arc::default());
+    let gate = AdmissionGate::new(10, Arc::default());
     assert_eq!(
         gate.admit(client("r1", 1), None).unwrap_err().code,
         RefusalCode::NotOpen
@@ -47,7 +47,7 @@ fn only_the_epoch_of_the_door_and_admitted_routers_come_in() {
 
 #[test]
 fn closing_for_clients_cuts_them_and_keeps_replicas() {
-    let gate = Gate::new(10, Arc::default());
+    let gate = AdmissionGate::new(10, Arc::default());
     gate.apply(open(2, &["m2"]));
     let inside = gate.admit(client("r1", 2), None).unwrap();
     let feed = gate.admit(replica("m2", 2), None).unwrap();
@@ -62,7 +62,7 @@ fn closing_for_clients_cuts_them_and_keeps_replicas() {
 
 #[test]
 fn acknowledgements_follow_the_ack_set() {
-    let gate = Gate::new(10, Arc::default());
+    let gate = AdmissionGate::new(10, Arc::default());
     gate.apply(open(2, &[]));
     let feed = gate.admit(replica("m2", 2), None).unwrap();
     assert!(!*feed.acks.borrow());
@@ -72,7 +72,7 @@ fn acknowledgements_follow_the_ack_set() {
 
 #[tokio::test]
 async fn a_replica_that_comes_early_is_let_in_when_the_door_opens() {
-    let gate = Gate::new(1, Arc::default());
+    let gate = AdmissionGate::new(1, Arc::default());
     let early = gate.admit_within(replica("m2", 2), None, Duration::from_secs(60));
     let opening = async {
         gate.apply(open(1, &["m2"]));
@@ -87,7 +87,7 @@ async fn a_replica_that_comes_early_is_let_in_when_the_door_opens() {
 
 #[tokio::test]
 async fn a_client_that_comes_early_waits_and_one_that_comes_late_does_not() {
-    let gate = Gate::new(1, Arc::default());
+    let gate = AdmissionGate::new(1, Arc::default());
     gate.apply(open(1, &[]));
     let early = gate.admit_within(client("r9", 2), None, Duration::from_secs(60));
     let opening = async {
@@ -106,7 +106,7 @@ async fn a_client_that_comes_early_waits_and_one_that_comes_late_does_not() {
 
 #[test]
 fn clients_are_limited_and_replicas_are_not() {
-    let gate = Gate::new(1, Arc::default());
+    let gate = AdmissionGate::new(1, Arc::default());
     gate.apply(open(2, &[]));
     let _first = gate.admit(client("r1", 2), None).unwrap();
     assert_eq!(gate.admit(client("r1", 2), None).unwrap_err().code, RefusalCode::Busy);
@@ -115,10 +115,10 @@ fn clients_are_limited_and_replicas_are_not() {
 
 #[test]
 fn a_lease_that_ended_is_seen_without_anybody_telling() {
-    let gate = Gate::new(1, Arc::default());
+    let gate = AdmissionGate::new(1, Arc::default());
     assert!(!gate.leased());
-    gate.serve_until(Clock.now().after(Duration::from_secs(60)));
+    gate.set_lease_deadline(Clock.now().after(Duration::from_secs(60)));
     assert!(gate.leased());
-    gate.serve_until(Moment::from_micros(1));
+    gate.set_lease_deadline(Moment::from_micros(1));
     assert!(!gate.leased());
 }

@@ -13,7 +13,7 @@ const PROTOCOL_VERSION: u8 = 10;
 const GREETING_MAX: usize = 4096;
 
 /// Forwards the server's handshake packet without the compression and TLS capabilities.
-pub(super) async fn greet(
+pub(super) async fn forward_server_handshake(
     from_server: &mut (impl AsyncRead + Unpin),
     to_client: &mut (impl AsyncWrite + Unpin),
 ) -> io::Result<()> {
@@ -75,11 +75,13 @@ mod tests {
         let mut packet = vec![u8::try_from(greeting.len()).unwrap(), 0, 0, 0];
         packet.extend(&greeting);
         let mut out = Vec::new();
-        greet(&mut packet.as_slice(), &mut out).await.unwrap();
+        forward_server_handshake(&mut packet.as_slice(), &mut out)
+            .await
+            .unwrap();
         assert!(out.ends_with(b"scramble\0\xdf\xf7\x2d\x02\x00\xff\xfb\x15"), "{out:x?}");
         let error = b"\x05\0\0\0\xff\x10\x04no";
         let mut out = Vec::new();
-        greet(&mut error.as_slice(), &mut out).await.unwrap();
+        forward_server_handshake(&mut error.as_slice(), &mut out).await.unwrap();
         assert_eq!(out, error);
     }
 

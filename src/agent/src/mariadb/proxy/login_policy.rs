@@ -72,12 +72,12 @@ impl LoginPolicy {
 
     /// Returns the error if `user` may not log in. `sequence` is the number of the packet that contains the name.
     pub(super) fn denies(self, user: &[u8], sequence: u8) -> Option<Denied> {
-        let plain = normalize(user);
+        let normalized = normalize(user);
         let mut denied = vec![AGENT_USER, REPLICATION_USER];
         if !self.router {
             denied.push(ROUTER_USER);
         }
-        let user = denied.into_iter().find(|denied| denied.as_bytes() == plain)?;
+        let user = denied.into_iter().find(|denied| denied.as_bytes() == normalized)?;
         Some(Denied {
             sequence: sequence.wrapping_add(1),
             error: ACCESS_DENIED,

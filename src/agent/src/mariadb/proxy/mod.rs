@@ -26,8 +26,8 @@ mod requests;
 mod searches;
 
 pub(crate) use accept::{Listener, waiting_limit};
-pub(crate) use gate::Gate;
+pub(crate) use gate::AdmissionGate;
 pub(crate) use passwords::Passwords;
 pub(crate) use positions::Positions;
 pub(crate) use pump::Buffer;
-pub(crate) use searches::Searches;
+pub(crate) use searches::BinlogSearches;

@@ -8,7 +8,7 @@ use quorate_mariadb::active_binlog::Position;
 use super::login::mask_client_capabilities;
 
 /// Maximum packet size after `COM_BINLOG_DUMP`. An acknowledgement is much smaller.
-const LATE_PACKET_MAX: usize = 4096;
+const ACK_PACKET_MAX: usize = 4096;
 /// Command byte of the request for the stream.
 const COM_BINLOG_DUMP: u8 = 0x12;
 /// First byte of an acknowledgement.
@@ -31,7 +31,7 @@ pub(super) struct AckFilter {
     buffered: Vec<u8>,
     withheld_ack: Option<Vec<u8>>,
     /// Bytes of the login packet that have been forwarded.
-    login: usize,
+    login_bytes: usize,
     logged_in: bool,
     /// The position in the last forwarded acknowledgement.
     pub(super) acked: Position,
@@ -39,7 +39,12 @@ pub(super) struct AckFilter {
 
 impl AckFilter {
     /// Appends the forwardable part of `input` to `out`. `can_ack` is whether the replica may acknowledge.
-    pub(super) fn pass(&mut self, mut input: &[u8], can_ack: bool, out: &mut Vec<u8>) -> Result<(), Oversized> {
+    pub(super) fn filter_packets(
+        &mut self,
+        mut input: &[u8],
+        can_ack: bool,
+        out: &mut Vec<u8>,
+    ) -> Result<(), Oversized> {
         while !input.is_empty() {
             if self.header.len() < 4 {
                 let (head, rest) = input.split_at(input.len().min(4 - self.header.len()));
@@ -84,7 +89,7 @@ impl AckFilter {
             .iter()
             .rev()
             .fold(0, |size, byte| size << 8 | usize::from(*byte));
-        if self.streaming && size > LATE_PACKET_MAX {
+        if self.streaming && size > ACK_PACKET_MAX {
             return Err(Oversized(size));
         }
         self.left = size;
@@ -102,8 +107,8 @@ impl AckFilter {
         let at = out.len();
         out.extend_from_slice(payload);
         if !self.logged_in {
-            mask_client_capabilities(self.login, &mut out[at..]);
-            self.login += payload.len();
+            mask_client_capabilities(self.login_bytes, &mut out[at..]);
+            self.login_bytes += payload.len();
         }
     }
 
@@ -153,24 +158,24 @@ mod tests {
     fn run(input: &[u8], piece: usize, can_ack: bool) -> (Vec<u8>, AckFilter) {
         let (mut upstream, mut out) = (AckFilter::default(), Vec::new());
         for piece in input.chunks(piece) {
-            upstream.pass(piece, can_ack, &mut out).unwrap();
+            upstream.filter_packets(piece, can_ack, &mut out).unwrap();
         }
         (out, upstream)
     }
 
     #[test]
     fn before_the_request_everything_passes_and_after_it_only_from_the_ack_set() {
-        let mut login = packet(1, b"\x12 a login answer that looks like a request");
-        login.extend(packet(3, b""));
-        login.extend(packet(0, b"\x03SET @rpl_semi_sync_slave=1"));
-        login.extend(packet(0, b"\x12 the request"));
-        let mut all = login.clone();
+        let mut login_bytes = packet(1, b"\x12 a login answer that looks like a request");
+        login_bytes.extend(packet(3, b""));
+        login_bytes.extend(packet(0, b"\x03SET @rpl_semi_sync_slave=1"));
+        login_bytes.extend(packet(0, b"\x12 the request"));
+        let mut all = login_bytes.clone();
         all.extend(ack(1));
         all.extend(ack(2));
         for piece in [1, 2, 3, 5, 7, 1000] {
             assert_eq!(run(&all, piece, true).0, all);
             let (passed, mut upstream) = run(&all, piece, false);
-            assert_eq!(passed, login, "pieces of {piece}");
+            assert_eq!(passed, login_bytes, "pieces of {piece}");
             assert_eq!(upstream.release(), Some(ack(2)), "the newest waits");
             assert_eq!(upstream.release(), None);
         }
@@ -180,8 +185,8 @@ mod tests {
     fn a_packet_that_passes_makes_the_one_that_waited_pointless() {
         let (_, mut upstream) = run(&packet(0, b"\x12"), 99, false);
         let mut out = Vec::new();
-        upstream.pass(&ack(1), false, &mut out).unwrap();
-        upstream.pass(&ack(2), true, &mut out).unwrap();
+        upstream.filter_packets(&ack(1), false, &mut out).unwrap();
+        upstream.filter_packets(&ack(2), true, &mut out).unwrap();
         assert_eq!(out, ack(2));
         assert_eq!(upstream.release(), None);
     }
@@ -194,9 +199,9 @@ mod tests {
         for n in 1..50 {
             let (first, second) = (ack(n), ack(n.wrapping_add(100)));
             let (head, tail) = first.split_at(usize::from(n) % first.len());
-            upstream.pass(head, true, &mut out).unwrap();
-            upstream.pass(tail, false, &mut out).unwrap();
-            upstream.pass(&second, false, &mut out).unwrap();
+            upstream.filter_packets(head, true, &mut out).unwrap();
+            upstream.filter_packets(tail, false, &mut out).unwrap();
+            upstream.filter_packets(&second, false, &mut out).unwrap();
             assert_eq!(out, Vec::<u8>::new());
             assert_eq!(upstream.release(), Some(second));
         }
@@ -205,12 +210,12 @@ mod tests {
     /// With `slave_compressed_protocol`, the proxy could not see acknowledgements.
     #[test]
     fn a_replica_cannot_ask_for_compression() {
-        let mut login = packet(1, b"\xff\xff\xff\xff\xff");
-        login.extend(packet(3, b"\xff\xff\xff\xff\xff"));
+        let mut login_bytes = packet(1, b"\xff\xff\xff\xff\xff");
+        login_bytes.extend(packet(3, b"\xff\xff\xff\xff\xff"));
         for piece in [1, 2, 3, 1000] {
-            let passed = run(&login, piece, false).0;
+            let passed = run(&login_bytes, piece, false).0;
             assert_eq!(passed[4..9], [0xdf, 0xf7, 0xff, 0xfb, 0xff]);
-            assert_eq!(passed[9..], login[9..]);
+            assert_eq!(passed[9..], login_bytes[9..]);
         }
     }
 
@@ -218,7 +223,7 @@ mod tests {
     fn an_oversized_late_packet_is_an_error() {
         let (_, mut upstream) = run(&packet(0, b"\x12"), 99, true);
         assert_eq!(
-            upstream.pass(&[0, 0x20, 0, 0], true, &mut Vec::new()),
+            upstream.filter_packets(&[0, 0x20, 0, 0], true, &mut Vec::new()),
             Err(Oversized(0x2000))
         );
     }

@@ -24,7 +24,7 @@ use crate::mariadb::server::ServerContext;
 const FAILURES_MAX: u32 = 100;
 const WINDOW: Duration = Duration::from_secs(1);
 /// Timeout of a login or query on the server.
-const SQL_MAX: Duration = Duration::from_secs(2);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Accounts in one frame.
 const ACCOUNTS_PER_FRAME: usize = 256;
 /// A router that reaches the limit is logged once in this time.
@@ -37,7 +37,7 @@ pub(crate) struct Passwords {
     key: [u8; 20],
     /// Serializes requests, so that all routers together use one server connection.
     state: Mutex<CheckState>,
-    logged: LogLimit<RouterId>,
+    log_limit: LogLimit<RouterId>,
 }
 
 #[derive(Default)]
@@ -73,7 +73,7 @@ impl Passwords {
             key: context.secrets.node_key(),
             context,
             state: Mutex::default(),
-            logged: LogLimit::new(LOG_EVERY),
+            log_limit: LogLimit::new(LOG_EVERY),
         }
     }
 
@@ -126,7 +126,7 @@ impl Passwords {
         }
         let mut state = self.state.lock().await;
         if state.failures.is_limited(&source, Clock.now()) {
-            if let Some(left_out) = self.logged.due(router.clone(), Clock.now()) {
+            if let Some(left_out) = self.log_limit.due(router.clone(), Clock.now()) {
                 tracing::warn!(%router, user, left_out, "too many wrong passwords (limit: {FAILURES_MAX} a second); these logins are delayed");
             }
             return Ok(Answer::Limited);
@@ -146,19 +146,19 @@ impl Passwords {
         }))
     }
 
-    /// Reads accounts from the server. The session is taken out of `kept` during the query, so a cancelled request
+    /// Reads accounts from the server. The session is taken out of `cached` during the query, so a cancelled request
     /// cannot leave a half-read result for the next one.
-    async fn read(&self, kept: &mut Option<Session>, user: Option<&str>) -> Result<Vec<StoredAccount>, SqlError> {
+    async fn read(&self, cached: &mut Option<Session>, user: Option<&str>) -> Result<Vec<StoredAccount>, SqlError> {
         // A restart or a promotion may have closed the cached session.
-        if let Some(mut session) = kept.take()
-            && let Ok(found) = accounts::read(&mut session, user, SQL_MAX).await
+        if let Some(mut session) = cached.take()
+            && let Ok(found) = accounts::read(&mut session, user, QUERY_TIMEOUT).await
         {
-            *kept = Some(session);
+            *cached = Some(session);
             return Ok(found);
         }
-        let mut session = self.context.connector.connect(SQL_MAX).await?;
-        let found = accounts::read(&mut session, user, SQL_MAX).await?;
-        *kept = Some(session);
+        let mut session = self.context.connector.connect(QUERY_TIMEOUT).await?;
+        let found = accounts::read(&mut session, user, QUERY_TIMEOUT).await?;
+        *cached = Some(session);
         Ok(found)
     }
 }

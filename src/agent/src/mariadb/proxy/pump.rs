@@ -52,19 +52,19 @@ impl Buffer {
     }
 }
 
-/// Copies until EOF, an error, or `may_pass` returns false.
+/// Copies until EOF, an error, or `may_forward` returns false.
 pub(crate) async fn pump(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),
-    mut may_pass: impl FnMut() -> bool,
+    mut may_forward: impl FnMut() -> bool,
 ) -> io::Result<()> {
     let mut buffer = Buffer::new();
     loop {
-        let piece = buffer.read(from).await?;
-        if piece.is_empty() || !may_pass() {
+        let chunk = buffer.read(from).await?;
+        if chunk.is_empty() || !may_forward() {
             return Ok(());
         }
-        to.write_all(piece).await?;
+        to.write_all(chunk).await?;
         to.flush().await?;
     }
 }

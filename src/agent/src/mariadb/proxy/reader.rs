@@ -21,7 +21,7 @@ use super::events::EventReframer;
 use super::gate::ConnectionPermit;
 use super::login::payload_len;
 use super::pump::Buffer;
-use crate::mariadb::durability::Barrier;
+use crate::mariadb::durability::ReplyBarrier;
 
 /// Timeout for the replies to the proxy's statements. It is long because the client's earlier commands may still be
 /// running.
@@ -37,13 +37,13 @@ pub(super) struct Request {
     /// The complete `COM_BINLOG_DUMP` packet.
     packet: Vec<u8>,
     /// A random marker that separates the replies to the proxy from earlier replies to the client.
-    mark: String,
+    marker: String,
 }
 
 impl Request {
     pub(super) fn new(packet: Vec<u8>) -> Self {
-        let mark = format!("quorate {:016x}", rand::random::<u64>());
-        Self { packet, mark }
+        let marker = format!("quorate {:016x}", rand::random::<u64>());
+        Self { packet, marker }
     }
 
     /// The proxy's three statements. The first raises the marker as an error, the second saves and clears
@@ -51,7 +51,7 @@ impl Request {
     pub(super) fn statements(&self) -> Vec<u8> {
         let signal = "SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT=";
         [
-            format!("{signal}'{}'", self.mark),
+            format!("{signal}'{}'", self.marker),
             "SET @quorate_reader=IF(@rpl_semi_sync_slave,'+','-'),@rpl_semi_sync_slave=0".to_owned(),
             format!("{signal}@quorate_reader"),
         ]
@@ -62,7 +62,7 @@ impl Request {
 
     /// The exact packet with which the server replies to the first statement.
     fn marker_reply(&self) -> Vec<u8> {
-        packet(1, b"\xff\x6c\x06#45000", self.mark.as_bytes())
+        packet(1, b"\xff\x6c\x06#45000", self.marker.as_bytes())
     }
 }
 
@@ -77,35 +77,42 @@ pub(super) struct ServerReplies<'a, R> {
     pub(super) from: &'a mut R,
     pub(super) bytes: Vec<u8>,
     pub(super) buffer: Buffer,
-    pub(super) barrier: &'a Barrier,
+    pub(super) barrier: &'a ReplyBarrier,
 }
 
 impl<R: AsyncRead + Unpin> ServerReplies<'_, R> {
-    async fn more(&mut self) -> io::Result<()> {
-        let piece = self.buffer.read(self.from).await?;
-        if piece.is_empty() {
+    async fn read_more(&mut self) -> io::Result<()> {
+        let chunk = self.buffer.read(self.from).await?;
+        if chunk.is_empty() {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        self.bytes.extend_from_slice(piece);
+        self.bytes.extend_from_slice(chunk);
         Ok(())
     }
 
-    /// Forwards the replies to the client's earlier commands, and consumes the marker reply `first`.
-    async fn forward_until_marker(&mut self, first: &[u8], to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+    /// Forwards the replies to the client's earlier commands, and consumes the marker reply `marker_reply`.
+    async fn forward_until_marker(
+        &mut self,
+        marker_reply: &[u8],
+        to: &mut (impl AsyncWrite + Unpin),
+    ) -> io::Result<()> {
         loop {
-            let found = self.bytes.windows(first.len()).position(|bytes| bytes == first);
-            let theirs = found.unwrap_or_else(|| (self.bytes.len() + 1).saturating_sub(first.len()));
-            if theirs > 0 {
+            let found = self
+                .bytes
+                .windows(marker_reply.len())
+                .position(|bytes| bytes == marker_reply);
+            let client_reply_len = found.unwrap_or_else(|| (self.bytes.len() + 1).saturating_sub(marker_reply.len()));
+            if client_reply_len > 0 {
                 self.barrier.wait(Position::START, None).await;
             }
-            to.write_all(&self.bytes[..theirs]).await?;
+            to.write_all(&self.bytes[..client_reply_len]).await?;
             to.flush().await?;
-            self.bytes.drain(..theirs);
+            self.bytes.drain(..client_reply_len);
             if found.is_some() {
-                self.bytes.drain(..first.len());
+                self.bytes.drain(..marker_reply.len());
                 return Ok(());
             }
-            self.more().await?;
+            self.read_more().await?;
         }
     }
 
@@ -118,7 +125,7 @@ impl<R: AsyncRead + Unpin> ServerReplies<'_, R> {
             if end > REPLY_BYTES_MAX {
                 return Err(io::Error::other("unexpected reply from the server"));
             }
-            self.more().await?;
+            self.read_more().await?;
         }
     }
 
@@ -140,7 +147,7 @@ pub(super) async fn serve<R: AsyncRead + Unpin>(
     request: &Request,
     mut server: ServerReplies<'_, R>,
     to_server: &mut (impl AsyncWrite + Unpin),
-    pass: &ConnectionPermit,
+    admission: &ConnectionPermit,
 ) -> io::Result<()> {
     let (from_client, to_client) = client;
     let semi_sync_requested = timeout(REPLIES_TIMEOUT, async {
@@ -156,13 +163,13 @@ pub(super) async fn serve<R: AsyncRead + Unpin>(
     };
     let stream = async {
         let mut out = Vec::new();
-        while !events.is_over() {
-            server.more().await?;
-            if !pass.is_valid() {
+        while !events.is_finished() {
+            server.read_more().await?;
+            if !admission.is_valid() {
                 break;
             }
             out.clear();
-            events.pass(&server.bytes, &mut out);
+            events.reframe(&server.bytes, &mut out);
             server.bytes.clear();
             to_client.write_all(&out).await?;
             to_client.flush().await?;

@@ -10,37 +10,37 @@ use tokio::sync::watch;
 use tokio_rustls::server::TlsStream;
 
 use super::gate::ConnectionPermit;
-use super::login::greet;
+use super::login::forward_server_handshake;
 use super::packets::AckFilter;
 use super::pump::{Buffer, pump};
-use crate::mariadb::durability::Barrier;
+use crate::mariadb::durability::ReplyBarrier;
 
 /// Relays until either side closes or the admission is cancelled.
 pub(super) async fn relay(
     replica: TlsStream<TcpStream>,
     server: UnixStream,
-    pass: ConnectionPermit,
-    barrier: &Barrier,
+    admission: ConnectionPermit,
+    barrier: &ReplyBarrier,
 ) -> io::Result<()> {
     let (mut from_replica, mut to_replica) = tokio::io::split(replica);
     let (mut from_server, mut to_server) = server.into_split();
-    greet(&mut from_server, &mut to_replica).await?;
-    let acks = pass.acks.clone();
+    forward_server_handshake(&mut from_server, &mut to_replica).await?;
+    let acks = admission.acks.clone();
     tokio::select! {
         biased;
-        () = pass.cancel.cancelled() => Ok(()),
-        ended = upward(&mut from_replica, &mut to_server, acks, barrier) => ended,
-        ended = pump(&mut from_server, &mut to_replica, || !pass.cancel.is_cancelled()) => ended,
+        () = admission.cancel.cancelled() => Ok(()),
+        ended = forward_to_primary(&mut from_replica, &mut to_server, acks, barrier) => ended,
+        ended = pump(&mut from_server, &mut to_replica, || !admission.cancel.is_cancelled()) => ended,
     }
 }
 
-async fn upward(
+async fn forward_to_primary(
     from: &mut ReadHalf<TlsStream<TcpStream>>,
     to: &mut OwnedWriteHalf,
     mut acks: watch::Receiver<bool>,
-    barrier: &Barrier,
+    barrier: &ReplyBarrier,
 ) -> io::Result<()> {
-    let mut upstream = AckFilter::default();
+    let mut ack_filter = AckFilter::default();
     let mut buffer = Buffer::new();
     let mut out = Vec::new();
     loop {
@@ -50,21 +50,21 @@ async fn upward(
                 if changed.is_err() {
                     return Ok(());
                 }
-                if *acks.borrow_and_update() && let Some(ack) = upstream.release() {
+                if *acks.borrow_and_update() && let Some(ack) = ack_filter.release() {
                     out = ack;
                 }
             }
-            piece = buffer.read(from) => {
-                let piece = piece?;
-                if piece.is_empty() {
+            chunk = buffer.read(from) => {
+                let chunk = chunk?;
+                if chunk.is_empty() {
                     return Ok(());
                 }
                 let can_ack = *acks.borrow();
-                upstream.pass(piece, can_ack, &mut out).map_err(io::Error::other)?;
+                ack_filter.filter_packets(chunk, can_ack, &mut out).map_err(io::Error::other)?;
             }
         }
         // Advance the barrier first, so that it does not hold the replies that this acknowledgement releases.
-        barrier.acknowledge(upstream.acked);
+        barrier.acknowledge(ack_filter.acked);
         to.write_all(&out).await?;
     }
 }

@@ -1,7 +1,7 @@
 //! Inspects each client command as it streams to the server, and refuses those that disable replication.
 
 use super::reader::packet;
-use crate::mariadb::durability::{Effect, REFUSAL, Scanner};
+use crate::mariadb::durability::{CommitEffect, REFUSAL, Scanner};
 
 const COM_QUIT: u8 = 0x01;
 const COM_INIT_DB: u8 = 0x02;
@@ -17,8 +17,8 @@ const COM_STMT_BULK_EXECUTE: u8 = 0xfa;
 
 /// A complete command that the server will answer.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Sent {
-    pub(super) effect: Effect,
+pub(super) struct SentCommand {
+    pub(super) effect: CommitEffect,
     /// Sequence number of the reply's first packet.
     pub(super) sequence: u8,
     /// It disables replication, and the configuration allows that.
@@ -32,7 +32,7 @@ pub(super) struct Requests {
     command: Option<u8>,
     pub(super) allow_unlogged: bool,
     pub(super) no_backslash_escapes: bool,
-    pub(super) sent: Vec<Sent>,
+    pub(super) sent: Vec<SentCommand>,
 }
 
 impl Requests {
@@ -62,13 +62,13 @@ impl Requests {
         let (effect, unlogged) = match self.command.take() {
             None | Some(COM_QUIT | COM_STMT_SEND_LONG_DATA | COM_STMT_CLOSE) => return true,
             Some(COM_QUERY) => self.scanner.finish(),
-            Some(COM_STMT_PREPARE) => (Effect::NoCommit, self.scanner.finish().1),
-            Some(COM_STMT_EXECUTE | COM_STMT_BULK_EXECUTE) => (Effect::Write, false),
+            Some(COM_STMT_PREPARE) => (CommitEffect::NoCommit, self.scanner.finish().1),
+            Some(COM_STMT_EXECUTE | COM_STMT_BULK_EXECUTE) => (CommitEffect::Write, false),
             // Cursors are materialized when the statement is executed.
-            Some(COM_INIT_DB | COM_PROCESS_KILL | COM_PING | COM_STMT_FETCH) => (Effect::NoCommit, false),
-            Some(_) => (Effect::MayCommit, false),
+            Some(COM_INIT_DB | COM_PROCESS_KILL | COM_PING | COM_STMT_FETCH) => (CommitEffect::NoCommit, false),
+            Some(_) => (CommitEffect::MayCommit, false),
         };
-        self.sent.push(Sent {
+        self.sent.push(SentCommand {
             effect,
             sequence: sequence.wrapping_add(1),
             unlogged: unlogged && self.allow_unlogged,

@@ -24,20 +24,20 @@ const SEARCHES_MAX: usize = 2;
 /// Unused per-router semaphores are dropped when the map reaches this size.
 const LIMITS_KEPT: usize = 256;
 /// Timeout of a search; longer than any router waits.
-const SEARCH_MAX: Duration = Duration::from_secs(30);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum bytes of binlog read for one search, which is several seconds of a primary's writes.
 const READ_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// Serves routers' binlog searches.
 #[derive(Debug)]
-pub(crate) struct Searches {
+pub(crate) struct BinlogSearches {
     /// An account that may only read the binlog.
     account: Account,
     /// A concurrency limit for each router that searched recently.
     limits: Mutex<HashMap<RouterId, Arc<Semaphore>>>,
 }
 
-impl Searches {
+impl BinlogSearches {
     pub(crate) fn new(account: Account) -> Self {
         Self {
             account,
@@ -50,14 +50,14 @@ impl Searches {
         &self,
         router_side: impl AsyncRead + AsyncWrite + Unpin,
         context: &ServerContext,
-        pass: &ConnectionPermit,
+        admission: &ConnectionPermit,
         router: RouterId,
     ) -> io::Result<()> {
-        let search = self.run_search(router_side, context, pass, router);
+        let search = self.run_search(router_side, context, admission, router);
         tokio::select! {
             biased;
-            () = pass.cancel.cancelled() => Ok(()),
-            ended = timeout(SEARCH_MAX, search) => ended?,
+            () = admission.cancel.cancelled() => Ok(()),
+            ended = timeout(SEARCH_TIMEOUT, search) => ended?,
         }
     }
 
@@ -76,7 +76,7 @@ impl Searches {
         &self,
         mut router_side: impl AsyncRead + AsyncWrite + Unpin,
         context: &ServerContext,
-        pass: &ConnectionPermit,
+        admission: &ConnectionPermit,
         router: RouterId,
     ) -> io::Result<()> {
         let socket = context.config.layout.socket();
@@ -95,12 +95,15 @@ impl Searches {
         let limit = self.limit(router);
         let _turn = limit.acquire().await;
         // The router returns OK for a commit that it finds.
-        context.durability.barrier.wait(Position::START, None).await;
+        context.durability.reply_barrier.wait(Position::START, None).await;
         let (sql, command) = dump_after(after);
         let binlog = async { server?.send_command(&sql, &command).await };
         match binlog.await {
             Ok(mut binlog) => {
-                forward_redacted(&mut binlog, &mut router_side, &keys, READ_BYTES_MAX, || pass.is_valid()).await?;
+                forward_redacted(&mut binlog, &mut router_side, &keys, READ_BYTES_MAX, || {
+                    admission.is_valid()
+                })
+                .await?;
             }
             Err(error) => {
                 let why = format!("the agent cannot read the binlog ({error})");

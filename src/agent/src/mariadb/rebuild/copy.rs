@@ -17,17 +17,17 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::error::RebuildError;
-use super::pack::{Packed, unpack};
+use super::pack::{Chunk, unpack};
 use super::place::work_dir;
 use super::quarantine::free_up_space;
 use super::wire::{Control, Message, receive};
-use crate::mariadb::feed::{Caller, dial};
-use crate::mariadb::machine::{RebuildJob, Target};
+use crate::mariadb::feed::{DialContext, dial};
+use crate::mariadb::machine::{RebuildJob, SourceEndpoint};
 
 /// Timeout between messages. The donor sends a keep-alive every 5 s.
-const SILENCE_MAX: Duration = Duration::from_secs(30);
+const RECEIVE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The number of chunks buffered between the network and the disk.
-const PIECES: usize = 8;
+const BUFFERED_CHUNKS: usize = 8;
 const MIB: u64 = 1024 * 1024;
 
 /// The received and expected bytes, for progress reports.
@@ -39,26 +39,26 @@ pub(super) struct Counts {
 
 /// Copies the source's data into an empty work directory. Returns the copy's binlog state.
 pub(super) async fn copy(
-    caller: &Caller,
+    dial_context: &DialContext,
     job: &RebuildJob,
     home: &Path,
     counts: &Arc<Counts>,
 ) -> Result<GtidSet, RebuildError> {
     let source_node = || job.source.clone();
-    let lost = |source| RebuildError::Lost {
+    let connection_lost = |source| RebuildError::ConnectionLost {
         source_node: source_node(),
         source,
     };
     let tools = Tools::discover().map_err(BackupError::from)?;
-    let target = Target {
+    let target = SourceEndpoint {
         epoch: Epoch::ZERO,
         node: job.source.clone(),
         address: job.source_address.clone(),
     };
     let purpose = Purpose::Backup {
-        node: caller.node.clone(),
+        node: dial_context.node.clone(),
     };
-    let mut donor = dial(caller, &target, purpose)
+    let mut donor = dial(dial_context, &target, purpose)
         .await
         .map_err(|source| RebuildError::Dial {
             source_node: source_node(),
@@ -75,35 +75,35 @@ pub(super) async fn copy(
     })
     .await?;
     let (unpacking, stream) = Unpack::start(&tools, &copy)?;
-    donor.write_u8(1).await.map_err(lost)?;
-    donor.flush().await.map_err(lost)?;
+    donor.write_u8(1).await.map_err(connection_lost)?;
+    donor.flush().await.map_err(connection_lost)?;
 
-    let (pieces, received) = mpsc::channel(PIECES);
+    let (chunks, received) = mpsc::channel(BUFFERED_CHUNKS);
     let writing = tokio::task::spawn_blocking(move || unpack(received, stream));
-    let state = receive_all(&mut donor, &job.source, pieces, counts).await?;
+    let state = receive_all(&mut donor, &job.source, chunks, counts).await?;
     let written = writing.await.map_err(io::Error::other).and_then(|written| written);
     // Check the unpacker first: if it stopped reading, its error is the real cause.
     unpacking.finish().await?;
     written.map_err(RebuildError::files(&copy))?;
-    state.ok_or_else(|| lost(io::ErrorKind::WriteZero.into()))
+    state.ok_or_else(|| connection_lost(io::ErrorKind::WriteZero.into()))
 }
 
 /// Receives all chunks and returns the binlog state, or `None` if the writer stopped accepting chunks.
 async fn receive_all(
     donor: &mut (impl AsyncRead + Unpin),
     source: &NodeId,
-    pieces: mpsc::Sender<Packed>,
+    chunks: mpsc::Sender<Chunk>,
     counts: &Counts,
 ) -> Result<Option<GtidSet>, RebuildError> {
     loop {
         match next(donor, source).await? {
-            Message::Piece(piece) => {
-                counts.copied.fetch_add(u64::from(piece.len), Ordering::Relaxed);
-                if pieces.send(piece).await.is_err() {
+            Message::Data(chunk) => {
+                counts.copied.fetch_add(u64::from(chunk.len), Ordering::Relaxed);
+                if chunks.send(chunk).await.is_err() {
                     return Ok(None);
                 }
             }
-            Message::Control(Control::Alive) => {}
+            Message::Control(Control::KeepAlive) => {}
             Message::Control(Control::End { state }) => return Ok(Some(state)),
             other @ Message::Control(_) => return Err(unexpected(source, other)),
         }
@@ -111,15 +111,15 @@ async fn receive_all(
 }
 
 async fn next(donor: &mut (impl AsyncRead + Unpin), source: &NodeId) -> Result<Message, RebuildError> {
-    match timeout(SILENCE_MAX, receive(donor)).await {
+    match timeout(RECEIVE_TIMEOUT, receive(donor)).await {
         Ok(Ok(message)) => Ok(message),
-        Ok(Err(error)) => Err(RebuildError::Lost {
+        Ok(Err(error)) => Err(RebuildError::ConnectionLost {
             source_node: source.clone(),
             source: error,
         }),
         Err(_) => Err(RebuildError::Timeout {
             source_node: source.clone(),
-            after: SILENCE_MAX,
+            after: RECEIVE_TIMEOUT,
         }),
     }
 }
@@ -127,7 +127,7 @@ async fn next(donor: &mut (impl AsyncRead + Unpin), source: &NodeId) -> Result<M
 fn unexpected(source: &NodeId, message: Message) -> RebuildError {
     let why = match message {
         Message::Control(Control::Failed { why }) => why,
-        Message::Control(_) | Message::Piece(_) => {
+        Message::Control(_) | Message::Data(_) => {
             "it answers in the wrong order; are the agents of one version?".to_owned()
         }
     };

@@ -25,7 +25,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_rustls::server::TlsStream;
 
-use super::pack::{OutgoingChunk, Packed, pack};
+use super::pack::{Chunk, OutgoingChunk, pack};
 use super::wire::{Control, send, send_control};
 use quorate_api::chain;
 
@@ -34,15 +34,15 @@ const BUFFER_CHUNKS: usize = 4;
 /// The number of chunks buffered while the backup holds locks and must not wait for the recipient: 64 MiB at most.
 const BUFFER_CHUNKS_LOCKED: usize = 64;
 /// How long a backup of the primary may block commits. The supervisors would take a longer pause for a dead disk.
-const PRIMARY_HELD_MAX: Duration = Duration::from_millis(1500);
+const PRIMARY_COMMIT_BLOCK_MAX: Duration = Duration::from_millis(1500);
 /// The same on a replica, where only the applier waits.
-const REPLICA_HELD_MAX: Duration = Duration::from_secs(30);
+const REPLICA_COMMIT_BLOCK_MAX: Duration = Duration::from_secs(30);
 /// How often the lock timeouts are checked.
 const POLL_EVERY: Duration = Duration::from_millis(50);
 /// Timeout for the recipient's go-ahead. It first checks its free space, and may have to delete quarantined data.
-const CONSENT_MAX: Duration = Duration::from_secs(60);
+const GO_AHEAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// A keep-alive is sent after this long without data.
-const ALIVE_EVERY: Duration = Duration::from_secs(5);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// The connection is dropped if the recipient accepts no data for this long.
 const STALLED_MS: u32 = 60_000;
 
@@ -62,12 +62,12 @@ enum Recipient {
 
 impl Recipient {
     /// Sends a chunk, or a keep-alive.
-    async fn send(self, to: &mut (impl AsyncWrite + Unpin), piece: Option<&Packed>) -> io::Result<()> {
-        match (self, piece) {
-            (Self::Agent, Some(piece)) => send(to, piece).await,
-            (Self::Agent, None) => send_control(to, &Control::Alive).await,
-            (Self::Worker, piece) => {
-                let data = piece.map(|piece| piece.bytes.as_slice()).unwrap_or_default();
+    async fn send(self, to: &mut (impl AsyncWrite + Unpin), chunk: Option<&Chunk>) -> io::Result<()> {
+        match (self, chunk) {
+            (Self::Agent, Some(chunk)) => send(to, chunk).await,
+            (Self::Agent, None) => send_control(to, &Control::KeepAlive).await,
+            (Self::Worker, chunk) => {
+                let data = chunk.map(|chunk| chunk.bytes.as_slice()).unwrap_or_default();
                 reply(to, &Reply::Data { bytes: data.len() }).await?;
                 to.write_all(data).await?;
                 to.flush().await
@@ -144,7 +144,7 @@ impl Donor {
         let datadir = self.layout.datadir();
         let bytes = tokio::task::spawn_blocking(move || data_bytes(&datadir)).await??;
         send_control(&mut to, &Control::Size { bytes }).await?;
-        timeout(CONSENT_MAX, from.read_u8()).await??;
+        timeout(GO_AHEAD_TIMEOUT, from.read_u8()).await??;
         tracing::info!(%node, bytes, "copying this node's data for another one");
         let transfer = async {
             let last = match self.send_backup(&mut to, Recipient::Agent, &is_primary).await? {
@@ -220,22 +220,22 @@ impl Donor {
         };
         let stage = backup.stage();
         let buffer = Arc::new(Semaphore::new(BUFFER_CHUNKS));
-        let pieces = packing(stream, recipient, buffer.clone());
+        let chunks = spawn_compressor(stream, recipient, buffer.clone());
         let stalled = stalled_while_locked(stage.clone(), &buffer, is_primary);
-        let held = held_too_long(stage.clone(), is_primary);
+        let commits_blocked = commits_blocked_too_long(stage.clone(), is_primary);
         let watched = async {
             Ok(tokio::select! {
                 ended = backup.wait() => ended,
                 // Dropping the backup releases its locks. Buffered chunks are still sent.
-                error = held => Err(error),
+                error = commits_blocked => Err(error),
                 error = stalled, if recipient == Recipient::Worker => Err(error),
                 () = self.abort.notified() => Err(BackupError::Preempted),
             })
         };
-        let widened = widen(stage.clone(), &buffer);
+        let buffer_growth = grow_buffer_when_locked(stage.clone(), &buffer);
         tokio::select! {
-            done = async { tokio::try_join!(watched, self.send_all(to, recipient, pieces, stage)) } => done.map(|(ended, ())| ended),
-            never = widened => match never {},
+            done = async { tokio::try_join!(watched, self.send_all(to, recipient, chunks, stage)) } => done.map(|(ended, ())| ended),
+            never = buffer_growth => match never {},
         }
     }
 
@@ -243,27 +243,27 @@ impl Donor {
         &self,
         to: &mut (impl AsyncWrite + Unpin),
         recipient: Recipient,
-        mut pieces: mpsc::Receiver<OutgoingChunk>,
+        mut chunks: mpsc::Receiver<OutgoingChunk>,
         mut stage: watch::Receiver<Stage>,
     ) -> io::Result<()> {
-        let mut free_at = Instant::now();
+        let mut next_send_at = Instant::now();
         loop {
-            let Ok(next) = timeout(ALIVE_EVERY, pieces.recv()).await else {
+            let Ok(next) = timeout(KEEP_ALIVE_INTERVAL, chunks.recv()).await else {
                 recipient.send(to, None).await?;
                 continue;
             };
-            let Some((piece, _room)) = next else { return Ok(()) };
-            recipient.send(to, Some(&piece)).await?;
+            let Some((chunk, _room)) = next else { return Ok(()) };
+            recipient.send(to, Some(&chunk)).await?;
             if recipient == Recipient::Worker {
                 continue;
             }
-            let bytes = u64::try_from(piece.bytes.len()).unwrap_or(u64::MAX);
+            let bytes = u64::try_from(chunk.bytes.len()).unwrap_or(u64::MAX);
             self.sent.fetch_add(bytes, Ordering::Relaxed);
             let Some(rate_limit) = self.rate_limit else { continue };
             let took = Duration::from_micros(bytes.saturating_mul(1_000_000) / rate_limit);
-            free_at = free_at.max(Instant::now()) + took;
+            next_send_at = next_send_at.max(Instant::now()) + took;
             tokio::select! {
-                () = sleep_until(free_at) => {}
+                () = sleep_until(next_send_at) => {}
                 // Skip the rate limit while the backup holds locks that block other sessions.
                 _locked = stage.wait_for(|stage| is_locked(*stage)) => {}
             }
@@ -272,14 +272,14 @@ impl Donor {
 }
 
 /// Reads and compresses the stream on a blocking thread, until the stream or the receiver closes.
-fn packing(stream: OwnedFd, recipient: Recipient, buffer: Arc<Semaphore>) -> mpsc::Receiver<OutgoingChunk> {
-    let (leaving, pieces) = mpsc::channel(BUFFER_CHUNKS_LOCKED);
+fn spawn_compressor(stream: OwnedFd, recipient: Recipient, buffer: Arc<Semaphore>) -> mpsc::Receiver<OutgoingChunk> {
+    let (sender, chunks) = mpsc::channel(BUFFER_CHUNKS_LOCKED);
     tokio::task::spawn_blocking(move || {
-        if let Err(error) = pack(stream, recipient == Recipient::Agent, &buffer, &leaving) {
+        if let Err(error) = pack(stream, recipient == Recipient::Agent, &buffer, &sender) {
             tracing::warn!(%error, "the backup's stream cannot be read");
         }
     });
-    pieces
+    chunks
 }
 
 const fn is_locked(stage: Stage) -> bool {
@@ -287,7 +287,7 @@ const fn is_locked(stage: Stage) -> bool {
 }
 
 /// Enlarges the buffer when the backup takes locks. Never returns.
-async fn widen(mut stage: watch::Receiver<Stage>, buffer: &Semaphore) -> Infallible {
+async fn grow_buffer_when_locked(mut stage: watch::Receiver<Stage>, buffer: &Semaphore) -> Infallible {
     if stage.wait_for(|stage| is_locked(*stage)).await.is_ok() {
         buffer.add_permits(BUFFER_CHUNKS_LOCKED - BUFFER_CHUNKS);
     }
@@ -313,14 +313,14 @@ async fn stalled_while_locked(
 }
 
 /// Ends when commits have been held up for too long. A replica may become the primary meanwhile.
-async fn held_too_long(mut stage: watch::Receiver<Stage>, is_primary: &impl Fn() -> bool) -> BackupError {
+async fn commits_blocked_too_long(mut stage: watch::Receiver<Stage>, is_primary: &impl Fn() -> bool) -> BackupError {
     if stage.wait_for(|stage| *stage == Stage::BlockingCommits).await.is_ok() {
         let since = Instant::now();
         while *stage.borrow() == Stage::BlockingCommits {
             let limit = if is_primary() {
-                PRIMARY_HELD_MAX
+                PRIMARY_COMMIT_BLOCK_MAX
             } else {
-                REPLICA_HELD_MAX
+                REPLICA_COMMIT_BLOCK_MAX
             };
             if since.elapsed() > limit {
                 return BackupError::BlockedCommits { after: limit };

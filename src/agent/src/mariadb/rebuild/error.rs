@@ -22,7 +22,7 @@ pub(crate) enum RebuildError {
     },
     /// The connection ended in the middle.
     #[error("the copy from {source_node} was interrupted")]
-    Lost {
+    ConnectionLost {
         source_node: NodeId,
         #[source]
         source: io::Error,

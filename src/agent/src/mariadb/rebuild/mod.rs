@@ -23,4 +23,4 @@ mod work;
 pub(crate) use donor::Donor;
 pub(crate) use place::recover;
 pub(crate) use quarantine::{lost_transactions_finding, reclaimable};
-pub(crate) use work::Worker;
+pub(crate) use work::RebuildWorker;

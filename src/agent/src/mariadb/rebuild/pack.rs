@@ -10,20 +10,20 @@ use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 /// The uncompressed size of a chunk.
-const PIECE: usize = 1024 * 1024;
+const CHUNK_BYTES: usize = 1024 * 1024;
 /// The maximum compressed size of a chunk. Incompressible data grows slightly.
-pub(super) const PACKED_MAX: usize = PIECE + PIECE / 64;
+pub(super) const COMPRESSED_CHUNK_MAX: usize = CHUNK_BYTES + CHUNK_BYTES / 64;
 
 /// A chunk of the stream, usually compressed.
 #[derive(Debug)]
-pub(super) struct Packed {
+pub(super) struct Chunk {
     /// The uncompressed length.
     pub(super) len: u32,
     pub(super) bytes: Vec<u8>,
 }
 
 /// An outgoing chunk, and the buffer permit that it holds until it is sent.
-pub(super) type OutgoingChunk = (Packed, OwnedSemaphorePermit);
+pub(super) type OutgoingChunk = (Chunk, OwnedSemaphorePermit);
 
 /// Reads the stream to its end and sends it in chunks, taking a buffer permit for each.
 pub(super) fn pack(
@@ -33,13 +33,13 @@ pub(super) fn pack(
     to: &mpsc::Sender<OutgoingChunk>,
 ) -> io::Result<()> {
     let mut from = File::from(from);
-    let mut piece = vec![0; PIECE];
+    let mut chunk = vec![0; CHUNK_BYTES];
     loop {
         let Ok(permit) = Handle::current().block_on(buffer.clone().acquire_owned()) else {
             return Ok(());
         };
-        let filled = fill(&mut from, &mut piece)?;
-        let Some(filled) = piece.get(..filled).filter(|filled| !filled.is_empty()) else {
+        let filled = fill(&mut from, &mut chunk)?;
+        let Some(filled) = chunk.get(..filled).filter(|filled| !filled.is_empty()) else {
             return Ok(());
         };
         let bytes = if compress {
@@ -51,15 +51,15 @@ pub(super) fn pack(
             filled.to_vec()
         };
         let len = u32::try_from(filled.len()).map_err(io::Error::other)?;
-        if to.blocking_send((Packed { len, bytes }, permit)).is_err() {
+        if to.blocking_send((Chunk { len, bytes }, permit)).is_err() {
             return Ok(());
         }
     }
 }
 
-fn fill(from: &mut impl Read, piece: &mut [u8]) -> io::Result<usize> {
+fn fill(from: &mut impl Read, chunk: &mut [u8]) -> io::Result<usize> {
     let mut filled = 0;
-    while let Some(rest) = piece.get_mut(filled..).filter(|rest| !rest.is_empty()) {
+    while let Some(rest) = chunk.get_mut(filled..).filter(|rest| !rest.is_empty()) {
         match from.read(rest) {
             Ok(0) => break,
             Ok(more) => filled = filled.saturating_add(more),
@@ -71,17 +71,17 @@ fn fill(from: &mut impl Read, piece: &mut [u8]) -> io::Result<usize> {
 }
 
 /// Decompresses the chunks into `to`, and closes it at the end.
-pub(super) fn unpack(mut pieces: mpsc::Receiver<Packed>, to: OwnedFd) -> io::Result<()> {
+pub(super) fn unpack(mut chunks: mpsc::Receiver<Chunk>, to: OwnedFd) -> io::Result<()> {
     let mut to = File::from(to);
-    let mut plain = vec![0; PIECE];
-    while let Some(Packed { len, bytes }) = pieces.blocking_recv() {
+    let mut plain = vec![0; CHUNK_BYTES];
+    while let Some(Chunk { len, bytes }) = chunks.blocking_recv() {
         let wrong = || io::Error::other("a piece of the copy is damaged");
         let len = usize::try_from(len).map_err(|_| wrong())?;
-        let piece = plain.get_mut(..len).ok_or_else(wrong)?;
-        if decompress_into(&bytes, piece).map_err(io::Error::other)? != len {
+        let chunk = plain.get_mut(..len).ok_or_else(wrong)?;
+        if decompress_into(&bytes, chunk).map_err(io::Error::other)? != len {
             return Err(wrong());
         }
-        to.write_all(piece)?;
+        to.write_all(chunk)?;
     }
     Ok(())
 }
@@ -92,7 +92,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_stream_comes_out_as_it_went_in() {
-        let data: Vec<u8> = (0..3 * PIECE as u32 + 77)
+        let data: Vec<u8> = (0..3 * CHUNK_BYTES as u32 + 77)
             .map(|at| (at.wrapping_mul(at) >> 9) as u8)
             .collect();
         let (reader, mut writer) = io::pipe().unwrap();
@@ -100,7 +100,7 @@ mod tests {
         let sent = data.clone();
         let feeding = std::thread::spawn(move || writer.write_all(&sent).unwrap());
         let (leaving, mut left) = mpsc::channel::<OutgoingChunk>(4);
-        let (pieces, received) = mpsc::channel(4);
+        let (chunks, received) = mpsc::channel(4);
         let packing =
             tokio::task::spawn_blocking(move || pack(reader.into(), true, &Arc::new(Semaphore::new(2)), &leaving));
         let unpacking = tokio::task::spawn_blocking(move || unpack(received, into.into()));
@@ -110,11 +110,11 @@ mod tests {
             out.read_to_end(&mut all).unwrap();
             all
         });
-        while let Some((piece, _room)) = left.recv().await {
-            assert!(piece.bytes.len() <= PACKED_MAX);
-            pieces.send(piece).await.unwrap();
+        while let Some((chunk, _room)) = left.recv().await {
+            assert!(chunk.bytes.len() <= COMPRESSED_CHUNK_MAX);
+            chunks.send(chunk).await.unwrap();
         }
-        drop(pieces);
+        drop(chunks);
         packing.await.unwrap().unwrap();
         unpacking.await.unwrap().unwrap();
         feeding.join().unwrap();
@@ -124,10 +124,10 @@ mod tests {
     #[test]
     fn a_damaged_piece_is_refused() {
         let (_out, into) = io::pipe().unwrap();
-        let (pieces, received) = mpsc::channel(1);
+        let (chunks, received) = mpsc::channel(1);
         let bytes = vec![255; 40];
-        pieces.try_send(Packed { len: 1000, bytes }).unwrap();
-        drop(pieces);
+        chunks.try_send(Chunk { len: 1000, bytes }).unwrap();
+        drop(chunks);
         assert!(unpack(received, into.into()).is_err());
     }
 }

@@ -13,7 +13,7 @@ use quorate_mariadb::identity::Identity;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 
-use super::quarantine::{self, Note, sync};
+use super::quarantine::{self, QuarantineNote, sync};
 
 /// The work directory in the node's home.
 pub(super) const WORK: &str = "rebuild";
@@ -26,7 +26,7 @@ pub(super) fn work_dir(home: &Path) -> PathBuf {
 }
 
 /// Exchanges the copy and the data directory, then moves the old one into quarantine.
-pub(super) fn place(home: &Path) -> io::Result<()> {
+pub(super) fn install_copy(home: &Path) -> io::Result<()> {
     let (data, work) = (Layout::below(home).datadir(), work_dir(home));
     let copy = Layout::below(&work).datadir();
     // The data directory may have been deleted, which is one reason for a rebuild.
@@ -59,18 +59,20 @@ pub(crate) fn recover(home: &Path) -> io::Result<()> {
     let (data, work) = (Layout::below(home).datadir(), work_dir(home));
     let replaced = work.join(REPLACED);
     if replaced.exists() {
-        let back = if data.exists() {
+        let destination = if data.exists() {
             Layout::below(&work).datadir()
         } else {
             data.clone()
         };
-        fs::rename(&replaced, back)?;
+        fs::rename(&replaced, destination)?;
         sync(home)?;
         sync(&work)?;
     }
-    let Some(note) = Note::read(&work)? else { return Ok(()) };
-    let present = Identity::read(&data).map_err(io::Error::other)?;
-    if present.is_some_and(|present| present.incarnation == note.replaced_by) {
+    let Some(note) = QuarantineNote::read(&work)? else {
+        return Ok(());
+    };
+    let current = Identity::read(&data).map_err(io::Error::other)?;
+    if current.is_some_and(|current| current.incarnation == note.replaced_by) {
         quarantine::move_to_quarantine(home, &work, &note)?;
     }
     Ok(())
@@ -98,7 +100,9 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         directory(&home.path().join("data"), "old");
         directory(&home.path().join("rebuild/data"), "new");
-        Note::example("old", "new").write(&home.path().join("rebuild")).unwrap();
+        QuarantineNote::example("old", "new")
+            .write(&home.path().join("rebuild"))
+            .unwrap();
         home
     }
 
@@ -115,7 +119,7 @@ mod tests {
     #[test]
     fn the_copy_is_in_place_and_the_old_directory_in_quarantine() {
         let home = ready();
-        place(home.path()).unwrap();
+        install_copy(home.path()).unwrap();
         assert_placed(home.path());
         recover(home.path()).unwrap();
         assert_placed(home.path());
@@ -125,7 +129,7 @@ mod tests {
     fn a_directory_that_was_deleted_is_replaced_too() {
         let home = ready();
         fs::remove_dir_all(home.path().join("data")).unwrap();
-        place(home.path()).unwrap();
+        install_copy(home.path()).unwrap();
         assert_eq!(incarnation(&home.path().join("data")).as_deref(), Some("new"));
         assert!(!home.path().join("rebuild").exists());
     }

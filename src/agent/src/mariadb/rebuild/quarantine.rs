@@ -25,7 +25,7 @@ const SAME_NAME_MAX: u32 = 1000;
 
 /// The metadata of a quarantined directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Note {
+pub(super) struct QuarantineNote {
     /// A human-readable reason.
     pub(super) why: String,
     /// The time of replacement, human-readable.
@@ -43,7 +43,7 @@ pub(super) struct Note {
     pub(super) lost_last: GtidSet,
 }
 
-impl Note {
+impl QuarantineNote {
     pub(super) fn read(folder: &Path) -> io::Result<Option<Self>> {
         match fs::read(folder.join(NOTE)) {
             Ok(text) => Ok(Some(serde_json::from_slice(&text)?)),
@@ -59,13 +59,13 @@ impl Note {
     }
 
     /// Whether the directory is known to have no unique transactions.
-    fn expendable(&self) -> bool {
+    fn deletable(&self) -> bool {
         self.lost == Some(0)
     }
 }
 
 /// Moves `folder`, which contains a replaced directory and its note, into quarantine.
-pub(super) fn move_to_quarantine(home: &Path, folder: &Path, note: &Note) -> io::Result<()> {
+pub(super) fn move_to_quarantine(home: &Path, folder: &Path, note: &QuarantineNote) -> io::Result<()> {
     let quarantine = home.join(QUARANTINE);
     fs::create_dir_all(&quarantine)?;
     let name = |nth: u32| match nth {
@@ -99,17 +99,17 @@ impl Limits {
 
 struct Quarantined {
     path: PathBuf,
-    note: Note,
+    note: QuarantineNote,
 }
 
 /// Deletes expendable directories that are too old or exceed the size limit, oldest first.
 pub(super) fn enforce_retention(home: &Path, limits: Limits) -> io::Result<()> {
-    let kept = expendable(home)?;
-    let sizes = kept.iter().map(|kept| tree_bytes(&kept.path));
+    let quarantined = deletable(home)?;
+    let sizes = quarantined.iter().map(|quarantined| tree_bytes(&quarantined.path));
     let sizes = sizes.collect::<io::Result<Vec<_>>>()?;
     let mut total: u64 = sizes.iter().sum();
     let age = u64::try_from(limits.age.as_millis()).unwrap_or(u64::MAX);
-    for (old, bytes) in kept.into_iter().zip(sizes) {
+    for (old, bytes) in quarantined.into_iter().zip(sizes) {
         if total > limits.bytes || Clock.unix().0.saturating_sub(old.note.at.0) > age {
             total = total.saturating_sub(bytes);
             tracing::info!(path = %old.path.display(), "deleting a quarantined data directory: its retention has expired");
@@ -121,7 +121,7 @@ pub(super) fn enforce_retention(home: &Path, limits: Limits) -> io::Result<()> {
 
 /// Deletes expendable directories, oldest first, until `needed` bytes are free. Returns the free space.
 pub(super) fn free_up_space(home: &Path, needed: u64) -> io::Result<u64> {
-    for old in expendable(home)? {
+    for old in deletable(home)? {
         if free(home)? >= needed {
             break;
         }
@@ -133,7 +133,11 @@ pub(super) fn free_up_space(home: &Path, needed: u64) -> io::Result<u64> {
 
 /// The directories that [`free_up_space`] could delete; none if that cannot be read.
 pub(crate) fn reclaimable(home: &Path) -> Vec<PathBuf> {
-    expendable(home).into_iter().flatten().map(|kept| kept.path).collect()
+    deletable(home)
+        .into_iter()
+        .flatten()
+        .map(|quarantined| quarantined.path)
+        .collect()
 }
 
 fn free(home: &Path) -> io::Result<u64> {
@@ -144,9 +148,9 @@ fn free(home: &Path) -> io::Result<u64> {
 /// A finding about the newest directory that has or may have unique transactions. Only an operator can decide whether
 /// they are needed.
 pub(crate) fn lost_transactions_finding(home: &Path) -> Option<Finding> {
-    let mut kept = all(home).ok()?;
-    kept.retain(|kept| !kept.note.expendable());
-    let Quarantined { path, note } = kept.pop()?;
+    let mut quarantined = all(home).ok()?;
+    quarantined.retain(|quarantined| !quarantined.note.deletable());
+    let Quarantined { path, note } = quarantined.pop()?;
     let (what, advice) = match note.lost {
         Some(lost) => (
             format!("has transactions that the primary lacked then ({lost})"),
@@ -160,7 +164,7 @@ pub(crate) fn lost_transactions_finding(home: &Path) -> Option<Finding> {
             "inspect its binlog with mariadb-binlog".to_owned(),
         ),
     };
-    let more = match kept.len() {
+    let more = match quarantined.len() {
         0 => String::new(),
         more => format!("; older ones of the kind lie beside it ({more})"),
     };
@@ -179,10 +183,10 @@ pub(crate) fn lost_transactions_finding(home: &Path) -> Option<Finding> {
 }
 
 /// The directories that may be deleted, oldest first.
-fn expendable(home: &Path) -> io::Result<Vec<Quarantined>> {
-    let mut kept = all(home)?;
-    kept.retain(|kept| kept.note.expendable());
-    Ok(kept)
+fn deletable(home: &Path) -> io::Result<Vec<Quarantined>> {
+    let mut quarantined = all(home)?;
+    quarantined.retain(|quarantined| quarantined.note.deletable());
+    Ok(quarantined)
 }
 
 /// All quarantined directories, oldest first.
@@ -192,19 +196,21 @@ fn all(home: &Path) -> io::Result<Vec<Quarantined>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(error),
     };
-    let mut kept = Vec::new();
+    let mut quarantined = Vec::new();
     for entry in entries {
         let path = entry?.path();
         // A directory without a readable note is not managed by the agent.
-        let Ok(Some(note)) = Note::read(&path) else { continue };
-        kept.push(Quarantined { path, note });
+        let Ok(Some(note)) = QuarantineNote::read(&path) else {
+            continue;
+        };
+        quarantined.push(Quarantined { path, note });
     }
-    kept.sort_by_key(|kept| kept.note.at);
-    Ok(kept)
+    quarantined.sort_by_key(|quarantined| quarantined.note.at);
+    Ok(quarantined)
 }
 
 #[cfg(test)]
-impl Note {
+impl QuarantineNote {
     pub(super) fn example(replaced: &str, by: &str) -> Self {
         Self {
             why: "test".to_owned(),
@@ -232,8 +238,8 @@ mod tests {
         let folder = home.join(QUARANTINE).join(name);
         fs::create_dir_all(folder.join("data")).unwrap();
         fs::write(folder.join("data/ibdata1"), vec![0; bytes]).unwrap();
-        let note = Note::example(name, "new");
-        Note { at, lost, ..note }.write(&folder).unwrap();
+        let note = QuarantineNote::example(name, "new");
+        QuarantineNote { at, lost, ..note }.write(&folder).unwrap();
     }
 
     fn left(home: &Path) -> Vec<String> {

@@ -10,7 +10,7 @@ use quorate_model::mariadb::GtidSet;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use super::pack::{PACKED_MAX, Packed};
+use super::pack::{COMPRESSED_CHUNK_MAX, Chunk};
 
 /// A control message from the donor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,7 +19,8 @@ pub(super) enum Control {
     /// The first message: the estimated size. The copy starts when the recipient replies with one byte.
     Size { bytes: u64 },
     /// A keep-alive.
-    Alive,
+    #[serde(rename = "alive")]
+    KeepAlive,
     /// The last message of a complete copy, with its binlog state.
     End { state: GtidSet },
     /// The last message of a failed copy.
@@ -29,7 +30,7 @@ pub(super) enum Control {
 /// One message.
 #[derive(Debug)]
 pub(super) enum Message {
-    Piece(Packed),
+    Data(Chunk),
     Control(Control),
 }
 
@@ -38,14 +39,14 @@ pub(super) async fn send_control(to: &mut (impl AsyncWrite + Unpin), message: &C
     write(to, 0, &text).await
 }
 
-pub(super) async fn send(to: &mut (impl AsyncWrite + Unpin), piece: &Packed) -> io::Result<()> {
-    write(to, piece.len, &piece.bytes).await
+pub(super) async fn send(to: &mut (impl AsyncWrite + Unpin), chunk: &Chunk) -> io::Result<()> {
+    write(to, chunk.len, &chunk.bytes).await
 }
 
-async fn write(to: &mut (impl AsyncWrite + Unpin), first: u32, bytes: &[u8]) -> io::Result<()> {
+async fn write(to: &mut (impl AsyncWrite + Unpin), uncompressed_len: u32, bytes: &[u8]) -> io::Result<()> {
     let len = u32::try_from(bytes.len()).map_err(io::Error::other)?;
     let mut header = [0; 8];
-    header[..4].copy_from_slice(&first.to_be_bytes());
+    header[..4].copy_from_slice(&uncompressed_len.to_be_bytes());
     header[4..].copy_from_slice(&len.to_be_bytes());
     to.write_all(&header).await?;
     to.write_all(bytes).await?;
@@ -54,19 +55,22 @@ async fn write(to: &mut (impl AsyncWrite + Unpin), first: u32, bytes: &[u8]) -> 
 
 /// The next message. Not cancel-safe.
 pub(super) async fn receive(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Message> {
-    let first = from.read_u32().await?;
+    let uncompressed_len = from.read_u32().await?;
     let len = usize::try_from(from.read_u32().await?).unwrap_or(usize::MAX);
-    if len > PACKED_MAX {
+    if len > COMPRESSED_CHUNK_MAX {
         return Err(io::Error::other(format!(
             "a message of {len} bytes; is the other agent of another version?"
         )));
     }
     let mut bytes = vec![0; len];
     from.read_exact(&mut bytes).await?;
-    if first == 0 {
+    if uncompressed_len == 0 {
         return Ok(Message::Control(serde_json::from_slice(&bytes)?));
     }
-    Ok(Message::Piece(Packed { len: first, bytes }))
+    Ok(Message::Data(Chunk {
+        len: uncompressed_len,
+        bytes,
+    }))
 }
 
 #[cfg(test)]

@@ -27,9 +27,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::copy::{Counts, blocking, clear, copy};
 use super::error::RebuildError;
-use super::place::{place, work_dir};
-use super::quarantine::{LOST_SQL, Limits, Note, enforce_retention};
-use crate::mariadb::feed::Caller;
+use super::place::{install_copy, work_dir};
+use super::quarantine::{LOST_SQL, Limits, QuarantineNote, enforce_retention};
+use crate::mariadb::feed::DialContext;
 use crate::mariadb::machine::{self, Event, RebuildJob};
 use crate::mariadb::server::ServerContext;
 use quorate_api::chain;
@@ -40,15 +40,15 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
 /// How often progress is reported.
 const REPORT_EVERY: Duration = Duration::from_millis(500);
 /// How often the quarantine's retention limits are applied.
-const TIDY_EVERY: Duration = Duration::from_secs(3600);
+const CLEANUP_INTERVAL: Duration = Duration::from_secs(3600);
 /// Timeout for starting a server on the prepared copy. It takes seconds, or longer with a large buffer pool or slow
 /// disk.
-const START_MAX: Duration = Duration::from_secs(600);
+const START_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The task that rebuilds. Dropping its future ends every program that it has started.
-pub(crate) struct Worker {
+pub(crate) struct RebuildWorker {
     pub(crate) context: Arc<ServerContext>,
-    pub(crate) caller: Caller,
+    pub(crate) dial_context: DialContext,
     pub(crate) events: mpsc::Sender<Event>,
     pub(crate) wanted: watch::Receiver<Option<RebuildJob>>,
     pub(crate) config: crate::mariadb::config::Rebuild,
@@ -56,12 +56,12 @@ pub(crate) struct Worker {
 
 /// The outcome of an attempt that did not fail.
 enum Outcome {
-    Placed(Identity),
+    Installed(Identity),
     /// The job was cancelled or changed.
     Cancelled,
 }
 
-impl Worker {
+impl RebuildWorker {
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         tokio::select! {
             () = stop.cancelled() => {}
@@ -73,25 +73,25 @@ impl Worker {
         let mut idle = false;
         loop {
             let Some(job) = self.wanted.borrow_and_update().clone() else {
-                self.tidy(idle).await;
-                match timeout(TIDY_EVERY, self.wanted.changed()).await {
+                self.clean_up(idle).await;
+                match timeout(CLEANUP_INTERVAL, self.wanted.changed()).await {
                     Ok(Err(_)) => return,
                     Ok(Ok(())) => idle = false,
                     Err(_) => idle = true,
                 }
                 continue;
             };
-            let placed = match self.rebuild(job).await {
-                Outcome::Placed(identity) => Some(identity),
+            let installed = match self.rebuild(job).await {
+                Outcome::Installed(identity) => Some(identity),
                 Outcome::Cancelled => None,
             };
-            let done = placed.is_some();
-            let placed = placed.map(|identity| machine::Identity {
+            let done = installed.is_some();
+            let installed = installed.map(|identity| machine::Identity {
                 node: identity.node,
                 incarnation: identity.incarnation,
                 server_id: identity.server_id,
             });
-            if self.events.send(Event::RebuildEnded { placed }).await.is_err() {
+            if self.events.send(Event::RebuildEnded { installed }).await.is_err() {
                 return;
             }
             if done && self.wanted.changed().await.is_err() {
@@ -109,7 +109,7 @@ impl Worker {
             let mut reporter = ProgressReporter::new(&job, last_error.take(), self.events.clone());
             let (copied, changes) = (reporter.counts.clone(), self.wanted.clone());
             match self.attempt(&job, &mut reporter).await {
-                Ok(outcome @ Outcome::Placed(_)) => return outcome,
+                Ok(outcome @ Outcome::Installed(_)) => return outcome,
                 Ok(Outcome::Cancelled) => {}
                 Err(error) => {
                     let why = chain(&error);
@@ -137,9 +137,9 @@ impl Worker {
     async fn attempt(&self, job: &RebuildJob, reporter: &mut ProgressReporter) -> Result<Outcome, RebuildError> {
         let home = self.home();
         let incarnation = job.incarnation(&self.context.node);
-        let present = Identity::read(&Layout::below(&home).datadir()).map_err(BackupError::from)?;
-        if let Some(present) = present.filter(|present| present.incarnation == incarnation) {
-            return Ok(Outcome::Placed(present));
+        let current = Identity::read(&Layout::below(&home).datadir()).map_err(BackupError::from)?;
+        if let Some(current) = current.filter(|current| current.incarnation == incarnation) {
+            return Ok(Outcome::Installed(current));
         }
         let complete = Layout::below(work_dir(&home)).datadir();
         let ready = Identity::read(&complete).map_err(BackupError::from)?;
@@ -147,7 +147,7 @@ impl Worker {
             Some(identity) => identity,
             None => {
                 let counts = reporter.counts.clone();
-                let copying = copy(&self.caller, job, &home, &counts);
+                let copying = copy(&self.dial_context, job, &home, &counts);
                 let state = tokio::select! {
                     state = reporter.during(RebuildStep::Copying, copying) => state?,
                     () = self.changed_from(|wanted| wanted == job) => return Ok(Outcome::Cancelled),
@@ -162,10 +162,10 @@ impl Worker {
         // This cannot be cancelled, because the state machine must learn which directory is in place.
         reporter.step = RebuildStep::Placing;
         reporter.report().await;
-        blocking(move || place(&home).map_err(RebuildError::files(&home))).await?;
+        blocking(move || install_copy(&home).map_err(RebuildError::files(&home))).await?;
         self.context.connector.reset_log_state().await;
         tracing::info!(%incarnation, "the new data directory is in place");
-        Ok(Outcome::Placed(identity))
+        Ok(Outcome::Installed(identity))
     }
 
     /// Turns a raw copy into a usable data directory. Its identity file is written last.
@@ -178,15 +178,15 @@ impl Worker {
         let tools = Tools::discover().map_err(BackupError::from)?;
         let work = Layout::below(work_dir(&self.home())).with_socket(self.context.launch.layout.socket());
         let datadir = work.datadir();
-        let memory = self.context.config.tuning.buffer_pool_mib;
+        let buffer_pool_mib = self.context.config.tuning.buffer_pool_mib;
         reporter
-            .during(RebuildStep::Preparing, prepare(&tools, &datadir, memory))
+            .during(RebuildStep::Preparing, prepare(&tools, &datadir, buffer_pool_mib))
             .await?;
 
         let old = self.context.launch.layout.datadir();
         let replaced = Identity::read(&old).map_err(BackupError::from)?;
         let identity = Identity {
-            cluster: self.caller.cluster.clone(),
+            cluster: self.dial_context.cluster.clone(),
             node: self.context.node.clone(),
             incarnation: job.incarnation(&self.context.node),
             server_id: unused_server_id(state, replaced.as_ref()),
@@ -203,12 +203,12 @@ impl Worker {
             },
             account: &self.context.secrets.agent,
             state,
-            limit: START_MAX,
+            limit: START_TIMEOUT,
         };
         reporter.during(RebuildStep::Placing, adopt(adoption)).await?;
 
-        let keeping = self.record_errant_transactions(job, &tools, state, replaced.as_ref(), &identity);
-        reporter.during(RebuildStep::Placing, keeping).await?;
+        let recording = self.record_errant_transactions(job, &tools, state, replaced.as_ref(), &identity);
+        reporter.during(RebuildStep::Placing, recording).await?;
         let (run_as, sealed) = (self.context.launch.run_as.clone(), identity.clone());
         let sealing = blocking(move || Ok(seal(&datadir, &sealed, run_as.as_deref())?));
         reporter.during(RebuildStep::Placing, sealing).await?;
@@ -226,13 +226,13 @@ impl Worker {
         identity: &Identity,
     ) -> Result<(), RebuildError> {
         let work = work_dir(&self.home());
-        let (old, agreed) = (self.context.launch.layout.datadir(), state.clone());
-        let found = tokio::task::spawn_blocking(move || find_lost(&old, &agreed)).await;
+        let (old, source_state) = (self.context.launch.layout.datadir(), state.clone());
+        let found = tokio::task::spawn_blocking(move || find_lost(&old, &source_state)).await;
         // The comparison reads only the binlog, so check for marks of changes that the binlog lacks.
-        let strayed = self.context.connector.local_log().strayed().await;
-        let mark = strayed.ok().flatten().as_deref().and_then(DataMark::decode);
+        let divergence = self.context.connector.local_log().strayed().await;
+        let mark = divergence.ok().flatten().as_deref().and_then(DataMark::decode);
         let is_unlogged = mark == Some(DataMark::UnloggedCommits) || self.context.durability.unlogged.occurred();
-        let was_cut = mark == Some(DataMark::UnverifiedTruncation);
+        let was_truncated = mark == Some(DataMark::UnverifiedTruncation);
         let lost = match found {
             Ok(Ok(lost)) => Some(lost),
             Ok(Err(error)) => {
@@ -246,9 +246,9 @@ impl Worker {
         {
             tracing::error!(error = %chain(&error), "cannot export the old data directory's errant transactions; keeping it");
         }
-        let lost = lost.filter(|lost| !(is_unlogged || (was_cut && lost.is_empty())));
+        let lost = lost.filter(|lost| !(is_unlogged || (was_truncated && lost.is_empty())));
         let at = Clock.unix();
-        let note = Note {
+        let note = QuarantineNote {
             why: why(job, lost.as_ref()),
             when: jiff::Timestamp::from_millisecond(i64::try_from(at.0).unwrap_or_default())
                 .map_or_else(|_| String::new(), |when| when.to_string()),
@@ -277,26 +277,26 @@ impl Worker {
     }
 
     /// Cleans up while no rebuild is requested: removes an unfinished copy and applies the quarantine limits. A
-    /// complete copy is kept until the worker has been idle for `TIDY_EVERY`, because it may be requested again after a
+    /// complete copy is kept until the worker has been idle for `CLEANUP_INTERVAL`, because it may be requested again after a
     /// restart of the agent.
-    async fn tidy(&self, idle: bool) {
+    async fn clean_up(&self, idle: bool) {
         let (home, config) = (self.home(), self.config);
         let limits = Limits::new(config.quarantine_days, config.quarantine_gib);
-        let tidied = blocking(move || {
+        let cleanup = blocking(move || {
             let work = work_dir(&home);
             if idle || !Layout::below(&work).datadir().join(IDENTITY_FILE).exists() {
                 clear(&work).map_err(RebuildError::files(&work))?;
             }
             enforce_retention(&home, limits).map_err(RebuildError::files(&home))
         });
-        if let Err(error) = tidied.await {
+        if let Err(error) = cleanup.await {
             tracing::warn!(error = %chain(&error), "cannot clean up after earlier rebuilds");
         }
     }
 }
 
 fn why(job: &RebuildJob, lost: Option<&LostTransactions>) -> String {
-    let holds = match lost {
+    let contents = match lost {
         None => "It may hold errant transactions, so it is never deleted automatically.".to_owned(),
         Some(lost) if lost.is_empty() => {
             "Everything in it is on other nodes too; it is deleted after a while.".to_owned()
@@ -307,7 +307,7 @@ fn why(job: &RebuildJob, lost: Option<&LostTransactions>) -> String {
         ),
     };
     format!(
-        "Replaced by a copy of {}; `quorate events` shows why. {holds}",
+        "Replaced by a copy of {}; `quorate events` shows why. {contents}",
         job.source
     )
 }

@@ -14,26 +14,26 @@ use super::locks::{clock_time, ensure_session};
 use crate::mariadb::machine::Event;
 
 /// Interval between checks.
-const EVERY: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The lag above which the cause is diagnosed. The supervisors use the same threshold.
-const BEHIND: Duration = Duration::from_secs(5);
+const LAG_THRESHOLD: Duration = Duration::from_secs(5);
 /// A transaction shorter than this is not the cause; the lag then comes from the number of transactions.
-const LONG: Duration = Duration::from_secs(2);
+const LONG_TRANSACTION: Duration = Duration::from_secs(2);
 /// Maximum number of sessions named in a finding.
 const NAMED_MAX: usize = 8;
 /// Timeout of one check, which reads only in-memory tables.
-const LIMIT: Duration = Duration::from_secs(5);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Inspects the applier while the replica lags, and reports each change of cause.
 pub(super) async fn work(context: Arc<ServerContext>) {
     let mut session: Option<Session> = None;
     let mut reported: Option<Reason> = None;
     loop {
-        sleep(EVERY).await;
-        let found = if context.snapshot.lag().is_some_and(|lag| lag > BEHIND) {
+        sleep(CHECK_INTERVAL).await;
+        let found = if context.snapshot.lag().is_some_and(|lag| lag > LAG_THRESHOLD) {
             read_applier_work(&context, &mut session)
                 .await
-                .filter(|work| work.busy > LONG)
+                .filter(|work| work.busy > LONG_TRANSACTION)
         } else {
             None
         };
@@ -82,7 +82,7 @@ async fn read_applier_work(context: &ServerContext, session: &mut Option<Session
     let found = applier_work(
         ensure_session(context, session).await?,
         &context.secrets.agent.user,
-        LIMIT,
+        QUERY_TIMEOUT,
     )
     .await;
     found
@@ -110,7 +110,10 @@ fn finding(work: &ApplierWork) -> Finding {
         ),
         Some(Obstacle::Suspects(all)) => (
             FindingCode::ApplierLocked,
-            format!("its applier waits for a lock with {statement}: {}", one_of(all)),
+            format!(
+                "its applier waits for a lock with {statement}: {}",
+                describe_candidates(all)
+            ),
             "let these transactions finish, or KILL them one by one on this server until replication continues"
                 .to_owned(),
         ),
@@ -144,7 +147,7 @@ fn finding(work: &ApplierWork) -> Finding {
 
 /// Describes the sessions that may hold the lock, as in "one of the connections 7 (a@h), 9 (b@h) has locked rows of
 /// app.t; …".
-fn one_of(suspects: &[Culprit]) -> String {
+fn describe_candidates(suspects: &[Culprit]) -> String {
     let named = suspects.iter().take(NAMED_MAX);
     let mut names: Vec<String> = named.map(|it| format!("{} ({})", it.connection, it.who)).collect();
     if suspects.len() > NAMED_MAX {

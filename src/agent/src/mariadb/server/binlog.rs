@@ -20,7 +20,7 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use super::ServerContext;
-use super::kill::Kill;
+use super::kill::KillRequest;
 use super::start::has_data;
 use quorate_api::chain;
 
@@ -57,7 +57,7 @@ struct Log {
     /// The prefix of the binlog file names. The server uses the same message for its other logs.
     binlog: String,
     /// The file's length at the last successful read.
-    seen: AtomicU64,
+    scanned_len: AtomicU64,
 }
 
 impl BinlogWatch {
@@ -67,7 +67,7 @@ impl BinlogWatch {
             file: OpenOptions::new().read(true).append(true).create(true).open(path)?,
             from: Mutex::new(from),
             binlog: format!("{}.", index.file_stem().unwrap_or_default().to_string_lossy()),
-            seen: AtomicU64::new(from),
+            scanned_len: AtomicU64::new(from),
         };
         *self.log.write().unwrap_or_else(PoisonError::into_inner) = Some(log);
         self.is_disabled.store(false, Ordering::Release);
@@ -86,11 +86,11 @@ impl BinlogWatch {
         let log = self.log.read().unwrap_or_else(PoisonError::into_inner);
         if let Some(log) = &*log
             && is_enabled()
-            && log.length()? != log.seen.load(Ordering::Acquire)
+            && log.length()? != log.scanned_len.load(Ordering::Acquire)
         {
             self.read_new_messages(log)?;
         }
-        // Load the flag after `seen`, which a concurrent caller advances only once it has set the flag.
+        // Load the flag after `scanned_len`, which a concurrent caller advances only once it has set the flag.
         Ok(is_enabled())
     }
 
@@ -98,13 +98,13 @@ impl BinlogWatch {
     fn read_new_messages(&self, log: &Log) -> io::Result<()> {
         let mut boot_from = log.from.lock().unwrap_or_else(PoisonError::into_inner);
         let len = log.length()?;
-        if len < log.seen.load(Ordering::Acquire) {
+        if len < log.scanned_len.load(Ordering::Acquire) {
             // The file was truncated, as by logrotate's `copytruncate`, so all of it is new.
             *boot_from = 0;
-            log.seen.store(0, Ordering::Release);
+            log.scanned_len.store(0, Ordering::Release);
         }
-        let seen = log.seen.load(Ordering::Acquire);
-        let from = seen.saturating_sub(LINE_MAX).max(*boot_from);
+        let scanned_len = log.scanned_len.load(Ordering::Acquire);
+        let from = scanned_len.saturating_sub(LINE_MAX).max(*boot_from);
         let bytes = log.read_range(from, len)?;
         let is_disabled = String::from_utf8_lossy(&bytes)
             .lines()
@@ -113,9 +113,9 @@ impl BinlogWatch {
             self.is_disabled.store(true, Ordering::Release);
         }
         // Count only new skip messages: a term as primary may have cleared the mark for an earlier one.
-        let known = usize::try_from(seen.saturating_sub(from)).unwrap_or_default();
-        let mut places = bytes.windows(SKIPPED.len());
-        let last = places.rposition(|place| place == SKIPPED.as_bytes());
+        let known = usize::try_from(scanned_len.saturating_sub(from)).unwrap_or_default();
+        let mut windows = bytes.windows(SKIPPED.len());
+        let last = windows.rposition(|window| window == SKIPPED.as_bytes());
         let has_skipped = last.is_some_and(|at| at + SKIPPED.len() > known);
         if has_skipped {
             self.has_skipped.store(true, Ordering::Release);
@@ -123,7 +123,7 @@ impl BinlogWatch {
         if is_disabled || has_skipped {
             self.found.notify_one();
         }
-        log.seen.store(len, Ordering::Release);
+        log.scanned_len.store(len, Ordering::Release);
         Ok(())
     }
 }
@@ -152,7 +152,7 @@ impl Log {
 
 /// Kills a server that has disabled its binlog, whose error log stays unreadable, or whose data files were deleted while
 /// it has them open. Marks the data as diverged if the applier skipped transactions.
-pub(super) async fn work(context: Arc<ServerContext>, kill: Kill) {
+pub(super) async fn work(context: Arc<ServerContext>, kill: KillRequest) {
     let (mut missing, mut unreadable) = (0, 0);
     let why = loop {
         let _early = timeout(POLL_EVERY, context.binlog.found.notified()).await;
@@ -184,7 +184,7 @@ pub(super) async fn work(context: Arc<ServerContext>, kill: Kill) {
             break "its data files were deleted";
         }
     };
-    kill.order(why);
+    kill.request(why);
     sleep(Duration::MAX).await;
 }
 

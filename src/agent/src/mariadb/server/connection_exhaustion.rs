@@ -14,44 +14,44 @@ use quorate_model::{Finding, FindingCode, Severity};
 use tokio::time::sleep;
 
 use super::ServerContext;
-use super::kill::Kill;
+use super::kill::KillRequest;
 
 /// Timeout of one login. Existing sessions are observed several times within it.
-const LOGIN_MAX: Duration = Duration::from_secs(2);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval between logins.
-const EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The number of consecutive unanswered logins, while existing sessions work, at which the server is killed.
 const UNANSWERED_MAX: u32 = 3;
 /// ER_CON_COUNT_ERROR.
-const TOO_MANY: u16 = 1040;
+const ER_CON_COUNT_ERROR: u16 = 1040;
 /// A server is not killed this soon after its start, because a restart would probably hit the same fault.
 const UPTIME_MIN: Duration = Duration::from_secs(20);
 
 /// Logs in periodically, as a client would. A server that is out of file descriptors, or whose accept thread hangs,
 /// serves existing sessions but no new ones, and is killed. A server that refuses logins with an error is not.
-pub(super) async fn work(context: Arc<ServerContext>, kill: Kill) {
+pub(super) async fn work(context: Arc<ServerContext>, kill: KillRequest) {
     // Keep one session open, so that `max_connections` can be raised when logins fail.
-    let mut open_session = context.connector.connect(LOGIN_MAX).await.ok();
+    let mut open_session = context.connector.connect(LOGIN_TIMEOUT).await.ok();
     let (mut unanswered, began) = (0, Clock.now());
     loop {
-        sleep(EVERY).await;
-        unanswered = match context.connector.connect(LOGIN_MAX).await {
+        sleep(CHECK_INTERVAL).await;
+        unanswered = match context.connector.connect(LOGIN_TIMEOUT).await {
             // The login may have succeeded only through the extra slot that is reserved for administrators.
             Ok(mut session) => {
                 restore_max_connections(&context, &mut session).await;
                 match &open_session {
-                    Some(open_session) if !open_session.is_broken() => session.close(LOGIN_MAX).await,
+                    Some(open_session) if !open_session.is_broken() => session.close(LOGIN_TIMEOUT).await,
                     Some(_) | None => open_session = Some(session),
                 }
                 0
             }
-            Err(error) if error.server_code() == Some(TOO_MANY) => {
+            Err(error) if error.server_code() == Some(ER_CON_COUNT_ERROR) => {
                 if let Some(open_session) = &mut open_session {
                     restore_max_connections(&context, open_session).await;
                 }
                 0
             }
-            Err(error) if error.server_code().is_none() && context.snapshot.responded_within(LOGIN_MAX) => {
+            Err(error) if error.server_code().is_none() && context.snapshot.responded_within(LOGIN_TIMEOUT) => {
                 tracing::warn!(error = %chain(&error), "the server answers existing connections but not new logins");
                 unanswered + 1
             }
@@ -60,7 +60,7 @@ pub(super) async fn work(context: Arc<ServerContext>, kill: Kill) {
         };
         if unanswered >= UNANSWERED_MAX && Clock.now().since(began) > UPTIME_MIN {
             tracing::error!("the server accepts no new connections and is killed");
-            kill.order("it accepted no new connections");
+            kill.request("it accepted no new connections");
             return;
         }
     }
@@ -69,19 +69,19 @@ pub(super) async fn work(context: Arc<ServerContext>, kill: Kill) {
 /// Restores `max_connections` if it was lowered and all connections are in use.
 async fn restore_max_connections(context: &ServerContext, open_session: &mut Session) {
     let configured = context.config.tuning.connections_max;
-    if Connections::max(open_session, LOGIN_MAX)
+    if Connections::max(open_session, LOGIN_TIMEOUT)
         .await
         .is_ok_and(|max| max >= configured)
     {
         return;
     }
-    let Ok(now) = Connections::read(open_session, LOGIN_MAX).await else {
+    let Ok(now) = Connections::read(open_session, LOGIN_TIMEOUT).await else {
         return;
     };
     if classify(now, configured) != ConnectionExhaustion::Lowered {
         return;
     }
-    match Connections::set_max(open_session, configured, LOGIN_MAX).await {
+    match Connections::set_max(open_session, configured, LOGIN_TIMEOUT).await {
         Ok(()) => tracing::warn!(
             was = now.max,
             configured,

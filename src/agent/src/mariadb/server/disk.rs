@@ -9,7 +9,7 @@ use quorate_api::files::disk_space;
 use rustix::fs::{StatVfs, statvfs};
 use tokio::sync::mpsc;
 
-use crate::mariadb::machine::{Disk, Event};
+use crate::mariadb::machine::{DiskStatus, Event};
 
 /// The probe file, on the same file system as the data.
 const FILE: &str = "quorate-disk-probe";
@@ -18,7 +18,7 @@ const FREE_MIN: u64 = 1024 * 1024;
 /// A full disk counts as full until this much space is free.
 const FREE_RECOVERED: u64 = 16 * 1024 * 1024;
 /// The probe's data, the size of the server's smallest write.
-const PIECE: [u8; 4096] = [b'\n'; 4096];
+const PROBE_DATA: [u8; 4096] = [b'\n'; 4096];
 
 /// Runs a probe for each request and reports the result. It uses its own thread, so that a hung disk blocks nothing
 /// else, including the agent's exit.
@@ -32,7 +32,7 @@ pub(crate) fn watch(folder: PathBuf, mut requests: mpsc::Receiver<()>, events: m
                 return;
             }
             let disk = probe(&folder, if full { FREE_RECOVERED } else { FREE_MIN });
-            full = matches!(disk, Disk::Full(_));
+            full = matches!(disk, DiskStatus::Full(_));
             if events.blocking_send(Event::DiskProbed(disk)).is_err() {
                 return;
             }
@@ -42,7 +42,7 @@ pub(crate) fn watch(folder: PathBuf, mut requests: mpsc::Receiver<()>, events: m
     Ok(())
 }
 
-fn probe(folder: &Path, least: u64) -> Disk {
+fn probe(folder: &Path, min_free: u64) -> DiskStatus {
     let full = || {
         // `df -h` shows free space in this case, so name the cause.
         let lacks_inodes = statvfs(folder).is_ok_and(|found| lacks_inodes(&found));
@@ -51,13 +51,13 @@ fn probe(folder: &Path, least: u64) -> Disk {
         } else {
             ""
         };
-        Disk::Full(format!("disk full: {}{inodes}", folder.display()))
+        DiskStatus::Full(format!("disk full: {}{inodes}", folder.display()))
     };
-    match free_bytes(folder).and_then(|room| write(folder).map(|()| room)) {
-        Ok(room) if room < least => full(),
-        Ok(_) => Disk::Writable,
+    match free_bytes(folder).and_then(|available| write(folder).map(|()| available)) {
+        Ok(available) if available < min_free => full(),
+        Ok(_) => DiskStatus::Writable,
         Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => full(),
-        Err(error) => Disk::Failing(format!("the disk refuses writes: {}: {error}", folder.display())),
+        Err(error) => DiskStatus::Failing(format!("the disk refuses writes: {}: {error}", folder.display())),
     }
 }
 
@@ -84,7 +84,7 @@ fn write(folder: &Path) -> io::Result<()> {
         .create(true)
         .truncate(true)
         .open(folder.join(FILE))?;
-    file.write_all(&PIECE)?;
+    file.write_all(&PROBE_DATA)?;
     file.sync_data()
 }
 
@@ -95,12 +95,12 @@ mod tests {
     #[test]
     fn a_disk_that_writes_one_that_is_full_and_one_that_refuses_are_told_apart() {
         let home = tempfile::TempDir::new().unwrap();
-        assert_eq!(probe(home.path(), 1), Disk::Writable);
-        let Disk::Full(why) = probe(home.path(), u64::MAX) else {
+        assert_eq!(probe(home.path(), 1), DiskStatus::Writable);
+        let DiskStatus::Full(why) = probe(home.path(), u64::MAX) else {
             panic!("no disk has so much room");
         };
         assert_eq!(why, format!("disk full: {}", home.path().display()));
         let gone = home.path().join("gone");
-        assert!(matches!(probe(&gone, 1), Disk::Failing(_)));
+        assert!(matches!(probe(&gone, 1), DiskStatus::Failing(_)));
     }
 }

@@ -11,32 +11,32 @@ use super::ServerContext;
 use crate::mariadb::machine::Event;
 
 /// Interval between checks.
-const EVERY: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Timeout of one check, which reads only the process list.
-const LIMIT: Duration = Duration::from_secs(5);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Checks for a short time after the disk was full, and while commits are stuck.
 pub(super) async fn work(context: Arc<ServerContext>, boot: u64) {
     let mut session: Option<Session> = None;
     loop {
-        sleep(EVERY).await;
-        if !context.snapshot.space_freed() {
+        sleep(CHECK_INTERVAL).await;
+        if !context.snapshot.may_be_waiting_for_space() {
             session = None;
             continue;
         }
-        let mut open = match session.take() {
-            Some(open) => open,
-            None => match context.connector.connect(LIMIT).await {
-                Ok(open) => open,
+        let mut active_session = match session.take() {
+            Some(active_session) => active_session,
+            None => match context.connector.connect(QUERY_TIMEOUT).await {
+                Ok(active_session) => active_session,
                 Err(error) => {
                     tracing::debug!(%error, "the server refuses all connections");
                     continue;
                 }
             },
         };
-        let sleeps = waits_for_disk_space(&mut open, LIMIT).await;
-        session = Some(open).filter(|open| !open.is_broken());
-        if sleeps.is_ok_and(|sleeps| sleeps) {
+        let is_waiting = waits_for_disk_space(&mut active_session, QUERY_TIMEOUT).await;
+        session = Some(active_session).filter(|active_session| !active_session.is_broken());
+        if is_waiting.is_ok_and(|is_waiting| is_waiting) {
             tracing::warn!("disk space is available again, but the server is still blocked");
             if context.events.send(Event::StillWaitingForSpace { boot }).await.is_err() {
                 return;

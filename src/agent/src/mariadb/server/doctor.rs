@@ -22,13 +22,13 @@ use crate::mariadb::rebuild::lost_transactions_finding;
 /// First check after a start.
 const FIRST_AFTER: Duration = Duration::from_secs(2);
 /// Interval between checks.
-const EVERY: Duration = Duration::from_secs(10);
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Delay before the next check after a repair, so that the finding clears quickly.
 const AFTER_REPAIR: Duration = Duration::from_millis(500);
 /// How long clients may wait for a table lock before it is reported.
 const LOCKED_MAX: Duration = Duration::from_secs(5);
 /// Timeout of one check.
-const LIMIT: Duration = Duration::from_secs(10);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the checks and reports the findings whenever they change.
 pub(super) async fn work(context: Arc<ServerContext>) {
@@ -39,18 +39,18 @@ pub(super) async fn work(context: Arc<ServerContext>) {
     sleep(FIRST_AFTER).await;
     loop {
         let role = context.snapshot.role();
-        let mut open = match session.take() {
-            Some(open) => Some(open),
-            None => context.connector.connect(LIMIT).await.ok(),
+        let mut active_session = match session.take() {
+            Some(active_session) => Some(active_session),
+            None => context.connector.connect(QUERY_TIMEOUT).await.ok(),
         };
         let mut events = Vec::new();
         let mut repaired = false;
-        if let Some(open) = &mut open {
-            if let Ok(mut found) = examine(open, role, &context.secrets, LIMIT).await
+        if let Some(active_session) = &mut active_session {
+            if let Ok(mut found) = examine(active_session, role, &context.secrets, QUERY_TIMEOUT).await
                 // If the role changed during the check, correct values would look wrong.
                 && role == context.snapshot.role()
             {
-                match restore(open, role, &found, LIMIT).await {
+                match restore(active_session, role, &found, QUERY_TIMEOUT).await {
                     Ok(restored) if restored.is_empty() => {}
                     Ok(restored) => {
                         tracing::warn!(?restored, "changed variables were restored");
@@ -58,9 +58,9 @@ pub(super) async fn work(context: Arc<ServerContext>) {
                     }
                     Err(error) => tracing::warn!(%error, "a changed variable cannot be restored"),
                 }
-                repair_system_objects(&context, open, role).await;
+                repair_system_objects(&context, active_session, role).await;
                 if role.is_open() {
-                    found.extend(lock_finding(open, &context.secrets.agent.user).await);
+                    found.extend(lock_finding(active_session, &context.secrets.agent.user).await);
                 }
                 found.extend(socket_finding(&context));
                 found.extend(context.durability.unlogged.finding().into_iter().chain(filter.clone()));
@@ -75,7 +75,7 @@ pub(super) async fn work(context: Arc<ServerContext>) {
                     found.retain(|finding| finding.code != FindingCode::TransactionPrepared);
                     prepared = now;
                 }
-                let connections = Connections::read(open, LIMIT).await;
+                let connections = Connections::read(active_session, QUERY_TIMEOUT).await;
                 if let Ok(ConnectionExhaustion::Full(finding)) =
                     connections.map(|now| connection_exhaustion::classify(now, context.config.tuning.connections_max))
                 {
@@ -89,7 +89,7 @@ pub(super) async fn work(context: Arc<ServerContext>) {
                     events.push(Event::Findings(found));
                 }
             }
-            if let Ok(read) = settings(open, LIMIT).await
+            if let Ok(read) = settings(active_session, QUERY_TIMEOUT).await
                 && read != shared_settings
             {
                 shared_settings.clone_from(&read);
@@ -101,15 +101,15 @@ pub(super) async fn work(context: Arc<ServerContext>) {
                 return;
             }
         }
-        session = open.filter(|open| !open.is_broken());
-        wait_for_next_check(&context, role, if repaired { AFTER_REPAIR } else { EVERY }).await;
+        session = active_session.filter(|active_session| !active_session.is_broken());
+        wait_for_next_check(&context, role, if repaired { AFTER_REPAIR } else { CHECK_INTERVAL }).await;
     }
 }
 
 async fn read_filter(context: &ServerContext) -> Option<Finding> {
-    let mut session = context.connector.connect(LIMIT).await.ok()?;
-    let found = binlog_filter(&mut session, LIMIT).await;
-    session.close(LIMIT).await;
+    let mut session = context.connector.connect(QUERY_TIMEOUT).await.ok()?;
+    let found = binlog_filter(&mut session, QUERY_TIMEOUT).await;
+    session.close(QUERY_TIMEOUT).await;
     found
         .inspect_err(|error| tracing::warn!(%error, "cannot read the binlog filters"))
         .ok()?
@@ -121,9 +121,9 @@ async fn repair_system_objects(context: &ServerContext, session: &mut Session, r
     let Some(Identity { server_id, .. }) = identity else {
         return;
     };
-    match restore_system_objects(session, role, server_id, LIMIT).await {
-        Ok(given) if given.is_empty() => {}
-        Ok(given) => tracing::warn!(?given, "changed or dropped system objects were restored"),
+    match restore_system_objects(session, role, server_id, QUERY_TIMEOUT).await {
+        Ok(restored) if restored.is_empty() => {}
+        Ok(restored) => tracing::warn!(given = ?restored, "changed or dropped system objects were restored"),
         Err(error) => tracing::warn!(%error, "changed or dropped system objects cannot be restored"),
     }
 }
@@ -144,7 +144,7 @@ fn socket_finding(context: &ServerContext) -> Option<Finding> {
 /// A finding about transactions that exist only in quarantine. It has a timeout because the disk may stall.
 async fn quarantine_finding(context: &ServerContext) -> Option<Finding> {
     let home = context.config.layout.home().to_owned();
-    timeout(LIMIT, spawn_blocking(move || lost_transactions_finding(&home)))
+    timeout(QUERY_TIMEOUT, spawn_blocking(move || lost_transactions_finding(&home)))
         .await
         .ok()?
         .ok()?
@@ -152,7 +152,7 @@ async fn quarantine_finding(context: &ServerContext) -> Option<Finding> {
 
 /// A finding about statements blocked by a table lock, which otherwise pile up without an error.
 async fn lock_finding(session: &mut Session, own: &str) -> Option<Finding> {
-    let found = blocker(session, own, LOCKED_MAX, LIMIT).await;
+    let found = blocker(session, own, LOCKED_MAX, QUERY_TIMEOUT).await;
     let found = found.inspect_err(|error| tracing::debug!(%error, "the locks cannot be read"));
     let Culprit {
         connection, who, what, ..

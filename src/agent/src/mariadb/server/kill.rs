@@ -6,21 +6,21 @@ use tokio_util::sync::CancellationToken;
 
 /// The kill request for one boot. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Kill {
-    ordered: CancellationToken,
+pub(super) struct KillRequest {
+    requested: CancellationToken,
     why: Arc<OnceLock<&'static str>>,
 }
 
-impl Kill {
+impl KillRequest {
     /// Requests the kill. Only the first reason is kept.
-    pub(super) fn order(&self, why: &'static str) {
+    pub(super) fn request(&self, why: &'static str) {
         self.why.get_or_init(|| why);
-        self.ordered.cancel();
+        self.requested.cancel();
     }
 
     /// Waits for the request, and returns its reason.
-    pub(super) async fn ordered(&self) -> &'static str {
-        self.ordered.cancelled().await;
+    pub(super) async fn requested(&self) -> &'static str {
+        self.requested.cancelled().await;
         self.why.get().copied().unwrap_or_default()
     }
 }

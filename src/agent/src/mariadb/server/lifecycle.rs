@@ -12,32 +12,32 @@ use quorate_model::mariadb::ExitReason;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::kill::Kill;
-use super::start::UnverifiedCut;
+use super::kill::KillRequest;
+use super::start::UnverifiedTruncation;
 use super::{
-    Job, ServerContext, applier_lag, binlog, connection_exhaustion, disk_wait, doctor, locks, observe as watching,
+    ServerContext, StepJob, applier_lag, binlog, connection_exhaustion, disk_wait, doctor, locks, observe as watching,
     probes, refill, schedule, size, start, steps,
 };
 use crate::mariadb::machine::{BinlogRecovery, Event, Probe};
 use quorate_api::chain;
 
 /// Crash recovery of a large server takes long; the machine and its operators see that it is starting.
-const READY_MAX: Duration = Duration::from_secs(24 * 3600);
+const READY_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 /// Timeout of the first queries after the server accepts connections.
 const FIRST_QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout of `mariadbd --version`.
-const VERSION_MAX: Duration = Duration::from_secs(20);
+const VERSION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// One boot.
 pub(super) struct Lifecycle {
     pub(super) context: Arc<ServerContext>,
     pub(super) boot: u64,
     pub(super) binlog: BinlogRecovery,
-    pub(super) kill: Kill,
+    pub(super) kill: KillRequest,
 }
 
 impl Lifecycle {
-    pub(super) async fn run(self, jobs: mpsc::Receiver<Job>, probe_requests: mpsc::Receiver<Probe>) {
+    pub(super) async fn run(self, jobs: mpsc::Receiver<StepJob>, probe_requests: mpsc::Receiver<Probe>) {
         let exit = match start::start(&self.context, self.binlog.clone()).await {
             Ok((server, truncation)) => {
                 self.context.tasks.spawn(report_version(self.context.clone()));
@@ -76,20 +76,20 @@ impl Lifecycle {
     async fn supervise(
         &self,
         server: &Server,
-        truncation: Option<UnverifiedCut>,
-        jobs: mpsc::Receiver<Job>,
+        truncation: Option<UnverifiedTruncation>,
+        jobs: mpsc::Receiver<StepJob>,
         probe_requests: mpsc::Receiver<Probe>,
     ) -> ExitReason {
         let ready = tokio::select! {
-            ready = server.ready(&self.context.connector, READY_MAX) => Some(ready),
-            _ = self.kill.ordered() => None,
+            ready = server.ready(&self.context.connector, READY_TIMEOUT) => Some(ready),
+            _ = self.kill.requested() => None,
         };
         let tasks = CancellationToken::new();
         let _end_of_boot = tasks.clone().drop_guard();
         match ready {
             Some(Ok(mut session)) => {
                 if let Some(truncation) = truncation {
-                    start::verify_cut(&self.context, truncation).await;
+                    start::verify_truncation(&self.context, truncation).await;
                 }
                 if let Err(error) = repair_slave_position(&mut session, FIRST_QUERY_TIMEOUT).await {
                     tracing::error!(error = %chain(&error), "cannot read the replication position");
@@ -101,19 +101,19 @@ impl Lifecycle {
                         boot = self.boot,
                         "the server accepts connections but does not answer; killing it"
                     );
-                    self.kill.order("it did not answer after its start");
+                    self.kill.request("it did not answer after its start");
                 }
             }
             Some(Err(error @ ProcessError::DiedAtStart { .. })) => return chain(&error).into(),
             Some(Err(error)) => {
                 tracing::error!(error = %chain(&error), "the server does not come up; killing it");
-                self.kill.order("it did not come up");
+                self.kill.request("it did not come up");
             }
             None => {}
         }
         let why = tokio::select! {
             exit = server.exited() => return exit.reason(),
-            why = self.kill.ordered() => why,
+            why = self.kill.requested() => why,
         };
         if let Err(error) = server.kill() {
             tracing::error!(error = %chain(&error), "cannot kill the server");
@@ -127,12 +127,12 @@ impl Lifecycle {
         &self,
         facts: Facts,
         session: Session,
-        jobs: mpsc::Receiver<Job>,
+        jobs: mpsc::Receiver<StepJob>,
         probe_requests: mpsc::Receiver<Probe>,
         tasks: &CancellationToken,
     ) {
         let (context, boot) = (&self.context, self.boot);
-        context.durability.barrier.reset();
+        context.durability.reply_barrier.reset();
         let facts = facts.report(None);
         self.send_event(Event::ServerUp { boot, facts }).await;
         let spawn = |work: std::pin::Pin<Box<dyn Future<Output = ()> + Send>>| {
@@ -167,13 +167,13 @@ impl Lifecycle {
 }
 
 async fn poll_commits(context: Arc<ServerContext>) {
-    context.durability.barrier.run(&context.connector).await;
+    context.durability.reply_barrier.run(&context.connector).await;
 }
 
 /// Reports the binary's version at each start, because a package upgrade may have replaced it. The start does not wait
 /// for this.
 async fn report_version(context: Arc<ServerContext>) {
-    match context.launch.binaries.check_version(VERSION_MAX).await {
+    match context.launch.binaries.check_version(VERSION_TIMEOUT).await {
         Ok(version) => {
             let _agent_is_stopping = context.events.send(Event::Version(version)).await;
         }

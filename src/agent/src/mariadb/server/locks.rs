@@ -14,28 +14,31 @@ use super::ServerContext;
 use crate::mariadb::machine::Event;
 
 /// Interval between checks.
-const EVERY: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a failover waits for the applier before the lock's holder is killed. All writes are waiting too, whereas a
 /// backup can be repeated.
-const LOCKED_MAX: Duration = Duration::from_secs(2);
+const KILL_HOLDER_AFTER: Duration = Duration::from_secs(2);
 /// The same when the holder is one of several sessions. It is longer, so that a replica that knows its holder is ready
 /// first and no unrelated session is killed.
-const SUSPECTED_MAX: Duration = Duration::from_secs(4);
+const KILL_CANDIDATES_AFTER: Duration = Duration::from_secs(4);
 /// Timeout of one check, which reads only in-memory tables.
-const LIMIT: Duration = Duration::from_secs(5);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Finds the lock holder while commits are blocked, and reports each change of holder.
 pub(super) async fn work(context: Arc<ServerContext>) {
     let mut session: Option<Session> = None;
     let mut reported: Option<u64> = None;
-    let mut waits_since: Option<Moment> = None;
+    let mut waiting_since: Option<Moment> = None;
     loop {
-        sleep(EVERY).await;
+        sleep(CHECK_INTERVAL).await;
         let now = Clock.now();
-        waits_since = context.snapshot.must_apply().then(|| waits_since.unwrap_or(now));
-        let waited = waits_since.map(|since| now.since(since)).unwrap_or_default();
-        if waited > LOCKED_MAX {
-            unlock(&context, &mut session, waited).await;
+        waiting_since = context
+            .snapshot
+            .failover_awaits_applier()
+            .then(|| waiting_since.unwrap_or(now));
+        let waited = waiting_since.map(|since| now.since(since)).unwrap_or_default();
+        if waited > KILL_HOLDER_AFTER {
+            kill_applier_blockers(&context, &mut session, waited).await;
         }
         let found = if context.snapshot.commits_blocked() {
             find_holder(&context, &mut session).await
@@ -59,24 +62,24 @@ pub(super) async fn work(context: Arc<ServerContext>) {
 
 /// Kills the session whose lock the applier waits for, if any, such as a backup or a long query on a table that is to
 /// be altered.
-async fn unlock(context: &ServerContext, session: &mut Option<Session>, waited: Duration) {
-    let Some(open) = ensure_session(context, session).await else {
+async fn kill_applier_blockers(context: &ServerContext, session: &mut Option<Session>, waited: Duration) {
+    let Some(active_session) = ensure_session(context, session).await else {
         return;
     };
-    let obstacle = match applier_work(open, &context.secrets.agent.user, LIMIT).await {
+    let obstacle = match applier_work(active_session, &context.secrets.agent.user, QUERY_TIMEOUT).await {
         Ok(work) => work.and_then(|work| work.obstacle),
         Err(error) => return tracing::debug!(%error, "cannot determine what the applier waits for"),
     };
     let (culprits, why) = match obstacle {
         Some(Obstacle::Lock(culprit)) => (vec![culprit], "a failover waited for its lock"),
-        Some(Obstacle::Suspects(all)) if waited > SUSPECTED_MAX => {
+        Some(Obstacle::Suspects(all)) if waited > KILL_CANDIDATES_AFTER => {
             (all, "a failover waited for a row lock that it may have held")
         }
         Some(Obstacle::Suspects(_) | Obstacle::NoKey(_) | Obstacle::Delay) | None => return,
     };
     for culprit in &culprits {
         let Culprit { connection, who, .. } = culprit;
-        match kill(open, culprit, LIMIT).await {
+        match kill(active_session, culprit, QUERY_TIMEOUT).await {
             Ok(()) => tracing::warn!(connection, who, what = culprit.what, "ended: {why}"),
             Err(error) => tracing::debug!(%error, connection, "it cannot be ended"),
         }
@@ -89,7 +92,7 @@ pub(super) async fn ensure_session<'a>(
     session: &'a mut Option<Session>,
 ) -> Option<&'a mut Session> {
     if session.as_ref().is_none_or(Session::is_broken) {
-        *session = context.connector.connect(LIMIT).await.ok();
+        *session = context.connector.connect(QUERY_TIMEOUT).await.ok();
     }
     session.as_mut()
 }
@@ -98,7 +101,7 @@ async fn find_holder(context: &ServerContext, session: &mut Option<Session>) -> 
     let found = culprit(
         ensure_session(context, session).await?,
         &context.secrets.agent.user,
-        LIMIT,
+        QUERY_TIMEOUT,
     )
     .await;
     found

@@ -77,22 +77,22 @@ fn first_kept(layout: &Layout) -> io::Result<Option<PathBuf>> {
     let files = log_files(&layout.binlog_index()).map_err(io::Error::other)?;
     let sizes = Vec::from_iter(files.iter().map(|file| file.metadata().map_or(0, |it| it.len())));
     let disk = disk_space(&layout.datadir())?;
-    if surplus(&sizes, None, disk) == 0 {
+    if files_to_purge(&sizes, None, disk) == 0 {
         return Ok(None);
     }
     let unarchived = match retention::load(layout) {
         Ok(archived) => first_unarchived(&files, archived).unwrap_or(Some(0)),
         Err(error) => (error.kind() != io::ErrorKind::NotFound).then_some(0),
     };
-    let count = surplus(&sizes, unarchived, disk).min(FILES_PER_PURGE);
+    let count = files_to_purge(&sizes, unarchived, disk).min(FILES_PER_PURGE);
     Ok(files.into_iter().nth(count).filter(|_| count > 0))
 }
 
 /// How many of the oldest files to purge. The archive needs those from `unarchived` on.
-fn surplus(sizes: &[u64], unarchived: Option<usize>, disk: DiskSpace) -> usize {
+fn files_to_purge(sizes: &[u64], unarchived: Option<usize>, disk: DiskSpace) -> usize {
     let (mut total, mut free) = (sizes.iter().sum::<u64>(), disk.free);
-    let should_purge = |(place, size): &(usize, &u64)| {
-        let is_surplus = total > space_for_binlogs(disk.size) && unarchived.is_none_or(|first| *place < first);
+    let should_purge = |(index, size): &(usize, &u64)| {
+        let is_surplus = total > space_for_binlogs(disk.size) && unarchived.is_none_or(|first| *index < first);
         let is_urgent = free < disk.size / 100 * FREE_PERCENT_MIN;
         (total, free) = (total - **size, free + **size);
         (is_surplus || is_urgent) && total > disk.size / 100 * KEPT_PERCENT_MIN
@@ -109,12 +109,12 @@ mod tests {
     #[test]
     fn unarchived_binlogs_go_only_when_the_disk_is_nearly_full() {
         let disk = |free| DiskSpace { size: 1000, free };
-        assert_eq!(surplus(&[10; 20], None, disk(500)), 0);
-        assert_eq!(surplus(&[10; 30], None, disk(500)), 10);
-        assert_eq!(surplus(&[10; 30], Some(3), disk(500)), 3);
-        assert_eq!(surplus(&[10; 30], Some(3), disk(50)), 5);
-        assert_eq!(surplus(&[10; 8], None, disk(0)), 2);
-        assert_eq!(surplus(&[900, 1], None, disk(0)), 0);
+        assert_eq!(files_to_purge(&[10; 20], None, disk(500)), 0);
+        assert_eq!(files_to_purge(&[10; 30], None, disk(500)), 10);
+        assert_eq!(files_to_purge(&[10; 30], Some(3), disk(500)), 3);
+        assert_eq!(files_to_purge(&[10; 30], Some(3), disk(50)), 5);
+        assert_eq!(files_to_purge(&[10; 8], None, disk(0)), 2);
+        assert_eq!(files_to_purge(&[900, 1], None, disk(0)), 0);
     }
 
     #[test]

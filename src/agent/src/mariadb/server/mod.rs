@@ -36,10 +36,10 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::kill::Kill;
+use self::kill::KillRequest;
 use crate::mariadb::durability::Durability;
-use crate::mariadb::feed::{Caller, OwnServer};
-use crate::mariadb::machine::{BinlogRecovery, Event, Probe, Step, Target};
+use crate::mariadb::feed::{DialContext, LocalServer};
+use crate::mariadb::machine::{BinlogRecovery, Event, Probe, SourceEndpoint, Step};
 
 pub(crate) use binlog::BinlogWatch;
 pub(crate) use disk::watch as watch_disk;
@@ -60,18 +60,18 @@ pub(crate) struct ServerContext {
     pub(crate) events: mpsc::Sender<Event>,
     pub(crate) tasks: TaskTracker,
     /// Triggers an early observation, when the replication stream becomes idle.
-    pub(crate) nudge: Arc<Notify>,
+    pub(crate) observe_now: Arc<Notify>,
     pub(crate) snapshot: StateSnapshot,
     /// Whether the server still writes its binlog.
     pub(crate) binlog: Arc<BinlogWatch>,
     pub(crate) durability: Durability,
     /// Whether the proxy listens only on loopback, as in a lab, where small sizes are intentional.
     pub(crate) is_lab: bool,
-    pub(crate) caller: Caller,
+    pub(crate) dial_context: DialContext,
     /// The primary from which this node replicates.
-    pub(crate) primary: watch::Receiver<Option<Target>>,
+    pub(crate) primary: watch::Receiver<Option<SourceEndpoint>>,
     /// The server's process id, against which the relay checks its connections.
-    pub(crate) own: Arc<OwnServer>,
+    pub(crate) local_server: Arc<LocalServer>,
 }
 
 /// State shared with the background tasks. The effect executor updates the state machine's part with each report.
@@ -82,16 +82,16 @@ pub(crate) struct StateSnapshot {
     lag: Mutex<Option<Lag>>,
     responded_at: Mutex<Option<Moment>>,
     commits_blocked: AtomicBool,
-    must_apply: AtomicBool,
-    space_freed: AtomicBool,
-    lacks_rows: AtomicBool,
+    failover_awaits_applier: AtomicBool,
+    may_be_waiting_for_space: AtomicBool,
+    lacks_memory_rows: AtomicBool,
     idempotent_mode: AtomicBool,
 }
 
 /// A lag reading and when it was taken.
 #[derive(Debug, Clone, Copy)]
 struct Lag {
-    was: Duration,
+    measured: Duration,
     read: Moment,
 }
 
@@ -101,9 +101,9 @@ impl Lag {
     fn at(self, now: Moment) -> Duration {
         let age = now.since(self.read);
         if age > LAG_FRESH {
-            self.was.saturating_add(age)
+            self.measured.saturating_add(age)
         } else {
-            self.was
+            self.measured
         }
     }
 }
@@ -156,30 +156,30 @@ impl StateSnapshot {
     }
 
     /// Sets whether a failover may be waiting for this server to apply its relay log.
-    pub(crate) fn set_must_apply(&self, must: bool) {
-        self.must_apply.store(must, Ordering::Relaxed);
+    pub(crate) fn set_failover_awaits_applier(&self, awaits: bool) {
+        self.failover_awaits_applier.store(awaits, Ordering::Relaxed);
     }
 
-    fn must_apply(&self) -> bool {
-        self.must_apply.load(Ordering::Relaxed)
+    fn failover_awaits_applier(&self) -> bool {
+        self.failover_awaits_applier.load(Ordering::Relaxed)
     }
 
     /// Sets whether server threads may still be waiting for disk space that is available again.
-    pub(crate) fn set_space_freed(&self, again: bool) {
-        self.space_freed.store(again, Ordering::Relaxed);
+    pub(crate) fn set_may_be_waiting_for_space(&self, waiting: bool) {
+        self.may_be_waiting_for_space.store(waiting, Ordering::Relaxed);
     }
 
-    fn space_freed(&self) -> bool {
-        self.space_freed.load(Ordering::Relaxed)
+    fn may_be_waiting_for_space(&self) -> bool {
+        self.may_be_waiting_for_space.load(Ordering::Relaxed)
     }
 
     /// Sets whether MEMORY tables lost their rows in the restart and have not been refilled.
-    fn set_lacks_rows(&self, lacks: bool) {
-        self.lacks_rows.store(lacks, Ordering::Relaxed);
+    fn set_lacks_memory_rows(&self, lacks: bool) {
+        self.lacks_memory_rows.store(lacks, Ordering::Relaxed);
     }
 
-    fn lacks_rows(&self) -> bool {
-        self.lacks_rows.load(Ordering::Relaxed)
+    fn lacks_memory_rows(&self) -> bool {
+        self.lacks_memory_rows.load(Ordering::Relaxed)
     }
 
     /// Sets whether the agent itself has enabled `slave_exec_mode=IDEMPOTENT`.
@@ -201,15 +201,18 @@ impl StateSnapshot {
         responded_at.is_some_and(|at| Clock.now().since(at) < within)
     }
 
-    fn set_lag(&self, was: Option<Duration>) {
-        let lag = was.map(|was| Lag { was, read: Clock.now() });
+    fn set_lag(&self, measured: Option<Duration>) {
+        let lag = measured.map(|measured| Lag {
+            measured,
+            read: Clock.now(),
+        });
         *self.lag.lock().unwrap_or_else(PoisonError::into_inner) = lag;
     }
 }
 
 /// A step that is queued for execution.
 #[derive(Debug)]
-struct Job {
+struct StepJob {
     id: u64,
     step: Step,
     cancel: CancellationToken,
@@ -219,8 +222,8 @@ struct Job {
 #[derive(Debug)]
 pub(crate) struct Boot {
     boot: u64,
-    kill: Kill,
-    steps: mpsc::Sender<Job>,
+    kill: KillRequest,
+    steps: mpsc::Sender<StepJob>,
     probes: mpsc::Sender<Probe>,
     current: Option<(u64, CancellationToken)>,
 }
@@ -228,16 +231,16 @@ pub(crate) struct Boot {
 impl Boot {
     /// Starts the server. The outcome is reported in events.
     pub(crate) fn start(context: &Arc<ServerContext>, boot: u64, binlog: BinlogRecovery) -> Self {
-        let kill = Kill::default();
+        let kill = KillRequest::default();
         let (steps, jobs) = mpsc::channel(4);
         let (probes, probe_requests) = mpsc::channel(4);
-        let life = lifecycle::Lifecycle {
+        let lifecycle = lifecycle::Lifecycle {
             context: context.clone(),
             boot,
             binlog,
             kill: kill.clone(),
         };
-        context.tasks.spawn(life.run(jobs, probe_requests));
+        context.tasks.spawn(lifecycle.run(jobs, probe_requests));
         Self {
             boot,
             kill,
@@ -249,7 +252,7 @@ impl Boot {
 
     pub(crate) fn kill(&self, boot: u64, why: &'static str) {
         if boot == self.boot {
-            self.kill.order(why);
+            self.kill.request(why);
         }
     }
 
@@ -257,7 +260,7 @@ impl Boot {
     pub(crate) fn step(&mut self, id: u64, step: Step) -> bool {
         let cancel = CancellationToken::new();
         self.current = Some((id, cancel.clone()));
-        self.steps.try_send(Job { id, step, cancel }).is_ok()
+        self.steps.try_send(StepJob { id, step, cancel }).is_ok()
     }
 
     pub(crate) fn cancel_step(&self, id: u64) {
@@ -276,7 +279,7 @@ impl Boot {
 
 impl Drop for Boot {
     fn drop(&mut self) {
-        self.kill.order("it is not needed any more");
+        self.kill.request("it is not needed any more");
     }
 }
 
@@ -289,7 +292,7 @@ mod tests {
     fn a_lag_that_is_not_read_any_more_grows() {
         let read = Moment::from_micros(1_000_000);
         let lag = Lag {
-            was: Duration::from_millis(140),
+            measured: Duration::from_millis(140),
             read,
         };
         assert_eq!(

@@ -19,7 +19,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout after a failed observation. It is long because each abandoned session occupies a server thread.
 const HUNG_QUERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Delay after a failure.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How often the newest heartbeat is read on a replica.
 const LAG_EVERY: Duration = Duration::from_millis(500);
 
@@ -29,35 +29,36 @@ pub(super) async fn facts(context: Arc<ServerContext>, boot: u64) {
     let mut session: Option<Session> = None;
     let mut limit = QUERY_TIMEOUT;
     loop {
-        let pace = context.snapshot.observe_every();
-        let _early = timeout(pace, context.nudge.notified()).await;
-        let mut open = match session.take() {
-            Some(open) => open,
+        let interval = context.snapshot.observe_every();
+        let _early = timeout(interval, context.observe_now.notified()).await;
+        let mut active_session = match session.take() {
+            Some(active_session) => active_session,
             None => match context.connector.connect(limit).await {
-                Ok(open) => open,
+                Ok(active_session) => active_session,
                 Err(_) => {
-                    sleep(PAUSE).await;
+                    sleep(RETRY_DELAY).await;
                     continue;
                 }
             },
         };
-        match observe(&mut open, limit).await {
+        match observe(&mut active_session, limit).await {
             Ok(found) => {
                 limit = QUERY_TIMEOUT;
                 context.snapshot.record_response();
                 let facts = found.report(context.snapshot.lag());
                 let filter = found.replication.as_ref().filter(|replication| replication.applier);
                 if filter.is_some_and(|replication| replication.filter.is_some())
-                    && let Err(error) = clear_while_replicating(&mut open, QUERY_TIMEOUT).await
+                    && let Err(error) = clear_while_replicating(&mut active_session, QUERY_TIMEOUT).await
                 {
                     tracing::warn!(%error, "cannot remove a replication filter");
                 }
                 if found.ignores_conflicts
-                    && let Err(error) = end_idempotent_mode(&context, &mut open, found.replication.is_some()).await
+                    && let Err(error) =
+                        end_idempotent_mode(&context, &mut active_session, found.replication.is_some()).await
                 {
                     tracing::warn!(error = %chain(&error), "the applier still skips conflicting changes");
                 }
-                session = Some(open);
+                session = Some(active_session);
                 if context.events.send(Event::Facts { boot, facts }).await.is_err() {
                     return;
                 }
@@ -65,7 +66,7 @@ pub(super) async fn facts(context: Arc<ServerContext>, boot: u64) {
             Err(error) => {
                 tracing::debug!(%error, "the server does not answer");
                 limit = HUNG_QUERY_TIMEOUT;
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
         }
     }
@@ -76,18 +77,18 @@ pub(super) async fn lag(context: Arc<ServerContext>) {
     let mut session: Option<Session> = None;
     loop {
         sleep(LAG_EVERY).await;
-        let mut open = match session.take() {
-            Some(open) => open,
+        let mut active_session = match session.take() {
+            Some(active_session) => active_session,
             None => match context.connector.connect(QUERY_TIMEOUT).await {
-                Ok(open) => open,
+                Ok(active_session) => active_session,
                 Err(_) => continue,
             },
         };
-        match newest_heartbeat(&mut open, HUNG_QUERY_TIMEOUT).await {
+        match newest_heartbeat(&mut active_session, HUNG_QUERY_TIMEOUT).await {
             Ok(found) => {
-                let age = found.map(|(_, beat)| Clock.unix().0.saturating_sub(beat));
+                let age = found.map(|(_, heartbeat_ms)| Clock.unix().0.saturating_sub(heartbeat_ms));
                 context.snapshot.set_lag(age.map(Duration::from_millis));
-                session = Some(open);
+                session = Some(active_session);
             }
             Err(error) => {
                 // The last reading is kept, and grows with its age.

@@ -22,8 +22,8 @@ const POLL_EVERY: Duration = Duration::from_millis(200);
 /// The copy starts only below this lag, because the primary's tables stay locked until the replica has caught up.
 const LAG_MAX: Duration = Duration::from_secs(1);
 /// Delay after a failure.
-const PAUSE: Duration = Duration::from_secs(5);
-const LIMIT: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The reason recorded for rebuilding a server whose applier was in `IDEMPOTENT` mode, which skips conflicts silently.
 const IDEMPOTENT_REASON: &str = "may have skipped conflicting changes: slave_exec_mode=IDEMPOTENT was set";
 
@@ -33,7 +33,7 @@ pub(super) async fn begin(context: &ServerContext, session: &mut Session) {
         tracing::warn!(%error, "cannot check for MEMORY tables");
         None
     });
-    context.snapshot.set_lacks_rows(lost.is_some());
+    context.snapshot.set_lacks_memory_rows(lost.is_some());
     let Some(lost) = lost else {
         if let Err(error) = switch_idempotent_mode(context, session, false).await {
             tracing::warn!(error = %chain(&error), "the applier may skip conflicting changes");
@@ -57,7 +57,7 @@ async fn switch_idempotent_mode(context: &ServerContext, session: &mut Session, 
     if on {
         context.snapshot.set_idempotent_mode(true);
     }
-    set_idempotent(session, on, LIMIT).await?;
+    set_idempotent(session, on, QUERY_TIMEOUT).await?;
     context.snapshot.set_idempotent_mode(on);
     Ok(())
 }
@@ -70,7 +70,9 @@ pub(super) async fn end_idempotent_mode(
     replicates: bool,
 ) -> Result<(), SqlError> {
     // Check again, because the agent may have changed the mode since the observation.
-    if context.snapshot.idempotent_mode() || !is_idempotent(session, LIMIT).await? || context.snapshot.idempotent_mode()
+    if context.snapshot.idempotent_mode()
+        || !is_idempotent(session, QUERY_TIMEOUT).await?
+        || context.snapshot.idempotent_mode()
     {
         return Ok(());
     }
@@ -79,12 +81,12 @@ pub(super) async fn end_idempotent_mode(
         let log = context.connector.local_log();
         log.mark_diverged(IDEMPOTENT_REASON).await.map_err(SqlError::LocalLog)?;
     }
-    set_idempotent(session, false, LIMIT).await
+    set_idempotent(session, false, QUERY_TIMEOUT).await
 }
 
 /// Before a new primary opens, empties its unfilled MEMORY tables on all servers so that they agree.
 pub(super) async fn empty_before_open(context: &ServerContext, session: &mut Session) {
-    if !context.snapshot.lacks_rows() {
+    if !context.snapshot.lacks_memory_rows() {
         return;
     }
     let lost = listed(&context.config.layout).await.ok().flatten().unwrap_or_default();
@@ -99,34 +101,34 @@ pub(super) async fn empty_before_open(context: &ServerContext, session: &mut Ses
         "let the application fill them again; then ALTER TABLE ... ENGINE=InnoDB. This finding remains until the server restarts",
     );
     report(context, Some(finding)).await;
-    let settled = async {
-        empty_everywhere(session, &context.config.layout, LIMIT).await?;
+    let emptied = async {
+        empty_everywhere(session, &context.config.layout, QUERY_TIMEOUT).await?;
         switch_idempotent_mode(context, session, false).await
     };
-    if let Err(error) = settled.await {
+    if let Err(error) = emptied.await {
         tracing::warn!(error = %chain(&error), "MEMORY tables differ between the servers");
     }
-    context.snapshot.set_lacks_rows(false);
+    context.snapshot.set_lacks_memory_rows(false);
 }
 
 /// Refills the tables once the replica has caught up. Runs until the boot ends.
 pub(super) async fn work(context: Arc<ServerContext>) {
     loop {
         sleep(POLL_EVERY).await;
-        let is_near = context.snapshot.lag().is_some_and(|lag| lag < LAG_MAX);
-        if !context.snapshot.lacks_rows() || !is_near {
+        let is_caught_up = context.snapshot.lag().is_some_and(|lag| lag < LAG_MAX);
+        if !context.snapshot.lacks_memory_rows() || !is_caught_up {
             continue;
         }
         match fill(&context).await {
             Ok(Some(left_out)) => {
-                context.snapshot.set_lacks_rows(false);
-                report(&context, without_rows(&left_out)).await;
+                context.snapshot.set_lacks_memory_rows(false);
+                report(&context, skipped_tables_finding(&left_out)).await;
                 tracing::info!(?left_out, "MEMORY tables were reloaded");
             }
             Ok(None) => {}
             Err(error) => {
                 tracing::warn!(error = %chain(&error), "MEMORY tables are not reloaded yet");
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
         }
     }
@@ -134,7 +136,7 @@ pub(super) async fn work(context: Arc<ServerContext>) {
 
 /// A finding about tables that could not be copied. The applier stays in `IDEMPOTENT` mode, or their next change would
 /// stop it.
-fn without_rows(left_out: &[String]) -> Option<Finding> {
+fn skipped_tables_finding(left_out: &[String]) -> Option<Finding> {
     (!left_out.is_empty()).then(|| {
         finding(
             FindingCode::TableLacksRows,
@@ -169,8 +171,8 @@ async fn fill(context: &ServerContext) -> Result<Option<Vec<String>>, FillError>
         return Ok(None);
     };
     let filled = async {
-        let left_out = fetch_rows(&context.connector, &context.caller, &target).await?;
-        let mut session = context.connector.connect(LIMIT).await?;
+        let left_out = fetch_rows(&context.connector, &context.dial_context, &target).await?;
+        let mut session = context.connector.connect(QUERY_TIMEOUT).await?;
         switch_idempotent_mode(context, &mut session, !left_out.is_empty()).await?;
         Ok(Some(left_out))
     };

@@ -12,12 +12,12 @@ use super::ServerContext;
 /// How often the role is polled until this server is an open primary.
 const POLL_EVERY: Duration = Duration::from_millis(200);
 /// How often a primary records its enabled events. Changes in between are in the binlog.
-const KEEP_EVERY: Duration = Duration::from_secs(2);
+const RECORD_INTERVAL: Duration = Duration::from_secs(2);
 /// Reading the binlog of a busy primary takes a while. Nothing waits for it.
-const RESUME_MAX: Duration = Duration::from_secs(120);
-const KEEP_MAX: Duration = Duration::from_secs(60);
+const RESUME_TIMEOUT: Duration = Duration::from_secs(120);
+const RECORD_TIMEOUT: Duration = Duration::from_secs(60);
 /// Delay after a failure.
-const PAUSE: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Runs until the boot ends. A server takes the primary role at most once per boot.
 pub(super) async fn work(context: Arc<ServerContext>) {
@@ -26,7 +26,7 @@ pub(super) async fn work(context: Arc<ServerContext>) {
     }
     let index = context.config.layout.binlog_index();
     loop {
-        match resume_events(&context.connector, &index, RESUME_MAX).await {
+        match resume_events(&context.connector, &index, RESUME_TIMEOUT).await {
             Ok(resumed) => {
                 if resumed.enabled > 0 {
                     tracing::info!(events = resumed.enabled, "scheduled events run here now");
@@ -38,7 +38,7 @@ pub(super) async fn work(context: Arc<ServerContext>) {
             }
             Err(error) => tracing::warn!(error = %quorate_api::chain(&error), "the scheduled events do not run yet"),
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
     record(&context).await;
 }
@@ -46,25 +46,25 @@ pub(super) async fn work(context: Arc<ServerContext>) {
 async fn record(context: &ServerContext) {
     let (mut session, mut last) = (None::<Session>, None);
     loop {
-        let open = match session.take() {
-            Some(open) => Ok(open),
-            None => context.connector.connect(KEEP_MAX).await,
+        let active_session = match session.take() {
+            Some(active_session) => Ok(active_session),
+            None => context.connector.connect(RECORD_TIMEOUT).await,
         };
-        let kept = match open {
-            Ok(mut open) => {
-                let kept = keep(&mut open, last.clone(), KEEP_MAX).await;
-                session = Some(open).filter(|open| !open.is_broken());
-                kept
+        let recorded = match active_session {
+            Ok(mut active_session) => {
+                let recorded = keep(&mut active_session, last.clone(), RECORD_TIMEOUT).await;
+                session = Some(active_session).filter(|active_session| !active_session.is_broken());
+                recorded
             }
             Err(error) => Err(error),
         };
-        match kept {
+        match recorded {
             Ok(record) => last = Some(record),
             Err(error) => {
                 tracing::debug!(%error, "the scheduled events are not recorded");
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
         }
-        sleep(KEEP_EVERY).await;
+        sleep(RECORD_INTERVAL).await;
     }
 }

@@ -15,11 +15,11 @@ use crate::mariadb::machine::Event;
 use crate::mariadb::rebuild::reclaimable;
 
 /// Interval between measurements while nothing changes.
-const EVERY: Duration = Duration::from_secs(300);
+const MEASURE_INTERVAL: Duration = Duration::from_secs(300);
 /// Interval between checks for a change.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 /// A change in free space of more than the data size divided by this triggers a measurement.
-const CHANGE_PARTS: u64 = 20;
+const CHANGE_DIVISOR: u64 = 20;
 
 /// A measurement, with the cheap indicators that show when it is out of date.
 struct Measured {
@@ -58,7 +58,7 @@ fn measure(datadir: &Path, home: &Path, last: &mut Option<Measured>, now: Moment
     let data = data_bytes(datadir).unwrap_or_default();
     let sizes = Event::Sizes {
         data,
-        reclaimable: reclaimable.iter().flat_map(|kept| tree_bytes(kept)).sum(),
+        reclaimable: reclaimable.iter().flat_map(|directory| tree_bytes(directory)).sum(),
     };
     *last = Some(Measured {
         at: now,
@@ -71,8 +71,8 @@ fn measure(datadir: &Path, home: &Path, last: &mut Option<Measured>, now: Moment
 
 impl Measured {
     fn is_current(&self, now: Moment, free: u64, reclaimable: &[PathBuf]) -> bool {
-        let is_as_full = self.free.abs_diff(free) <= self.data / CHANGE_PARTS;
-        now.since(self.at) < EVERY && is_as_full && self.reclaimable == reclaimable
+        let free_space_unchanged = self.free.abs_diff(free) <= self.data / CHANGE_DIVISOR;
+        now.since(self.at) < MEASURE_INTERVAL && free_space_unchanged && self.reclaimable == reclaimable
     }
 }
 
@@ -95,7 +95,7 @@ mod tests {
         assert!(last.is_current(at, 4950, &last.reclaimable));
         assert!(!last.is_current(at, 4949, &last.reclaimable));
         assert!(!last.is_current(at, 5000, &["one".into(), "two".into()]));
-        assert!(!last.is_current(at.after(EVERY), 5000, &last.reclaimable));
+        assert!(!last.is_current(at.after(MEASURE_INTERVAL), 5000, &last.reclaimable));
     }
 
     #[test]

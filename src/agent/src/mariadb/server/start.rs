@@ -26,7 +26,7 @@ pub(super) const ERROR_LOG_MAX: u64 = 16 * 1024 * 1024;
 
 /// A binlog truncation that has yet to be verified: InnoDB must not have committed anything beyond it.
 #[derive(Debug)]
-pub(super) struct UnverifiedCut {
+pub(super) struct UnverifiedTruncation {
     cut: LogOffset,
     /// Where the error log ended before the start.
     log_from: u64,
@@ -53,15 +53,15 @@ pub(super) fn exit_reason(error: &ProcessError) -> ExitReason {
 pub(super) async fn start(
     context: &Arc<ServerContext>,
     binlog: BinlogRecovery,
-) -> Result<(Server, Option<UnverifiedCut>), ProcessError> {
-    let unready = |source| ProcessError::Spawn {
+) -> Result<(Server, Option<UnverifiedTruncation>), ProcessError> {
+    let spawn_error = |source| ProcessError::Spawn {
         program: context.launch.binaries.server.clone(),
         source,
     };
-    let (keeps, cut) = truncate_tail(context, binlog).await;
+    let (keeps_binlog, cut) = truncate_tail(context, binlog).await;
     let context = context.clone();
     let started = tokio::task::spawn_blocking(move || {
-        let log_from = prepare(&context, keeps)?;
+        let log_from = prepare(&context, keeps_binlog)?;
         // No server may run unwatched, so a log that cannot be opened fails the start.
         let layout = &context.config.layout;
         context
@@ -69,12 +69,12 @@ pub(super) async fn start(
             .follow(&layout.error_log(), log_from, &layout.binlog_index())?;
         let server = Server::start(&context.launch).map_err(io::Error::other);
         server.map(|server| {
-            context.own.started(server.pid());
-            (server, cut.map(|cut| UnverifiedCut { cut, log_from }))
+            context.local_server.started(server.pid());
+            (server, cut.map(|cut| UnverifiedTruncation { cut, log_from }))
         })
     });
     match started.await {
-        Ok(result) => result.map_err(unready),
+        Ok(result) => result.map_err(spawn_error),
         Err(error) => Err(ProcessError::Signal(io::Error::other(error))),
     }
 }
@@ -103,9 +103,9 @@ async fn truncate_tail(context: &ServerContext, binlog: BinlogRecovery) -> (bool
     let upto = end.clone();
     let cut = tokio::task::spawn_blocking(move || tail::cut(&index, &upto)).await;
     match cut {
-        Ok(Ok(Tail::Cut(place))) => {
-            tracing::info!(%end, file = %place.file.display(), offset = place.offset, "truncated unreplicated transactions");
-            return (true, Some(place));
+        Ok(Ok(Tail::Cut(cut_point))) => {
+            tracing::info!(%end, file = %cut_point.file.display(), offset = cut_point.offset, "truncated unreplicated transactions");
+            return (true, Some(cut_point));
         }
         Ok(Ok(Tail::Whole)) => {
             clear_suspect_mark(context).await;
@@ -142,7 +142,7 @@ pub(super) fn has_data(datadir: &Path) -> io::Result<bool> {
 
 /// Clears the suspect mark if InnoDB had committed nothing beyond the truncation point. It has if a session was killed
 /// during its semi-sync wait; the mark then stays, and the node needs a rebuild.
-pub(super) async fn verify_cut(context: &ServerContext, unverified: UnverifiedCut) {
+pub(super) async fn verify_truncation(context: &ServerContext, unverified: UnverifiedTruncation) {
     let log = context.config.layout.error_log();
     let cut = unverified.cut.clone();
     let found = tokio::task::spawn_blocking(move || {

@@ -12,24 +12,24 @@ use quorate_mariadb::{Session, SqlError, observe};
 use quorate_model::mariadb::{GtidSet, ServerFacts, StuckCode, StuckReason};
 use tokio::sync::mpsc;
 
-use super::{Job, ServerContext, refill};
+use super::{ServerContext, StepJob, refill};
 use crate::mariadb::machine::{Event, Step, StepResult};
 use quorate_api::chain;
 
 /// Timeout of a statement that normally takes milliseconds. After a timeout the step fails and the state machine
 /// decides again.
-const LIMIT: Duration = Duration::from_secs(5);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for stopping the I/O thread; longer than the state machine waits before it kills the server.
-const STOP_MAX: Duration = Duration::from_secs(4);
+const STOP_TIMEOUT: Duration = Duration::from_secs(4);
 /// Timeout of one drain step. A longer backlog takes several steps.
-const DRAIN_MAX: Duration = Duration::from_secs(60);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long an attach waits for the few transactions that a replica typically has not applied when its primary dies.
-const CATCH_UP_MAX: Duration = Duration::from_secs(1);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The epoch row waits for its acknowledgement until the server is killed.
-const ROW_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
+const EPOCH_ROW_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// Executes queued steps until the boot ends.
-pub(super) async fn work(context: Arc<ServerContext>, session: Session, mut jobs: mpsc::Receiver<Job>) {
+pub(super) async fn work(context: Arc<ServerContext>, session: Session, mut jobs: mpsc::Receiver<StepJob>) {
     let mut worker = Worker {
         context,
         session: Some(session),
@@ -38,9 +38,9 @@ pub(super) async fn work(context: Arc<ServerContext>, session: Session, mut jobs
         strict: false,
     };
     worker.prepare_applier().await;
-    while let Some(Job { id, step, cancel }) = jobs.recv().await {
+    while let Some(StepJob { id, step, cancel }) = jobs.recv().await {
         let name = format!("{step:?}");
-        let opened = matches!(step, Step::Unlock);
+        let opened = matches!(step, Step::AllowWrites);
         let began = tokio::time::Instant::now();
         let result = tokio::select! {
             result = worker.run(step) => result.unwrap_or_else(|error| StepResult::Failed(stuck_reason(&error))),
@@ -66,7 +66,7 @@ pub(super) async fn work(context: Arc<ServerContext>, session: Session, mut jobs
         {
             return;
         }
-        if opened && let Err(error) = worker.tidy().await {
+        if opened && let Err(error) = worker.remove_source_settings().await {
             tracing::warn!(error = %chain(&error), "the new primary still knows its former source");
         }
     }
@@ -99,11 +99,11 @@ impl Worker {
         let context = self.context.clone();
         if let Ok(session) = self.session().await {
             refill::begin(&context, session).await;
-            if let Err(error) = clear_before_start(session, LIMIT).await {
+            if let Err(error) = clear_before_start(session, QUERY_TIMEOUT).await {
                 tracing::warn!(error = %chain(&error), "a filter may leave out what the primary does");
             }
         }
-        let before = async { set_strict(self.session().await?, false, LIMIT).await };
+        let before = async { set_strict(self.session().await?, false, QUERY_TIMEOUT).await };
         match before.await {
             Ok(before) => self.strict = before,
             Err(error) => {
@@ -112,26 +112,26 @@ impl Worker {
         }
     }
 
-    async fn attach(&mut self, local: GtidSet, expendable: GtidSet) -> Result<(), ActError> {
+    async fn attach(&mut self, local: GtidSet, discardable: GtidSet) -> Result<(), ActError> {
         let source = Source {
             local,
             ..self.context.source.clone()
         };
-        let backlog = if expendable.is_empty() {
+        let backlog = if discardable.is_empty() {
             Backlog::Refuse
         } else {
-            Backlog::CoveredBy(expendable)
+            Backlog::CoveredBy(discardable)
         };
         let session = self.session().await?;
-        if resume(session, &source, LIMIT).await? {
+        if resume(session, &source, QUERY_TIMEOUT).await? {
             return Ok(());
         }
-        match attach(session, &source, &backlog, LIMIT).await {
+        match attach(session, &source, &backlog, QUERY_TIMEOUT).await {
             // A busy replica is always a few transactions behind. Wait for them here, because the new primary is
             // waiting for this replica.
             Err(ActError::Unapplied { received, .. }) => {
-                drain(session, &received, CATCH_UP_MAX).await?;
-                attach(session, &source, &backlog, LIMIT).await
+                drain(session, &received, CATCH_UP_TIMEOUT).await?;
+                attach(session, &source, &backlog, QUERY_TIMEOUT).await
             }
             attached => attached,
         }
@@ -140,28 +140,28 @@ impl Worker {
     async fn run(&mut self, step: Step) -> Result<StepResult, ActError> {
         match step {
             Step::Salvage => {
-                salvage(self.session().await?, DRAIN_MAX * 60).await?;
+                salvage(self.session().await?, DRAIN_TIMEOUT * 60).await?;
             }
             Step::StopReceiving => {
-                let stopped = stop_receiving(self.session().await?, STOP_MAX).await?;
+                let stopped = stop_receiving(self.session().await?, STOP_TIMEOUT).await?;
                 return Ok(StepResult::Done(stopped.facts.report(self.context.snapshot.lag())));
             }
-            Step::Drain { received } => {
+            Step::DrainRelayLog { received } => {
                 let session = self.session().await?;
-                lift_delay(session, DRAIN_MAX * 60).await?;
-                drain(session, &received, DRAIN_MAX).await?;
+                lift_delay(session, DRAIN_TIMEOUT * 60).await?;
+                drain(session, &received, DRAIN_TIMEOUT).await?;
             }
             Step::Attach {
                 source_local,
-                expendable,
+                discardable,
                 ..
-            } => self.attach(source_local, expendable).await?,
-            Step::Arm => {
-                self.context.durability.barrier.enforce(true);
+            } => self.attach(source_local, discardable).await?,
+            Step::ArmSemiSync => {
+                self.context.durability.reply_barrier.enforce(true);
                 if self.strict {
-                    set_strict(self.session().await?, true, LIMIT).await?;
+                    set_strict(self.session().await?, true, QUERY_TIMEOUT).await?;
                 }
-                let facts = arm(self.session().await?, LIMIT).await?;
+                let facts = arm(self.session().await?, QUERY_TIMEOUT).await?;
                 return Ok(StepResult::Done(facts.report(None)));
             }
             Step::WriteEpoch { epoch, operation } => {
@@ -172,18 +172,18 @@ impl Worker {
                     node,
                     protected: self.protected,
                 };
-                let gtid = write_epoch_row(self.session().await?, &row, ROW_MAX).await?;
+                let gtid = write_epoch_row(self.session().await?, &row, EPOCH_ROW_TIMEOUT).await?;
                 return Ok(StepResult::Written(gtid));
             }
-            Step::Protect { on } => {
-                self.context.durability.barrier.enforce(on);
-                set_semi_sync(self.session().await?, on, LIMIT).await?;
+            Step::SetProtection { on } => {
+                self.context.durability.reply_barrier.enforce(on);
+                set_semi_sync(self.session().await?, on, QUERY_TIMEOUT).await?;
                 self.protected = on;
             }
-            Step::Unlock => {
+            Step::AllowWrites => {
                 let (protected, context) = (self.protected, self.context.clone());
                 refill::empty_before_open(&context, self.session().await?).await;
-                let facts = open_writes(self.session().await?, Events::On, protected, LIMIT).await?;
+                let facts = open_writes(self.session().await?, Events::On, protected, QUERY_TIMEOUT).await?;
                 return Ok(StepResult::Done(facts.report(None)));
             }
             Step::Freeze { limit } => {
@@ -192,9 +192,9 @@ impl Worker {
                 self.frozen = Some(frozen);
                 return Ok(StepResult::Frozen(position));
             }
-            Step::Thaw => {
+            Step::Unfreeze => {
                 if let Some(frozen) = self.frozen.take() {
-                    frozen.thaw(LIMIT).await?;
+                    frozen.thaw(QUERY_TIMEOUT).await?;
                 }
             }
         }
@@ -202,8 +202,8 @@ impl Worker {
     }
 
     /// Removes the former source's settings, the part of a promotion that can wait until clients are served.
-    async fn tidy(&mut self) -> Result<(), ActError> {
-        forget_source(self.session().await?, LIMIT).await
+    async fn remove_source_settings(&mut self) -> Result<(), ActError> {
+        forget_source(self.session().await?, QUERY_TIMEOUT).await
     }
 
     async fn session(&mut self) -> Result<&mut Session, SqlError> {
@@ -213,7 +213,7 @@ impl Worker {
         match self.session {
             Some(ref mut session) => Ok(session),
             None => {
-                let session = self.context.connector.connect(LIMIT).await?;
+                let session = self.context.connector.connect(QUERY_TIMEOUT).await?;
                 Ok(self.session.insert(session))
             }
         }
@@ -221,6 +221,6 @@ impl Worker {
 
     async fn facts(&mut self) -> Result<ServerFacts, SqlError> {
         let lag = self.context.snapshot.lag();
-        Ok(observe(self.session().await?, LIMIT).await?.report(lag))
+        Ok(observe(self.session().await?, QUERY_TIMEOUT).await?.report(lag))
     }
 }

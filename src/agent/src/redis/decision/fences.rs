@@ -43,7 +43,7 @@ pub struct ElectionBar {
     /// An order has excluded the replica, and its bar may still be set.
     was_excluded: bool,
     /// Consecutive polls in which it had caught up.
-    caught_up: u32,
+    caught_up_polls: u32,
 }
 
 impl ElectionBar {
@@ -55,23 +55,25 @@ impl ElectionBar {
 
     /// Returns whether to set or lift the bar; none leaves it. `master` is its master's position at the previous poll.
     pub fn next(&mut self, rules: Rules<'_>, own: &View, master: Option<&Replication>) -> Option<bool> {
-        let stream = &own.replication;
-        let has_reached =
-            |master: &Replication| master.replication_id == stream.replication_id && master.offset <= stream.offset;
-        let has_caught_up = stream.is_in_sync() && stream.awaited_bytes == 0 && master.is_some_and(has_reached);
-        self.caught_up = if has_caught_up {
-            self.caught_up.saturating_add(1)
+        let replication = &own.replication;
+        let has_reached = |master: &Replication| {
+            master.replication_id == replication.replication_id && master.offset <= replication.offset
+        };
+        let has_caught_up =
+            replication.is_in_sync() && replication.awaited_bytes == 0 && master.is_some_and(has_reached);
+        self.caught_up_polls = if has_caught_up {
+            self.caught_up_polls.saturating_add(1)
         } else {
             0
         };
         let is_in_maintenance = rules.order.is_in_maintenance(&own.id, rules.now);
         let is_ineligible = rules.order.policy == Policy::Store && rules.order.ineligible.contains(&own.id);
-        self.was_excluded = is_in_maintenance || is_ineligible || (self.was_excluded && stream.barred);
+        self.was_excluded = is_in_maintenance || is_ineligible || (self.was_excluded && replication.barred);
         own.master()?;
         if is_in_maintenance || (is_ineligible && !has_caught_up) {
-            return (!stream.barred).then_some(true);
+            return (!replication.barred).then_some(true);
         }
         let needed = if is_ineligible { READMIT_POLLS } else { 1 };
-        (self.was_excluded && stream.barred && self.caught_up >= needed).then_some(false)
+        (self.was_excluded && replication.barred && self.caught_up_polls >= needed).then_some(false)
     }
 }

@@ -14,7 +14,7 @@ use quorate_planner::redis::{
     replicas_of, successor,
 };
 
-use super::types::{AfterExit, Exit, Files, Restart, Start, WhileFrozen};
+use super::types::{AfterExit, DataDirState, Exit, Restart, Start, WhileFrozen};
 
 /// By how much [`AofExtent::covered_offset`] may understate an intact AOF.
 const COVERED_ERROR_BYTES: u64 = 4096;
@@ -39,15 +39,20 @@ pub fn owns_slots(own: &NodeLine) -> bool {
 impl Rules<'_> {
     /// Decides after the exit of the master `own`. `observations` are those of the other nodes.
     #[must_use]
-    pub fn after_exit(self, own: &NodeId, exit: Exit, files: &Files, observations: &Observations) -> AfterExit {
+    pub fn after_exit(self, own: &NodeId, exit: Exit, files: &DataDirState, observations: &Observations) -> AfterExit {
         let why = match decide_start(own, false, &self.with_exclusions(observations)) {
             StartDecision::Start { .. } => return AfterExit::Nothing,
             StartDecision::Wait { why } => why.to_string(),
             StartDecision::StartAfter(step) => match (self.restart(&step, files, observations), self.hold()) {
                 (Some(restart), _) if exit == Exit::Crashed => return AfterExit::Restart(restart),
-                (Some(Restart { gap, .. }), _) => format!("its replicas lack {gap} bytes of its AOF"),
+                (
+                    Some(Restart {
+                        gap: recoverable_bytes, ..
+                    }),
+                    _,
+                ) => format!("its replicas lack {recoverable_bytes} bytes of its AOF"),
                 (None, Some(hold)) if exit == Exit::Saved => hold.to_string(),
-                (None, Some(hold)) => return AfterExit::Held(hold),
+                (None, Some(hold)) => return AfterExit::Forbidden(hold),
                 (None, None) => return AfterExit::TakeOver(step),
             },
         };
@@ -61,19 +66,19 @@ impl Rules<'_> {
 
     /// Decides while the master `own` is frozen. `observations` are those of the other nodes.
     #[must_use]
-    pub fn while_frozen(self, own: &NodeLine, files: &Files, observations: &Observations) -> WhileFrozen {
+    pub fn while_frozen(self, own: &NodeLine, files: &DataDirState, observations: &Observations) -> WhileFrozen {
         let kill = |why| WhileFrozen::Kill { why };
         match (frozen_action(&own.id, &self.with_exclusions(observations)), self.hold()) {
             (FrozenAction::Wait, _) => WhileFrozen::Wait,
             // Killing a replaced master is a fence, which no order suspends.
             (FrozenAction::Kill { why }, Some(_)) if is_replaced(own, observations) => kill(why.as_str()),
-            (_, Some(hold)) => WhileFrozen::Held(hold),
+            (_, Some(hold)) => WhileFrozen::Forbidden(hold),
             (FrozenAction::Kill { why }, None) => kill(why.as_str()),
             // If it woke up after the takeover, it would acknowledge keys to their source, which then deletes them.
             (FrozenAction::Replace(_), None) if !own.importing.is_empty() => {
                 kill("it is the target of a slot migration")
             }
-            (FrozenAction::Replace(_), None) if self.gap(&own.id, files, observations).is_some() => {
+            (FrozenAction::Replace(_), None) if self.recoverable_bytes(&own.id, files, observations).is_some() => {
                 kill("its AOF has writes that its replicas lack")
             }
             (FrozenAction::Replace(step), None) => WhileFrozen::TakeOver(step),
@@ -82,7 +87,7 @@ impl Rules<'_> {
 
     /// Decides whether the former master `own` may start. `has_replicas`: whether its `nodes.conf` lists any node without slots.
     #[must_use]
-    pub fn start(self, own: &NodeId, has_replicas: bool, files: &Files, observations: &Observations) -> Start {
+    pub fn start(self, own: &NodeId, has_replicas: bool, files: &DataDirState, observations: &Observations) -> Start {
         let observations = &self.with_exclusions(observations);
         // Without replicas there is no copy to protect, and empty masters would wait for each other.
         let why = match decide_start(own, files.has_all_data || !has_replicas, observations) {
@@ -94,10 +99,10 @@ impl Rules<'_> {
             StartDecision::StartAfter(step) => match (self.restart(&step, files, observations), self.hold()) {
                 (Some(restart), _) => return Start::Restart(restart),
                 (None, None) => return Start::AfterTakeover(step),
-                (None, Some(_)) if replicas_of(own, observations).all(|it| covers(files, it) == Some(true)) => {
+                (None, Some(_)) if replicas_of(own, observations).all(|it| aof_covers(files, it) == Some(true)) => {
                     "its AOF has every write of its replicas"
                 }
-                (None, Some(hold)) => return Start::Held(hold),
+                (None, Some(hold)) => return Start::Forbidden(hold),
             },
         };
         self.protect_replicas(own, files, observations)
@@ -105,7 +110,7 @@ impl Rules<'_> {
     }
 
     /// A start as the master overwrites the replicas. One that has more than the AOF is the better copy, even if it is ineligible.
-    fn protect_replicas(self, own: &NodeId, files: &Files, observations: &Observations) -> Option<Start> {
+    fn protect_replicas(self, own: &NodeId, files: &DataDirState, observations: &Observations) -> Option<Start> {
         if self.order.policy == Policy::Cache
             || files.is_complete
             || matches!(decide_start(own, false, observations), StartDecision::Start { .. })
@@ -116,7 +121,7 @@ impl Rules<'_> {
         let ahead = replicas_of(own, observations).filter(|it| {
             // Without an AOF there is only a snapshot, and a replica in maintenance is probably newer.
             let is_newer = || files.aof.is_none() && it.keys > 0 && is_in_maintenance(it);
-            !it.replication.syncing && covers(files, it).map_or_else(is_newer, |covers| !covers)
+            !it.replication.syncing && aof_covers(files, it).map_or_else(is_newer, |covers| !covers)
         });
         let Some(best) = ahead.max_by_key(|it| (it.replication.offset, !is_in_maintenance(it))) else {
             let lost = files
@@ -127,8 +132,8 @@ impl Rules<'_> {
                 why: format!("a replica that may have the last {lost} bytes is unresponsive"),
             });
         };
-        Some(match self.hold_on(&best.id) {
-            Some(hold) => Start::Held(hold),
+        Some(match self.promotion_hold(&best.id) {
+            Some(hold) => Start::Forbidden(hold),
             None => Start::AfterTakeover(Step::TakeOver {
                 node: best.id.clone(),
                 from: own.clone(),
@@ -139,7 +144,7 @@ impl Rules<'_> {
     /// Decides whether an empty server at the address of the lost `master` may serve full synchronizations.
     #[must_use]
     pub fn after_disk_loss(self, master: &NodeId, observations: &Observations) -> Start {
-        self.start(master, true, &Files::default(), observations)
+        self.start(master, true, &DataDirState::default(), observations)
     }
 
     /// The takeover after a failed [`Restart`]. `replication_id` is the master's replication ID at the crash.
@@ -148,12 +153,12 @@ impl Rules<'_> {
         self,
         own: &NodeId,
         fallback: &NodeId,
-        history: &str,
+        replication_id: &str,
         observations: &Observations,
     ) -> Option<Step> {
-        let is_unchanged =
-            replicas_of(own, observations).any(|it| it.id == *fallback && it.replication.replication_id == history);
-        (is_unchanged && self.hold_on(fallback).is_none()).then(|| Step::TakeOver {
+        let is_unchanged = replicas_of(own, observations)
+            .any(|it| it.id == *fallback && it.replication.replication_id == replication_id);
+        (is_unchanged && self.promotion_hold(fallback).is_none()).then(|| Step::TakeOver {
             node: fallback.clone(),
             from: own.clone(),
         })
@@ -173,20 +178,20 @@ impl Rules<'_> {
 
     /// The AOF's extent, if a restart from it is allowed. A cache prefers the faster takeover where that is allowed.
     #[must_use]
-    pub fn restartable(self, files: &Files) -> Option<&AofExtent> {
+    pub fn restartable(self, files: &DataDirState) -> Option<&AofExtent> {
         let is_wanted = self.order.policy == Policy::Store || self.hold().is_some();
         files.aof.as_ref().filter(|_| files.may_restart && is_wanted)
     }
 
     /// The bytes that a restart of `own` would save.
     #[must_use]
-    pub fn gap(self, own: &NodeId, files: &Files, observations: &Observations) -> Option<u64> {
+    pub fn recoverable_bytes(self, own: &NodeId, files: &DataDirState, observations: &Observations) -> Option<u64> {
         self.restartable(files)?.recoverable(own, observations)
     }
 
     /// The reason that `replica` may not be promoted automatically, if any.
     #[must_use]
-    pub fn hold_on(self, replica: &NodeId) -> Option<Hold> {
+    pub fn promotion_hold(self, replica: &NodeId) -> Option<Hold> {
         let maintenance = self
             .order
             .is_in_maintenance(replica, self.now)
@@ -198,12 +203,12 @@ impl Rules<'_> {
         self.order.hold(self.now)
     }
 
-    fn restart(self, takeover: &Step, files: &Files, observations: &Observations) -> Option<Restart> {
+    fn restart(self, takeover: &Step, files: &DataDirState, observations: &Observations) -> Option<Restart> {
         let Step::TakeOver { node, from } = takeover else {
             return None;
         };
         Some(Restart {
-            gap: self.gap(from, files, observations)?,
+            gap: self.recoverable_bytes(from, files, observations)?,
             fallback: node.clone(),
         })
     }
@@ -225,7 +230,7 @@ impl Rules<'_> {
 }
 
 /// Whether the AOF has every write of `replica`; none if they cannot be compared.
-fn covers(files: &Files, replica: &View) -> Option<bool> {
+fn aof_covers(files: &DataDirState, replica: &View) -> Option<bool> {
     let aof = files
         .aof
         .as_ref()

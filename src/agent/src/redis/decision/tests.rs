@@ -90,7 +90,7 @@ struct Scene {
     order: AgentOrder,
     offsets: Offsets,
     now: UnixMillis,
-    files: Files,
+    files: DataDirState,
     observations: Observations,
 }
 
@@ -107,11 +107,11 @@ impl Scene {
             order: AgentOrder::default(),
             offsets: Offsets::default(),
             now: UnixMillis(0),
-            files: Files {
+            files: DataDirState {
                 has_all_data: true,
                 aof: Some(aof),
                 may_restart: true,
-                ..Files::default()
+                ..DataDirState::default()
             },
             observations: observations([view("r", replica_offset, false)]),
         }
@@ -153,7 +153,14 @@ fn a_pause_forbids_every_takeover_until_it_expires() {
             rules.fall_back(&id("m"), &id("r"), "h", sights),
         )
     };
-    let held = |hold| (AfterExit::Held(hold), WhileFrozen::Held(hold), Start::Held(hold), None);
+    let held = |hold| {
+        (
+            AfterExit::Forbidden(hold),
+            WhileFrozen::Forbidden(hold),
+            Start::Forbidden(hold),
+            None,
+        )
+    };
     assert_eq!(all(&scene), held(Hold::Paused));
     scene.now = EXPIRY;
     assert_eq!(
@@ -229,7 +236,7 @@ fn a_start_never_overwrites_a_replica_that_is_ahead_of_the_aof() {
     scene.order.ineligible.insert(id("r"));
     assert_eq!(scene.start(), Start::AfterTakeover(takeover()));
     scene.order.maintenance.insert(id("r"), pause());
-    assert_eq!(scene.start(), Start::Held(Hold::Maintenance));
+    assert_eq!(scene.start(), Start::Forbidden(Hold::Maintenance));
     scene.observations = Scene::new(OFFSET - 1).observations;
     assert!(matches!(scene.start(), Start::Now { .. }));
 }

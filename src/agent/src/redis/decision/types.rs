@@ -6,7 +6,7 @@ use quorate_planner::redis::AofExtent;
 
 /// The state of a stopped or frozen master's data directory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Files {
+pub struct DataDirState {
     /// It has keys, and its AOF is not known to have lost synced writes.
     pub has_all_data: bool,
     /// The last exit ended in [`AfterExit::KeepRole`].
@@ -51,7 +51,7 @@ pub enum AfterExit {
     /// Restart at once.
     Restart(Restart),
     /// The order forbids the promotion.
-    Held(Hold),
+    Forbidden(Hold),
     /// Record that the server is to start as the master again.
     KeepRole {
         /// The reason, for the log.
@@ -67,7 +67,7 @@ pub enum WhileFrozen {
     /// Promote a replica, and decide again.
     TakeOver(Step),
     /// The order forbids any action.
-    Held(Hold),
+    Forbidden(Hold),
     /// Kill it.
     Kill {
         /// The reason, for the log.
@@ -88,7 +88,7 @@ pub enum Start {
     /// Promote a replica, and decide again.
     AfterTakeover(Step),
     /// No: a replica may have more, and the order forbids its promotion.
-    Held(Hold),
+    Forbidden(Hold),
     /// No: it has lost data, and no replica can be promoted.
     Blocked {
         /// The reason, for the log.

@@ -58,7 +58,7 @@ pub(super) async fn serve(mut arguments: ServeOptions, build: BuildInfo) -> anyh
         fsync_interval: arguments
             .fsync_interval
             .map(|seconds| Duration::from_secs(seconds.into())),
-        fronts: fronts.collect(),
+        reverse_proxies: fronts.collect(),
         restart_for: arguments.restart_for,
         restart_within: Duration::from_secs(arguments.restart_within.into()),
     };

@@ -101,7 +101,7 @@ impl World {
 
     fn set_proxy(&mut self, at: usize, proxy: ProxyPolicy) {
         self.trace.log(self.now, || {
-            format!("m{}: door {:?} acks {:?}", at + 1, proxy.state, proxy.ackable)
+            format!("m{}: door {:?} acks {:?}", at + 1, proxy.state, proxy.ack_set)
         });
         let before = std::mem::replace(&mut self.nodes[at].agent.proxy, proxy);
         if self.sabotage == Some(Sabotage::ProxyIgnoresLease)
@@ -131,7 +131,7 @@ impl World {
         let from = self.nodes[at].id.clone();
         let tunnels: Vec<usize> = self.nodes[at].tunnels.keys().copied().collect();
         for to in tunnels {
-            if !release && !self.nodes[at].agent.proxy.ackable.contains(&self.nodes[to].id) {
+            if !release && !self.nodes[at].agent.proxy.ack_set.contains(&self.nodes[to].id) {
                 continue;
             }
             let event = Box::new(Event::FailsafeRequested {

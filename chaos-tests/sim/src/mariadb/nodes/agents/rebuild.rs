@@ -25,7 +25,7 @@ impl World {
                 },
             );
         } else {
-            let event = Box::new(Event::RebuildEnded { placed: None });
+            let event = Box::new(Event::RebuildEnded { installed: None });
             self.after(
                 wait / 1_000,
                 SimEvent::Agent {
@@ -74,12 +74,12 @@ impl World {
         node.disk = disk;
         node.server_id += SERVER_ID_STEP;
         node.incarnation = job.incarnation(&node.id);
-        let placed = Some(Identity {
+        let installed = Some(Identity {
             node: node.id.clone(),
             incarnation: node.incarnation.clone(),
             server_id: node.server_id,
         });
-        self.deliver_to_agent_if_current(at, generation, Event::RebuildEnded { placed });
+        self.deliver_to_agent_if_current(at, generation, Event::RebuildEnded { installed });
     }
 
     /// I12: a data directory that is replaced does not have the only copy of an acknowledged write.

@@ -1,7 +1,7 @@
 use quorate_model::mariadb::{ReplicationError, ServerFacts, ServerState, Task};
 
 use super::rig::Rig;
-use crate::mariadb::machine::{Disk, Event, Probe};
+use crate::mariadb::machine::{DiskStatus, Event, Probe};
 
 fn sleeps_on(rig: &mut Rig) {
     let boot = rig.report.boot_nonce;
@@ -9,12 +9,12 @@ fn sleeps_on(rig: &mut Rig) {
 }
 
 fn was_full(rig: &mut Rig) {
-    rig.event(Event::DiskProbed(Disk::Full("disk full: /data".to_owned())));
+    rig.event(Event::DiskProbed(DiskStatus::Full("disk full: /data".to_owned())));
     rig.tick(5_000);
     rig.log.clear();
     sleeps_on(rig);
     assert_eq!(rig.steps(), [""; 0], "there is no room yet");
-    rig.event(Event::DiskProbed(Disk::Writable));
+    rig.event(Event::DiskProbed(DiskStatus::Writable));
     rig.tick(600);
 }
 
@@ -56,7 +56,7 @@ fn hangs_with_room() -> Rig {
     for _ in 0..3 {
         rig.lease(1, 1500);
         rig.tick(600);
-        rig.event(Event::DiskProbed(Disk::Writable));
+        rig.event(Event::DiskProbed(DiskStatus::Writable));
     }
     assert!(!rig.steps().contains(&"KILL".to_owned()), "{:?}", rig.steps());
     rig
@@ -82,8 +82,8 @@ fn without_supervisors_a_primary_that_sleeps_is_left_to_wake_up() {
     };
     grant("m2");
     grant("m3");
-    rig.event(Event::DiskProbed(Disk::Full("disk full: /data".to_owned())));
-    rig.event(Event::DiskProbed(Disk::Writable));
+    rig.event(Event::DiskProbed(DiskStatus::Full("disk full: /data".to_owned())));
+    rig.event(Event::DiskProbed(DiskStatus::Writable));
     rig.tick(600);
     sleeps_on(&mut rig);
     assert!(!rig.steps().contains(&"KILL".to_owned()), "{:?}", rig.steps());
@@ -98,11 +98,11 @@ fn without_supervisors_a_primary_that_sleeps_is_left_to_wake_up() {
 #[test]
 fn a_server_is_not_attached_while_its_disk_is_full() {
     let mut rig = Rig::booted();
-    rig.event(Event::DiskProbed(Disk::Full("disk full: /data".to_owned())));
+    rig.event(Event::DiskProbed(DiskStatus::Full("disk full: /data".to_owned())));
     rig.follow(1, "m2");
     rig.tick(5_000);
     assert!(!rig.steps().contains(&"Attach".to_owned()), "{:?}", rig.steps());
-    rig.event(Event::DiskProbed(Disk::Writable));
+    rig.event(Event::DiskProbed(DiskStatus::Writable));
     assert!(rig.steps().contains(&"Attach".to_owned()), "{:?}", rig.steps());
 }
 
@@ -111,7 +111,7 @@ fn a_server_is_not_attached_while_its_disk_is_full() {
 fn a_server_that_found_no_room_is_started_as_soon_as_there_is_some() {
     let mut rig = Rig::new();
     rig.hold_start = true;
-    rig.event(Event::DiskProbed(Disk::Full("disk full: /data".to_owned())));
+    rig.event(Event::DiskProbed(DiskStatus::Full("disk full: /data".to_owned())));
     rig.order(1, Task::Revoke);
     for _ in 0..8 {
         rig.tick(20_000);
@@ -120,7 +120,7 @@ fn a_server_that_found_no_room_is_started_as_soon_as_there_is_some() {
     rig.log.clear();
     rig.tick(3_000);
     assert_eq!(rig.steps(), [""; 0]);
-    rig.event(Event::DiskProbed(Disk::Writable));
+    rig.event(Event::DiskProbed(DiskStatus::Writable));
     assert_eq!(rig.steps(), ["START"]);
 }
 
@@ -130,9 +130,9 @@ fn a_server_that_met_the_full_disk_while_it_started_is_started_anew() {
     rig.hold_start = true;
     rig.died(1, "killed by signal 9");
     rig.tick(20_000);
-    rig.event(Event::DiskProbed(Disk::Full("disk full: /data".to_owned())));
+    rig.event(Event::DiskProbed(DiskStatus::Full("disk full: /data".to_owned())));
     rig.log.clear();
-    rig.event(Event::DiskProbed(Disk::Writable));
+    rig.event(Event::DiskProbed(DiskStatus::Writable));
     rig.tick(5_000);
     assert_eq!(rig.steps(), ["KILL", "START"]);
 }

@@ -4,7 +4,7 @@ use quorate_model::Epoch;
 use quorate_model::mariadb::{LeaseKind, Progress, ProxyState, Task};
 
 use super::rig::Rig;
-use crate::mariadb::machine::{Durable, Effect, Event};
+use crate::mariadb::machine::{DurableState, Effect, Event};
 
 const TTL: Duration = Duration::from_millis(1500);
 
@@ -137,10 +137,10 @@ fn nothing_is_granted_to_a_stranger_or_under_a_promise_to_another_epoch() {
 
 #[test]
 fn a_restarted_grantor_waits_as_if_it_had_just_granted() {
-    let mut rig = Rig::with(Durable {
+    let mut rig = Rig::with(DurableState {
         promised: Epoch(1),
         failsafe: Some(Epoch(1)),
-        ..Durable::default()
+        ..DurableState::default()
     });
     rig.tick(1);
     rig.order(2, Task::Revoke);

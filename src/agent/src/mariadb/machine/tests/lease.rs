@@ -13,13 +13,13 @@ fn clients_are_served_from_the_sending_of_the_report_on_for_the_ttl() {
     rig.tick(1499);
     assert_eq!(rig.door.state, ProxyState::Open { epoch: Epoch(1) });
     assert_eq!(
-        rig.machine.clients_until(),
+        rig.machine.lease_deadline(),
         Moment::from_micros(sent.as_micros() + 1_500_000)
     );
     rig.tick(1);
     assert_eq!(rig.door.state, ProxyState::Replicas { epoch: Epoch(1) });
     assert_eq!(rig.report.lease, LeaseKind::None);
-    assert_eq!(rig.machine.clients_until(), Moment::ZERO);
+    assert_eq!(rig.machine.lease_deadline(), Moment::ZERO);
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn a_lease_of_another_epoch_or_for_an_unknown_report_is_worth_nothing() {
 fn wake_is_not_after_the_end_of_the_lease() {
     let mut rig = Rig::serving(1);
     rig.tick(1450);
-    assert!(rig.machine.wake() <= rig.now.after(std::time::Duration::from_millis(50)));
+    assert!(rig.machine.next_wake_time() <= rig.now.after(std::time::Duration::from_millis(50)));
 }
 
 #[test]

@@ -2,7 +2,7 @@ use quorate_model::Epoch;
 use quorate_model::mariadb::{Order, Progress, Task};
 
 use super::rig::Rig;
-use crate::mariadb::machine::{Durable, Effect, Event};
+use crate::mariadb::machine::{DurableState, Effect, Event};
 
 #[test]
 fn nothing_is_done_about_an_order_before_its_promise_is_on_disk() {
@@ -13,7 +13,7 @@ fn nothing_is_done_about_an_order_before_its_promise_is_on_disk() {
     assert!(matches!(rig.report.progress, Progress::Busy { epoch: Epoch(4), .. }));
     assert_eq!(rig.report.promised, Epoch(0));
     assert!(rig.steps().is_empty() && rig.relay.is_none());
-    let durable = Durable {
+    let durable = DurableState {
         promised: Epoch(4),
         ..*rig.machine.durable()
     };
@@ -24,9 +24,9 @@ fn nothing_is_done_about_an_order_before_its_promise_is_on_disk() {
 
 #[test]
 fn a_lower_epoch_is_refused_also_after_a_restart() {
-    let mut rig = Rig::with(Durable {
+    let mut rig = Rig::with(DurableState {
         promised: Epoch(7),
-        ..Durable::default()
+        ..DurableState::default()
     });
     rig.tick(1);
     rig.follow(6, "m2");

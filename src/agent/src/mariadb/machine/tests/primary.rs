@@ -4,7 +4,7 @@ use quorate_model::Epoch;
 use quorate_model::mariadb::{Progress, ProxyState, ServerFacts, ServerState, Task};
 
 use super::rig::{Rig, promote, set};
-use crate::mariadb::machine::{BinlogRecovery, Durable, Effect, Event, Probe, StepResult};
+use crate::mariadb::machine::{BinlogRecovery, DurableState, Effect, Event, Probe, StepResult};
 
 fn freeze() -> Task {
     Task::Freeze {
@@ -25,7 +25,7 @@ fn promotion_drains_arms_admits_replicas_and_writes_the_epoch_row_in_that_order(
     rig.order(2, promote("0-2-9"));
     assert_eq!(rig.steps(), ["StopReceiving", "Drain", "Arm", "WriteEpoch"]);
     let at = |wanted: &dyn Fn(&Effect) -> bool| rig.log.iter().position(wanted).unwrap();
-    let led = at(&|effect| matches!(effect, Effect::Persist(durable) if durable.led == Epoch(2)));
+    let led = at(&|effect| matches!(effect, Effect::Persist(durable) if durable.last_primary_epoch == Epoch(2)));
     let arm = at(&|effect| matches!(effect, Effect::Step { step, .. } if format!("{step:?}") == "Arm"));
     let door = at(
         &|effect| matches!(effect, Effect::ProxyPolicy(door) if door.state == ProxyState::Replicas { epoch: Epoch(2) }),
@@ -34,7 +34,7 @@ fn promotion_drains_arms_admits_replicas_and_writes_the_epoch_row_in_that_order(
         at(&|effect| matches!(effect, Effect::Step { step, .. } if format!("{step:?}").starts_with("WriteEpoch")));
     assert!(arm < door && door < row && led < row);
     assert!(matches!(rig.report.progress, Progress::Ready { epoch: Epoch(2), .. }));
-    assert_eq!(rig.door.ackable.len(), 2);
+    assert_eq!(rig.door.ack_set.len(), 2);
 }
 
 #[test]
@@ -330,7 +330,7 @@ fn a_server_that_does_not_come_up_is_started_again_ever_more_rarely() {
 fn a_member_that_leaves_is_reported_until_the_server_was_observed_after_the_cut() {
     let mut rig = Rig::serving(1);
     rig.serve(1, &["m2"]);
-    assert!(!rig.door.ackable.contains(&"m3".into()));
+    assert!(!rig.door.ack_set.contains(&"m3".into()));
     assert!(rig.report.ackable.contains(&"m3".into()));
     for still in [true, false] {
         rig.event(Event::Facts {
@@ -344,9 +344,9 @@ fn a_member_that_leaves_is_reported_until_the_server_was_observed_after_the_cut(
 
 #[test]
 fn a_role_that_was_begun_before_a_restart_of_the_agent_is_not_continued() {
-    let mut rig = Rig::with(Durable {
+    let mut rig = Rig::with(DurableState {
         promised: Epoch(3),
-        led: Epoch(3),
+        last_primary_epoch: Epoch(3),
         boot: 5,
         failsafe: None,
     });

@@ -4,7 +4,7 @@ use quorate_model::Incarnation;
 use quorate_model::mariadb::{Progress, RebuildProgress, RebuildStep, ServerState, Task};
 
 use super::rig::Rig;
-use crate::mariadb::machine::{Durable, Effect, Event, Identity, RebuildJob};
+use crate::mariadb::machine::{DurableState, Effect, Event, Identity, RebuildJob};
 
 fn task(operation: &str, source: &str) -> Task {
     Task::Rebuild {
@@ -24,7 +24,7 @@ fn job(operation: &str, source: &str) -> RebuildJob {
 
 fn placed(operation: &str) -> Event {
     Event::RebuildEnded {
-        placed: Some(Identity {
+        installed: Some(Identity {
             node: "m1".into(),
             incarnation: job(operation, "m2").incarnation(&"m1".into()),
             server_id: 77,
@@ -84,7 +84,7 @@ fn another_order_calls_it_off_and_waits_until_nobody_is_at_the_directory() {
     rig.tick(10_000);
     assert_eq!(asked(&rig), [None]);
     assert!(rig.steps().is_empty(), "a rename may be under way: {:?}", rig.steps());
-    rig.event(Event::RebuildEnded { placed: None });
+    rig.event(Event::RebuildEnded { installed: None });
     rig.tick(1);
     assert_eq!(rig.report.incarnation, Incarnation::new("i1"));
     assert!(
@@ -118,7 +118,7 @@ fn another_source_and_a_later_epoch_go_on_with_the_same_rebuild() {
     rig.order(4, task("op", "m3"));
     assert_eq!(asked(&rig).last(), Some(&Some(job("op", "m3"))));
     // The end of the work for m2 is not the end of the rebuild.
-    rig.event(Event::RebuildEnded { placed: None });
+    rig.event(Event::RebuildEnded { installed: None });
     rig.tick(10_000);
     assert!(matches!(rig.report.server, ServerState::Down { .. }));
 }
@@ -143,7 +143,7 @@ fn what_a_rebuild_waits_for_is_said() {
 
 #[test]
 fn a_server_that_cannot_start_is_rebuilt_all_the_same() {
-    let mut rig = Rig::with(Durable::default());
+    let mut rig = Rig::with(DurableState::default());
     rig.hold_start = true;
     rig.tick(1);
     rig.order(3, task("op", "m2"));

@@ -8,7 +8,7 @@ use quorate_model::mariadb::{AgentReport, Gtid, IoThread, LeaseGrant, Order, Pro
 use quorate_model::{Epoch, Moment, NodeId};
 
 use crate::mariadb::machine::{
-    Durable, Effect, Event, Identity, Machine, ProxyPolicy, Settings, Step, StepResult, Target,
+    DurableState, Effect, Event, Identity, Machine, ProxyPolicy, Settings, SourceEndpoint, Step, StepResult,
 };
 
 pub(super) struct Rig {
@@ -17,7 +17,7 @@ pub(super) struct Rig {
     pub(super) facts: ServerFacts,
     pub(super) report: AgentReport,
     pub(super) door: ProxyPolicy,
-    pub(super) relay: Option<Target>,
+    pub(super) relay: Option<SourceEndpoint>,
     /// Everything emitted, in order.
     pub(super) log: Vec<Effect>,
     pub(super) hold_persist: bool,
@@ -35,10 +35,10 @@ pub(super) fn set(text: &str) -> quorate_model::mariadb::GtidSet {
 
 impl Rig {
     pub(super) fn new() -> Self {
-        Self::with(Durable::default())
+        Self::with(DurableState::default())
     }
 
-    pub(super) fn with(durable: Durable) -> Self {
+    pub(super) fn with(durable: DurableState) -> Self {
         let identity = Identity {
             node: "m1".into(),
             incarnation: quorate_model::Incarnation::new("i1"),
@@ -165,7 +165,7 @@ impl Rig {
                 self.facts.applied = self.facts.received.clone();
                 StepResult::Done(self.facts.clone())
             }
-            Step::Drain { received } => {
+            Step::DrainRelayLog { received } => {
                 self.facts.applied = received.clone();
                 StepResult::Done(self.facts.clone())
             }
@@ -174,7 +174,7 @@ impl Rig {
                 server: 1,
                 seq: 100 + epoch.0,
             }),
-            Step::Unlock => {
+            Step::AllowWrites => {
                 self.facts.read_only = false;
                 StepResult::Done(self.facts.clone())
             }
