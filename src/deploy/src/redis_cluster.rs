@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use quorate_model::redis::{HealthReport, Observation, Observations, Policy, SLOTS, Step, View};
 use quorate_output::{Exit, Problem};
 use quorate_redis::Client;
-use quorate_supervisor::redis::operation::{ErrorKind, Host, OperationError, Session, not_converging, repair};
+use quorate_supervisor::redis::operation::{ErrorKind, OperationError, OperationHost, Session, not_converging, repair};
 
 /// The maximum number of polls while waiting for servers to start or to converge.
 const POLLS_MAX: usize = 100;
@@ -106,7 +106,7 @@ pub async fn join(
     nodes: &[String],
     steps: &[Step],
     observations: &Observations,
-    host: &dyn Host,
+    host: &dyn OperationHost,
 ) -> anyhow::Result<HealthReport> {
     for step in steps {
         host.note(step.to_string());

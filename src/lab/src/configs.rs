@@ -8,8 +8,8 @@ use quorate_api::pki::CA_KEY;
 use quorate_api::tls::TlsFiles;
 use quorate_router::{Durability, OneOrMany, RedisSide, S3Side};
 use quorate_supervisor::config::{
-    ClusterConfig, Engine, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, RedisConfig, RedisGrace, RenewalConfig,
-    RepairConfig, UPGRADE_PATIENCE_S,
+    ClusterConfig, Engine, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, ROLLBACK_WINDOW_S, RedisConfig,
+    RedisGrace, RenewalConfig, RepairConfig,
 };
 
 use super::dir::{LabDir, TOKENS};
@@ -95,7 +95,7 @@ impl<'a> Configs<'a> {
             tls,
             tokens_file: self.dir.secret(TOKENS),
             raft_profile: self.spec.raft_profile,
-            upgrade_patience_s: UPGRADE_PATIENCE_S,
+            upgrade_patience_s: ROLLBACK_WINDOW_S,
             cluster: None,
             kubernetes: None,
             backup: self.spec.backup.as_ref().map(super::backup::schedule),

@@ -100,13 +100,13 @@ impl Certificates {
                     certificate.holder.to_string()
                 }
             };
-            let life = validities.entry(holder).or_insert(certificate.validity);
-            if certificate.validity.ends < life.ends {
-                *life = certificate.validity;
+            let lifetime = validities.entry(holder).or_insert(certificate.validity);
+            if certificate.validity.ends < lifetime.ends {
+                *lifetime = certificate.validity;
             }
         }
-        let authority = self.tls.authorities().into_iter().min_by_key(|life| life.ends);
-        validities.extend(authority.map(|life| ("authority".to_owned(), life)));
+        let authority = self.tls.authorities().into_iter().min_by_key(|lifetime| lifetime.ends);
+        validities.extend(authority.map(|lifetime| ("authority".to_owned(), lifetime)));
         let mut gauged = self.gauged.lock().unwrap_or_else(PoisonError::into_inner);
         gauged.extend(validities.keys().cloned());
         for holder in gauged.iter() {
@@ -141,7 +141,7 @@ fn revoked(certificate: &Certificate) -> FindingView {
 
 fn findings(certificates: &[Certificate], authorities: &[Validity], now: UnixMillis) -> Vec<FindingView> {
     let mut findings = Vec::new();
-    let mut find = |code: FindingCode, severity, problem: String, lost: &str, remedy: &str| {
+    let mut add_finding = |code: FindingCode, severity, problem: String, lost: &str, remedy: &str| {
         findings.push(FindingView {
             code,
             severity,
@@ -156,7 +156,7 @@ fn findings(certificates: &[Certificate], authorities: &[Validity], now: UnixMil
         let (holder, day) = (&certificate.holder, certificate.validity.last_day());
         let problem = format!("the certificate of {holder} expired on {day}");
         let lost = "components still accept it; Redis and SeaweedFS with TLS, browsers and other programs refuse it";
-        find(
+        add_finding(
             FindingCode::CertificateEnded,
             SeverityView::Critical,
             problem,
@@ -167,7 +167,7 @@ fn findings(certificates: &[Certificate], authorities: &[Validity], now: UnixMil
     for certificate in of(Age::Due) {
         let (holder, day) = (&certificate.holder, certificate.validity.last_day());
         let problem = format!("the certificate of {holder} expires on {day}; two thirds of its lifetime have passed");
-        find(
+        add_finding(
             FindingCode::CertificateDue,
             SeverityView::Warning,
             problem,
@@ -179,7 +179,7 @@ fn findings(certificates: &[Certificate], authorities: &[Validity], now: UnixMil
     if let Some(names) = names(&of(Age::NoExpiry)) {
         let problem = format!("these certificates never expire: {names}");
         let lost = "access: a stolen certificate stays valid indefinitely";
-        find(
+        add_finding(
             FindingCode::CertificateEndless,
             SeverityView::Warning,
             problem,
@@ -195,7 +195,7 @@ fn findings(certificates: &[Certificate], authorities: &[Validity], now: UnixMil
     ) {
         let problem = format!("these certificates name no cluster: {names}");
         let lost = "access: other clusters with the same CA accept these certificates";
-        find(
+        add_finding(
             FindingCode::CertificateNoCluster,
             SeverityView::Warning,
             problem,
@@ -203,13 +203,13 @@ fn findings(certificates: &[Certificate], authorities: &[Validity], now: UnixMil
             renew_all,
         );
     }
-    for life in authorities {
-        let (age, day) = (life.age(now), life.last_day());
+    for lifetime in authorities {
+        let (age, day) = (lifetime.age(now), lifetime.last_day());
         if matches!(age, Age::Due | Age::Expired) {
             let problem = format!("the authority's own certificate expires, or has expired, on {day}");
             let lost = "none between Quorate's components; Redis, SeaweedFS and browsers refuse its certificates after that date";
             let remedy = "rotate the CA: docs/runbooks/certificate-expiry.md";
-            find(
+            add_finding(
                 FindingCode::CertificateAuthority,
                 SeverityView::Warning,
                 problem,

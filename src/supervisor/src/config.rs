@@ -82,10 +82,10 @@ pub struct Config {
 }
 
 /// Default of [`Config::upgrade_patience_s`].
-pub const UPGRADE_PATIENCE_S: u64 = 600;
+pub const ROLLBACK_WINDOW_S: u64 = 600;
 
 const fn default_upgrade_patience() -> u64 {
-    UPGRADE_PATIENCE_S
+    ROLLBACK_WINDOW_S
 }
 
 /// Automatic renewal of certificates, after two thirds of their lifetime.

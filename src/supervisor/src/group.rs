@@ -38,7 +38,7 @@ pub(crate) struct Group {
     /// room in its file.
     pub(crate) only_disks_in_doubt: bool,
     /// Voters that have a link, and that the leader's log does not reach.
-    stragglers: Vec<String>,
+    lagging_voters: Vec<String>,
     /// The names of voters that have a link, but report that they have no vote.
     voteless: Vec<String>,
     /// What prevents a failover although the leader has a Raft majority.
@@ -96,7 +96,7 @@ impl Group {
             last_reported_bad_disks: Vec::new(),
             only_disks_in_doubt: false,
             voteless: Vec::new(),
-            stragglers: Vec::new(),
+            lagging_voters: Vec::new(),
             blocker: None,
             peer_with_quorum: None,
             is_behind: false,
@@ -110,13 +110,13 @@ impl Group {
         let is_raft_leader = leader.is_some_and(|leader| leader.id == me);
         let report = leader.and_then(|leader| machine.peers().get(&SupervisorId::new(&leader.id)));
         let report = report.filter(|report| now.since(report.at) < SILENT_AFTER);
-        let stragglers = report.map_or_else(
-            || &machine.health().raft_status.stragglers,
+        let lagging_voters = report.map_or_else(
+            || &machine.health().raft_status.lagging_voters,
             |report| &report.value.stragglers,
         );
-        let linked = self.count(machine, now, stragglers);
+        let linked = self.count(machine, now, lagging_voters);
         let voters = Voters {
-            reachable: linked.reachable - self.stragglers.len() - self.voteless.len(),
+            reachable: linked.reachable - self.lagging_voters.len() - self.voteless.len(),
             ..linked
         };
         self.blocker = match machine.failover_blocker(now) {
@@ -132,9 +132,9 @@ impl Group {
         let is_unproven = is_raft_leader && !machine.leads();
         let lacks_followers = is_unproven || machine.quorum_silence(now).is_some_and(|it| it >= SILENT_AFTER);
         let has_leader = self.leaderless < SILENT_AFTER && !lacks_followers && self.blocker.is_none();
-        let is_led = has_leader && voters.reachable * 2 > voters.all;
-        self.view.quorum = is_led && voters.reachable.saturating_sub(self.bad_disks.len()) * 2 > voters.all;
-        self.only_disks_in_doubt = is_led && !self.view.quorum;
+        let has_led_majority = has_leader && voters.reachable * 2 > voters.all;
+        self.view.quorum = has_led_majority && voters.reachable.saturating_sub(self.bad_disks.len()) * 2 > voters.all;
+        self.only_disks_in_doubt = has_led_majority && !self.view.quorum;
         let mut others = machine.peers().iter();
         let peer_with_quorum =
             others.find(|(_, report)| report.value.has_quorum && now.since(report.at) < SILENT_AFTER / 2);
@@ -149,7 +149,7 @@ impl Group {
     }
 
     /// Marks unreachable members, records disk faults and lagging voters, and counts the voters that have a link.
-    fn count(&mut self, machine: &impl Voter, now: Moment, stragglers: &[SupervisorId]) -> Voters {
+    fn count(&mut self, machine: &impl Voter, now: Moment, lagging_voters: &[SupervisorId]) -> Voters {
         let mut linked = Voters { all: 0, reachable: 0 };
         for member in &mut self.view.members {
             let id = SupervisorId::new(&member.id);
@@ -175,8 +175,8 @@ impl Group {
                         self.voteless.push(member.id.clone());
                         member.role = MemberRole::Learner;
                     }
-                    None if is_reachable && stragglers.contains(&id) => {
-                        self.stragglers.push(member.id.clone());
+                    None if is_reachable && lagging_voters.contains(&id) => {
+                        self.lagging_voters.push(member.id.clone());
                         member.role = MemberRole::Unreachable;
                     }
                     None => {}
@@ -210,7 +210,7 @@ impl Group {
     }
 
     /// Whether the other supervisors appear to be deciding without this one.
-    pub(crate) const fn is_left_out(&self) -> bool {
+    pub(crate) const fn is_excluded_from_quorum(&self) -> bool {
         self.is_behind || self.peer_with_quorum.is_some()
     }
 
@@ -229,7 +229,7 @@ impl Group {
             .filter(|member| matches!(member.role, MemberRole::Unreachable | MemberRole::Absent))
             .map(|member| member.id.as_str())
             .collect();
-        let first = if self.last_reported_bad_disks.is_empty() {
+        let disk_advice = if self.last_reported_bad_disks.is_empty() {
             String::new()
         } else {
             format!(
@@ -243,13 +243,13 @@ impl Group {
                 self.view.answered_by
             )
         } else if !self.bad_disks.is_empty() {
-            let away = if missing.is_empty() {
+            let missing_advice = if missing.is_empty() {
                 String::new()
             } else {
-                format!("; and these are missing: {}{first}", missing.join(", "))
+                format!("; and these are missing: {}{disk_advice}", missing.join(", "))
             };
             format!(
-                "no majority of the supervisors is sure to write its next log entry (a full disk may take a few more): {}{away}",
+                "no majority of the supervisors is sure to write its next log entry (a full disk may take a few more): {}{missing_advice}",
                 self.bad_disks.join(", ")
             )
         } else if self.view.members.iter().all(|it| it.role == MemberRole::Absent) {
@@ -274,20 +274,20 @@ impl Group {
                 }
             )
         } else if !self.voteless.is_empty() {
-            let away = if missing.is_empty() {
+            let missing_advice = if missing.is_empty() {
                 "; if most logs are permanently lost, see docs/runbooks/two-of-three-supervisors-lost.md".to_owned()
             } else {
-                format!("; bring back {}{first}", missing.join(", "))
+                format!("; bring back {}{disk_advice}", missing.join(", "))
             };
             format!(
-                "no majority of the supervisors has a vote: {} started without a log, and only a majority can admit it{away}",
+                "no majority of the supervisors has a vote: {} started without a log, and only a majority can admit it{missing_advice}",
                 self.voteless.join(", ")
             )
         } else if missing.is_empty() {
             format!("the supervisors have no leader whom a majority acknowledges; {RAFT_PORT_ADVICE}")
         } else {
             format!(
-                "no majority of the supervisors is reachable, missing: {}{first}; check that they run and do not hang, or repair the network{}",
+                "no majority of the supervisors is reachable, missing: {}{disk_advice}; check that they run and do not hang, or repair the network{}",
                 missing.join(", "),
                 self.further_advice(missing.len())
             )
@@ -296,9 +296,9 @@ impl Group {
 
     /// Further advice for when `missing` supervisors are unreachable.
     fn further_advice(&self, missing: usize) -> String {
-        if !self.stragglers.is_empty() {
-            let stragglers = self.stragglers.join(", ");
-            format!(". The leader's log does not reach {stragglers}, though its link is up: {RAFT_PORT_ADVICE}")
+        if !self.lagging_voters.is_empty() {
+            let lagging_voters = self.lagging_voters.join(", ");
+            format!(". The leader's log does not reach {lagging_voters}, though its link is up: {RAFT_PORT_ADVICE}")
         } else if missing * 2 > self.view.members.len() {
             format!(
                 " (if only {} is cut off, they continue without it)",

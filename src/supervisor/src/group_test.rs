@@ -81,7 +81,7 @@ fn group(leaderless: Duration) -> Group {
         last_reported_bad_disks: Vec::new(),
         only_disks_in_doubt: false,
         voteless: Vec::new(),
-        stragglers: Vec::new(),
+        lagging_voters: Vec::new(),
         blocker: None,
         peer_with_quorum: None,
         is_behind: false,
@@ -220,11 +220,11 @@ fn a_supervisor_without_a_leader_believes_one_that_has_a_quorum() {
     let standing = RaftStatus {
         has_quorum: true,
         has_vote: true,
-        stragglers: Vec::new(),
+        lagging_voters: Vec::new(),
     };
     let view = VoterView {
         voter: "s3".into(),
-        ..view_among(other.handle(START, Event::Standing(standing)))
+        ..view_among(other.handle(START, Event::RaftStatusChanged(standing)))
     };
     apart.handle(START, Event::VoterView(view));
     let why = |now| {
@@ -275,7 +275,7 @@ fn a_supervisor_that_started_without_its_log_is_a_learner() {
 fn a_vote_is_told_at_once_and_only_once() {
     let mut started = machine();
     assert!(sent_view(&mut started, START).lacks_vote);
-    let votes = Event::Standing(RaftStatus {
+    let votes = Event::RaftStatusChanged(RaftStatus {
         has_vote: true,
         ..RaftStatus::default()
     });

@@ -37,21 +37,21 @@ pub(crate) struct LiveLink {
     /// The channels to an agent; routers and supervisors have none.
     pub(crate) outbox: Option<Outbox>,
     /// Whether the peer's certificate was due for renewal.
-    due: bool,
+    renewal_due: bool,
     _stop: DropGuard,
 }
 
 impl LiveLink {
     /// Whether the peer has reconnected to present its renewed certificate.
     pub(crate) const fn renews(&self, old: &Self) -> bool {
-        old.due && !self.due
+        old.renewal_due && !self.renewal_due
     }
 
-    fn new(id: u64, stop: CancellationToken, outbox: Option<Outbox>, due: bool) -> Self {
+    fn new(id: u64, stop: CancellationToken, outbox: Option<Outbox>, renewal_due: bool) -> Self {
         Self {
             id,
             outbox,
-            due,
+            renewal_due,
             _stop: stop.drop_guard(),
         }
     }

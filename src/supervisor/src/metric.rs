@@ -208,7 +208,7 @@ fn supervisors(machine: &impl Voter, group: &Group, voters: Voters, now: Moment)
 
 /// Sets `quorate_paused` for a Redis or SeaweedFS cluster.
 pub(crate) fn paused(cluster: &str, is_paused: bool) {
-    of_cluster("quorate_paused", cluster).set(flag(is_paused));
+    cluster_gauge("quorate_paused", cluster).set(flag(is_paused));
 }
 
 /// Sets the gauges of one MariaDB cluster.
@@ -219,10 +219,10 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     supervisors(machine, &group, voters, now);
     let is_state_unknown = plan.blocked.as_ref().is_some_and(|blocked| blocked.unknown);
     let if_known = |set| nan_if(is_state_unknown, flag(set));
-    of_cluster("quorate_writable", cluster).set(if_known(is_writable(machine, &plan)));
+    cluster_gauge("quorate_writable", cluster).set(if_known(is_writable(machine, &plan)));
     nodes(machine, &plan, &group, now);
     #[expect(clippy::cast_precision_loss, reason = "epochs stay far below 2^52")]
-    of_cluster("quorate_epoch", cluster).set(state.epoch.0 as f64);
+    cluster_gauge("quorate_epoch", cluster).set(state.epoch.0 as f64);
     for (phase, name) in [
         (Phase::Forming, "forming"),
         (Phase::Revoking, "revoking"),
@@ -231,31 +231,31 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     ] {
         gauge!("quorate_phase", "cluster" => cluster.to_owned(), "phase" => name).set(flag(state.phase == phase));
     }
-    of_cluster("quorate_paused", cluster).set(flag(state.paused.is_some()));
-    of_cluster("quorate_writes_blocked", cluster).set(if_known(plan.blocked.is_some()));
+    cluster_gauge("quorate_paused", cluster).set(flag(state.paused.is_some()));
+    cluster_gauge("quorate_writes_blocked", cluster).set(if_known(plan.blocked.is_some()));
     let has_successor = group.view.quorum && plan.forecast.successor.is_some();
-    let is_cut = plan.nodes.keys().any(|node| machine.is_partitioned_from(node, now));
-    let is_isolated = group.is_left_out() || is_cut || (is_state_unknown && !group.has_majority());
-    of_cluster("quorate_successor", cluster).set(nan_if(is_isolated, flag(has_successor)));
+    let is_partitioned = plan.nodes.keys().any(|node| machine.is_partitioned_from(node, now));
+    let is_isolated = group.is_excluded_from_quorum() || is_partitioned || (is_state_unknown && !group.has_majority());
+    cluster_gauge("quorate_successor", cluster).set(nan_if(is_isolated, flag(has_successor)));
     routers(machine, now);
-    of_cluster("quorate_ack_set", cluster).set(nan_if(group.is_behind, count(state.ack_set.len())));
-    of_cluster("quorate_held_back", cluster).set(count(machine.plan().map_or(0, |plan| plan.held_back.len())));
-    let seen = machine.observations();
+    cluster_gauge("quorate_ack_set", cluster).set(nan_if(group.is_behind, count(state.ack_set.len())));
+    cluster_gauge("quorate_held_back", cluster).set(count(machine.plan().map_or(0, |plan| plan.held_back.len())));
+    let observations = machine.observations();
     disks(machine, now);
-    for (node, report) in &seen.agents {
+    for (node, report) in &observations.agents {
         let progress = report.value.rebuild.as_ref();
         let (copied, total) = progress.map_or((0, 0), |progress| (progress.copied, progress.total));
-        of_node("quorate_rebuilding", cluster, node).set(flag(state.rebuilds.contains_key(node)));
+        node_gauge("quorate_rebuilding", cluster, node).set(flag(state.rebuilds.contains_key(node)));
         #[expect(clippy::cast_precision_loss, reason = "a gauge needs no single bytes")]
         for (kind, bytes) in [("copied", copied as f64), ("total", total as f64)] {
             gauge!("quorate_rebuild_bytes", "cluster" => cluster.to_owned(), "node" => node.to_string(), "kind" => kind).set(bytes);
         }
         let silence = now.since(report.at).as_secs_f64();
-        of_node("quorate_node_silence_seconds", cluster, node).set(silence);
+        node_gauge("quorate_node_silence_seconds", cluster, node).set(silence);
     }
-    for (node, threshold) in &seen.thresholds {
+    for (node, threshold) in &observations.thresholds {
         let threshold = threshold.as_secs_f64();
-        of_node("quorate_node_silence_threshold_seconds", cluster, node).set(threshold);
+        node_gauge("quorate_node_silence_threshold_seconds", cluster, node).set(threshold);
     }
 }
 
@@ -276,9 +276,9 @@ fn routers(machine: &Machine, now: Moment) {
         .unreachable_proxies(now)
         .len()
         .max(machine.refusing_proxies(now));
-    of_cluster("quorate_doors_unreachable", cluster).set(count(closed));
+    cluster_gauge("quorate_doors_unreachable", cluster).set(count(closed));
     let silence = machine.routers_silence(now).map_or(f64::NAN, |span| span.as_secs_f64());
-    of_cluster("quorate_routers_silence_seconds", cluster).set(silence);
+    cluster_gauge("quorate_routers_silence_seconds", cluster).set(silence);
 }
 
 /// Sets the gauges of each node. A value that is not currently known is NaN rather than stale.
@@ -286,18 +286,18 @@ fn nodes(machine: &Machine, plan: &Plan, group: &Group, now: Moment) {
     let cluster = machine.settings().spec.name.as_str();
     let primary = machine.state().primary.as_ref();
     let replicas = plan.nodes.keys().filter(|node| Some(*node) != primary);
-    of_cluster("quorate_replicas", cluster).set(nan_if(group.is_behind, count(replicas.count())));
+    cluster_gauge("quorate_replicas", cluster).set(nan_if(group.is_behind, count(replicas.count())));
     for (node, verdict) in &plan.nodes {
         let healthy = verdict.state == NodeState::Healthy;
-        let is_unheard = matches!(verdict.state, NodeState::Silent | NodeState::Unknown);
+        let is_silent = matches!(verdict.state, NodeState::Silent | NodeState::Unknown);
         let is_unknown =
-            group.is_behind || machine.is_partitioned_from(node, now) || (is_unheard && !group.has_majority());
-        of_node("quorate_node_healthy", cluster, node).set(nan_if(is_unknown, flag(healthy)));
+            group.is_behind || machine.is_partitioned_from(node, now) || (is_silent && !group.has_majority());
+        node_gauge("quorate_node_healthy", cluster, node).set(nan_if(is_unknown, flag(healthy)));
         let age = verdict.age.map_or(f64::NAN, |age| age.as_secs_f64());
-        of_node("quorate_node_answer_age_seconds", cluster, node).set(age);
+        node_gauge("quorate_node_answer_age_seconds", cluster, node).set(age);
         #[expect(clippy::cast_precision_loss, reason = "a lag of years needs no milliseconds")]
         let lag = verdict.lag_ms.map_or(f64::NAN, |ms| ms as f64 / 1000.0);
-        of_node("quorate_node_lag_seconds", cluster, node).set(lag);
+        node_gauge("quorate_node_lag_seconds", cluster, node).set(lag);
     }
 }
 
@@ -314,8 +314,8 @@ fn disks(machine: &Machine, now: Moment) {
         } else {
             f64::NAN
         };
-        of_node("quorate_node_disk_size_bytes", cluster, node).set(disk.size as f64);
-        of_node("quorate_node_disk_free_bytes", cluster, node).set(free);
+        node_gauge("quorate_node_disk_size_bytes", cluster, node).set(disk.size as f64);
+        node_gauge("quorate_node_disk_free_bytes", cluster, node).set(free);
     }
 }
 
@@ -372,15 +372,17 @@ pub(crate) fn links(open: usize) {
 }
 
 /// Sets the validity gauges of a holder's certificate, or NaN if the certificate is no longer known.
-pub(crate) fn certificate(holder: &str, life: Option<Validity>) {
+pub(crate) fn certificate(holder: &str, validity: Option<Validity>) {
     #[expect(clippy::cast_precision_loss, reason = "seconds stay far below 2^52")]
-    let (begins, ends) = life.map_or((f64::NAN, f64::NAN), |life| (life.begins as f64, life.ends as f64));
+    let (begins, ends) = validity.map_or((f64::NAN, f64::NAN), |validity| {
+        (validity.begins as f64, validity.ends as f64)
+    });
     gauge!("quorate_certificate_start_timestamp_seconds", "holder" => holder.to_owned()).set(begins);
     gauge!("quorate_certificate_expiry_timestamp_seconds", "holder" => holder.to_owned()).set(ends);
 }
 
 pub(crate) fn violations(cluster: &str, found: usize) {
-    of_cluster("quorate_audit_violations", cluster).set(count(found));
+    cluster_gauge("quorate_audit_violations", cluster).set(count(found));
 }
 
 pub(crate) fn order(task: &Task) {
@@ -409,11 +411,11 @@ pub(crate) fn request(seconds: f64) {
     histogram!("quorate_api_request_seconds").record(seconds);
 }
 
-fn of_cluster(name: &'static str, cluster: &str) -> Gauge {
+fn cluster_gauge(name: &'static str, cluster: &str) -> Gauge {
     gauge!(name, "cluster" => cluster.to_owned())
 }
 
-fn of_node(name: &'static str, cluster: &str, node: &NodeId) -> Gauge {
+fn node_gauge(name: &'static str, cluster: &str, node: &NodeId) -> Gauge {
     gauge!(name, "cluster" => cluster.to_owned(), "node" => node.to_string())
 }
 

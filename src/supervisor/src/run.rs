@@ -64,7 +64,7 @@ pub fn run_with_build(
         let tls = Tls::load(&config.tls)?;
         check_name(&config, &tls)?;
         let certificates = Certificates::new(tls.clone(), config.renewer().map_err(Error::Renewal)?);
-        let keys = Arc::new(TokenStore::load(config.tokens_file.clone())?);
+        let token_store = Arc::new(TokenStore::load(config.tokens_file.clone())?);
         let claim = claim::DataDirLock::take(&config)?;
         start_resolver(&config);
         let (links, apis) = (bind("link", config.listen.link)?, bind("api", config.listen.api)?);
@@ -84,7 +84,7 @@ pub fn run_with_build(
         let (core, inputs) = mpsc::channel(INPUTS_MAX);
         let (views, view_receiver) = watch::channel(Views::new());
         let builds = Builds::new(build.clone());
-        let gate = LinkContext {
+        let link_context = LinkContext {
             tls: tls.clone(),
             certificates: certificates.clone(),
             builds: builds.clone(),
@@ -93,20 +93,26 @@ pub fn run_with_build(
             routes: Fanout::new(tasks.clone()),
             ids: AtomicU64::new(0),
         };
-        listen(links, gate, &tasks, stop.clone()).map_err(Error::Thread)?;
+        listen(links, link_context, &tasks, stop.clone()).map_err(Error::Thread)?;
         dial_peers((&config, &tls), build, &view_receiver, &controllers, &tasks, &stop);
         tasks.spawn(keep_fresh(tls.clone(), stop.clone()));
         let node = raft.node().clone();
-        let renewal = renew::renew(tls.clone(), certificates.clone(), keys.clone(), node, stop.clone());
+        let renewal = renew::renew(
+            tls.clone(),
+            certificates.clone(),
+            token_store.clone(),
+            node,
+            stop.clone(),
+        );
         tasks.spawn(renewal);
 
         tasks.spawn(disk::measure(config.data_dir.clone(), core.clone(), stop.clone()));
 
         let signer = serve_pods(&config, &controllers, raft.node(), &core, &tasks, &stop)?;
-        let known = (keys, certificates, builds);
+        let shared = (token_store, certificates, builds);
         let api = Api::new(
             &config,
-            known,
+            shared,
             environment.node,
             core.clone(),
             &controllers,
@@ -127,14 +133,14 @@ pub fn run_with_build(
             ended = core.run(stop.clone()) => ended,
             served = rest::serve(apis, &tls, api) => served,
         };
-        wind_down(raft, &tasks, &stop).await;
+        shut_down(raft, &tasks, &stop).await;
         drop(claim);
         info!(id = config.id, "supervisor ended");
         ended
     })
 }
 
-async fn wind_down(raft: raft::Raft, tasks: &TaskTracker, stop: &CancellationToken) {
+async fn shut_down(raft: raft::Raft, tasks: &TaskTracker, stop: &CancellationToken) {
     stop.cancel();
     tasks.close();
     raft.stop().await;

@@ -41,11 +41,11 @@ pub use proposals::ProposalOutcome;
 pub use voter::RaftStatus;
 
 pub(crate) use authority::Authority;
-pub(crate) use declaration::{differs, majority};
+pub(crate) use declaration::{config_differs_finding, majority};
 pub(crate) use driver::{Driver, Execution};
 pub(crate) use format::FormatNegotiation;
 pub(crate) use handle::Handle;
-pub(crate) use proposals::{Completion, Draft, Proposals, deadline};
+pub(crate) use proposals::{CommandDraft, Completion, Proposals, deadline};
 pub(crate) use raft::{commit, leads};
 pub(crate) use shell::{Environment, Leadership, Votes, spawn};
 pub(crate) use voter::{Health, SILENT_AFTER, Voter};

@@ -35,9 +35,11 @@ mod versions;
 mod waits;
 
 pub use controller::SeaweedfsController;
-pub use direct::{Direct, DirectError, DirectOptions, Inspection};
+pub use direct::{DirectClient, DirectError, DirectOptions, Inspection};
 pub(crate) use executor::build;
-pub use messages::{Action, Frontends, LocalState, Observation, Outcome, Poll, RepairError, Report, Request, Survey};
+pub use messages::{
+    Action, ChangeReport, Frontends, LocalState, Observation, Outcome, PollTargets, RepairError, Request, Survey,
+};
 pub use requests::{policy_view, requested_edit};
 
 type Context<'a> = crate::runner::Context<'a, SeaweedfsController>;

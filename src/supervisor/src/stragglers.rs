@@ -10,13 +10,13 @@ const GRACE_MS: u64 = 3_000;
 
 /// Compares each voter's log position with the leader's of a few seconds ago. The result is only displayed.
 #[derive(Debug, Default)]
-pub(crate) struct Stragglers {
+pub(crate) struct LaggingVoters {
     /// The end of the leader's log at the last checks, oldest first.
     log_ends: VecDeque<Option<u64>>,
     term: u64,
 }
 
-impl Stragglers {
+impl LaggingVoters {
     /// Records the end of the leader's log. Call it once a second.
     pub(crate) fn note(&mut self, raft: &NodeMetrics) {
         if !self.still_leads(raft) {
@@ -53,7 +53,7 @@ mod tests {
     /// Heartbeats passed and entries did not, and the supervisor was shown as sound.
     #[test]
     fn a_voter_straggles_once_it_lacks_an_entry_for_seconds() {
-        let mut stragglers = Stragglers::default();
+        let mut stragglers = LaggingVoters::default();
         let mut check = |last_log: u64, third: u64| {
             let raft = NodeMetrics {
                 id: 1,

@@ -16,13 +16,14 @@ use quorate_model::{Change, ClusterId, Finding, FindingCode, Moment, RouterId, S
 use crate::inference::{self, Inference};
 use crate::mariadb::machine::{Done, Effect, Event};
 use crate::runner::{
-    Authority, Completion, Denied, Draft, FormatNegotiation, Health, Proposals, RequestId, Settings, Voter, differs,
+    Authority, CommandDraft, Completion, Denied, FormatNegotiation, Health, Proposals, RequestId, Settings, Voter,
+    config_differs_finding,
 };
 
 /// A little less than eight ticks.
 const VIEW_EVERY: Duration = Duration::from_millis(390);
 /// How long the clusters of a new tier wait for its format. Peers normally link within one second.
-const FOUNDING_TIMEOUT: Duration = Duration::from_secs(3);
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(3);
 /// A silent router is forgotten after this time.
 const ROUTER_TTL: Duration = Duration::from_secs(60);
 
@@ -54,7 +55,7 @@ pub(crate) struct TierMachine {
     negotiation: FormatNegotiation,
     rollback_window: Duration,
     /// When this supervisor became the leader of an empty tier. Such a tier has no earlier version to roll back to.
-    founded: Option<Moment>,
+    bootstrapped_at: Option<Moment>,
     view_due: Moment,
 }
 
@@ -72,7 +73,7 @@ impl Voter for TierMachine {
     }
 
     fn proposed_since(&self) -> Option<Moment> {
-        self.proposals.in_flight().map(|flight| flight.since)
+        self.proposals.in_flight().map(|proposal| proposal.since)
     }
 }
 
@@ -92,7 +93,7 @@ impl TierMachine {
             negotiation: FormatNegotiation::default(),
             inference: Inference::default(),
             rollback_window,
-            founded: None,
+            bootstrapped_at: None,
             view_due: now,
         }
     }
@@ -103,12 +104,12 @@ impl TierMachine {
     }
 
     /// Whether clusters must wait with their first commit. After it, the next leader could not tell that the tier is new.
-    pub(crate) fn is_founding(&self, now: Moment) -> bool {
-        self.is_new() && self.founded.is_some_and(|at| now.since(at) < FOUNDING_TIMEOUT)
+    pub(crate) fn is_bootstrapping(&self, now: Moment) -> bool {
+        self.is_new() && self.bootstrapped_at.is_some_and(|at| now.since(at) < BOOTSTRAP_TIMEOUT)
     }
 
     fn is_new(&self) -> bool {
-        self.founded.is_some() && self.tier.format == 0
+        self.bootstrapped_at.is_some() && self.tier.format == 0
     }
 
     /// Takes the events that concern the supervisors, and ignores the others.
@@ -131,9 +132,9 @@ impl TierMachine {
             Event::RouterLeft(router) => drop(self.routers.remove(&router)),
             Event::Disk(space) => (self.health.disk, self.health.disk_hangs) = (Some(space), false),
             Event::DiskHangs => self.health.disk_hangs = true,
-            Event::Outdated(why) => self.health.outdated = why,
-            Event::Standing(standing) if standing != self.health.raft_status => {
-                (self.health.raft_status, self.view_due) = (standing, now);
+            Event::UndecodableLog(why) => self.health.outdated = why,
+            Event::RaftStatusChanged(raft_status) if raft_status != self.health.raft_status => {
+                (self.health.raft_status, self.view_due) = (raft_status, now);
             }
             Event::ProposalDone { key, outcome } => match self.proposals.complete(now, &key, outcome) {
                 Completion::Pending => {}
@@ -175,7 +176,7 @@ impl TierMachine {
         match self.change_for(now, request) {
             Ok((cluster, change)) => Effect::Propose(self.proposals.start(
                 now,
-                Draft {
+                CommandDraft {
                     key: None,
                     cluster,
                     by,
@@ -198,7 +199,7 @@ impl TierMachine {
         let cluster = (engine, name.to_owned());
         let holders: Vec<&str> = self.declarers(&cluster).map(SupervisorId::as_str).collect();
         if !holders.is_empty() {
-            return Err(Denied::Unfit {
+            return Err(Denied::PreconditionFailed {
                 why: format!(
                     "{engine} cluster `{name}` is still configured for {}",
                     holders.join(", ")
@@ -227,7 +228,7 @@ impl TierMachine {
         let missing = known
             .iter()
             .filter(|cluster| self.declarers(cluster).all(|voter| voter != self.me()));
-        let finding = |cluster @ (engine, name): &(EngineKind, String)| match differs(
+        let finding = |cluster @ (engine, name): &(EngineKind, String)| match config_differs_finding(
             *engine,
             name,
             self.me(),
@@ -298,13 +299,13 @@ impl TierMachine {
         }
         self.negotiation = FormatNegotiation::default();
         if term.is_some() && self.tier.is_empty() {
-            self.founded = Some(now);
+            self.bootstrapped_at = Some(now);
         }
         deny(self.proposals.reset()?, Denied::LeadershipLost)
     }
 
     fn settle(&mut self) -> Option<Effect> {
-        let (index, flight) = self.proposals.settle(self.tier.index, |_| None)?;
+        let (index, proposal) = self.proposals.settle(self.tier.index, |_| None)?;
         let epoch = self
             .tier
             .clusters
@@ -313,9 +314,9 @@ impl TierMachine {
             .map(|cluster| cluster.epoch())
             .unwrap_or_default();
         Some(Effect::Answer {
-            request: flight.data?,
+            request: proposal.data?,
             answer: Ok(Done::Committed {
-                operation: flight.key,
+                operation: proposal.key,
                 epoch,
                 index,
             }),
@@ -331,7 +332,7 @@ impl TierMachine {
             .inference
             .next_event(now)
             .filter(|_| self.may_act(now) && !self.tier.is_empty())?;
-        let draft = Draft {
+        let draft = CommandDraft {
             key: None,
             cluster: ClusterId::default(),
             by: inference::AUTHOR.to_owned(),
@@ -341,8 +342,8 @@ impl TierMachine {
     }
 
     fn negotiate(&mut self, now: Moment) -> Option<Effect> {
-        if self.behind().next().is_some() {
-            self.founded = None;
+        if self.on_older_build().next().is_some() {
+            self.bootstrapped_at = None;
         }
         if !self.may_act(now) || !self.proposals.is_ready(now) {
             return None;
@@ -365,7 +366,7 @@ impl TierMachine {
         let format = negotiation.due(now, self, committed, window);
         self.negotiation = negotiation;
         let format = format.filter(|format| *format >= RECORD_FORMAT || !self.tier.clusters.is_empty())?;
-        let draft = Draft {
+        let draft = CommandDraft {
             key: None,
             cluster,
             by: PLANNER.to_owned(),

@@ -77,7 +77,7 @@ fn with_mariadb() -> Tier {
 #[test]
 fn an_upgraded_tier_keeps_its_rollback_window() {
     let mut rig = Rig::leading(with_mariadb());
-    assert!(!rig.machine.is_founding(rig.now));
+    assert!(!rig.machine.is_bootstrapping(rig.now));
     assert_eq!(rig.run(&[2, FORMAT], 20), 0, "s2 is not upgraded");
     assert_eq!(rig.tier.mariadb(&"main".into()).unwrap().format, 2);
     assert_eq!(rig.run(&[FORMAT, FORMAT], 8), 0);
@@ -89,16 +89,16 @@ fn an_upgraded_tier_keeps_its_rollback_window() {
 #[test]
 fn a_new_tier_starts_at_the_newest_format() {
     let mut rig = Rig::leading(Tier::default());
-    assert!(rig.machine.is_founding(rig.now));
+    assert!(rig.machine.is_bootstrapping(rig.now));
     assert_eq!(rig.run(&[FORMAT, FORMAT], 1), FORMAT);
-    assert!(!rig.machine.is_founding(rig.now));
+    assert!(!rig.machine.is_bootstrapping(rig.now));
 }
 
 #[test]
 fn a_late_supervisor_delays_neither_the_clusters_nor_the_format() {
     let mut rig = Rig::leading(Tier::default());
     assert_eq!(rig.run(&[FORMAT], 3), 0);
-    assert!(!rig.machine.is_founding(rig.now));
+    assert!(!rig.machine.is_bootstrapping(rig.now));
     rig.tier = with_mariadb();
     rig.machine.applied(Arc::new(rig.tier.clone()));
     assert_eq!(rig.run(&[FORMAT, FORMAT], 1), FORMAT);
@@ -108,6 +108,6 @@ fn a_late_supervisor_delays_neither_the_clusters_nor_the_format() {
 fn a_tier_founded_with_an_older_supervisor_has_a_rollback_window() {
     let mut rig = Rig::leading(Tier::default());
     assert_eq!(rig.run(&[FORMAT, 2], 1), 0);
-    assert!(!rig.machine.is_founding(rig.now));
+    assert!(!rig.machine.is_bootstrapping(rig.now));
     assert_eq!(rig.run(&[FORMAT, FORMAT], 8), 0);
 }

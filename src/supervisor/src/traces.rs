@@ -28,10 +28,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const FOLLOWER_RETENTION_MS: u64 = 10_000;
 
 /// Starts the export, if the process collects traces.
-pub(crate) fn start(environment: &Environment, lanes: &ClusterControllers) {
+pub(crate) fn start(environment: &Environment, controllers: &ClusterControllers) {
     if tracing::span_enabled!(target: TARGET, Level::INFO) {
         let (node, leadership) = (environment.node.clone(), environment.leadership.clone());
-        let task = export(node, leadership, lanes.directory(), lanes.engines().clone());
+        let task = export(node, leadership, controllers.directory(), controllers.engines().clone());
         environment
             .tasks
             .spawn(environment.stop.clone().run_until_cancelled_owned(task));

@@ -156,7 +156,9 @@ impl Driver {
                     output: Vec::new(),
                 })
             }
-            Action::Search { .. } | Action::StopJob(_) | Action::CountTakeovers(_) => Some(Outcome::Done(true)),
+            Action::ScanForStrandedKeys { .. } | Action::StopJob(_) | Action::CountTakeovers(_) => {
+                Some(Outcome::Done(true))
+            }
         }
     }
 

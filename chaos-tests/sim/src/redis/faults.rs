@@ -154,7 +154,7 @@ impl World<Redis> {
                 _ = tier.submit(Operation::Maintenance {
                     node: id(node).to_string(),
                     on: true,
-                    lasts: None,
+                    duration: None,
                 });
             }
             11 => {

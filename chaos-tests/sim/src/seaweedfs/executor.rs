@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_model::seaweedfs::{Damage, FilerConfig, FilerUpdate, PolicyEdit, Step};
 use quorate_planner::seaweedfs::{Check, resume_id};
-use quorate_supervisor::seaweedfs::{Action, Outcome, RepairError, Report, SeaweedfsController};
+use quorate_supervisor::seaweedfs::{Action, ChangeReport, Outcome, RepairError, SeaweedfsController};
 
 use super::Tier;
 use super::model::server;
@@ -96,9 +96,9 @@ impl Executor {
         if may_act {
             oracle.check_action(tier, servers, started);
         }
-        let report = |succeeded: bool| Report {
+        let report = |succeeded: bool| ChangeReport {
             failed: (!succeeded).then(|| "no answer".to_owned()),
-            ..Report::default()
+            ..ChangeReport::default()
         };
         let mut reports = Vec::new();
         match &started.action {
@@ -122,9 +122,9 @@ impl Executor {
                     Some(Box::new(servers.filer.clone())),
                 ));
             }
-            Action::Fence { withheld, released } => {
-                servers.master.marks.retain(|id| !released.contains(id));
-                servers.master.marks.extend(withheld.keys());
+            Action::Fence { to_fence, to_unfence } => {
+                servers.master.marks.retain(|id| !to_unfence.contains(id));
+                servers.master.marks.extend(to_fence.keys());
             }
             Action::Allocate(allocations, ..) => {
                 for it in allocations {

@@ -101,7 +101,7 @@ impl World<Seaweedfs> {
                 _ = tier.submit(Operation::Maintenance {
                     node: address(at),
                     on: true,
-                    lasts: None,
+                    duration: None,
                 });
             }
             8 if may_drain => _ = self.start_job(Goal::Drain(address(at))),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_model::seaweedfs::Topology;
-use quorate_supervisor::seaweedfs::{Frontends, Observation, Poll, Survey};
+use quorate_supervisor::seaweedfs::{Frontends, Observation, PollTargets, Survey};
 
 use super::Tier;
 use super::model::server;
@@ -65,7 +65,7 @@ impl Observer {
                 .filter(|it| misses(at, it))
                 .cloned()
                 .collect();
-            let by_masters = missed
+            let missed_by_masters = missed
                 .iter()
                 .filter(|it| reaches_master && misses(CLIENT, it))
                 .cloned()
@@ -74,7 +74,10 @@ impl Observer {
                 self.topology = servers.master.topology.clone();
                 seen.push(Observation::Topology(started, self.topology.clone()));
             }
-            seen.push(Observation::Pinged { missed, by_masters });
+            seen.push(Observation::Pinged {
+                missed,
+                missed_by_masters,
+            });
         }
         if reaches_master && is_due(&mut self.filer_at, now, 2 * SECOND) {
             let masters = [("k:9333".to_owned(), true)].into();
@@ -90,7 +93,7 @@ impl Observer {
         }
     }
 
-    fn survey(&mut self, tier: &Tier, servers: &Servers, at: usize, poll: &Poll) -> Survey {
+    fn survey(&mut self, tier: &Tier, servers: &Servers, at: usize, poll: &PollTargets) -> Survey {
         self.topology = servers.master.topology.clone();
         let unlisted = poll
             .servers

@@ -164,8 +164,8 @@ impl Oracle {
                 }
                 (committed.paused.is_some() || committed.active_jobs().next().is_none()).then(|| step.to_string())
             }
-            Action::Fence { released, .. } => {
-                if let Some(id) = released
+            Action::Fence { to_unfence, .. } => {
+                if let Some(id) = to_unfence
                     .iter()
                     .find(|id| servers.master.marks.contains(id) && self.needs_fence(tier, servers, **id))
                 {

@@ -125,7 +125,7 @@ impl<E: Cluster> World<E> {
             self.tier.submit(Operation::Maintenance {
                 node,
                 on: false,
-                lasts: None,
+                duration: None,
             });
         }
         if record.paused.is_some() {
@@ -154,12 +154,12 @@ impl<E: Cluster> World<E> {
     pub(crate) fn run_random(mut self, seed: u64) -> Outcome {
         for _ in 0..self.tier.rng.range(2, 6) {
             if self.tier.rng.chance(200) {
-                let lasts = self
+                let duration = self
                     .tier
                     .rng
                     .chance(500)
                     .then(|| Duration::from_micros(3 * self.tier.span()));
-                self.tier.submit(Operation::Pause { lasts });
+                self.tier.submit(Operation::Pause { duration });
                 self.run_for(2 * SECOND);
             }
             E::disturb(&mut self);

@@ -132,7 +132,7 @@ fn lag_from_the_rollback_window_is_imported() {
 
 fn crash_during_pause(sabotage: Option<Sabotage>) -> Run {
     let mut world = without_elections(sabotage);
-    let request = world.tier.submit(Operation::Pause { lasts: None });
+    let request = world.tier.submit(Operation::Pause { duration: None });
     accepted(&mut world, request);
     world.replace_supervisor(0);
     world.run_for(2 * SECOND);

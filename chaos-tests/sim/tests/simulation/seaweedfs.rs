@@ -226,7 +226,7 @@ fn a_deposed_or_isolated_leader_releases_the_lock() {
 
 fn fail_during_pause(sabotage: Option<Sabotage>) -> Run {
     let mut world = start(sabotage);
-    let request = world.tier.submit(Operation::Pause { lasts: None });
+    let request = world.tier.submit(Operation::Pause { duration: None });
     accepted(&mut world, request);
     world.replace_supervisor(0);
     world.run_for(2 * SECOND);

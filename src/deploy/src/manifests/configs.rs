@@ -7,8 +7,8 @@ use quorate_api::enrolment::Enrolment;
 use quorate_api::pki::{ROUTERS_CERT, ROUTERS_KEY};
 use quorate_api::tls::TlsFiles;
 use quorate_supervisor::config::{
-    ClusterConfig, Engine, KubernetesConfig, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, RaftProfile,
-    RedisConfig, RedisGrace, RenewalConfig, RouterCertificatesConfig, SeaweedfsConfig, UPGRADE_PATIENCE_S,
+    ClusterConfig, Engine, KubernetesConfig, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, ROLLBACK_WINDOW_S,
+    RaftProfile, RedisConfig, RedisGrace, RenewalConfig, RouterCertificatesConfig, SeaweedfsConfig,
 };
 
 use super::files::{ADMIN_TOKENS, CA, RENEWAL_KEY, ROUTER};
@@ -87,7 +87,7 @@ pub(super) fn supervisor(values: &Values, previous: &Previous, name: &str) -> qu
         tokens_file: file(ADMIN_TOKENS),
         // The pods share their node's CPUs with other workloads.
         raft_profile: RaftProfile::Tolerant,
-        upgrade_patience_s: UPGRADE_PATIENCE_S,
+        upgrade_patience_s: ROLLBACK_WINDOW_S,
         cluster: None,
         renewal: values.renew_certificates.then(|| RenewalConfig {
             ca_key: file(RENEWAL_KEY),

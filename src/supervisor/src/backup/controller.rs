@@ -17,7 +17,7 @@ use quorate_planner::backup::{due, is_covered};
 use super::jobs::{self, Jobs};
 use super::sources::{Sources, are_serving};
 use super::status::{self, Findings};
-use super::worker::{Presence, active};
+use super::worker::{WorkerTracker, active};
 use super::{Context, Effect, requests};
 use crate::config::Config;
 use crate::runner::{Controller, Denied, Input, Prepared};
@@ -31,7 +31,7 @@ const SERVING_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(crate) struct BackupController {
     sources: Sources,
-    presence: Presence,
+    worker_tracker: WorkerTracker,
     findings: Findings,
     jobs: Jobs,
     /// The last backup after which every cluster was restorable.
@@ -45,7 +45,7 @@ impl BackupController {
     pub(crate) fn new(config: &Config) -> Self {
         Self {
             sources: Sources::new(config),
-            presence: Presence::default(),
+            worker_tracker: WorkerTracker::default(),
             findings: Findings::default(),
             jobs: Jobs::default(),
             covered_by: None,
@@ -87,8 +87,9 @@ impl Controller for BackupController {
             return effects;
         }
         self.plan_due = cx.now.after(PLAN_EVERY);
-        self.presence.observe(cx);
-        self.findings.update(cx, self.presence.last_report(cx.now).as_ref());
+        self.worker_tracker.observe(cx);
+        self.findings
+            .update(cx, self.worker_tracker.last_report(cx.now).as_ref());
         if !cx.leads || !cx.is_replicated {
             return effects;
         }
@@ -99,9 +100,9 @@ impl Controller for BackupController {
         // Each proposal is planned on a record that has all earlier ones.
         if cx.pending.is_empty() {
             let next = self
-                .presence
+                .worker_tracker
                 .activation(cx)
-                .or_else(|| self.jobs.advance(cx, self.presence.absence(cx.now)));
+                .or_else(|| self.jobs.advance(cx, self.worker_tracker.absence(cx.now)));
             let next = next.or_else(|| self.findings.event(cx));
             effects.extend(
                 next.or_else(|| self.scheduled(cx, &order).map(jobs::start))
@@ -133,7 +134,7 @@ impl Controller for BackupController {
     fn status(&self, cx: &Context<'_>) -> Option<BackupStatus> {
         Some(status::view(
             cx,
-            self.presence.last_report(cx.now).as_ref(),
+            self.worker_tracker.last_report(cx.now).as_ref(),
             &self.findings,
         ))
     }

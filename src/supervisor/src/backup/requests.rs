@@ -25,20 +25,20 @@ pub(super) fn prepare(cx: &Context<'_>, order: &Order, mut task: Task) -> Result
         .active_jobs()
         .find(|job| job.task.routine() == Some(Routine::NewTier));
     if let Some(job) = restore.filter(|_| routine.is_some()) {
-        return Err(Denied::Unfit {
+        return Err(Denied::PreconditionFailed {
             why: format!("job {} is restoring this tier", job.id),
             hint: format!("run `quorate job wait {}`", job.id),
         });
     }
     // A worker that has just restarted is not active yet, but soon will be.
     let worker = cx.agents.values().find(|agent| is_live(agent, cx.now));
-    let worker = worker.ok_or_else(|| Denied::Unfit {
+    let worker = worker.ok_or_else(|| Denied::PreconditionFailed {
         why: "no backup worker is connected".to_owned(),
         hint: "start `quorate backup serve`, or check its log".to_owned(),
     })?;
     let is_partial = matches!(task, Task::Create { cluster: Some(_) });
     if (is_partial || routine == Some(Routine::Prune)) && is_restoring(&cx.record.state, &worker.report) {
-        return Err(Denied::Unfit {
+        return Err(Denied::PreconditionFailed {
             why: "the repository has an earlier tier's data, and its restore is not complete".to_owned(),
             hint: "run `quorate restore --new-tier --finish`, or `quorate backup create` without --cluster to keep this tier as it is".to_owned(),
         });

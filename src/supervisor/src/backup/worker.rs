@@ -30,13 +30,13 @@ pub(super) fn is_live(agent: &Agent<Report>, now: Moment) -> bool {
 
 /// This supervisor's observations of the active worker.
 #[derive(Debug, Default)]
-pub(super) struct Presence {
+pub(super) struct WorkerTracker {
     last: Option<Timestamped<Report>>,
     /// Counted only while leading: a follower may have been cut off from a healthy worker.
     absent_since: Option<Moment>,
 }
 
-impl Presence {
+impl WorkerTracker {
     pub(super) fn observe(&mut self, cx: &Context<'_>) {
         let report = active(cx);
         self.absent_since = (report.is_none() && cx.leads).then_some(self.absent_since.unwrap_or(cx.now));

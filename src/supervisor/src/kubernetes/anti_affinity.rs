@@ -37,12 +37,12 @@ pub(super) fn successor(
         .machines()
         .map(|machine| machine.connected_agents_of(&voter, now))
         .sum::<Option<_>>()?;
-    let is_calm = is_idle(controllers.engines());
+    let no_active_work = is_idle(controllers.engines());
     let is_paused = controllers.machines().any(|machine| machine.state().paused.is_some());
-    let has_routers = controllers
+    let keeps_routers = controllers
         .machines()
         .all(|machine| machine.compare_routers(&voter, now).is_le());
-    (connected_agents >= agents && has_routers && is_calm && !is_paused).then(|| better.to_owned())
+    (connected_agents >= agents && keeps_routers && no_active_work && !is_paused).then(|| better.to_owned())
 }
 
 /// Whether a change of leader would interrupt no job and no SeaweedFS repair.
@@ -52,11 +52,11 @@ fn is_idle(engines: &Engines) -> bool {
     let mut stores = engines.seaweedfs.values().map(|handle| handle.snapshot());
     redis.all(|cluster| cluster.record.active_jobs().next().is_none())
         && stores.all(|store| {
-            let is_calm = store.status.as_ref().is_none_or(|status| {
+            let no_active_work = store.status.as_ref().is_none_or(|status| {
                 status.troubles.is_empty()
                     && (store.is_replicated || status.repairs.iter().all(|repair| repair.at_unix_ms < cooldown_start))
             });
-            is_calm && store.record.active_jobs().next().is_none()
+            no_active_work && store.record.active_jobs().next().is_none()
         })
 }
 

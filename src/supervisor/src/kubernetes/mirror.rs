@@ -30,11 +30,11 @@ use crate::runner::{Controller, Handle};
 const POD_SELECTOR: &str = "app.kubernetes.io/part-of=quorate";
 /// The label with a component's name; `CLUSTER-router` for the routers behind a cluster's Services.
 const COMPONENT_LABEL: &str = "app.kubernetes.io/name";
-const ROUND_EVERY: Duration = Duration::from_secs(1);
+const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 /// How often pods are listed, and the delay after a failure.
-const LIST_EVERY: Duration = Duration::from_secs(5);
+const POD_LIST_INTERVAL: Duration = Duration::from_secs(5);
 /// The delay before another leadership transfer is attempted.
-const HANDOVER_RETRY: Duration = Duration::from_secs(600);
+const TRANSFER_RETRY: Duration = Duration::from_secs(600);
 /// A new leader publishes events up to this age, in case its predecessor did not. Kubernetes keeps events for an hour.
 const EVENT_AGE_MAX_MS: u64 = 30 * 60 * 1000;
 /// The most events published per cluster and round.
@@ -68,25 +68,25 @@ impl Mirror {
     /// Runs forever.
     pub(crate) async fn run(self) {
         loop {
-            sleep(ROUND_EVERY).await;
+            sleep(PUBLISH_INTERVAL).await;
             self.while_leading().await;
         }
     }
 
-    fn leads(&self) -> bool {
+    fn is_leader(&self) -> bool {
         self.node.leadership().borrow().role == Role::Leader
     }
 
     async fn while_leading(&self) {
-        let (begun, mut progress, mut logged_errors) = (Clock.now(), BTreeMap::new(), BTreeSet::new());
-        let mut stay_until = begun.after(LIST_EVERY);
-        while self.leads() {
+        let (leader_since, mut progress, mut logged_errors) = (Clock.now(), BTreeMap::new(), BTreeSet::new());
+        let mut next_transfer_at = leader_since.after(POD_LIST_INTERVAL);
+        while self.is_leader() {
             let failures = match self.kubernetes.discover(POD_SELECTOR).await {
                 Ok(pods) => {
-                    if Clock.now() >= stay_until && self.transfer_away_from_primaries(&pods).await.is_some() {
-                        stay_until = Clock.now().after(HANDOVER_RETRY);
+                    if Clock.now() >= next_transfer_at && self.transfer_away_from_primaries(&pods).await.is_some() {
+                        next_transfer_at = Clock.now().after(TRANSFER_RETRY);
                     }
-                    self.rounds(&pods, &mut progress, begun).await
+                    self.publish_until_relist(&pods, &mut progress, leader_since).await
                 }
                 Err(error) => vec![error],
             };
@@ -101,24 +101,24 @@ impl Mirror {
             }
             logged_errors = failures.iter().map(ToString::to_string).collect();
             if !failures.is_empty() {
-                sleep(LIST_EVERY).await;
+                sleep(POD_LIST_INTERVAL).await;
             }
         }
     }
 
     /// Publishes until the pods must be listed again or a call fails. A missing permission for one task does not stop
     /// the others.
-    async fn rounds(
+    async fn publish_until_relist(
         &self,
         pods: &[PodView],
         progress: &mut BTreeMap<ClusterId, PublishedState>,
-        begun: Moment,
+        leader_since: Moment,
     ) -> Vec<KubernetesError> {
         let (listed, clusters, mut failures) = (Clock.now(), self.clusters.load_full(), Vec::new());
         progress.values_mut().for_each(|progress| progress.roles.clear());
-        while failures.is_empty() && Clock.now().since(listed) < LIST_EVERY {
+        while failures.is_empty() && Clock.now().since(listed) < POD_LIST_INTERVAL {
             for (id, cluster) in clusters.iter() {
-                if !self.leads() || failures.iter().any(KubernetesError::is_outage) {
+                if !self.is_leader() || failures.iter().any(KubernetesError::is_outage) {
                     return failures;
                 }
                 let progress = progress.entry(id.clone()).or_default();
@@ -127,7 +127,7 @@ impl Mirror {
                     .filter(|pod| cluster.nodes.contains(&pod.object.name))
                     .collect();
                 // A new leader may not have a report from every router yet.
-                if self.config.endpoints && Clock.now().since(begun) > RouterReport::AGE_MAX {
+                if self.config.endpoints && Clock.now().since(leader_since) > RouterReport::AGE_MAX {
                     failures.extend(
                         self.mark_silent_routers_unready(id, &cluster.name, pods, progress)
                             .await
@@ -142,10 +142,10 @@ impl Mirror {
                     failures.extend(self.publish(&state.journal, &nodes, progress).await.err());
                 }
             }
-            if !self.leads() || failures.iter().any(KubernetesError::is_outage) {
+            if !self.is_leader() || failures.iter().any(KubernetesError::is_outage) {
                 return failures;
             }
-            if clusters.is_empty() && self.config.endpoints && Clock.now().since(begun) > RouterReport::AGE_MAX {
+            if clusters.is_empty() && self.config.endpoints && Clock.now().since(leader_since) > RouterReport::AGE_MAX {
                 let progress = progress.entry(self.tier.clone()).or_default();
                 failures.extend(
                     self.mark_silent_routers_unready(&self.tier, self.tier.as_str(), pods, progress)
@@ -170,7 +170,7 @@ impl Mirror {
                         .err(),
                 );
             }
-            sleep(ROUND_EVERY).await;
+            sleep(PUBLISH_INTERVAL).await;
         }
         failures
     }
@@ -208,15 +208,15 @@ impl Mirror {
             let Some(handle) = find(&self.engines, name.as_str()) else {
                 continue;
             };
-            let mut about: Vec<&PodView> = pods
+            let mut target_pods: Vec<&PodView> = pods
                 .iter()
                 .filter(|pod| handle.orders.borrow().contains_key(&pod.object.name))
                 .collect();
-            if about.is_empty() {
-                about.extend(pods.iter().find(|pod| Some(&pod.object.name) == me.as_ref()));
+            if target_pods.is_empty() {
+                target_pods.extend(pods.iter().find(|pod| Some(&pod.object.name) == me.as_ref()));
             }
             let key = ClusterId::new(format!("{}/{name}", C::Engine::KIND.as_str()));
-            self.publish(&record.events, &about, progress.entry(key).or_default())
+            self.publish(&record.events, &target_pods, progress.entry(key).or_default())
                 .await?;
         }
         Ok(())

@@ -15,7 +15,7 @@ use tracing::{info, warn};
 use crate::config::RouterCertificatesConfig;
 
 /// How often the API server's keys are fetched, and the delay after a failure.
-const KEYS_EVERY: Duration = Duration::from_secs(600);
+const KEYS_REFRESH_INTERVAL: Duration = Duration::from_secs(600);
 const KEYS_RETRY: Duration = Duration::from_secs(30);
 /// The lifetime of a certificate, in days, if the API server could not confirm that its pod still exists.
 const UNREVIEWED_DAYS: u32 = 2;
@@ -65,7 +65,7 @@ impl Signer {
                 match kubernetes.token_keys().await {
                     Ok(fetched) => {
                         keys.store(Some(Arc::new(fetched)));
-                        sleep(KEYS_EVERY).await;
+                        sleep(KEYS_REFRESH_INTERVAL).await;
                     }
                     Err(error) => {
                         warn!(

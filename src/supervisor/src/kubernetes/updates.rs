@@ -32,8 +32,8 @@ pub(super) fn roles(pods: &[&PodView], primary: &str) -> BTreeMap<String, &'stat
 /// The routers to remove from a Service, given whether each ready one reports. If none reports, none is removed: the
 /// fault may be this supervisor's, and a Service without endpoints is useless.
 pub(super) fn silent(routers: &BTreeMap<String, bool>) -> impl Iterator<Item = &String> {
-    let one_is_left = routers.values().any(|reports| *reports);
-    let silent = routers.iter().filter(move |(_, reports)| one_is_left && !**reports);
+    let any_reports = routers.values().any(|reports| *reports);
+    let silent = routers.iter().filter(move |(_, reports)| any_reports && !**reports);
     silent.map(|(pod, _)| pod)
 }
 
@@ -46,8 +46,9 @@ pub(super) fn events(pods: &[&PodView], entry: &JournalEntry) -> Vec<Event> {
         .iter()
         .map(|pod| &pod.object)
         .filter(|pod| entry.concerns(&pod.name));
-    let set = pods.iter().find_map(|pod| pod.owner.as_ref());
-    set.into_iter()
+    let owner = pods.iter().find_map(|pod| pod.owner.as_ref());
+    owner
+        .into_iter()
         .chain(named)
         .map(|about| Event {
             about: about.clone(),
@@ -62,7 +63,7 @@ pub(super) fn events(pods: &[&PodView], entry: &JournalEntry) -> Vec<Event> {
 
 /// The Kubernetes event reason for an entry, and whether it is a warning. None for bookkeeping entries.
 fn reason(entry: &JournalEntry) -> Option<(String, bool)> {
-    let capital = |word: &str| {
+    let capitalize = |word: &str| {
         word.split_at_checked(1)
             .map(|(first, rest)| first.to_uppercase() + rest)
     };
@@ -71,7 +72,7 @@ fn reason(entry: &JournalEntry) -> Option<(String, bool)> {
     }
     let reason = match EPOCH_REASONS.iter().find(|(kind, _)| entry.is(*kind)) {
         Some((_, reason)) => (*reason).to_owned(),
-        None => entry.kind.split('_').filter_map(capital).collect(),
+        None => entry.kind.split('_').filter_map(capitalize).collect(),
     };
     Some((reason, entry.is_warning()))
 }

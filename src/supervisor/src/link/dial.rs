@@ -65,7 +65,7 @@ enum DialError {
     #[error("it refuses ({code:?}): {why}")]
     Refused { code: RefusalCode, why: String },
     #[error("it does not answer in time")]
-    Slow,
+    Timeout,
     #[error("stopping")]
     Stopping,
 }
@@ -75,10 +75,10 @@ pub(crate) async fn dial(dialler: Dialler, id: String, addr: String, stop: Cance
     let mut backoff = Backoff::new();
     let mut last_error = String::new();
     loop {
-        let mut up = None;
+        let mut connected_at = None;
         let error = tokio::select! {
             () = stop.cancelled() => return,
-            error = run_link(&dialler, &id, &addr, &mut up) => error,
+            error = run_link(&dialler, &id, &addr, &mut connected_at) => error,
         };
         let error = match error {
             Ok(never) => match never {},
@@ -94,7 +94,7 @@ pub(crate) async fn dial(dialler: Dialler, id: String, addr: String, stop: Cance
         }
         tokio::select! {
             () = stop.cancelled() => return,
-            () = sleep(backoff.after(up.map(|up: Instant| up.elapsed()))) => {}
+            () = sleep(backoff.after(connected_at.map(|connected_at: Instant| connected_at.elapsed()))) => {}
         }
     }
 }
@@ -103,11 +103,11 @@ async fn run_link(
     dialler: &Dialler,
     id: &str,
     addr: &str,
-    up: &mut Option<Instant>,
+    connected_at: &mut Option<Instant>,
 ) -> Result<std::convert::Infallible, DialError> {
     let mut renewed = dialler.tls.changes();
     let mut stream = connect_in_time(dialler, id, addr).await?;
-    *up = Some(Instant::now());
+    *connected_at = Some(Instant::now());
     let mut views = dialler.views.clone();
     let (mut repairs, mut fences) = (
         dialler.engines.redis_votes.subscribe(),
@@ -140,7 +140,7 @@ async fn run_link(
         for frame in frames.into_iter().flatten() {
             timeout(SEND_TIMEOUT, send(&mut stream, &frame))
                 .await
-                .map_err(|_| DialError::Slow)??;
+                .map_err(|_| DialError::Timeout)??;
         }
     }
 }
@@ -177,7 +177,7 @@ async fn connect_in_time(
 ) -> Result<tokio_rustls::client::TlsStream<TcpStream>, DialError> {
     timeout(CONNECT_TIMEOUT, connect(dialler, id, addr))
         .await
-        .map_err(|_| DialError::Slow)?
+        .map_err(|_| DialError::Timeout)?
 }
 
 async fn connect(

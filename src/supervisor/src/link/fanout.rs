@@ -30,7 +30,7 @@ pub(crate) struct Fanout {
 pub(super) struct Subscribers {
     tables: watch::Receiver<Option<EncodedRouteTable>>,
     /// By connection ID.
-    outlets: Mutex<BTreeMap<u64, Arc<FrameWriter>>>,
+    writers: Mutex<BTreeMap<u64, Arc<FrameWriter>>>,
     /// The cluster was removed.
     closed: CancellationToken,
 }
@@ -56,7 +56,7 @@ impl Fanout {
         let subscribers = clusters.entry(cluster.clone()).or_insert_with(|| {
             let subscribers = Arc::new(Subscribers {
                 tables: tables.clone(),
-                outlets: Mutex::default(),
+                writers: Mutex::default(),
                 closed: CancellationToken::new(),
             });
             self.tasks.spawn(subscribers.clone().broadcast(self.tasks.clone()));
@@ -68,20 +68,20 @@ impl Fanout {
 
 impl Subscribers {
     /// Sends a link the current table and every later one, until the future is dropped or the cluster is removed.
-    pub(super) async fn serve(self: Arc<Self>, id: u64, outlet: Arc<FrameWriter>) {
-        self.outlets().insert(id, outlet.clone());
+    pub(super) async fn serve(self: Arc<Self>, id: u64, writer: Arc<FrameWriter>) {
+        self.writers().insert(id, writer.clone());
         let _subscription = Subscription(&self, id);
-        self.clone().send_newest(outlet).await;
+        self.clone().send_newest(writer).await;
         self.closed.cancelled().await;
     }
 
     async fn broadcast(self: Arc<Self>, tasks: TaskTracker) {
         let mut tables = self.tables.clone();
         while tables.changed().await.is_ok() {
-            let outlets: Vec<_> = self.outlets().values().cloned().collect();
-            for batch in outlets.chunks(BATCH) {
-                for outlet in batch {
-                    let mut sending = Box::pin(unconstrained(self.clone().send_newest(outlet.clone())));
+            let writers: Vec<_> = self.writers().values().cloned().collect();
+            for batch in writers.chunks(BATCH) {
+                for writer in batch {
+                    let mut sending = Box::pin(unconstrained(self.clone().send_newest(writer.clone())));
                     // A router whose socket is full must not delay the others, so its write continues in a separate
                     // task.
                     if sending.as_mut().now_or_never().is_none() {
@@ -94,20 +94,20 @@ impl Subscribers {
         self.closed.cancel();
     }
 
-    async fn send_newest(self: Arc<Self>, outlet: Arc<FrameWriter>) {
-        outlet
+    async fn send_newest(self: Arc<Self>, writer: Arc<FrameWriter>) {
+        writer
             .send(|| self.tables.borrow().as_ref().map(|issued| issued.frame.clone()))
             .await;
     }
 
-    fn outlets(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<FrameWriter>>> {
-        self.outlets.lock().unwrap_or_else(PoisonError::into_inner)
+    fn writers(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<FrameWriter>>> {
+        self.writers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for Subscription<'_> {
     fn drop(&mut self) {
-        self.0.outlets().remove(&self.1);
+        self.0.writers().remove(&self.1);
     }
 }
 
@@ -165,6 +165,6 @@ mod tests {
             [next_epoch(&mut slow).await, next_epoch(&mut quick).await],
             [None, None]
         );
-        assert!(subscribers.outlets().is_empty());
+        assert!(subscribers.writers().is_empty());
     }
 }

@@ -56,8 +56,8 @@ impl FrameWriter {
 
     /// Takes the writer's lock and then sends the frame that `newest` returns, unless the same buffer was sent last.
     pub(super) async fn send(&self, newest: impl FnOnce() -> Option<Bytes>) {
-        let mut turn = self.to.lock().await;
-        let (to, last) = &mut *turn;
+        let mut guard = self.to.lock().await;
+        let (to, last) = &mut *guard;
         let Some(frame) = newest().filter(|frame| frame.as_ptr() != last.as_ptr() && !self.ended.initialized()) else {
             return;
         };

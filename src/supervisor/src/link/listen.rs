@@ -46,19 +46,19 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// If the thread does not start.
 pub(crate) fn listen(
     listener: std::net::TcpListener,
-    gate: LinkContext,
+    context: LinkContext,
     tasks: &TaskTracker,
     stop: CancellationToken,
 ) -> io::Result<()> {
     let core_runtime = Handle::current();
     thread::spawn(listener, tasks, |listener| {
-        accept(listener, Arc::new(gate), core_runtime, tasks.clone(), stop)
+        accept(listener, Arc::new(context), core_runtime, tasks.clone(), stop)
     })
 }
 
 async fn accept(
     listener: TcpListener,
-    gate: Arc<LinkContext>,
+    context: Arc<LinkContext>,
     core_runtime: Handle,
     tasks: TaskTracker,
     stop: CancellationToken,
@@ -66,7 +66,7 @@ async fn accept(
     let servers = Arc::new(Semaphore::new(SERVERS_MAX));
     let routers = Arc::new(Semaphore::new(ROUTERS_MAX));
     let pre_auth = PreAuthLimiter::new(PRE_AUTH_LIMITS);
-    let acceptor = TlsAcceptor::from(gate.tls.server_mutual());
+    let acceptor = TlsAcceptor::from(context.tls.server_mutual());
     loop {
         let accepted = tokio::select! {
             () = stop.cancelled() => return,
@@ -84,12 +84,12 @@ async fn accept(
             debug!(%from, "link dropped: too many unauthenticated connections");
             continue;
         };
-        let (gate, acceptor, stop) = (gate.clone(), acceptor.clone(), stop.clone());
+        let (context, acceptor, stop) = (context.clone(), acceptor.clone(), stop.clone());
         let (servers, routers) = (servers.clone(), routers.clone());
         let (core_runtime, tracker) = (core_runtime.clone(), tasks.clone());
         tasks.spawn(async move {
             let greeted = tokio::select! {
-                greeted = timeout(GREETING_TIMEOUT, greet(&gate, &acceptor, stream)) => greeted,
+                greeted = timeout(GREETING_TIMEOUT, greet(&context, &acceptor, stream)) => greeted,
                 () = pre_auth_slot.evicted() => return debug!(%from, "link dropped: idle while other connections wait"),
             };
             match greeted {
@@ -105,7 +105,7 @@ async fn accept(
                         if is_urgent && let Err(error) = thread::adopt(stream.get_mut().0) {
                             warn!(%error, peer = %certificate.holder, "the link stays on the routers' thread");
                         }
-                        run(&gate, hello, identity, certificate, stream, &stop).await;
+                        run(&context, hello, identity, certificate, stream, &stop).await;
                         drop(permit);
                     };
                     tracker.spawn_on(link, &if is_urgent { core_runtime } else { Handle::current() });
@@ -134,7 +134,7 @@ enum GreetError {
 
 /// Authenticates the peer and sends a refusal if needed. [`run`] sends the welcome.
 async fn greet(
-    gate: &LinkContext,
+    context: &LinkContext,
     acceptor: &TlsAcceptor,
     stream: TcpStream,
 ) -> Result<(Hello, Identity, Certificate, TlsStream<TcpStream>), GreetError> {
@@ -142,7 +142,7 @@ async fn greet(
     let mut stream = acceptor.accept(stream).await.map_err(GreetError::Handshake)?;
     let certificate = Certificate::read(stream.get_ref().1.peer_certificates().unwrap_or_default())?;
     let hello: Hello = receive(&mut stream).await?;
-    match gate.rules.identify(&hello, &certificate) {
+    match context.rules.identify(&hello, &certificate) {
         Ok(identity) => Ok((hello, identity, certificate, stream)),
         Err((code, why)) => {
             send(&mut stream, &Welcome::Refused { code, why: why.clone() }).await?;
@@ -152,18 +152,18 @@ async fn greet(
 }
 
 async fn run(
-    gate: &LinkContext,
+    context: &LinkContext,
     hello: Hello,
     Identity { cluster, peer }: Identity,
     certificate: Certificate,
     mut stream: TlsStream<TcpStream>,
     stop: &CancellationToken,
 ) {
-    let id = gate.ids.fetch_add(1, Ordering::Relaxed);
+    let id = context.ids.fetch_add(1, Ordering::Relaxed);
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
     let due = certificate.validity.is_due(Clock.unix());
-    let _shown = gate.certificates.register(id, certificate);
-    let _registered = gate.builds.register(
+    let _shown = context.certificates.register(id, certificate);
+    let _registered = context.builds.register(
         id,
         &Hello {
             cluster: cluster.clone(),
@@ -171,9 +171,9 @@ async fn run(
         },
     );
     let stop = stop.child_token();
-    let (outbox, sources) = session::queues(peer.role, id, &cluster, gate);
+    let (outbox, sources) = session::queues(peer.role, id, &cluster, context);
     let live = LiveLink::new(id, stop.clone(), outbox, due);
-    if gate
+    if context
         .core
         .send(Input::Link(LinkEvent::Up {
             cluster: cluster.clone(),
@@ -188,7 +188,7 @@ async fn run(
     // Welcome the peer only after the core has the new link. The peer then closes its old one, which the core must not
     // mistake for its failure.
     let welcome = Welcome::Accepted {
-        supervisor: gate.rules.me.clone(),
+        supervisor: context.rules.me.clone(),
     };
     if !matches!(timeout(GREETING_TIMEOUT, send(&mut stream, &welcome)).await, Ok(Ok(()))) {
         stop.cancel();
@@ -196,18 +196,18 @@ async fn run(
     let ended = async {
         tokio::select! {
             () = stop.cancelled() => End::stopping(),
-            () = gate.tls.revoked(&chain) => {
+            () = context.tls.revoked(&chain) => {
                 warn!(%peer, "link ended: its certificate was revoked");
                 End { reset: false, why: "revoked".to_owned() }
             }
         }
     };
     // Supervisors renew their own certificates, and read nothing from their outgoing links.
-    let renewal = || (peer.role != Role::Supervisor).then(|| gate.certificates.renewal(&chain))?;
-    let end = session::run((&cluster, &peer), stream, sources, renewal, gate, ended).await;
+    let renewal = || (peer.role != Role::Supervisor).then(|| context.certificates.renewal(&chain))?;
+    let end = session::run((&cluster, &peer), stream, sources, renewal, context, ended).await;
     debug!(%peer, why = end.why, "link ended");
     // At shutdown the core may already be gone.
-    let _ = gate
+    let _ = context
         .core
         .send(Input::Link(LinkEvent::Down {
             cluster,

@@ -57,8 +57,8 @@ pub(super) enum Sources {
 }
 
 /// The queues of a new session; the core gets the writing end of an agent's.
-pub(super) fn queues(role: Role, id: u64, cluster: &ClusterId, gate: &LinkContext) -> (Option<Outbox>, Sources) {
-    let engines = &gate.rules.engines;
+pub(super) fn queues(role: Role, id: u64, cluster: &ClusterId, context: &LinkContext) -> (Option<Outbox>, Sources) {
+    let engines = &context.rules.engines;
     match role {
         Role::Agent => {
             let (orders, ordered) = watch::channel(None);
@@ -66,15 +66,15 @@ pub(super) fn queues(role: Role, id: u64, cluster: &ClusterId, gate: &LinkContex
             let sources = Sources::Orders {
                 orders: ordered,
                 leases: leased,
-                directory: gate.rules.clusters.clone(),
+                directory: context.rules.clusters.clone(),
             };
             (Some(Outbox { orders, leases }), sources)
         }
         Role::Router => {
-            let clusters = gate.rules.clusters.load();
+            let clusters = context.rules.clusters.load();
             let maps = engines.redis_maps.subscribe();
             let sources = match clusters.get(cluster) {
-                Some(listed) => Sources::Routes(gate.routes.of(cluster, &listed.routes), id, maps),
+                Some(listed) => Sources::Routes(context.routes.of(cluster, &listed.routes), id, maps),
                 None => Sources::Maps(maps),
             };
             (None, sources)
@@ -106,14 +106,14 @@ pub(super) async fn run(
     stream: impl AsyncRead + AsyncWrite + Send + 'static,
     sources: Sources,
     renewal: impl Fn() -> Option<String> + Send,
-    gate: &LinkContext,
+    context: &LinkContext,
     ended: impl Future<Output = End> + Send,
 ) -> End {
     let (from, to) = split(stream);
     let to = Arc::new(FrameWriter::new(to));
     // Both directions end together, so a frame that is cut off when the race ends does no harm.
     let mut race = FuturesUnordered::from_iter([
-        read((cluster, peer), from, gate).boxed(),
+        read((cluster, peer), from, context).boxed(),
         write(&to, cluster, &peer.name, sources).boxed(),
         renew(&to, renewal).boxed(),
         to.failed().boxed(),
@@ -122,7 +122,11 @@ pub(super) async fn run(
     race.next().await.unwrap_or_else(End::stopping)
 }
 
-async fn read((cluster, peer): (&ClusterId, &PeerName), mut from: impl AsyncRead + Unpin, gate: &LinkContext) -> End {
+async fn read(
+    (cluster, peer): (&ClusterId, &PeerName),
+    mut from: impl AsyncRead + Unpin,
+    context: &LinkContext,
+) -> End {
     loop {
         let frame = match timeout(SILENCE_MAX, receive_known::<ToSupervisor>(&mut from)).await {
             Ok(Ok(frame)) => frame,
@@ -140,11 +144,11 @@ async fn read((cluster, peer): (&ClusterId, &PeerName), mut from: impl AsyncRead
                 why: "it reported under another identity".to_owned(),
             };
         }
-        let Some(frame) = gate.rules.engines.deliver(cluster.as_str(), peer, frame) else {
+        let Some(frame) = context.rules.engines.deliver(cluster.as_str(), peer, frame) else {
             continue;
         };
         let cluster = cluster.clone();
-        if gate
+        if context
             .core
             .send(Input::Link(LinkEvent::Frame { cluster, frame }))
             .await

@@ -103,7 +103,7 @@ impl ClusterControllers {
             removed: Vec::new(),
             engines,
         };
-        controllers.list(&Tier::default());
+        controllers.rebuild_directory(&Tier::default());
         controllers
     }
 
@@ -131,7 +131,7 @@ impl ClusterControllers {
     }
 
     /// Creates and removes controllers to match the committed tier, and returns the clusters whose state has changed.
-    pub(crate) fn adopt(&mut self, tier: &Tier, now: Moment) -> Vec<(ClusterId, Arc<State>)> {
+    pub(crate) fn sync_with_tier(&mut self, tier: &Tier, now: Moment) -> Vec<(ClusterId, Arc<State>)> {
         let before = self.all.len();
         self.all.retain(|id, controller| {
             let removed = tier.removed.contains_key(id);
@@ -141,7 +141,7 @@ impl ClusterControllers {
             }
             !removed
         });
-        let mut relisted = self.all.len() != before;
+        let mut directory_changed = self.all.len() != before;
         let mut changed = Vec::new();
         for id in tier.clusters.keys() {
             let Some(state) = tier.mariadb(id) else { continue };
@@ -156,12 +156,12 @@ impl ClusterControllers {
                 ClusterController::new(&self.tier, declared, now)
             });
             if !Arc::ptr_eq(controller.machine.state(), state) {
-                relisted |= controller.machine.state().spec != state.spec;
+                directory_changed |= controller.machine.state().spec != state.spec;
                 changed.push((id.clone(), state.clone()));
             }
         }
-        if relisted {
-            self.list(tier);
+        if directory_changed {
+            self.rebuild_directory(tier);
         }
         changed
     }
@@ -215,14 +215,14 @@ impl ClusterControllers {
     }
 
     /// Rebuilds the directory. It reads `tier`, which is newer than the controllers' state.
-    fn list(&self, tier: &Tier) {
-        let listed = self.all.iter().map(|(id, controller)| {
-            let agreed = tier.mariadb(id).and_then(|state| state.spec.as_ref());
+    fn rebuild_directory(&self, tier: &Tier) {
+        let entry = self.all.iter().map(|(id, controller)| {
+            let committed = tier.mariadb(id).and_then(|state| state.spec.as_ref());
             let declared = &controller.machine.settings().spec;
-            let spec = agreed.unwrap_or(declared);
+            let spec = committed.unwrap_or(declared);
             // A new node may connect before its declaration is committed.
             let nodes = spec.nodes.keys().chain(declared.nodes.keys());
-            let listed = DirectoryEntry {
+            let entry = DirectoryEntry {
                 name: spec.name.clone(),
                 nodes: nodes.map(ToString::to_string).collect(),
                 proxies: spec
@@ -233,9 +233,9 @@ impl ClusterControllers {
                 routers: controller.routers.clone(),
                 routes: controller.routes.subscribe(),
             };
-            (id.clone(), listed)
+            (id.clone(), entry)
         });
-        self.directory.store(Arc::new(listed.collect()));
+        self.directory.store(Arc::new(entry.collect()));
     }
 }
 

@@ -30,7 +30,7 @@ use crate::mariadb::controllers::ClusterControllers;
 use crate::mariadb::machine::{Denied, Done, Event, OperatorRequest, ProposalOutcome, Request, RequestId};
 use crate::metric;
 use crate::runner::Leadership;
-use crate::stragglers::Stragglers;
+use crate::stragglers::LaggingVoters;
 use crate::tier::TierRequest;
 
 use suspend::SuspendDetector;
@@ -94,7 +94,7 @@ pub(crate) type Inspect = Box<dyn FnOnce(&mut ClusterControllers, Moment) + Send
 pub(crate) type Views = BTreeMap<ClusterId, (u64, VoterView)>;
 
 /// The key of a connection. Agent and router names are unique only within their cluster.
-pub(crate) type LiveKey = (Option<ClusterId>, PeerName);
+pub(crate) type LinkKey = (Option<ClusterId>, PeerName);
 
 impl fmt::Debug for Input {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -137,16 +137,16 @@ pub(crate) struct Core {
     /// The clusters of the configuration file.
     declared: Vec<ClusterId>,
     /// The live connections.
-    live: BTreeMap<LiveKey, LiveLink>,
+    live: BTreeMap<LinkKey, LiveLink>,
     /// The reply channels of pending requests.
     answers: BTreeMap<RequestId, oneshot::Sender<Result<Done, Denied>>>,
     /// Detects a suspend of the host.
     suspend_detector: SuspendDetector,
     /// The last request id.
-    requests: RequestId,
+    last_request_id: RequestId,
     /// Consecutive checks that found another supervisor better connected than this leader.
     better_peer_checks: u32,
-    stragglers: Stragglers,
+    lagging_voters: LaggingVoters,
     /// Ticks so far.
     ticks: u64,
 }
@@ -178,9 +178,9 @@ impl Core {
             live: BTreeMap::new(),
             answers: BTreeMap::new(),
             suspend_detector: SuspendDetector::new(Clock.now()),
-            requests: 0,
+            last_request_id: 0,
             better_peer_checks: 0,
-            stragglers: Stragglers::default(),
+            lagging_voters: LaggingVoters::default(),
             ticks: 0,
         }
     }
@@ -192,8 +192,8 @@ impl Core {
     pub(crate) async fn run(mut self, stop: CancellationToken) -> Result<(), Error> {
         let mut applied = self.node.watch_state();
         let mut leadership = self.node.leadership();
-        let mut not_understood = self.node.unsupported_entry();
-        not_understood.mark_changed();
+        let mut unsupported_entry = self.node.unsupported_entry();
+        unsupported_entry.mark_changed();
         applied.mark_changed();
         leadership.mark_changed();
         let mut tick = interval(TICK);
@@ -204,17 +204,17 @@ impl Core {
                 changed = leadership.changed() => {
                     changed.map_err(|_| Error::RaftStopped)?;
                     let now = *leadership.borrow_and_update();
-                    self.leadership(now)?;
+                    self.on_leadership_change(now)?;
                 }
                 changed = applied.changed() => {
                     changed.map_err(|_| Error::RaftStopped)?;
                     let tier = applied.borrow_and_update().state.clone();
                     self.applied(&tier)?;
                 }
-                changed = not_understood.changed() => {
+                changed = unsupported_entry.changed() => {
                     changed.map_err(|_| Error::RaftStopped)?;
-                    let first = not_understood.borrow_and_update().as_ref().map(ToString::to_string);
-                    self.feed_all(&Event::Outdated(first));
+                    let first = unsupported_entry.borrow_and_update().as_ref().map(ToString::to_string);
+                    self.feed_all(&Event::UndecodableLog(first));
                 }
                 input = self.inputs.recv() => match input {
                     Some(input) => self.input(input),
@@ -226,15 +226,15 @@ impl Core {
     }
 
     fn tick(&mut self) {
-        self.quorum();
+        self.report_quorum_ack();
         self.feed_all(&Event::Tick { unix: Clock.unix() });
         if self.ticks.is_multiple_of(OBSERVE_TICKS) {
-            self.yield_if_cut_off();
+            self.transfer_if_poorly_connected();
             let group = Group::read(&self.me, &self.peers, &self.node);
             if let Some(raft) = self.node.metrics() {
-                self.stragglers.note(&raft);
+                self.lagging_voters.note(&raft);
             }
-            self.report_standing(&group);
+            self.report_raft_status(&group);
             for machine in self.controllers.machines() {
                 metric::observe(machine, group.clone(), Clock.now());
             }
@@ -284,19 +284,19 @@ impl Core {
     fn input(&mut self, input: Input) {
         match input {
             Input::Link(event) => self.link(event),
-            Input::Leading { term } => self.leading(term),
+            Input::Leading { term } => self.on_leadership_confirmed(term),
             Input::Proposed { cluster, key, outcome } => {
                 let done = Event::ProposalDone { key, outcome };
                 self.feed_tier(done.clone());
                 self.feed(&cluster, done);
             }
             Input::RequestTier { by, request, answer } => {
-                self.requests += 1;
-                self.answers.insert(self.requests, answer);
+                self.last_request_id += 1;
+                self.answers.insert(self.last_request_id, answer);
                 let effect = self
                     .controllers
                     .tier_mut()
-                    .request(Clock.now(), self.requests, by, request);
+                    .request(Clock.now(), self.last_request_id, by, request);
                 self.perform(&ClusterId::default(), effect);
             }
             Input::Request {
@@ -305,8 +305,8 @@ impl Core {
                 request,
                 answer,
             } => {
-                self.requests += 1;
-                let id = self.requests;
+                self.last_request_id += 1;
+                let id = self.last_request_id;
                 self.answers.insert(id, answer);
                 self.feed(&cluster, Event::Request(OperatorRequest { id, by, request }));
             }
@@ -320,11 +320,11 @@ impl Core {
         match event {
             LinkEvent::Up { cluster, peer, live } => {
                 info!(%cluster, %peer, "link up");
-                let key = live_key(&cluster, &peer);
+                let key = link_key(&cluster, &peer);
                 let replaces = self.live.get(&key).is_some_and(|old| !live.renews(old));
                 self.live.insert(key, live);
                 if replaces {
-                    let replaced = Event::Replaced { peer: peer.to_string() };
+                    let replaced = Event::ConnectionReplaced { peer: peer.to_string() };
                     if peer.role == Role::Supervisor {
                         self.feed_all(&replaced);
                     } else if matches!(peer.role, Role::Agent | Role::Router) {
@@ -342,7 +342,7 @@ impl Core {
                 id,
                 reset,
             } => {
-                let key = live_key(&cluster, &peer);
+                let key = link_key(&cluster, &peer);
                 // Ignore the end of a connection that was already replaced.
                 if self.live.get(&key).is_none_or(|live| live.id != id) {
                     return;
@@ -387,7 +387,7 @@ impl Core {
     }
 }
 
-fn live_key(cluster: &ClusterId, peer: &PeerName) -> LiveKey {
+fn link_key(cluster: &ClusterId, peer: &PeerName) -> LinkKey {
     let cluster = (peer.role != Role::Supervisor).then(|| cluster.clone());
     (cluster, peer.clone())
 }

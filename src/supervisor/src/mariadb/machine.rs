@@ -44,12 +44,12 @@ pub use request::{Done, OperatorRequest, RebuildPreview, Request, SwitchoverPrev
 
 use duplicate_ids::DuplicateIdDetector;
 use heartbeat_stats::HeartbeatStats;
-use orders::Sent;
+use orders::SentOrder;
 use propose::Proposed;
 use routes::Published;
 
 /// The maximum age of the plan shown to operators. A leader plans at least this often, at each tick.
-const SHOWN_MAX: Duration = Duration::from_millis(50);
+const CACHED_PLAN_AGE_MAX: Duration = Duration::from_millis(50);
 
 /// A machine's startup settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,10 +73,10 @@ pub struct Settings {
 pub struct Machine {
     settings: Settings,
     state: Arc<State>,
-    seen: Observations,
+    observed: Observations,
     heartbeats: BTreeMap<NodeId, HeartbeatStats>,
     /// When recent failovers without proof of death began, newest last.
-    suspicions: VecDeque<Moment>,
+    unproven_failovers: VecDeque<Moment>,
     /// When this supervisor last sent its view, and whether all agents were reporting then.
     last_view: Option<(Moment, bool)>,
     authority: Authority,
@@ -84,15 +84,15 @@ pub struct Machine {
     longer_leases_until: Moment,
     plan: Option<Arc<Plan>>,
     /// The cached plan for status requests, and when it was made.
-    shown: Option<(Moment, Arc<Plan>)>,
+    plan_cache: Option<(Moment, Arc<Plan>)>,
     violations: Vec<Violation>,
     proposals: Proposals<Proposed>,
-    waiting: VecDeque<OperatorRequest>,
-    sent: BTreeMap<NodeId, Sent>,
+    queued_requests: VecDeque<OperatorRequest>,
+    sent_orders: BTreeMap<NodeId, SentOrder>,
     published: Option<Published>,
     duplicate_ids: DuplicateIdDetector,
     /// Routers that have closed their link since their last report.
-    left: BTreeSet<RouterId>,
+    departed_routers: BTreeSet<RouterId>,
     /// When any router last reported. This outlasts the individual reports, which expire.
     last_router_report: Option<Moment>,
     health: Health,
@@ -108,7 +108,7 @@ impl Voter for Machine {
     }
 
     fn peers(&self) -> &BTreeMap<SupervisorId, Timestamped<VoterView>> {
-        &self.seen.voters
+        &self.observed.voters
     }
 
     fn proposed_since(&self) -> Option<Moment> {
@@ -120,7 +120,7 @@ impl Machine {
     /// A machine without state or observations.
     #[must_use]
     pub fn new(settings: Settings, now: Moment) -> Self {
-        let seen = Observations::new(settings.me.clone(), now);
+        let observed = Observations::new(settings.me.clone(), now);
         let group = runner::Settings {
             me: settings.me.clone(),
             supervisors: settings.supervisors,
@@ -130,21 +130,21 @@ impl Machine {
         Self {
             settings,
             state: Arc::default(),
-            seen,
+            observed,
             heartbeats: BTreeMap::new(),
-            suspicions: VecDeque::new(),
+            unproven_failovers: VecDeque::new(),
             last_view: None,
             proposals: Proposals::new(&group, "", now),
             authority: Authority::new(group),
             longer_leases_until: Moment::ZERO,
             plan: None,
-            shown: None,
+            plan_cache: None,
             violations: Vec::new(),
-            waiting: VecDeque::new(),
-            sent: BTreeMap::new(),
+            queued_requests: VecDeque::new(),
+            sent_orders: BTreeMap::new(),
             published: None,
             duplicate_ids: DuplicateIdDetector::default(),
-            left: BTreeSet::new(),
+            departed_routers: BTreeSet::new(),
             last_router_report: None,
             health: Health {
                 started: now,
@@ -162,17 +162,17 @@ impl Machine {
             Event::QuorumAcked { age } => self.quorum_acked(now, age, &mut effects),
             Event::AgentConnected { node } => self.agent_connected(now, &node, &mut effects),
             Event::AgentDisconnected { node, reset } => self.agent_disconnected(now, node, reset, &mut effects),
-            Event::Replaced { peer } => self.duplicate_ids.replaced(now, peer),
+            Event::ConnectionReplaced { peer } => self.duplicate_ids.replaced(now, peer),
             Event::Report(report) => self.report(now, *report, &mut effects),
             Event::RouterReport(report) => self.router_report(now, report, &mut effects),
-            Event::RouterLeft(router) => drop(self.left.insert(router)),
+            Event::RouterLeft(router) => drop(self.departed_routers.insert(router)),
             Event::VoterView(view) => self.voter_view(now, view, &mut effects),
             Event::Disk(space) => (self.health.disk, self.health.disk_hangs) = (Some(space), false),
             Event::DiskHangs => self.health.disk_hangs = true,
-            Event::Outdated(why) => self.health.outdated = why,
-            Event::Standing(standing) => self.update_standing(now, standing, &mut effects),
+            Event::UndecodableLog(why) => self.health.outdated = why,
+            Event::RaftStatusChanged(raft_status) => self.update_raft_status(now, raft_status, &mut effects),
             Event::ProposalDone { key, outcome } => self.proposal_done(now, &key, outcome, &mut effects),
-            Event::Request(asked) => self.request(now, asked, &mut effects),
+            Event::Request(request) => self.request(now, request, &mut effects),
             Event::Tick { unix } => self.tick(now, unix, &mut effects),
         }
         effects
@@ -184,7 +184,7 @@ impl Machine {
         self.authority.may_act(now)
     }
 
-    /// The full names of peers that appear to run twice: see [`Event::Replaced`].
+    /// The full names of peers that appear to run twice: see [`Event::ConnectionReplaced`].
     #[must_use]
     pub fn duplicate_peers(&self, now: Moment) -> Vec<&str> {
         self.duplicate_ids.names(now)
@@ -199,12 +199,12 @@ impl Machine {
     /// Whether a router has shut down: see [`Event::RouterLeft`].
     #[must_use]
     pub fn has_left(&self, router: &RouterId) -> bool {
-        self.left.contains(router)
+        self.departed_routers.contains(router)
     }
 
     /// Whether this supervisor leads; see [`Machine::may_act`].
     #[must_use]
-    pub const fn leads(&self) -> bool {
+    pub const fn is_leader(&self) -> bool {
         self.authority.term().is_some()
     }
 
@@ -219,12 +219,12 @@ impl Machine {
     /// It is cached for one tick, so any number of dashboards cost at most one plan per tick and cannot slow a
     /// failover.
     pub fn cached_plan(&mut self, now: Moment) -> Arc<Plan> {
-        let shown = self.shown.as_ref();
-        if let Some((_, plan)) = shown.filter(|(at, _)| now.since(*at) < SHOWN_MAX) {
+        let plan_cache = self.plan_cache.as_ref();
+        if let Some((_, plan)) = plan_cache.filter(|(at, _)| now.since(*at) < CACHED_PLAN_AGE_MAX) {
             return plan.clone();
         }
-        let plan = Arc::new(quorate_planner::plan(&self.state, &self.seen, now));
-        self.shown = Some((now, plan.clone()));
+        let plan = Arc::new(quorate_planner::plan(&self.state, &self.observed, now));
+        self.plan_cache = Some((now, plan.clone()));
         plan
     }
 
@@ -237,7 +237,7 @@ impl Machine {
     /// This supervisor's observations.
     #[must_use]
     pub const fn observations(&self) -> &Observations {
-        &self.seen
+        &self.observed
     }
 
     /// The last plan; none while this supervisor does not lead.

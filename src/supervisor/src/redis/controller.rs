@@ -23,7 +23,7 @@ use quorate_model::redis::{
 use quorate_planner::redis::{PollHistory, assess, await_creation, find_node, switchover_target};
 
 use self::jobs::Jobs;
-use self::journal::{Journal, has_room, report_outage};
+use self::journal::{Journal, may_add_routine_event, report_outage};
 use self::repairs::Repairs;
 use self::status::{Availability, status};
 use super::{Action, DriverReport, Outcome, Poll, Request};
@@ -37,7 +37,7 @@ pub struct RedisController {
     polls: PollHistory,
     /// Replicas that this supervisor has seen lagging and that the record lacks.
     unrecorded: BTreeSet<NodeId>,
-    latest: Option<Polled>,
+    latest: Option<AssessedPoll>,
     repairs: Repairs,
     jobs: Jobs,
     journal: Journal,
@@ -49,9 +49,9 @@ pub struct RedisController {
 
 /// An examined poll.
 #[derive(Debug)]
-struct Polled {
+struct AssessedPoll {
     observations: Arc<Observations>,
-    found: HealthReport,
+    health: HealthReport,
     /// The last known members, even if too few nodes are reachable now.
     members: Members,
     at: Moment,
@@ -75,7 +75,9 @@ impl Effects {
         self.last_id += 1;
         let id = self.last_id;
         self.push(match action {
-            Action::Repair { .. } | Action::Search { .. } | Action::Job { .. } => Effect::Execute { id, action },
+            Action::Repair { .. } | Action::ScanForStrandedKeys { .. } | Action::Job { .. } => {
+                Effect::Execute { id, action }
+            }
             Action::Bar { .. } | Action::StopJob(_) | Action::CountTakeovers(_) => Effect::ExecuteLocal { id, action },
         });
         id
@@ -110,7 +112,7 @@ impl Controller for RedisController {
     type Status = RedisStatus;
 
     fn handle(&mut self, cx: &Cx<'_>, input: Input<Self>) -> Vec<Effect<Self>> {
-        self.jobs.expire_consent(cx, &mut self.out);
+        self.jobs.fail_interrupted_lossy_fix(cx, &mut self.out);
         match input {
             Input::Tick => {}
             Input::Observed(DriverReport::Polled {
@@ -159,12 +161,12 @@ impl Controller for RedisController {
             .ok_or_else(unknown)?;
         if entering
             && latest
-                .found
+                .health
                 .shards
                 .iter()
                 .any(|shard| shard.master == id && shard.reachable)
         {
-            switchover_target(&latest.observations, &id, None).map_err(|why| Denied::Unfit {
+            switchover_target(&latest.observations, &id, None).map_err(|why| Denied::PreconditionFailed {
                 why: why.to_string(),
                 hint: "wait for its replica, or add one with `quorate redis add`".to_owned(),
             })?;
@@ -186,14 +188,14 @@ impl Controller for RedisController {
 impl RedisController {
     fn observe(&mut self, cx: &Cx<'_>, mut observations: Observations, generation: u64) {
         self.polls.observe(&mut observations, cx.record.policy(), cx.now);
-        let found = self.assess(cx, &mut observations);
+        let health = self.assess(cx, &mut observations);
         let map = committed_map(cx);
-        let members = (found.members.clone())
+        let members = (health.members.clone())
             .or_else(|| self.latest.take().map(|it| it.members).filter(|it| !it.is_empty()))
             .or_else(|| map.as_ref().map(|map| map.members.clone()));
-        let polled = Polled {
+        let polled = AssessedPoll {
             observations: Arc::new(observations),
-            found,
+            health,
             members: members.unwrap_or_default(),
             at: cx.now,
             unix_ms: cx.unix.0,
@@ -212,27 +214,27 @@ impl RedisController {
         report_outage(cx, &polled, &self.availability, &mut self.out);
         self.latest = Some(polled);
         self.act(cx);
-        self.steer(cx);
+        self.configure_polling(cx);
     }
 
     fn assess(&self, cx: &Cx<'_>, observations: &mut Observations) -> HealthReport {
         let mut eligibility = cx.record.eligibility();
         eligibility.lagging.extend(self.unrecorded.iter().cloned());
         self.polls.offsets.exclude(observations, &eligibility);
-        let mut found = assess(cx.record, observations);
-        await_creation(&mut found, observations, committed_map(cx).as_deref());
-        found
+        let mut health = assess(cx.record, observations);
+        await_creation(&mut health, observations, committed_map(cx).as_deref());
+        health
     }
 
     /// Examines the latest poll again, because no step may be planned under an older record than the one in force.
     fn reassess(&mut self, cx: &Cx<'_>) {
         if let Some(mut latest) = self.latest.take() {
-            latest.found = self.assess(cx, Arc::make_mut(&mut latest.observations));
+            latest.health = self.assess(cx, Arc::make_mut(&mut latest.observations));
             self.latest = Some(latest);
         }
     }
 
-    fn track_lag(&mut self, cx: &Cx<'_>, polled: &Polled) {
+    fn track_lag(&mut self, cx: &Cx<'_>, polled: &AssessedPoll) {
         let (members, recorded) = (&polled.members, &cx.record.state.lagging);
         let mut known = recorded | &self.unrecorded;
         // Another supervisor may reach a master that the leader does not.
@@ -244,7 +246,7 @@ impl RedisController {
             }
         }
         let mut lagging = self.polls.lagging(&known, members, &polled.observations, cx.now);
-        if polled.found.members.is_none() {
+        if polled.health.members.is_none() {
             // An incomplete poll is not evidence for a readmission.
             lagging.extend(known);
         }
@@ -267,7 +269,7 @@ impl RedisController {
             self.out.record(
                 cx,
                 Change::Lagging(self.unrecorded.clone()),
-                has_room(cx).then_some(event),
+                may_add_routine_event(cx).then_some(event),
             );
         }
         let mut readmitted = recorded - &lagging;
@@ -278,8 +280,11 @@ impl RedisController {
                 "replica_caught_up",
                 format!("replica {} has caught up", names(&readmitted)),
             );
-            self.out
-                .record(cx, change, (!readmitted.is_empty() && has_room(cx)).then_some(event));
+            self.out.record(
+                cx,
+                change,
+                (!readmitted.is_empty() && may_add_routine_event(cx)).then_some(event),
+            );
         }
     }
 
@@ -298,20 +303,20 @@ impl RedisController {
                 .repaired(cx, finding, result, &latest.members, &mut self.out);
         }
         self.act(cx);
-        self.steer(cx);
+        self.configure_polling(cx);
     }
 
-    fn steer(&mut self, cx: &Cx<'_>) {
-        let Some(Polled { found, .. }) = &self.latest else {
+    fn configure_polling(&mut self, cx: &Cx<'_>) {
+        let Some(AssessedPoll { health, .. }) = &self.latest else {
             return;
         };
         self.out.push(Effect::Poll(Poll {
             generation: self.repairs.generation(),
-            urgent: found.steps().next().is_some(),
+            urgent: health.steps().next().is_some(),
             // Other repairs name the nodes whose views are wrong, and those would change with each sample.
-            all_views: found.steps().any(|step| !matches!(step, Step::TakeOver { .. })),
-            probed: cx.term.map(|_| found.shards.clone()),
-            known: committed_map(cx).map(|map| map.published()),
+            all_views: health.steps().any(|step| !matches!(step, Step::TakeOver { .. })),
+            probed_shards: cx.term.map(|_| health.shards.clone()),
+            committed_map: committed_map(cx).map(|map| map.published()),
         }));
     }
 

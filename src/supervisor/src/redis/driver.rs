@@ -21,7 +21,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::job_host::JobHost;
-use super::operation::Supervision;
+use super::operation::SupervisorContext;
 use super::probes::{Probes, Targets};
 use super::{Action, DriverReport, Outcome, Poll, RedisController, credentials, executor};
 use crate::config::RedisConfig;
@@ -87,15 +87,15 @@ impl Driver<RedisController> for RedisDriver {
                 let barred = join_all(nodes.into_iter().map(|node| self.bar(&client, node, &polled))).await;
                 Outcome::Done(!barred.contains(&false))
             }
-            Action::Search {
+            Action::ScanForStrandedKeys {
                 shard,
                 observations: polled,
             } => {
-                let searched = Box::pin(client.mark_orphans(&shard.master, &shard.slots, &polled)).await;
-                if let Err(error) = &searched {
+                let scanned = Box::pin(client.mark_orphans(&shard.master, &shard.slots, &polled)).await;
+                if let Err(error) = &scanned {
                     warn!(cluster = self.name, error = %chain(error), "a new master was not searched for stranded keys");
                 }
-                Outcome::Done(searched.is_ok())
+                Outcome::Done(scanned.is_ok())
             }
             Action::Job {
                 id,
@@ -105,10 +105,10 @@ impl Driver<RedisController> for RedisDriver {
                 resumed,
             } => {
                 seeds.extend(self.config.nodes.iter().cloned());
-                let supervision = Supervision {
+                let supervision = SupervisorContext {
                     eligibility,
                     resumed,
-                    rescue_dir: Some(self.data_dir.clone()),
+                    key_backup_dir: Some(self.data_dir.clone()),
                 };
                 let host = JobHost::new(&self.name, id, &execution);
                 let outcome =
@@ -150,15 +150,15 @@ impl RedisDriver {
                 log_in_at = Clock.now().after(LOG_IN_EVERY);
             }
             let (client, poll) = (self.client.borrow().clone(), wanted.borrow().clone());
-            targets.send_replace(poll.probed.map(|shards| (client.clone(), shards)));
+            targets.send_replace(poll.probed_shards.map(|shards| (client.clone(), shards)));
             round = round.wrapping_add(1);
             let mut polled = if poll.all_views {
                 client.poll(&seeds).await
             } else {
                 client.sample(&seeds, round).await
             };
-            probes.borrow().complete(&mut polled);
-            seeds = self.seeds(&client, &polled, poll.known).await;
+            probes.borrow().annotate(&mut polled);
+            seeds = self.seeds(&client, &polled, poll.committed_map).await;
             if observations
                 .send(DriverReport::Polled {
                     observations: polled,
@@ -179,11 +179,11 @@ impl RedisDriver {
     /// The seed addresses of the next poll. The committed addresses are the fallback when all configured nodes have
     /// been replaced.
     async fn seeds(&self, client: &Client, polled: &Observations, known: Option<Published>) -> Vec<String> {
-        let answering = polled
+        let reachable = polled
             .iter()
             .filter(|(_, observation)| matches!(observation, Observation::Reachable(_)))
             .map(|(address, _)| address);
-        let mut seeds: BTreeSet<String> = answering.chain(&self.config.nodes).cloned().collect();
+        let mut seeds: BTreeSet<String> = reachable.chain(&self.config.nodes).cloned().collect();
         if let Some(known) = known.filter(|_| reachable_views(polled).all(|view| view.nodes.len() < 2)) {
             let unseen = known.nodes.iter().filter(|(address, _)| !polled.contains_key(*address));
             let polls = unseen.map(async |(address, id)| {

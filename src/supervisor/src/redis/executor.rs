@@ -7,7 +7,7 @@ use quorate_model::redis::{Observations, RedisFinding, Step};
 use quorate_redis::Client;
 use tracing::{info, warn};
 
-use super::protocol::{is_atomic, moves_keys};
+use super::protocol::{is_uninterruptible, moves_keys};
 use super::{Failure, RedisController, Repaired};
 use crate::runner::Execution;
 
@@ -25,11 +25,11 @@ pub(super) async fn repair(
         let mut forgot = BTreeSet::new();
         for step in finding.next_steps() {
             // A node that has forgotten another must meet it again, even if a step in between failed.
-            let is_owed = matches!(step, Step::Meet { on, node, .. } if forgot.contains(&(on, node)));
-            if result.failed.is_some() && !is_owed {
+            let must_meet_again = matches!(step, Step::Meet { on, node, .. } if forgot.contains(&(on, node)));
+            if result.failed.is_some() && !must_meet_again {
                 continue;
             }
-            let executed = if is_owed || execution.confirm_leadership().await {
+            let executed = if must_meet_again || execution.confirm_leadership().await {
                 execute(client, finding, step, observations, execution).await
             } else {
                 Err(Failure::NoQuorum)
@@ -64,7 +64,7 @@ async fn execute(
     // Dropping the step closes its connections, which releases the migration lock.
     tokio::select! {
         biased;
-        () = execution.cancel.cancelled(), if moves_keys(step) && !is_atomic(finding) => Err(Failure::Interrupted),
+        () = execution.cancel.cancelled(), if moves_keys(step) && !is_uninterruptible(finding) => Err(Failure::Interrupted),
         done = Box::pin(client.execute(step, observations)) => done.map_err(|error| Failure::Server(chain(&error))),
     }
 }

@@ -11,7 +11,7 @@ use quorate_model::redis::Task;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-use super::operation::{self, Host, Session, Supervision};
+use super::operation::{self, OperationHost, Session, SupervisorContext};
 use super::{DriverReport, Outcome, RedisController, credentials};
 use crate::config::RedisConfig;
 use crate::runner::Execution;
@@ -48,7 +48,7 @@ impl<'a> JobHost<'a> {
         config: &RedisConfig,
         task: &Task,
         seeds: &[String],
-        supervision: Supervision,
+        supervision: SupervisorContext,
         mut stopped: watch::Receiver<Option<JobId>>,
     ) -> Outcome {
         info!(cluster = self.cluster, job = self.id, %task, resumed = supervision.resumed, "running a Redis job");
@@ -85,7 +85,7 @@ impl<'a> JobHost<'a> {
     }
 }
 
-impl Host for JobHost<'_> {
+impl OperationHost for JobHost<'_> {
     fn note(&self, line: String) {
         info!(
             cluster = self.cluster,

@@ -19,4 +19,4 @@ pub(super) use prepare::with_addresses;
 pub use prepare::{Operation, Preview, prepare};
 pub use repair::{not_converging, repair};
 pub use run::run;
-pub use session::{Host, Session, Supervision};
+pub use session::{OperationHost, Session, SupervisorContext};

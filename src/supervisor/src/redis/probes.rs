@@ -38,39 +38,41 @@ pub(super) struct Probes {
 }
 
 impl Probes {
-    /// Probes continuously and publishes the results to `found`.
-    pub(super) async fn run(targets: watch::Receiver<Targets>, found: watch::Sender<Self>) -> Infallible {
+    /// Probes continuously and publishes the results to `results`.
+    pub(super) async fn run(targets: watch::Receiver<Targets>, results: watch::Sender<Self>) -> Infallible {
         let (mut last, mut round) = (Self::default(), 0_usize);
         loop {
             sleep(WRITE_EVERY).await;
             let Some((client, shards)) = targets.borrow().clone() else {
                 (last, round) = (Self::default(), 0);
-                found.send_replace(Self::default());
+                results.send_replace(Self::default());
                 continue;
             };
             let refusals = refusals(&client, &shards).await;
-            found.send_modify(|found| {
-                found.refusals.clone_from(&refusals);
-                found.refusals.retain(|address, _| last.refusals.contains_key(address));
+            results.send_modify(|results| {
+                results.refusals.clone_from(&refusals);
+                results
+                    .refusals
+                    .retain(|address, _| last.refusals.contains_key(address));
             });
             last.refusals = refusals;
-            let is_unconfirmed = last.without_agent != found.borrow().without_agent;
+            let is_unconfirmed = last.without_agent != results.borrow().without_agent;
             let every = if last.disks.is_empty() {
                 AGENTS_EVERY
             } else {
                 FILLING_EVERY
             };
             if round.is_multiple_of(every) || is_unconfirmed {
-                let parents = agents(&client, &shards).await;
-                let without_agent = parents.iter().filter(|(_, agent)| !agent.is_connected);
+                let agent_states = agents(&client, &shards).await;
+                let without_agent = agent_states.iter().filter(|(_, agent)| !agent.is_connected);
                 let without_agent = without_agent.map(|(address, _)| address.clone()).collect();
                 let disk = |(address, agent): (String, AgentPresence)| Some((address, agent.disk_percent?));
-                last.disks = parents.into_iter().filter_map(disk).collect();
+                last.disks = agent_states.into_iter().filter_map(disk).collect();
                 let requiring_coverage = requiring_coverage(&client, &shards).await;
-                found.send_modify(|found| {
-                    found.requiring_coverage = requiring_coverage;
-                    found.without_agent = &without_agent & &last.without_agent;
-                    found.disks.clone_from(&last.disks);
+                results.send_modify(|results| {
+                    results.requiring_coverage = requiring_coverage;
+                    results.without_agent = &without_agent & &last.without_agent;
+                    results.disks.clone_from(&last.disks);
                 });
                 last.without_agent = without_agent;
             }
@@ -79,7 +81,7 @@ impl Probes {
     }
 
     /// Adds the probe results to a poll.
-    pub(super) fn complete(&self, observations: &mut Observations) {
+    pub(super) fn annotate(&self, observations: &mut Observations) {
         for (address, observation) in observations {
             if let Observation::Reachable(view) = observation {
                 view.without_agent = self.without_agent.contains(address);

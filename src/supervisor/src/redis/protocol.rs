@@ -18,9 +18,9 @@ pub struct Poll {
     /// Whether every node of a large cluster is asked for its node list.
     pub all_views: bool,
     /// The shards that get test writes; none unless this supervisor leads.
-    pub probed: Option<Vec<Shard>>,
+    pub probed_shards: Option<Vec<Shard>>,
     /// The committed addresses, in case no configured one leads to the cluster.
-    pub known: Option<Published>,
+    pub committed_map: Option<Published>,
 }
 
 impl Poll {
@@ -68,7 +68,7 @@ pub enum Action {
         observations: Arc<Observations>,
     },
     /// Searches a new master for keys of other masters' slots, and marks those slots for the next poll.
-    Search {
+    ScanForStrandedKeys {
         /// The master's shard.
         shard: Shard,
         /// The poll in which it answered.
@@ -149,7 +149,7 @@ pub(super) const fn moves_keys(step: &Step) -> bool {
 }
 
 /// The repair of a torn slot must not be interrupted: afterwards nothing shows which side has the newer keys.
-pub(super) fn is_atomic(finding: &RedisFinding) -> bool {
+pub(super) fn is_uninterruptible(finding: &RedisFinding) -> bool {
     finding.next_steps().iter().any(|step| {
         matches!(
             step,

@@ -136,7 +136,7 @@ pub(super) async fn transfer(
     State(api): State<Arc<Api>>,
     Body(body): Body<TransferRequest>,
 ) -> ActionAnswer {
-    api.must_lead()?;
+    api.require_leader()?;
     let clusters = api.clusters.load().len() + api.engines.redis.len() + api.engines.seaweedfs.len();
     if api.visible(&caller).len() < clusters {
         return Err(ApiError::new(

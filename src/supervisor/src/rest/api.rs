@@ -45,14 +45,14 @@ pub(crate) struct Api {
     pub(super) tier_id: String,
     pub(super) history: History,
     pub(super) peers: Vec<PeerConfig>,
-    pub(super) keys: Arc<TokenStore>,
+    pub(super) token_store: Arc<TokenStore>,
     pub(super) certificates: Arc<Certificates>,
     pub(super) builds: Arc<Builds>,
     pub(super) node: Node,
     pub(super) core: mpsc::Sender<Input>,
     pub(super) metrics: Option<PrometheusHandle>,
     pub(super) signer: Option<Signer>,
-    pub(super) reviews: Semaphore,
+    pub(super) token_reviews: Semaphore,
     pub(super) streams: Arc<Semaphore>,
     pub(super) stop: CancellationToken,
 }
@@ -60,7 +60,7 @@ pub(crate) struct Api {
 impl Api {
     pub(crate) fn new(
         config: &Config,
-        (keys, certificates, builds): (Arc<TokenStore>, Arc<Certificates>, Arc<Builds>),
+        (token_store, certificates, builds): (Arc<TokenStore>, Arc<Certificates>, Arc<Builds>),
         node: Node,
         core: mpsc::Sender<Input>,
         controllers: &ClusterControllers,
@@ -74,14 +74,14 @@ impl Api {
             tier_id: config.tier_id().to_owned(),
             history: History::default(),
             peers: config.peers.clone(),
-            keys,
+            token_store,
             certificates,
             builds,
             node,
             core,
             metrics: metric::install(),
             signer,
-            reviews: Semaphore::new(REVIEWS_MAX),
+            token_reviews: Semaphore::new(TOKEN_REVIEWS_MAX),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             stop,
         }
@@ -183,7 +183,7 @@ impl Api {
             .filter(|(name, _)| *name != self.me)
     }
 
-    pub(super) fn must_lead(&self) -> Result<(), ApiError> {
+    pub(super) fn require_leader(&self) -> Result<(), ApiError> {
         let leadership = *self.node.leadership().borrow();
         if leadership.role == quorate_raft::Role::Leader {
             return Ok(());
@@ -192,7 +192,7 @@ impl Api {
     }
 
     /// Fails only if another supervisor is known to lead. Without a leader, the local view is the best available.
-    pub(super) fn must_not_follow(&self) -> Result<(), ApiError> {
+    pub(super) fn reject_if_follower(&self) -> Result<(), ApiError> {
         match self.leader() {
             Some(leader) => Err(ApiError::not_leader(Some(leader))),
             None => Ok(()),
@@ -219,4 +219,4 @@ impl Api {
 }
 
 /// The limit on concurrent requests to the Kubernetes API, so that a thousand pods that start together do not flood it.
-pub(super) const REVIEWS_MAX: usize = 16;
+pub(super) const TOKEN_REVIEWS_MAX: usize = 16;

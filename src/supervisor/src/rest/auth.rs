@@ -51,10 +51,10 @@ impl<const ROLE: u8> FromRequestParts<Arc<Api>> for Caller<ROLE> {
 
     async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, ApiError> {
         let token = bearer(&parts.headers)?;
-        let tokens = api.keys.tokens.load();
+        let tokens = api.token_store.tokens.load();
         let connection_info = parts.extensions.get::<Arc<ConnectionInfo>>().map(AsRef::as_ref);
         let Some(record) = tokens.find(token) else {
-            api.keys
+            api.token_store
                 .note_refusal(connection_info, parts.uri.path(), "it is not known");
             return Err(unauthenticated("the token is not known"));
         };
@@ -70,7 +70,7 @@ impl<const ROLE: u8> FromRequestParts<Arc<Api>> for Caller<ROLE> {
         let needed = [AccessRole::Viewer, AccessRole::Operator, AccessRole::Admin][usize::from(ROLE.min(2))];
         caller.require(needed).inspect_err(|_| {
             let why = format!("`{}` has the role {}", record.name, role_name(record.role));
-            api.keys.note_refusal(connection_info, parts.uri.path(), &why);
+            api.token_store.note_refusal(connection_info, parts.uri.path(), &why);
         })?;
         Ok(caller)
     }

@@ -42,7 +42,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     (status = 200, body = BackupStatus), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
     (status = 404, body = ErrorBody), (status = 421, body = ErrorBody)))]
 async fn status(caller: Viewer, State(api): State<Arc<Api>>) -> Result<Json<BackupStatus>, ApiError> {
-    api.must_not_follow()?;
+    api.reject_if_follower()?;
     Ok(Json(
         handle(&api, &caller)?.snapshot().status.clone().unwrap_or_default(),
     ))
@@ -123,7 +123,7 @@ async fn restore(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body
 }
 
 async fn start(api: &Api, caller: Operator, task: Task, why: String, dry_run: bool) -> OperationAnswer {
-    api.must_lead()?;
+    api.require_leader()?;
     let handle = handle(api, &caller)?;
     let envelope = Envelope::new(&caller, why, dry_run)?;
     let outcome = submit_to_runner(api, handle, envelope, Operation::Engine(task)).await?;

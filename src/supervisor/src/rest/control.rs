@@ -46,7 +46,7 @@ pub(super) async fn pause(
         ));
     }
     let envelope = Envelope::new(&caller, body.why, body.dry_run)?;
-    let outcome = submit(&api, &target, envelope, SharedOperation::Pause { lasts: duration }).await;
+    let outcome = submit(&api, &target, envelope, SharedOperation::Pause { duration }).await;
     let effect = match target.engine {
         EngineView::Mariadb => "while paused, a failed primary is not replaced and no node is rebuilt",
         EngineView::Redis => "while paused, Quorate does not fail over or repair; Redis's own elections continue",
@@ -117,7 +117,7 @@ pub(super) async fn remove(
     };
     let name = target.name.clone();
     let outcome = if dry_run {
-        api.must_lead()?;
+        api.require_leader()?;
         let checked = api.inspect_all(move |controllers, _| controllers.tier().check_removal(engine, &name));
         checked.await?.map_err(|denied| api.refusal(denied))?;
         Ok(Outcome::default())
@@ -151,7 +151,7 @@ pub(super) async fn maintenance(
     } = body;
     let envelope = Envelope::new(&caller, why, dry_run)?;
     let mut candidates = api.select(&caller, cluster.as_deref())?;
-    api.must_lead()?;
+    api.require_leader()?;
     candidates.retain(|it| it.engine != EngineView::Backup || cluster.is_some());
     if candidates.len() > 1 {
         candidates.retain(|it| has_node(&api, it, &node));

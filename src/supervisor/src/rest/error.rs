@@ -85,7 +85,7 @@ impl ApiError {
                 "this operation needs log format 3, which the supervisors do not write yet",
                 "upgrade all supervisors and wait for the rollback window (`upgrade_patience_s`) to end",
             ),
-            Denied::Unfit { why, hint } => Self::new(ErrorCode::Unfit, why, hint),
+            Denied::PreconditionFailed { why, hint } => Self::new(ErrorCode::Unfit, why, hint),
             Denied::ServerFailed { why, hint } => Self::new(ErrorCode::ServerFailed, why, hint),
             Denied::Refused { why } => Self::new(ErrorCode::Refused, why, "see `quorate status`"),
             Denied::NotCommitted { why } => Self::new(ErrorCode::NoQuorum, why, "try again"),

@@ -41,13 +41,13 @@ pub(super) struct Path<T>(pub(super) T);
 #[from_request(via(axum::extract::Query), rejection(ApiError))]
 pub(super) struct Query<T>(pub(super) T);
 
-const READ_THE_DOCUMENT: &str = "see /openapi.json";
+const SEE_OPENAPI: &str = "see /openapi.json";
 
 impl From<JsonRejection> for ApiError {
     fn from(rejection: JsonRejection) -> Self {
         let text = rejection.body_text();
         match rejection {
-            JsonRejection::JsonDataError(_) => Self::new(ErrorCode::Invalid, text, READ_THE_DOCUMENT),
+            JsonRejection::JsonDataError(_) => Self::new(ErrorCode::Invalid, text, SEE_OPENAPI),
             JsonRejection::JsonSyntaxError(_) => Self::new(ErrorCode::Malformed, text, "send JSON"),
             JsonRejection::MissingJsonContentType(_) => Self::new(
                 ErrorCode::UnsupportedMedia,
@@ -59,19 +59,19 @@ impl From<JsonRejection> for ApiError {
                 "the body is too large",
                 "no request needs more than 64 KiB",
             ),
-            _ => Self::new(ErrorCode::Malformed, text, READ_THE_DOCUMENT),
+            _ => Self::new(ErrorCode::Malformed, text, SEE_OPENAPI),
         }
     }
 }
 
 impl From<PathRejection> for ApiError {
     fn from(rejection: PathRejection) -> Self {
-        Self::new(ErrorCode::Malformed, rejection.body_text(), READ_THE_DOCUMENT)
+        Self::new(ErrorCode::Malformed, rejection.body_text(), SEE_OPENAPI)
     }
 }
 
 impl From<QueryRejection> for ApiError {
     fn from(rejection: QueryRejection) -> Self {
-        Self::new(ErrorCode::Malformed, rejection.body_text(), READ_THE_DOCUMENT)
+        Self::new(ErrorCode::Malformed, rejection.body_text(), SEE_OPENAPI)
     }
 }

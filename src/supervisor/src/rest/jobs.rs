@@ -24,7 +24,7 @@ pub(super) async fn jobs(
     State(api): State<Arc<Api>>,
     Query(query): Query<ClusterQuery>,
 ) -> Result<Json<JobList>, ApiError> {
-    api.must_not_follow()?;
+    api.reject_if_follower()?;
     let (tier, clusters) = (api.node.state(), api.scope(&caller, query.cluster.as_deref())?);
     let mut jobs: Vec<JobView> = clusters.iter().flat_map(|it| views::jobs(&tier, it, ..)).collect();
     jobs.sort_by_key(|job| job.id);
@@ -41,7 +41,7 @@ pub(super) async fn job(
     State(api): State<Arc<Api>>,
     Path(id): Path<u64>,
 ) -> Result<Json<JobView>, ApiError> {
-    api.must_not_follow()?;
+    api.reject_if_follower()?;
     let mut job = find(&api, &api.select(&caller, None)?, id).await?;
     job.result = views::job_result(&api.node.state(), id).unwrap_or_default();
     Ok(Json(job))
@@ -56,7 +56,7 @@ pub(super) async fn cancel_job(
     Path(id): Path<u64>,
     Body(ReasonRequest { cluster, why, dry_run }): Body<ReasonRequest>,
 ) -> OperationAnswer {
-    api.must_lead()?;
+    api.require_leader()?;
     let job = find(&api, &api.select(&caller, cluster.as_deref())?, id).await?;
     let target = ClusterRef::named(job.engine, &job.cluster);
     let envelope = Envelope::new(&caller, why, dry_run)?;

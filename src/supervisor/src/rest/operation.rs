@@ -34,7 +34,7 @@ pub(super) struct Envelope {
 /// An operation that is not specific to one engine.
 #[derive(Debug)]
 pub(super) enum SharedOperation {
-    Pause { lasts: Option<Duration> },
+    Pause { duration: Option<Duration> },
     Resume,
     Maintenance { node: String, on: bool },
     CancelJob(JobId),
@@ -55,9 +55,13 @@ impl Envelope {
 impl<R> From<SharedOperation> for Operation<R> {
     fn from(operation: SharedOperation) -> Self {
         match operation {
-            SharedOperation::Pause { lasts } => Self::Pause { lasts },
+            SharedOperation::Pause { duration } => Self::Pause { duration },
             SharedOperation::Resume => Self::Resume,
-            SharedOperation::Maintenance { node, on } => Self::Maintenance { node, on, lasts: None },
+            SharedOperation::Maintenance { node, on } => Self::Maintenance {
+                node,
+                on,
+                duration: None,
+            },
             SharedOperation::CancelJob(id) => Self::CancelJob(id),
         }
     }
@@ -111,8 +115,8 @@ async fn submit_to_machine(
 ) -> Result<Outcome, ApiError> {
     let Envelope { by, why, dry_run, .. } = envelope;
     match operation {
-        SharedOperation::Pause { lasts } => {
-            check_or_commit(api, cluster, by, Request::Pause { why, duration: lasts }, dry_run).await
+        SharedOperation::Pause { duration } => {
+            check_or_commit(api, cluster, by, Request::Pause { why, duration }, dry_run).await
         }
         SharedOperation::Resume => check_or_commit(api, cluster, by, Request::Resume { why }, dry_run).await,
         SharedOperation::Maintenance { node, on } => {
@@ -156,7 +160,7 @@ pub(super) async fn check_or_commit(
     if !dry_run {
         return commit(api, cluster, by, request).await;
     }
-    api.must_lead()?;
+    api.require_leader()?;
     let checked = api.inspect(cluster.clone(), move |machine, now| {
         if !machine.may_act(now) {
             return Err(Denied::NoQuorum);

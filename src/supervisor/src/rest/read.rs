@@ -89,7 +89,7 @@ pub(super) async fn epoch(
     Path(number): Path<u64>,
     Query(query): Query<ClusterQuery>,
 ) -> Answer<EpochView> {
-    api.must_not_follow()?;
+    api.reject_if_follower()?;
     let state = api.state(&api.cluster(&caller, query.cluster.as_deref())?);
     let found = state.history.iter().find(|record| record.epoch.0 == number);
     found
@@ -110,7 +110,7 @@ pub(super) async fn explain(
     State(api): State<Arc<Api>>,
     Query(query): Query<ClusterQuery>,
 ) -> Answer<ExplainView> {
-    api.must_not_follow()?;
+    api.reject_if_follower()?;
     let clusters = api.scope(&caller, query.cluster.as_deref())?;
     let group = api.group();
     let mut view = if clusters.iter().any(ClusterRef::is_mariadb) {
@@ -141,7 +141,7 @@ pub(super) async fn doctor(
     State(api): State<Arc<Api>>,
     Query(query): Query<ClusterQuery>,
 ) -> Answer<DoctorView> {
-    api.must_not_follow()?;
+    api.reject_if_follower()?;
     let clusters = api.scope(&caller, query.cluster.as_deref())?;
     let engines = EngineClusters::read(&api.engines, &clusters);
     let group = api.group();
@@ -220,7 +220,7 @@ pub(super) async fn routes(
     State(api): State<Arc<Api>>,
     Query(query): Query<ClusterQuery>,
 ) -> Answer<RouteView> {
-    api.must_lead()?;
+    api.require_leader()?;
     let cluster = api.cluster(&caller, query.cluster.as_deref())?;
     let routes = api.routes(&cluster)?;
     let table = routes.borrow().as_ref().map(|issued| views::route(&issued.table));

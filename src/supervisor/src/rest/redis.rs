@@ -16,7 +16,7 @@ use super::auth::{Admin, Caller, Operator};
 use super::extract::Body;
 use super::operation::{Envelope, submit_to_runner};
 use super::reply::{OperationAnswer, OperationResponses};
-use crate::redis::operation::{Operation, OperationError, Session, Supervision, prepare};
+use crate::redis::operation::{Operation, OperationError, Session, SupervisorContext, prepare};
 use crate::redis::{Request, client};
 use crate::runner;
 
@@ -113,7 +113,7 @@ async fn submit<const ROLE: u8>(api: &Api, caller: &Caller<ROLE>, operation: Ope
     let cluster = api.cluster_of(caller, EngineView::Redis, cluster.as_deref())?;
     let dry_run = operation.is_dry_run();
     let envelope = Envelope::new(caller, why.clone(), dry_run)?;
-    api.must_lead()?;
+    api.require_leader()?;
     let handle = cluster.find_in(&api.engines.redis)?;
     let config = cluster.find_in(&api.engines.redis_config)?;
     let snapshot = handle.snapshot();
@@ -134,9 +134,9 @@ async fn submit<const ROLE: u8>(api: &Api, caller: &Caller<ROLE>, operation: Ope
         }
         let client = client(config).await?;
         let mut session = Session::new(&client, &seeds, &());
-        session.supervision = Some(Supervision {
+        session.supervision = Some(SupervisorContext {
             eligibility: snapshot.record.eligibility(),
-            ..Supervision::default()
+            ..SupervisorContext::default()
         });
         prepare(&mut session, &operation).await
     };

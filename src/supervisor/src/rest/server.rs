@@ -36,7 +36,7 @@ const GRACE: Duration = Duration::from_secs(1);
 
 /// All routes of the API, with their middleware.
 fn router(api: Arc<Api>) -> Router {
-    let pages = page::cors_for_peers(&api.peers);
+    let cors = page::cors_for_peers(&api.peers);
     let (documented, _) = document::routes().split_for_parts();
     documented
         .route("/openapi.json", get(document::serve_document))
@@ -57,7 +57,7 @@ fn router(api: Arc<Api>) -> Router {
         .layer(middleware::from_fn(idempotency::hash_body))
         .layer(middleware::from_fn(within_limits))
         .layer(middleware::map_response_with_state(api.clone(), mark_stale))
-        .layer(pages)
+        .layer(cors)
         .with_state(api)
 }
 

@@ -17,7 +17,7 @@ use super::extract::Body;
 use crate::kubernetes::SignError;
 
 /// How long a request waits for a permit to call the Kubernetes API.
-const TURN_MAX: Duration = Duration::from_secs(2);
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Sign the certificate of a router in a pod.
 ///
@@ -43,8 +43,10 @@ pub(super) async fn router_certificate(
         return Err(ApiError::unknown("cluster", &body.cluster));
     }
     let busy = || ApiError::new(ErrorCode::Busy, "too many certificate requests", "try again");
-    let turn = timeout(TURN_MAX, api.reviews.acquire()).await.map_err(|_| busy())?;
-    let _turn = turn.map_err(|_| ApiError::stopping())?;
+    let permit = timeout(PERMIT_TIMEOUT, api.token_reviews.acquire())
+        .await
+        .map_err(|_| busy())?;
+    let _turn = permit.map_err(|_| ApiError::stopping())?;
     let signed = signer.sign(token, &body.cluster, &body.request).await;
     signed.map(Json).map_err(|error| refusal(&error))
 }

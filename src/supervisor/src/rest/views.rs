@@ -200,24 +200,24 @@ fn task(task: &Task) -> String {
     }
 }
 
-fn held_back(held: &HeldBack, now: Moment, group: &Group) -> HeldBackView {
+fn held_back(deferred: &HeldBack, now: Moment, group: &Group) -> HeldBackView {
     // The planner assumes that its orders are sent, which needs a quorum.
-    let first = if group.view.quorum || group.blocker.is_some() {
+    let quorum_prefix = if group.view.quorum || group.blocker.is_some() {
         ""
     } else {
         "a majority of the supervisors, and then for "
     };
     HeldBackView {
-        what: held.what.clone(),
-        waiting_for: format!("{first}{}", held.waiting_for),
-        until_ms: held.until.map(|until| millis(now.until(until))),
+        what: deferred.what.clone(),
+        waiting_for: format!("{quorum_prefix}{}", deferred.waiting_for),
+        until_ms: deferred.until.map(|until| millis(now.until(until))),
     }
 }
 
 /// The planner's failover forecast, corrected for a missing quorum.
 fn forecast(forecast: &Forecast, group: &Group) -> ForecastView {
     let silence_threshold_ms = forecast.silence_threshold.map(millis);
-    if group.is_left_out() {
+    if group.is_excluded_from_quorum() {
         return ForecastView {
             note: "that is not known here; ask another supervisor".to_owned(),
             uncertain: true,

@@ -84,7 +84,7 @@ pub(super) async fn routes(
     State(api): State<Arc<Api>>,
     Query(query): Query<ClusterQuery>,
 ) -> Result<Response, ApiError> {
-    api.must_lead()?;
+    api.require_leader()?;
     let cluster = api.cluster(&caller, query.cluster.as_deref())?;
     let permit = permit(&api)?;
     let mut tables = api.routes(&cluster)?;

@@ -27,22 +27,22 @@ pub(super) struct DataDirLock {
 impl DataDirLock {
     /// Locks the directory. If it has no owner yet, records this supervisor as its owner.
     pub(super) fn take(config: &Config) -> Result<Self, Error> {
-        let folder = |source| Error::DataDir {
+        let dir = |source| Error::DataDir {
             data_dir: config.data_dir.clone(),
             source,
         };
-        fs::create_dir_all(&config.data_dir).map_err(folder)?;
+        fs::create_dir_all(&config.data_dir).map_err(dir)?;
         let path = config.data_dir.join(FILE);
-        let mut file = open(&path).map_err(folder)?;
+        let mut file = open(&path).map_err(dir)?;
         flock(&file, FlockOperation::NonBlockingLockExclusive).map_err(|_| Error::DataInUse {
             data_dir: config.data_dir.clone(),
         })?;
-        let text = fs::read_to_string(&path).map_err(folder)?;
+        let text = fs::read_to_string(&path).map_err(dir)?;
         let wanted = Owner {
             supervisor: config.id.clone(),
         };
         if text.is_empty() {
-            write(&mut file, &config.data_dir, &wanted).map_err(folder)?;
+            write(&mut file, &config.data_dir, &wanted).map_err(dir)?;
             return Ok(Self { _lock: file });
         }
         let found: Owner = serde_json::from_str(&text).map_err(|source| Error::Owner { path, source })?;
@@ -66,8 +66,8 @@ fn open(path: &PathBuf) -> io::Result<File> {
         .open(path)
 }
 
-fn write(file: &mut File, folder: &Path, owner: &Owner) -> io::Result<()> {
+fn write(file: &mut File, dir: &Path, owner: &Owner) -> io::Result<()> {
     file.write_all(&serde_json::to_vec(owner)?)?;
     file.sync_all()?;
-    File::open(folder)?.sync_all()
+    File::open(dir)?.sync_all()
 }

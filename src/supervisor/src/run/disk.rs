@@ -13,20 +13,20 @@ use tokio_util::sync::CancellationToken;
 use crate::mariadb::core::Input;
 
 /// Interval between probes. The failover forecast depends on their results.
-const EVERY: Duration = Duration::from_secs(2);
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// A write that takes longer counts as a hang; it would also delay a failover.
 const HANGS_AFTER: Duration = Duration::from_secs(3);
 
 /// Reports the disk's free space, or that it hangs, until `stop`.
-pub(super) async fn measure(folder: PathBuf, core: mpsc::Sender<Input>, stop: CancellationToken) {
+pub(super) async fn measure(dir: PathBuf, core: mpsc::Sender<Input>, stop: CancellationToken) {
     let work = async {
         loop {
-            let folder = folder.clone();
+            let dir = dir.clone();
             // Probe on a blocking thread, because a hung disk would stall the runtime.
             let mut probing = tokio::task::spawn_blocking(move || {
                 // Only a hang matters here. A full disk shows in the free space.
-                let _outcome = probe(&folder);
-                disk_space(&folder)
+                let _outcome = probe(&dir);
+                disk_space(&dir)
             });
             let found = loop {
                 match timeout(HANGS_AFTER, &mut probing).await {
@@ -40,7 +40,7 @@ pub(super) async fn measure(folder: PathBuf, core: mpsc::Sender<Input>, stop: Ca
             {
                 return;
             }
-            sleep(EVERY).await;
+            sleep(PROBE_INTERVAL).await;
         }
     };
     tokio::select! {
@@ -51,12 +51,12 @@ pub(super) async fn measure(folder: PathBuf, core: mpsc::Sender<Input>, stop: Ca
 
 /// Writes and syncs one byte. An idle tier may not write to its log for months, so nothing else would reveal a hung
 /// disk.
-fn probe(folder: &Path) -> io::Result<()> {
+fn probe(dir: &Path) -> io::Result<()> {
     let mut file = File::options()
         .write(true)
         .create(true)
         .truncate(false)
-        .open(folder.join("probe"))?;
+        .open(dir.join("probe"))?;
     file.write_all(b"\n")?;
     file.sync_data()
 }

@@ -20,7 +20,7 @@ const EVERY: Duration = Duration::from_secs(10);
 pub(super) async fn renew(
     tls: Arc<Tls>,
     peer_certificates: Arc<Certificates>,
-    keys: Arc<TokenStore>,
+    token_store: Arc<TokenStore>,
     node: Node,
     stop: CancellationToken,
 ) {
@@ -38,7 +38,11 @@ pub(super) async fn renew(
             tls.adopt(&pem);
         }
         peer_certificates.export_metrics();
-        let problem = keys.reload().err().map(|error| error.to_string()).unwrap_or_default();
+        let problem = token_store
+            .reload()
+            .err()
+            .map(|error| error.to_string())
+            .unwrap_or_default();
         if problem != last_problem && !problem.is_empty() {
             error!(problem, "cannot reload the tokens; the old ones stay in use");
         }

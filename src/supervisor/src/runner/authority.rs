@@ -61,11 +61,11 @@ impl Authority {
 
     /// Returns whether this acknowledgement has given or restored the right to act.
     pub(crate) fn acknowledge(&mut self, now: Moment, age: Duration) -> bool {
-        let could = self.may_act(now);
+        let could_act = self.may_act(now);
         if self.term.is_some() {
             self.acked = self.acked.max(Some(now.before(age)));
         }
-        !could && self.may_act(now)
+        !could_act && self.may_act(now)
     }
 
     pub(crate) fn silence(&self, now: Moment) -> Option<Duration> {

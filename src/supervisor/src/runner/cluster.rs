@@ -16,7 +16,7 @@ use super::operation::{self, Planned};
 use super::peers::Peers;
 use super::{
     ActionId, Authority, Completion, Context, Controller, Denied, Effect, Event, Input, Output, RequestId,
-    SILENT_AFTER, Settings, Snapshot, Submission, differs, majority,
+    SILENT_AFTER, Settings, Snapshot, Submission, config_differs_finding, majority,
 };
 
 /// Controller calls per event. A local proposal causes another call, so the rest waits for the next event.
@@ -128,7 +128,7 @@ impl<C: Controller> Runner<C> {
             status: self.controller.status(&cx),
             record: self.state.commits.record.clone(),
             is_replicated: cx.is_replicated,
-            findings: Vec::from_iter(differs(
+            findings: Vec::from_iter(config_differs_finding(
                 C::Engine::KIND,
                 cx.name,
                 cx.me,
@@ -182,7 +182,7 @@ impl<C: Controller> Runner<C> {
             Event::ProposalDone { key, outcome } => match self.state.commits.proposals.complete(now, &key, outcome) {
                 Completion::Pending => {}
                 Completion::Committed => outputs.extend(self.state.commits.settle()),
-                Completion::Failed(flight, denied) => outputs.extend(flight.deny::<C>(denied)),
+                Completion::Failed(proposal, denied) => outputs.extend(proposal.deny::<C>(denied)),
             },
             Event::Declared { voter, spec } => self.receive_declaration(voter, spec),
             Event::Vote(vote) => {
@@ -277,7 +277,7 @@ impl<C: Controller> Runner<C> {
             return Err(Denied::NotReplicated);
         }
         if !commits.is_replicated && self.majority_spec().is_none() {
-            return Err(Denied::Unfit {
+            return Err(Denied::PreconditionFailed {
                 why: format!(
                     "no majority of the supervisors has the same settings for cluster `{}`",
                     commits.name

@@ -7,7 +7,7 @@ use quorate_model::cluster::{Engine, Origin, Record, RecordChange, Shared};
 use quorate_model::mariadb::{PLANNER, Pause};
 use quorate_model::{Change, ClusterId, Moment, OperationId, Reply, Tier};
 
-use super::{Accepted, Controller, Denied, Draft, Output, Proposals, RequestId, Settings, Submission};
+use super::{Accepted, CommandDraft, Controller, Denied, Output, Proposals, RequestId, Settings, Submission};
 
 /// The limit on queued changes. Further ones are dropped, and the controller proposes them again.
 const QUEUE_MAX: usize = 256;
@@ -26,13 +26,13 @@ pub(super) enum Queued<C: Controller> {
 
 /// The proposal in flight.
 #[derive(Debug)]
-pub(super) struct Flight<E: Engine> {
+pub(super) struct PendingChange<E: Engine> {
     /// None for a change outside the record.
     change: Option<RecordChange<E>>,
     request: Option<(RequestId, Accepted)>,
 }
 
-impl<E: Engine> Flight<E> {
+impl<E: Engine> PendingChange<E> {
     pub(super) fn deny<C: Controller>(self, denied: Denied) -> Option<Output<C>> {
         self.request.map(|(id, _)| Output::Answer {
             id,
@@ -66,7 +66,7 @@ pub(super) struct Commits<C: Controller> {
     pub(super) tier: Arc<Tier>,
     pub(super) record: Shared<Record<C::Engine>>,
     pub(super) is_replicated: bool,
-    pub(super) proposals: Proposals<Flight<C::Engine>>,
+    pub(super) proposals: Proposals<PendingChange<C::Engine>>,
     pub(super) queue: VecDeque<Queued<C>>,
 }
 
@@ -90,7 +90,7 @@ impl<C: Controller> Commits<C> {
         let in_flight = self
             .proposals
             .in_flight()
-            .and_then(|flight| flight.data.change.as_ref());
+            .and_then(|proposal| proposal.data.change.as_ref());
         in_flight.into_iter().chain(queued)
     }
 
@@ -105,7 +105,7 @@ impl<C: Controller> Commits<C> {
         if self
             .proposals
             .in_flight()
-            .is_none_or(|flight| flight.data.change.is_some())
+            .is_none_or(|proposal| proposal.data.change.is_some())
         {
             self.queue.retain(|queued| !matches!(queued, Queued::Other(..)));
             self.queue.push_back(Queued::Other(cluster, Box::new(change)));
@@ -160,43 +160,43 @@ impl<C: Controller> Commits<C> {
         change: RecordChange<C::Engine>,
         request: Option<(RequestId, Accepted)>,
     ) -> Output<C> {
-        let draft = Draft {
+        let draft = CommandDraft {
             key: author.key,
             cluster: self.name.clone(),
             by: author.by,
             change: C::Engine::wrap(Box::new(change.clone()), author.why),
         };
-        let flight = Flight {
+        let proposal = PendingChange {
             change: Some(change),
             request,
         };
-        Output::Propose(Box::new(self.proposals.start(now, draft, flight)))
+        Output::Propose(Box::new(self.proposals.start(now, draft, proposal)))
     }
 
     pub(super) fn propose_other(&mut self, now: Moment, cluster: ClusterId, change: Change) -> Output<C> {
-        let draft = Draft {
+        let draft = CommandDraft {
             // Generated keys are unique only within one cluster.
             key: (cluster != self.name).then(|| OperationId::new(format!("{}-{}", self.name, self.tier.index))),
             cluster,
             by: PLANNER.to_owned(),
             change,
         };
-        let flight = Flight {
+        let proposal = PendingChange {
             change: None,
             request: None,
         };
-        Output::Propose(Box::new(self.proposals.start(now, draft, flight)))
+        Output::Propose(Box::new(self.proposals.start(now, draft, proposal)))
     }
 
     /// Ends the proposal in flight if the state contains it, and answers its operator.
     pub(super) fn settle(&mut self) -> Option<Output<C>> {
         let record = &self.record;
         let find = |key: &OperationId| (record.last_key.as_ref() == Some(key)).then_some(record.index);
-        let (index, flight) = self.proposals.settle(self.tier.index, find)?;
-        let (id, accepted) = flight.data.request?;
+        let (index, proposal) = self.proposals.settle(self.tier.index, find)?;
+        let (id, accepted) = proposal.data.request?;
         Some(Output::Answer {
             id,
-            answer: Ok(accepted.committed(record, flight.key, index)),
+            answer: Ok(accepted.committed(record, proposal.key, index)),
         })
     }
 
@@ -205,7 +205,7 @@ impl<C: Controller> Commits<C> {
         outputs.extend(
             self.proposals
                 .reset()
-                .and_then(|flight| flight.deny::<C>(Denied::LeadershipLost)),
+                .and_then(|proposal| proposal.deny::<C>(Denied::LeadershipLost)),
         );
         for queued in self.queue.drain(..) {
             if let Queued::Request(id, _) = queued {

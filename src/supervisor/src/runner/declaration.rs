@@ -12,24 +12,24 @@ pub(crate) fn majority<T: PartialEq>(declared: impl Iterator<Item = T>, supervis
     Some(all.swap_remove(at))
 }
 
-/// The finding `config.differs`, if any supervisors are configured `unlike` this one.
-pub(crate) fn differs<'a>(
+/// The finding `config.differs`, if any supervisors are configured `differing` this one.
+pub(crate) fn config_differs_finding<'a>(
     engine: EngineKind,
     name: &str,
     me: &'a SupervisorId,
-    unlike: impl Iterator<Item = &'a SupervisorId>,
+    differing: impl Iterator<Item = &'a SupervisorId>,
 ) -> Option<Finding> {
-    let unlike: Vec<&str> = unlike.map(SupervisorId::as_str).collect();
+    let differing: Vec<&str> = differing.map(SupervisorId::as_str).collect();
     let section = match engine {
         EngineKind::Mariadb => "clusters",
         EngineKind::Redis | EngineKind::Seaweedfs | EngineKind::Backup => engine.as_str(),
     };
-    (!unlike.is_empty()).then(|| Finding {
+    (!differing.is_empty()).then(|| Finding {
         code: FindingCode::ConfigDiffers,
         severity: Severity::Warning,
         problem: format!(
             "cluster `{name}` is configured differently for supervisor {me} than for {}",
-            unlike.join(", ")
+            differing.join(", ")
         ),
         lost_guarantee: "none: the committed settings stay in force".to_owned(),
         remedy: format!("give all supervisors the same `{section}` and restart them in turn"),

@@ -38,7 +38,7 @@ pub enum Denied {
         node: NodeId,
     },
     /// The cluster's state does not allow it, for example because no suitable node can take over.
-    Unfit {
+    PreconditionFailed {
         /// The reason.
         why: String,
         /// The remedy.

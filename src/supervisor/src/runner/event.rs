@@ -131,7 +131,7 @@ pub enum Operation<R> {
     /// Stop automatic actions.
     Pause {
         /// For how long; none means until resumed.
-        lasts: Option<Duration>,
+        duration: Option<Duration>,
     },
     /// Continue automatic actions.
     Resume,
@@ -142,7 +142,7 @@ pub enum Operation<R> {
         /// Whether it begins.
         on: bool,
         /// For how long; none means until ended.
-        lasts: Option<Duration>,
+        duration: Option<Duration>,
     },
     /// Cancel a job.
     CancelJob(JobId),

@@ -16,8 +16,8 @@ impl FormatNegotiation {
     /// The format to commit now, if any.
     pub(crate) fn due(&mut self, now: Moment, voter: &impl Voter, committed: u32, window: Duration) -> Option<u32> {
         // A silent supervisor may be in the middle of a rollback.
-        let others = voter.peers().values().filter(|seen| now.since(seen.at) < SILENT_AFTER);
-        let all: Vec<u32> = others.map(|seen| seen.value.max_format).chain([FORMAT]).collect();
+        let others = voter.peers().values().filter(|peer| now.since(peer.at) < SILENT_AFTER);
+        let all: Vec<u32> = others.map(|peer| peer.value.max_format).chain([FORMAT]).collect();
         let common = all.iter().copied().min()?;
         if all.len() < voter.authority().settings.supervisors || common <= committed {
             self.since = None;

@@ -74,12 +74,14 @@ fn prepare<C: Controller>(
     operation: &Operation<C::Request>,
 ) -> Result<Prepared<C::Engine>, Denied> {
     let cluster = C::Engine::KIND.subject(cx.name);
-    let until = |lasts: Option<Duration>| lasts.map(|lasts| deadline(cx.unix, lasts));
+    let until = |duration: Option<Duration>| duration.map(|duration| deadline(cx.unix, duration));
     let (step, change) = match operation {
         Operation::Engine(request) => return controller.request(cx, request),
-        Operation::Pause { lasts } => (
+        Operation::Pause { duration } => (
             format!("pause automatic actions in {cluster}"),
-            RecordChange::Paused { until: until(*lasts) },
+            RecordChange::Paused {
+                until: until(*duration),
+            },
         ),
         Operation::Resume if cx.record.paused.is_none() => {
             return Err(Denied::Refused {
@@ -87,7 +89,11 @@ fn prepare<C: Controller>(
             });
         }
         Operation::Resume => (format!("resume automatic actions in {cluster}"), RecordChange::Resumed),
-        Operation::Maintenance { node: name, on, lasts } => {
+        Operation::Maintenance {
+            node: name,
+            on,
+            duration,
+        } => {
             // A node that has left the cluster can still be named by its key.
             let node = if !*on && cx.record.maintenance.contains_key(name) {
                 name.clone()
@@ -105,7 +111,7 @@ fn prepare<C: Controller>(
                 RecordChange::Maintenance {
                     node,
                     on: *on,
-                    until: until(*lasts),
+                    until: until(*duration),
                 },
             )
         }

@@ -26,7 +26,7 @@ pub enum ProposalOutcome {
 
 /// A Raft command before it gets its timestamp and, if it has none, its key.
 #[derive(Debug)]
-pub(crate) struct Draft {
+pub(crate) struct CommandDraft {
     /// None generates a key.
     pub(crate) key: Option<OperationId>,
     pub(crate) cluster: ClusterId,
@@ -95,7 +95,7 @@ impl<T> Proposals<T> {
     }
 
     /// Occupies the slot, and returns the command for Raft.
-    pub(crate) fn start(&mut self, now: Moment, draft: Draft, data: T) -> Command {
+    pub(crate) fn start(&mut self, now: Moment, draft: CommandDraft, data: T) -> Command {
         self.count += 1;
         let key = draft
             .key
@@ -118,12 +118,12 @@ impl<T> Proposals<T> {
     }
 
     pub(crate) fn complete(&mut self, now: Moment, key: &OperationId, outcome: ProposalOutcome) -> Completion<T> {
-        let Some(flight) = self.in_flight.as_mut().filter(|flight| flight.key == *key) else {
+        let Some(proposal) = self.in_flight.as_mut().filter(|proposal| proposal.key == *key) else {
             return Completion::Pending;
         };
         let denied = match outcome {
             ProposalOutcome::Replied(Reply::Applied { index } | Reply::Repeated { index }) => {
-                flight.applied_at = Some(index);
+                proposal.applied_at = Some(index);
                 return Completion::Committed;
             }
             ProposalOutcome::Replied(Reply::Refused { why }) => Denied::Refused { why: why.to_string() },
@@ -131,9 +131,9 @@ impl<T> Proposals<T> {
             ProposalOutcome::Unknown(_) => return Completion::Pending,
         };
         self.not_before = now.after(COOL_DOWN);
-        self.in_flight
-            .take()
-            .map_or(Completion::Pending, |flight| Completion::Failed(flight.data, denied))
+        self.in_flight.take().map_or(Completion::Pending, |proposal| {
+            Completion::Failed(proposal.data, denied)
+        })
     }
 
     /// Ends the proposal if the state, which has reached index `applied`, contains it. `find` looks its key up there.
@@ -142,15 +142,15 @@ impl<T> Proposals<T> {
         applied: u64,
         find: impl FnOnce(&OperationId) -> Option<u64>,
     ) -> Option<(u64, InFlight<T>)> {
-        let flight = self.in_flight.as_ref()?;
-        let index = find(&flight.key).or_else(|| flight.applied_at.filter(|index| applied >= *index))?;
+        let proposal = self.in_flight.as_ref()?;
+        let index = find(&proposal.key).or_else(|| proposal.applied_at.filter(|index| applied >= *index))?;
         Some((index, self.in_flight.take()?))
     }
 
     /// Frees the slot at the end of a term.
     pub(crate) fn reset(&mut self) -> Option<T> {
         self.not_before = Moment::ZERO;
-        self.in_flight.take().map(|flight| flight.data)
+        self.in_flight.take().map(|proposal| proposal.data)
     }
 }
 

@@ -201,7 +201,7 @@ fn the_majoritys_configuration_overrules_the_leaders() {
 fn the_record_is_local_until_format_3_and_then_offered_for_import() {
     let mut rig = Rig::new(0);
     rig.emit(Effect::Propose(note("early")));
-    assert_eq!(rig.run(Operation::Pause { lasts: None }), Err(Denied::NotReplicated));
+    assert_eq!(rig.run(Operation::Pause { duration: None }), Err(Denied::NotReplicated));
     assert_eq!((rig.tier.index, rig.runner.record().events.len()), (0, 1));
     rig.tier.format = 3;
     rig.feed(Event::Applied(Arc::new(rig.tier.clone())));
@@ -292,12 +292,12 @@ fn a_leader_without_a_quorum_stops_acting() {
 #[test]
 fn pause_and_maintenance_expire() {
     let mut rig = Rig::new(3);
-    let lasts = Some(Duration::from_secs(10));
-    rig.run(Operation::Pause { lasts }).unwrap();
+    let duration = Some(Duration::from_secs(10));
+    rig.run(Operation::Pause { duration }).unwrap();
     rig.run(Operation::Maintenance {
         node: "c1".to_owned(),
         on: true,
-        lasts,
+        duration,
     })
     .unwrap();
     for (seconds, in_force) in [(9, true), (1, false)] {

@@ -21,7 +21,7 @@ pub struct RaftStatus {
     /// Its own log has it as a voter.
     pub has_vote: bool,
     /// The voters that its log does not reach; empty unless it leads.
-    pub stragglers: Vec<SupervisorId>,
+    pub lagging_voters: Vec<SupervisorId>,
 }
 
 /// The health that a supervisor reports about itself.
@@ -89,7 +89,7 @@ pub(crate) trait Voter {
         let linked = 1 + self
             .peers()
             .values()
-            .filter(|seen| now.since(seen.at) < SILENT_AFTER)
+            .filter(|peer| now.since(peer.at) < SILENT_AFTER)
             .count();
         (linked * 2 <= self.authority().settings.supervisors && self.uptime(now) >= SILENT_AFTER)
             .then_some(FailoverBlocker::Unlinked)
@@ -100,7 +100,7 @@ pub(crate) trait Voter {
         let others = self
             .peers()
             .iter()
-            .filter_map(|(voter, seen)| Some((voter, seen.value.disk?)));
+            .filter_map(|(voter, peer)| Some((voter, peer.value.disk?)));
         others.chain(self.health().disk.map(|disk| (self.me(), disk)))
     }
 
@@ -121,13 +121,13 @@ pub(crate) trait Voter {
         let others = self
             .peers()
             .iter()
-            .filter_map(|(voter, seen)| Some((voter, seen.value.outdated.as_deref()?)));
+            .filter_map(|(voter, peer)| Some((voter, peer.value.outdated.as_deref()?)));
         others.chain(self.health().outdated.as_deref().map(|why| (self.me(), why)))
     }
 
     /// Supervisors of an older build than another one, with the newest format that they support.
-    fn behind(&self) -> impl Iterator<Item = (&SupervisorId, u32)> {
-        let others = self.peers().iter().map(|(voter, seen)| (voter, seen.value.max_format));
+    fn on_older_build(&self) -> impl Iterator<Item = (&SupervisorId, u32)> {
+        let others = self.peers().iter().map(|(voter, peer)| (voter, peer.value.max_format));
         let all: Vec<_> = others.chain([(self.me(), FORMAT)]).collect();
         let newest = all.iter().map(|(_, format)| *format).max().unwrap_or_default();
         all.into_iter().filter(move |(_, format)| *format < newest)
@@ -149,7 +149,7 @@ pub(crate) trait Voter {
             max_format: FORMAT,
             spec_digest: None,
             failover_blocker: self.failover_blocker(now),
-            stragglers: health.raft_status.stragglers.clone(),
+            stragglers: health.raft_status.lagging_voters.clone(),
             has_quorum: health.raft_status.has_quorum,
             lacks_vote: !health.raft_status.has_vote,
         }

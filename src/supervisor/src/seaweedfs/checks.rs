@@ -12,16 +12,16 @@ pub(super) async fn run_checks(
     checks: &[Check],
     rate: u64,
     topology: &Topology,
-    starting: impl Fn(&Check),
+    on_start: impl Fn(&Check),
 ) -> Vec<(Check, Result<Option<Damage>, String>)> {
-    let of_server = async |server: &String| {
+    let check_server = async |server: &String| {
         let (mut results, mut server_error) = (Vec::new(), None::<String>);
         for check in checks.iter().filter(|check| check.at == *server) {
             if let Some(why) = &server_error {
                 results.push((check.clone(), Err(why.clone())));
                 continue;
             }
-            starting(check);
+            on_start(check);
             let result = match check.depth {
                 CheckDepth::Tail => client.check_tail(topology, check.volume, server).await,
                 CheckDepth::Objects => client.check_objects(topology, check.volume, server, rate).await,
@@ -33,7 +33,7 @@ pub(super) async fn run_checks(
         }
         results
     };
-    join_all(topology.servers.keys().map(of_server))
+    join_all(topology.servers.keys().map(check_server))
         .await
         .into_iter()
         .flatten()

@@ -21,7 +21,7 @@ use super::scrubber::Scrubber;
 use super::status::StatusCache;
 use super::survey::{ClusterView, audited_plan};
 use super::{
-    Action, Context, LocalState, Observation, Outcome, Poll, Request, Survey, active_jobs, requests, server_list,
+    Action, Context, LocalState, Observation, Outcome, PollTargets, Request, Survey, active_jobs, requests, server_list,
 };
 use crate::runner::{ActionId, Controller, Denied, Effect, Input, Prepared};
 
@@ -29,14 +29,14 @@ use crate::runner::{ActionId, Controller, Denied, Effect, Input, Prepared};
 #[derive(Debug, Default)]
 pub struct SeaweedfsController {
     effects: Effects,
-    poll: Poll,
-    wants_survey: bool,
+    poll: PollTargets,
+    needs_early_survey: bool,
     /// Whether the record has been merged into this supervisor's knowledge since the leadership last changed.
     has_merged: bool,
     /// The current order for the agents.
     order: Option<AgentOrder>,
     view: Option<ClusterView>,
-    history: PlannerState,
+    planner_state: PlannerState,
     members: Members,
     frontends: FrontendHealth,
     inventory: Inventory,
@@ -54,8 +54,12 @@ impl SeaweedfsController {
     #[must_use]
     pub fn new(local: LocalState) -> Self {
         let mut controller = Self::default();
-        controller.history.inventory.merge(&local.volumes);
-        controller.members.roster.volume_servers.clone_from(&local.servers);
+        controller.planner_state.inventory.merge(&local.volumes);
+        controller
+            .members
+            .known_servers
+            .volume_servers
+            .clone_from(&local.servers);
         controller.inventory = Inventory::new(local);
         controller
     }
@@ -67,7 +71,7 @@ impl SeaweedfsController {
             return;
         }
         self.has_merged = true;
-        self.history.inventory.merge(&state.volumes);
+        self.planner_state.inventory.merge(&state.volumes);
         self.members.merge(&state.roster);
         if cx.term.is_some() {
             self.scrubber.unverified.extend(&state.corrupt);
@@ -76,7 +80,7 @@ impl SeaweedfsController {
     }
 
     fn change_leadership(&mut self, cx: &Context<'_>) {
-        (self.has_merged, self.wants_survey, self.order) = (false, true, None);
+        (self.has_merged, self.needs_early_survey, self.order) = (false, true, None);
         if cx.is_replicated {
             self.scrubber = Scrubber::default();
         }
@@ -94,16 +98,25 @@ impl SeaweedfsController {
 
     fn observe(&mut self, cx: &Context<'_>, observation: Observation) {
         match observation {
-            Observation::Pinged { missed, by_masters } => {
-                self.fencing.pinged(cx, missed, &by_masters, &mut self.effects);
+            Observation::Pinged {
+                missed,
+                missed_by_masters,
+            } => {
+                self.fencing
+                    .record_pings(cx, missed, &missed_by_masters, &mut self.effects);
             }
             Observation::Topology(started, topology) => self.fencing.observe(cx, started, &topology),
-            Observation::Frontends(seen) => self.frontends.observe(seen, &mut self.members.roster, cx.unix),
+            Observation::Frontends(seen) => self.frontends.observe(seen, &mut self.members.known_servers, cx.unix),
             Observation::Filer(started, config) => self.policies.observe(started, config),
             Observation::Survey(Ok(survey)) => self.survey(cx, &survey),
             Observation::Survey(Err(why)) => {
                 self.expire_view();
-                let servers = server_list::list(None, &self.members.roster, &self.frontends, &self.history.inventory);
+                let servers = server_list::list(
+                    None,
+                    &self.members.known_servers,
+                    &self.frontends,
+                    &self.planner_state.inventory,
+                );
                 self.status.without_masters(cx, why, servers);
                 self.journal.track(cx, self.status.findings(), false, &mut self.effects);
                 self.jobs
@@ -125,7 +138,7 @@ impl SeaweedfsController {
             &disks,
             &mut self.scrubber.scrub,
         );
-        self.fencing.measured(&disks);
+        self.fencing.record_disks(&disks);
         self.policies.track_servers(&view.usable, cx.now, &mut self.effects);
         view.policies = effective_policies(
             self.policies.file(cx),
@@ -134,15 +147,15 @@ impl SeaweedfsController {
             &view.usable,
         );
         let running = self.repairs.unobserved(survey.started);
-        self.fencing.copying(&running, &view.all, cx.now);
+        self.fencing.fence_new_copies(&running, &view.listed, cx.now);
         if missing.running.is_empty() {
             if self.jobs.adopt(cx, &view) {
-                self.history.expedite();
+                self.planner_state.expedite();
                 self.scrubber.scrub.expedite();
             }
-            self.history.inventory.record(&view.all, cx.now);
+            self.planner_state.inventory.record(&view.listed, cx.now);
             view.is_forced = self.jobs.forces_repair(cx);
-            let situation = PlanInput {
+            let plan_input = PlanInput {
                 topology: &view.usable,
                 disks: &disks,
                 policies: &view.policies,
@@ -154,7 +167,7 @@ impl SeaweedfsController {
                 is_forced: view.is_forced,
                 now: cx.now,
             };
-            view.plan = audited_plan(&mut self.history, &situation);
+            view.plan = audited_plan(&mut self.planner_state, &plan_input);
         } else {
             view.carry_over(self.view.as_ref(), &missing.running);
         }
@@ -165,29 +178,29 @@ impl SeaweedfsController {
 
     /// Publishes a planned view, and queues the work that follows from it.
     fn adopt_view(&mut self, cx: &Context<'_>, mut view: ClusterView) {
-        let frontends = self
-            .frontends
-            .findings(&self.members.roster, self.policies.read_error().as_ref(), &view);
+        let frontends =
+            self.frontends
+                .findings(&self.members.known_servers, self.policies.read_error().as_ref(), &view);
         view.findings.extend(frontends);
-        view.findings.extend(self.history.inventory.finding(&view.all));
+        view.findings.extend(self.planner_state.inventory.finding(&view.listed));
         view.findings.extend(cx.record.state.broken.finding().map(Into::into));
-        self.repairs.planned(&view);
+        self.repairs.on_new_plan(&view);
         let servers = server_list::list(
             Some(&view),
-            &self.members.roster,
+            &self.members.known_servers,
             &self.frontends,
-            &self.history.inventory,
+            &self.planner_state.inventory,
         );
         self.status
-            .surveyed(cx, &view, &self.repairs, &self.policies, &self.frontends, servers);
+            .update_from_survey(cx, &view, &self.repairs, &self.policies, &self.frontends, servers);
         self.journal
             .track(cx, self.status.findings(), !view.is_partial, &mut self.effects);
         self.persist(cx, &view);
         if cx.leads {
-            let is_calm = self.repairs.is_idle() && self.policies.is_stable(&view.policies, cx.now);
-            self.inventory.provision(cx, &view, is_calm, &mut self.effects);
+            let is_quiescent = self.repairs.is_idle() && self.policies.is_stable(&view.policies, cx.now);
+            self.inventory.provision(cx, &view, is_quiescent, &mut self.effects);
             self.scrubber
-                .plan(cx, &view, &self.history.inventory, &mut self.effects);
+                .plan(cx, &view, &self.planner_state.inventory, &mut self.effects);
             self.jobs.advance(
                 cx,
                 Some(&view).filter(|it| !it.is_partial),
@@ -201,7 +214,7 @@ impl SeaweedfsController {
 
     /// Stores the facts that the masters may forget.
     fn persist(&mut self, cx: &Context<'_>, view: &ClusterView) {
-        let (inventory, roster) = (&self.history.inventory, &self.members.roster);
+        let (inventory, roster) = (&self.planner_state.inventory, &self.members.known_servers);
         self.inventory.observe(cx, view, inventory, roster, &mut self.effects);
         if !cx.leads || !cx.is_replicated {
             return;
@@ -237,30 +250,33 @@ impl SeaweedfsController {
         match (purpose, outcome) {
             (Purpose::Repair(volume), outcome) => {
                 if let Outcome::Repaired(step, result) = &outcome {
-                    self.fencing.repaired(step, result, cx.now);
+                    self.fencing.record_repair(step, result, cx.now);
                     if result.is_ok() {
                         self.scrubber.scrub.record_repair(step);
                     }
                 }
-                self.repairs.finish(volume, outcome, &mut self.history, cx.now);
-                self.wants_survey |= !self.repairs.is_running();
+                self.repairs.finish(volume, outcome, &mut self.planner_state, cx.now);
+                self.needs_early_survey |= !self.repairs.is_running();
             }
             (Purpose::Configure, outcome) => {
-                self.wants_survey |= !matches!(outcome, Outcome::Configured(Err(_), _));
+                self.needs_early_survey |= !matches!(outcome, Outcome::Configured(Err(_), _));
                 let report = self.policies.finish(cx, outcome, &mut self.effects);
                 self.journal.record(cx, report, &mut self.effects);
             }
             (Purpose::Fence, Outcome::Done(_)) => self.fencing.confirm(),
             (_, Outcome::Checked(results)) => {
                 if let Purpose::Scrub(job) = purpose {
-                    self.jobs
-                        .scrubbed(job, results.iter().find_map(|(_, result)| result.clone().err()), cx.now);
+                    self.jobs.record_scrub_batch(
+                        job,
+                        results.iter().find_map(|(_, result)| result.clone().err()),
+                        cx.now,
+                    );
                 }
                 self.scrubber.finish(purpose, results, cx.now);
             }
             (_, Outcome::Broken(result)) => {
                 if let Purpose::Scrub(job) = purpose {
-                    self.jobs.searched(job, &result, cx.now);
+                    self.jobs.record_search(job, &result, cx.now);
                 }
                 if let Ok(Some(broken)) = result
                     && cx.leads
@@ -268,11 +284,13 @@ impl SeaweedfsController {
                     self.effects.propose(Change::Broken(broken), None);
                 }
             }
-            (_, Outcome::Deleted(collections)) => collections.iter().for_each(|it| self.history.inventory.forget(it)),
+            (_, Outcome::Deleted(collections)) => collections
+                .iter()
+                .for_each(|it| self.planner_state.inventory.forget(it)),
             (_, Outcome::Done(reports)) => {
                 if purpose == Purpose::Grow {
                     self.inventory
-                        .grown(reports.iter().all(|it| it.failed.is_none()), cx.now);
+                        .record_growth(reports.iter().all(|it| it.failed.is_none()), cx.now);
                 }
                 self.journal.record(cx, reports, &mut self.effects);
             }
@@ -306,17 +324,17 @@ impl SeaweedfsController {
         }
     }
 
-    fn direct_observer(&mut self, cx: &Context<'_>) {
-        let roster = &self.members.roster;
-        let poll = Poll {
+    fn update_poll_targets(&mut self, cx: &Context<'_>) {
+        let roster = &self.members.known_servers;
+        let poll = PollTargets {
             servers: roster
                 .volume_servers
                 .iter()
                 .map(|(address, known)| (address.clone(), known.grpc))
                 .collect(),
             gateways: self.frontends.known_gateways(roster),
-            abandoned: self.fencing.detector.abort_targets(cx.now),
-            refresh: self.poll.refresh + u64::from(std::mem::take(&mut self.wants_survey)),
+            hung_servers: self.fencing.detector.abort_targets(cx.now),
+            refresh: self.poll.refresh + u64::from(std::mem::take(&mut self.needs_early_survey)),
         };
         if poll != self.poll {
             self.poll = poll.clone();
@@ -347,7 +365,7 @@ impl SeaweedfsController {
 impl Controller for SeaweedfsController {
     type Engine = Seaweedfs;
     type Observation = Observation;
-    type Poll = Poll;
+    type Poll = PollTargets;
     type Action = Action;
     type Outcome = Outcome;
     type Vote = Fence;
@@ -370,7 +388,7 @@ impl Controller for SeaweedfsController {
                 self.policies.record_changed(cx);
                 self.repairs.wake();
                 if self.view.as_ref().is_some_and(|view| view.is_superseded(cx)) {
-                    self.wants_survey = true;
+                    self.needs_early_survey = true;
                     self.expire_view();
                 }
                 cx.agents.keys().for_each(|node| self.order(cx, node.clone()));
@@ -378,18 +396,29 @@ impl Controller for SeaweedfsController {
         }
         self.merge_record(cx);
         self.act(cx);
-        self.direct_observer(cx);
+        self.update_poll_targets(cx);
         self.effects.take()
     }
 
     fn request(&self, cx: &Context<'_>, request: &Request) -> Result<Prepared<Seaweedfs>, Denied> {
-        requests::prepare(cx, request, self.view.as_ref(), &self.policies, &self.members.roster)
+        requests::prepare(
+            cx,
+            request,
+            self.view.as_ref(),
+            &self.policies,
+            &self.members.known_servers,
+        )
     }
 
     fn maintenance_node(&self, cx: &Context<'_>, node: &str, _entering: bool) -> Result<String, Denied> {
-        let agent = self.members.roster.agents.get(node).map(|agent| agent.address.as_str());
+        let agent = self
+            .members
+            .known_servers
+            .agents
+            .get(node)
+            .map(|agent| agent.address.as_str());
         let known = cx.record.maintenance.contains_key(node).then_some(node).or(agent);
-        let key = known.or_else(|| self.status.maintenance_key(node, &self.members.roster));
+        let key = known.or_else(|| self.status.maintenance_key(node, &self.members.known_servers));
         key.map(str::to_owned).ok_or_else(|| Denied::Unknown {
             what: "node",
             name: node.to_owned(),
@@ -398,6 +427,6 @@ impl Controller for SeaweedfsController {
 
     fn status(&self, cx: &Context<'_>) -> Option<SeaweedfsStatus> {
         self.status
-            .current(cx, &self.repairs, &self.journal, &self.members.roster)
+            .current(cx, &self.repairs, &self.journal, &self.members.known_servers)
     }
 }

@@ -72,7 +72,7 @@ pub struct Inspection {
     /// The responsive servers.
     pub topology: Topology,
     /// The findings.
-    pub found: HealthReport,
+    pub report: HealthReport,
     /// The cost of all repairs.
     pub estimate: Estimate,
     /// The audited steps that can start, with their rates.
@@ -81,7 +81,7 @@ pub struct Inspection {
 
 /// A connection to a cluster. `F` receives progress messages.
 #[derive(Debug)]
-pub struct Direct<F> {
+pub struct DirectClient<F> {
     client: Client,
     options: DirectOptions,
     scrub: ScrubState,
@@ -90,7 +90,7 @@ pub struct Direct<F> {
     progress: F,
 }
 
-impl<F: Fn(String)> Direct<F> {
+impl<F: Fn(String)> DirectClient<F> {
     /// Creates the handle without contacting the cluster.
     pub fn new(client: Client, options: DirectOptions, progress: F) -> Self {
         Self {
@@ -112,7 +112,7 @@ impl<F: Fn(String)> Direct<F> {
         topology.servers.retain(|server, _| !hung.contains(server));
         let unchecked = self.check_copies(&topology).await;
         self.scrub.mark_damage(&mut topology);
-        let (client, mut compared) = (&self.client, AntiEntropyState::default());
+        let (client, mut anti_entropy) = (&self.client, AntiEntropyState::default());
         let (config, disk_space, text) = tokio::join!(
             Box::pin(client.filer_config()),
             client.disks(&topology),
@@ -124,7 +124,7 @@ impl<F: Fn(String)> Direct<F> {
             .collect();
         let full = mark_full_disks(&mut topology, &disk_space);
         let differing = client
-            .differing(&topology, compared.required_comparisons(&topology, Clock.now()))
+            .differing(&topology, anti_entropy.required_comparisons(&topology, Clock.now()))
             .await;
         let (policies, read_error) = match config {
             Ok(config) => (
@@ -142,7 +142,7 @@ impl<F: Fn(String)> Direct<F> {
             draining: self.options.drain.iter().cloned().collect(),
             ..Restrictions::default()
         };
-        let mut found = examine_with(&topology, &policies, &compared, &restrictions);
+        let mut report = examine_with(&topology, &policies, &anti_entropy, &restrictions);
         let others = [
             copies_differ_finding(differing),
             hung_servers_finding(&hung),
@@ -153,11 +153,11 @@ impl<F: Fn(String)> Direct<F> {
             unchecked.map(Into::into),
             read_error.map(|why| policies_unread(&why).into()),
         ];
-        found.findings.extend(others.into_iter().flatten());
-        let cached_findings = Box::pin(self.lasting_findings(&topology)).await;
-        found.findings.extend(cached_findings.into_iter().map(Into::into));
-        found.findings.sort_by_key(|finding| Reverse(finding.severity));
-        let situation = PlanInput {
+        report.findings.extend(others.into_iter().flatten());
+        let cached_findings = Box::pin(self.one_time_findings(&topology)).await;
+        report.findings.extend(cached_findings.into_iter().map(Into::into));
+        report.findings.sort_by_key(|finding| Reverse(finding.severity));
+        let input = PlanInput {
             topology: &topology,
             disks: &disk_space,
             policies: &policies,
@@ -169,16 +169,16 @@ impl<F: Fn(String)> Direct<F> {
             is_forced: true,
             now: Clock.now(),
         };
-        let (due, estimate) = self.admit(&found, &situation);
+        let (due, estimate) = self.admit(&report, &input);
         Ok(Inspection {
             topology,
-            found,
+            report,
             estimate,
             due,
         })
     }
 
-    async fn lasting_findings(&mut self, topology: &Topology) -> Vec<Finding> {
+    async fn one_time_findings(&mut self, topology: &Topology) -> Vec<Finding> {
         if let Some(findings) = &self.cached_findings {
             return findings.clone();
         }
@@ -191,33 +191,28 @@ impl<F: Fn(String)> Direct<F> {
         self.cached_findings.insert(findings).clone()
     }
 
-    fn admit(&self, found: &HealthReport, situation: &PlanInput<'_>) -> (Vec<(Step, u64)>, Estimate) {
-        let rate = |step: &Step| {
-            situation
-                .limits
-                .of(step, situation.topology, situation.policies)
-                .bytes_per_second
-        };
+    fn admit(&self, report: &HealthReport, input: &PlanInput<'_>) -> (Vec<(Step, u64)>, Estimate) {
+        let rate = |step: &Step| input.limits.of(step, input.topology, input.policies).bytes_per_second;
         let is_wanted = |step: &&Step| {
             self.options.drain.is_none()
-                || situation
+                || input
                     .restrictions
-                    .draining_server(situation.topology, step.volume())
+                    .draining_server(input.topology, step.volume())
                     .is_some()
         };
-        let steps: Vec<&Step> = found
+        let steps: Vec<&Step> = report
             .findings
             .iter()
             .flat_map(|finding| &finding.steps)
             .filter(is_wanted)
             .collect();
-        let mut space = SpaceBudget::of(situation.disks);
+        let mut space = SpaceBudget::of(input.disks);
         let mut due: Vec<_> = steps
             .iter()
             .filter(|step| space.admit(step))
             .map(|step| (Step::clone(step), rate(step)))
             .collect();
-        let violations = audit(situation, &due);
+        let violations = audit(input, &due);
         for (volume, violation) in &violations {
             (self.progress)(format!("the audit refused the repair of volume {volume}: {violation}"));
         }
@@ -244,7 +239,7 @@ impl<F: Fn(String)> Direct<F> {
                 .into_iter()
                 .filter(|check| self.options.scrub || check.is_urgent),
         );
-        let starting = |check: &Check| {
+        let on_start = |check: &Check| {
             if check.depth == CheckDepth::Objects {
                 (self.progress)(format!("reading volume {} at {}", check.volume, check.at));
             }
@@ -255,7 +250,7 @@ impl<F: Fn(String)> Direct<F> {
             &due,
             u64::from(self.options.rate_mib) << 20,
             topology,
-            starting,
+            on_start,
         )
         .await
         {
@@ -292,7 +287,7 @@ impl<F: Fn(String)> Direct<F> {
                 break;
             }
             let mut lock = self
-                .wait_for(async || self.client.lock("quorate storage repair").await)
+                .acquire_lock(async || self.client.lock("quorate storage repair").await)
                 .await?;
             let round = self.client.execute_all(due, &inspection.topology, &mut lock).await;
             lock.release().await;
@@ -331,13 +326,13 @@ impl<F: Fn(String)> Direct<F> {
     /// # Errors
     /// The edit is invalid, or a master or filer fails. Repeating the edit completes it.
     pub async fn edit_policy(&self, edit: &PolicyEdit, dry_run: bool) -> Result<Forecast, DirectError> {
-        let (effect, _) = Box::pin(self.plan_edit(edit)).await?;
+        let (predicted, _) = Box::pin(self.plan_edit(edit)).await?;
         if dry_run {
-            return Ok(effect);
+            return Ok(predicted);
         }
         for _ in 0..EDIT_ATTEMPTS {
             let mut lock = self
-                .wait_for(async || self.client.policy_lock("quorate storage policy").await)
+                .acquire_lock(async || self.client.policy_lock("quorate storage policy").await)
                 .await?;
             let applied = Box::pin(async {
                 let (_, update) = self.plan_edit(edit).await?;
@@ -349,7 +344,7 @@ impl<F: Fn(String)> Direct<F> {
             .await;
             lock.release().await;
             if !matches!(applied, Ok(false) | Err(DirectError::Filers(Error::Locked(_)))) {
-                return applied.map(|_| effect);
+                return applied.map(|_| predicted);
             }
         }
         Err(DirectError::PolicyFile(
@@ -367,7 +362,7 @@ impl<F: Fn(String)> Direct<F> {
         let before = effective_policies(&file, false, Some(&config), &topology);
         file.apply(edit);
         let after = effective_policies(&file, false, Some(&config), &topology);
-        let effect = forecast(edit, &before, &after, &config, &topology).map_err(DirectError::Rejected)?;
+        let predicted = forecast(edit, &before, &after, &config, &topology).map_err(DirectError::Rejected)?;
         let rules = rule_changes(
             &topology,
             &after,
@@ -376,7 +371,7 @@ impl<F: Fn(String)> Direct<F> {
             RuleAdjustment::EditsOnly,
         );
         Ok((
-            effect,
+            predicted,
             FilerUpdate {
                 expected: config.file,
                 file: Some(file),
@@ -385,7 +380,7 @@ impl<F: Fn(String)> Direct<F> {
         ))
     }
 
-    async fn wait_for(&self, take: impl AsyncFn() -> Result<Lock, Error>) -> Result<Lock, DirectError> {
+    async fn acquire_lock(&self, take: impl AsyncFn() -> Result<Lock, Error>) -> Result<Lock, DirectError> {
         let mut attempts = 0;
         loop {
             match take().await {

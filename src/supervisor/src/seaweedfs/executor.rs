@@ -19,7 +19,7 @@ use super::checks::run_checks;
 use super::local::LocalFiles;
 use super::lock::SharedLock;
 use super::observer::Observer;
-use super::{Action, Observation, Outcome, Poll, RepairError, Report, SeaweedfsController};
+use super::{Action, ChangeReport, Observation, Outcome, PollTargets, RepairError, SeaweedfsController};
 use crate::config::SeaweedfsConfig;
 use crate::runner::Driver;
 use crate::{Config, metric};
@@ -68,7 +68,7 @@ async fn as_leader<T>(execution: &Execution, work: impl Future<Output = T>) -> O
 }
 
 impl Driver<SeaweedfsController> for SeaweedfsDriver {
-    async fn observe(&self, poll: watch::Receiver<Poll>, observations: mpsc::Sender<Observation>) -> Infallible {
+    async fn observe(&self, poll: watch::Receiver<PollTargets>, observations: mpsc::Sender<Observation>) -> Infallible {
         Observer::new(&self.client, &self.masters, poll, observations)
             .run()
             .await
@@ -114,8 +114,8 @@ impl SeaweedfsDriver {
                 info!(cluster, ?result, "searched for objects with missing chunks");
                 return Some(Outcome::Broken(result));
             }
-            Action::Fence { withheld, released } => {
-                let result = as_leader(execution, Box::pin(client.fence(&withheld, &released))).await?;
+            Action::Fence { to_fence, to_unfence } => {
+                let result = as_leader(execution, Box::pin(client.fence(&to_fence, &to_unfence))).await?;
                 result
                     .inspect_err(|error| info!(cluster, error = %chain(error), "cannot fence volumes at the master"))
                     .ok()?;
@@ -185,7 +185,7 @@ impl SeaweedfsDriver {
     }
 
     /// Creates the volumes in order, and stops at the first failure.
-    async fn allocate(&self, allocations: &[Allocation], highest: VolumeId, topology: &Topology) -> Vec<Report> {
+    async fn allocate(&self, allocations: &[Allocation], highest: VolumeId, topology: &Topology) -> Vec<ChangeReport> {
         let mut reports = Vec::new();
         for allocation in allocations {
             let result = async {
@@ -220,7 +220,7 @@ impl SeaweedfsDriver {
         deleted
     }
 
-    fn report(&self, problem: String, step: String, result: Result<(), Error>) -> Report {
+    fn report(&self, problem: String, step: String, result: Result<(), Error>) -> ChangeReport {
         let failed = result.err().map(|error| chain(&error));
         match &failed {
             None => info!(cluster = self.name, problem, step, "changed SeaweedFS"),
@@ -229,7 +229,7 @@ impl SeaweedfsDriver {
                 problem, step, why, "SeaweedFS could not be changed"
             ),
         }
-        Report {
+        ChangeReport {
             problem,
             steps: vec![step],
             failed,

@@ -35,28 +35,28 @@ pub(super) struct Fencing {
     is_restored: bool,
     /// The volumes that may have a mark at the master.
     marked: Option<BTreeSet<VolumeId>>,
-    releasing: BTreeSet<VolumeId>,
+    unfencing: BTreeSet<VolumeId>,
 }
 
 impl Fencing {
     pub(super) fn reset(&mut self) {
         (self.is_restored, self.marked) = (false, None);
-        self.releasing.clear();
+        self.unfencing.clear();
     }
 
     pub(super) const fn expedite(&mut self) {
         self.due = Moment::ZERO;
     }
 
-    pub(super) fn pinged(
+    pub(super) fn record_pings(
         &mut self,
         cx: &Context<'_>,
         missed: BTreeSet<String>,
-        by_masters: &BTreeSet<String>,
+        missed_by_masters: &BTreeSet<String>,
         effects: &mut Effects,
     ) {
         self.pings = self.pings.saturating_add(u8::from(!self.topology.servers.is_empty()));
-        self.detector.record_pings(missed, by_masters, cx.now);
+        self.detector.record_pings(missed, missed_by_masters, cx.now);
         effects.push(Effect::Vote(self.detector.vote()));
     }
 
@@ -76,12 +76,12 @@ impl Fencing {
         }
     }
 
-    pub(super) fn measured(&mut self, disks: &BTreeMap<String, Disk>) {
+    pub(super) fn record_disks(&mut self, disks: &BTreeMap<String, Disk>) {
         self.detector.set_exhausted(out_of_space(disks));
     }
 
     /// Fences a volume as soon as its new copy is listed, so that the fence is committed no later than the location.
-    pub(super) fn copying(&mut self, steps: &BTreeMap<VolumeId, Step>, topology: &Topology, now: Moment) {
+    pub(super) fn fence_new_copies(&mut self, steps: &BTreeMap<VolumeId, Step>, topology: &Topology, now: Moment) {
         for step in steps.values().filter(|step| {
             topology
                 .copies(step.volume())
@@ -91,7 +91,7 @@ impl Fencing {
         }
     }
 
-    pub(super) fn repaired(&mut self, step: &Step, result: &Result<bool, RepairError>, now: Moment) {
+    pub(super) fn record_repair(&mut self, step: &Step, result: &Result<bool, RepairError>, now: Moment) {
         if matches!(result, Ok(_) | Err(RepairError::Failed(_))) {
             self.detector.step_attempted(step, now);
         }
@@ -130,29 +130,29 @@ impl Fencing {
         let topology = &self.topology;
         // The previous leader may have marked any volume. Full ones take no writes either way.
         let may_be_marked = |id: &VolumeId| {
-            let has_room = topology.copies(*id).all(|(_, _, copy)| copy.size < topology.size_limit);
-            has_room && (!cx.record.spec.manual || cx.record.state.fences.contains_key(id))
+            let is_below_size_limit = topology.copies(*id).all(|(_, _, copy)| copy.size < topology.size_limit);
+            is_below_size_limit && (!cx.record.spec.manual || cx.record.state.fences.contains_key(id))
         };
         let marked = self
             .marked
             .get_or_insert_with(|| topology.volumes().into_iter().filter(may_be_marked).collect());
-        let mut withheld = self.detector.volumes_to_fence(topology, cx.now);
+        let mut to_fence = self.detector.volumes_to_fence(topology, cx.now);
         // Without automation no server is fenced. Volumes that a repair has moved still are, and marks are still cleared.
         if !is_automatic(cx) {
-            withheld.retain(|id, _| marked.contains(id) || cx.record.state.fences.contains_key(id));
+            to_fence.retain(|id, _| marked.contains(id) || cx.record.state.fences.contains_key(id));
         }
-        self.releasing = volumes_to_unfence(topology, marked, &withheld);
+        self.unfencing = volumes_to_unfence(topology, marked, &to_fence);
         // A new leader has not yet collected the votes against a hung server.
-        self.releasing.retain(|id| {
+        self.unfencing.retain(|id| {
             self.pings >= PINGS_MIN && !topology.copies(*id).any(|(at, _, _)| self.detector.is_undecided(at))
         });
-        if !withheld.is_empty() || !self.releasing.is_empty() {
-            marked.extend(withheld.keys());
+        if !to_fence.is_empty() || !self.unfencing.is_empty() {
+            marked.extend(to_fence.keys());
             effects.execute(
                 Purpose::Fence,
                 Action::Fence {
-                    withheld,
-                    released: self.releasing.clone(),
+                    to_fence,
+                    to_unfence: self.unfencing.clone(),
                 },
             );
         }
@@ -161,7 +161,7 @@ impl Fencing {
     /// Records that the master has accepted the last marks.
     pub(super) fn confirm(&mut self) {
         if let Some(marked) = &mut self.marked {
-            marked.retain(|id| !self.releasing.contains(id));
+            marked.retain(|id| !self.unfencing.contains(id));
         }
     }
 }

@@ -12,30 +12,30 @@ use quorate_planner::seaweedfs::{
 };
 
 use super::Frontends;
-use super::members::{KNOWN_FOR, age, rounded};
+use super::members::{SERVER_RETENTION, age, rounded};
 use super::survey::ClusterView;
 
 /// How long dead servers are reported as missing while only one is left.
-const LAST_ONE_FOR: Duration = Duration::from_hours(24);
+const RETENTION_WITH_ONE_LEFT: Duration = Duration::from_hours(24);
 /// The same while none is left.
-const NONE_LEFT_FOR: Duration = Duration::from_hours(7 * 24);
+const RETENTION_WITH_NONE_LEFT: Duration = Duration::from_hours(7 * 24);
 
 type ProbeResults = BTreeMap<String, bool>;
 
 /// The servers of one role.
 #[derive(Debug, Default)]
-pub(super) struct Group {
+pub(super) struct ServerGroup {
     last: Option<ProbeResults>,
     /// Whether each server responded in either of the last two polls; none if these are not available.
-    pub(super) answers: Option<ProbeResults>,
+    pub(super) responds: Option<ProbeResults>,
 }
 
-impl Group {
+impl ServerGroup {
     fn observe(&mut self, now: Option<ProbeResults>) {
         let before = now.clone().and_then(|now| self.last.replace(now));
-        self.answers = now.zip(before).map(|(now, mut both)| {
-            for (server, answers) in now {
-                *both.entry(server).or_insert(true) |= answers;
+        self.responds = now.zip(before).map(|(now, mut both)| {
+            for (server, responds) in now {
+                *both.entry(server).or_insert(true) |= responds;
             }
             both
         });
@@ -45,7 +45,7 @@ impl Group {
         self.last
             .iter()
             .flatten()
-            .filter(|(_, answers)| **answers)
+            .filter(|(_, responds)| **responds)
             .map(|(server, _)| server)
     }
 
@@ -54,25 +54,25 @@ impl Group {
     fn update(&self, known: &mut BTreeMap<String, UnixMillis>, now: UnixMillis) {
         let responsive: BTreeMap<String, UnixMillis> =
             self.responsive().map(|server| (server.clone(), rounded(now))).collect();
-        let missed_for = match responsive.len() {
-            0 => NONE_LEFT_FOR,
-            1 => LAST_ONE_FOR,
-            _ => KNOWN_FOR,
+        let retention = match responsive.len() {
+            0 => RETENTION_WITH_NONE_LEFT,
+            1 => RETENTION_WITH_ONE_LEFT,
+            _ => SERVER_RETENTION,
         };
-        let room = known.len().saturating_sub(responsive.len());
+        let dead_to_keep = known.len().saturating_sub(responsive.len());
         let dead = std::mem::take(known)
             .into_iter()
-            .filter(|(server, last_seen)| !responsive.contains_key(server) && age(*last_seen, now) < missed_for);
-        *known = dead.take(room).collect();
+            .filter(|(server, last_seen)| !responsive.contains_key(server) && age(*last_seen, now) < retention);
+        *known = dead.take(dead_to_keep).collect();
         known.extend(responsive);
     }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct FrontendHealth {
-    pub(super) masters: Group,
-    pub(super) filers: Group,
-    pub(super) gateways: Group,
+    pub(super) masters: ServerGroup,
+    pub(super) filers: ServerGroup,
+    pub(super) gateways: ServerGroup,
     /// Gateways that this supervisor has reached. Others may have registered an address that only they can reach.
     reached: BTreeSet<String>,
     scripts: Option<String>,
@@ -80,14 +80,14 @@ pub(super) struct FrontendHealth {
 }
 
 impl FrontendHealth {
-    pub(super) fn observe(&mut self, seen: Frontends, roster: &mut Roster, now: UnixMillis) {
+    pub(super) fn observe(&mut self, seen: Frontends, known_servers: &mut Roster, now: UnixMillis) {
         self.masters.last.get_or_insert_default();
         self.masters.observe(Some(seen.masters));
         self.filers.observe(seen.filers);
         self.gateways.observe(seen.gateways);
-        self.filers.update(&mut roster.filers, now);
-        self.gateways.update(&mut roster.gateways, now);
-        if let Some(listed) = &self.gateways.answers {
+        self.filers.update(&mut known_servers.filers, now);
+        self.gateways.update(&mut known_servers.gateways, now);
+        if let Some(listed) = &self.gateways.responds {
             self.reached.retain(|gateway| listed.contains_key(gateway));
         }
         self.reached.extend(self.gateways.responsive().cloned());
@@ -95,45 +95,50 @@ impl FrontendHealth {
         self.gateway_version = seen.gateway_version.or(self.gateway_version);
     }
 
-    pub(super) fn known_gateways(&self, roster: &Roster) -> BTreeSet<String> {
-        self.reached.iter().chain(roster.gateways.keys()).cloned().collect()
+    pub(super) fn known_gateways(&self, known_servers: &Roster) -> BTreeSet<String> {
+        self.reached
+            .iter()
+            .chain(known_servers.gateways.keys())
+            .cloned()
+            .collect()
     }
 
     pub(super) fn findings(
         &self,
-        roster: &Roster,
+        known_servers: &Roster,
         read_error: Option<&FilerReadError>,
         view: &ClusterView,
     ) -> Vec<StorageFinding> {
-        let last = |front, answers: &ProbeResults, known: &BTreeMap<String, UnixMillis>| {
-            single_frontend_finding(front, answers, &known.keys().cloned().collect()).filter(|_| !view.is_partial)
+        let last = |kind, responds: &ProbeResults, known: &BTreeMap<String, UnixMillis>| {
+            single_frontend_finding(kind, responds, &known.keys().cloned().collect()).filter(|_| !view.is_partial)
         };
         // Filers and gateways have not registered with a new master yet either.
-        let is_conclusive = |answers: &&ProbeResults| !view.is_partial || !answers.is_empty();
+        let is_conclusive = |responds: &&ProbeResults| !view.is_partial || !responds.is_empty();
         let mut found = Vec::new();
-        if let Some(answers) = self.filers.answers.as_ref().filter(is_conclusive) {
+        if let Some(responds) = self.filers.responds.as_ref().filter(is_conclusive) {
             found.extend(
-                filers_finding(answers, read_error).or_else(|| last(FrontendKind::Filers, answers, &roster.filers)),
+                filers_finding(responds, read_error)
+                    .or_else(|| last(FrontendKind::Filers, responds, &known_servers.filers)),
             );
         }
-        if let Some(answers) = self.gateways.answers.as_ref().filter(is_conclusive) {
-            let (known, mut reachable) = (self.known_gateways(roster), answers.clone());
+        if let Some(responds) = self.gateways.responds.as_ref().filter(is_conclusive) {
+            let (known, mut reachable) = (self.known_gateways(known_servers), responds.clone());
             reachable.retain(|gateway, _| known.contains(gateway));
-            let all_gone = answers.is_empty() && !known.is_empty();
+            let all_gone = responds.is_empty() && !known.is_empty();
             found.extend(
                 gateways_finding(&reachable, all_gone)
-                    .or_else(|| last(FrontendKind::Gateways, answers, &roster.gateways)),
+                    .or_else(|| last(FrontendKind::Gateways, responds, &known_servers.gateways)),
             );
         }
-        if let Some(answers) = &self.masters.answers {
-            let silent = answers
+        if let Some(responds) = &self.masters.responds {
+            let silent = responds
                 .iter()
-                .filter(|(_, answers)| !**answers)
+                .filter(|(_, responds)| !**responds)
                 .map(|(master, _)| master.clone());
-            found.extend(masters_finding(&silent.collect(), answers.len()));
+            found.extend(masters_finding(&silent.collect(), responds.len()));
         }
         let text = self.scripts.as_ref().filter(|_| !view.is_partial);
-        found.extend(text.and_then(|text| scripts_finding(text, view.all.servers.len())));
+        found.extend(text.and_then(|text| scripts_finding(text, view.listed.servers.len())));
         found
     }
 }

@@ -52,16 +52,16 @@ impl Inventory {
         cx: &Context<'_>,
         view: &ClusterView,
         inventory: &VolumeInventory,
-        roster: &Roster,
+        known_servers: &Roster,
         effects: &mut Effects,
     ) {
         self.highest_id = self
             .highest_id
             .max(cx.record.state.highest_id)
-            .max(highest_listed(&view.all));
+            .max(highest_listed(&view.listed));
         let local = LocalState {
             highest_id: self.highest_id,
-            servers: roster.volume_servers.clone(),
+            servers: known_servers.volume_servers.clone(),
             volumes: inventory.volumes().clone(),
         };
         if !effects.is_running(Purpose::Save) && local != self.saved {
@@ -111,27 +111,27 @@ impl Inventory {
             return;
         }
         let (usable, plan) = (&view.usable, &view.plan);
-        let roomiest = usable
+        let most_free_slots = usable
             .servers
             .iter()
             .filter(|(_, it)| it.free > 0)
             .max_by_key(|(_, it)| it.free);
-        if let Some((server, _)) = roomiest.filter(|_| highest_listed(usable) < self.highest_id) {
+        if let Some((server, _)) = most_free_slots.filter(|_| highest_listed(usable) < self.highest_id) {
             effects.execute(
                 Purpose::SkipIds,
                 Action::SkipIds(self.highest_id, server.clone(), usable.clone()),
             );
         }
         let is_healthy = !view.is_partial
-            && usable.servers.len() == view.all.servers.len()
+            && usable.servers.len() == view.listed.servers.len()
             && plan.due.is_empty()
             && plan.waiting.is_empty();
         // The masters would also choose servers that are out of service.
-        let mut closed = view.restrictions.draining.iter().chain(&view.restrictions.maintenance);
-        let is_open = !closed.any(|server| usable.servers.contains_key(server));
+        let mut restricted = view.restrictions.draining.iter().chain(&view.restrictions.maintenance);
+        let is_unrestricted = !restricted.any(|server| usable.servers.contains_key(server));
         if is_quiescent
             && is_healthy
-            && is_open
+            && is_unrestricted
             && view.started >= self.next_growth
             && let Some(growth) = plan_growth(usable, &view.policies)
         {
@@ -139,7 +139,7 @@ impl Inventory {
         }
     }
 
-    pub(super) fn grown(&mut self, succeeded: bool, now: Moment) {
+    pub(super) fn record_growth(&mut self, succeeded: bool, now: Moment) {
         self.next_growth = now.after(if succeeded { GROW_EVERY } else { GROW_RETRY_AFTER });
     }
 }

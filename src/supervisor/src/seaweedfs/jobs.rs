@@ -37,7 +37,7 @@ pub(super) struct Jobs(BTreeMap<JobId, Run>);
 #[derive(Debug, Default)]
 struct Run {
     /// When a complete survey first found the job.
-    adopted: Option<Moment>,
+    adopted_at: Option<Moment>,
     last_progress: Moment,
     unscrubbed: VecDeque<VolumeId>,
     /// The result of the search for missing chunks, which is the last phase of a scrub job.
@@ -49,7 +49,7 @@ struct Run {
 
 enum Progress {
     /// The remaining units of work, and a description of the current activity.
-    Left(usize, String),
+    Remaining(usize, String),
     Ended(JobState, String),
 }
 
@@ -64,15 +64,15 @@ impl Jobs {
     /// Adopts new jobs, and returns whether there were any.
     pub(super) fn adopt(&mut self, cx: &Context<'_>, view: &ClusterView) -> bool {
         let mut any = false;
-        for job in running(cx).filter(|_| cx.leads && !view.all.servers.is_empty()) {
+        for job in running(cx).filter(|_| cx.leads && !view.listed.servers.is_empty()) {
             let run = self.run(job.id, cx.now);
-            if run.adopted.is_none() {
-                (run.adopted, any) = (Some(cx.now), true);
+            if run.adopted_at.is_none() {
+                (run.adopted_at, any) = (Some(cx.now), true);
                 run.unscrubbed.extend(
                     job.task
                         .scrub_from
                         .into_iter()
-                        .flat_map(|from| view.all.volumes().split_off(&from)),
+                        .flat_map(|from| view.listed.volumes().split_off(&from)),
                 );
             }
         }
@@ -89,7 +89,8 @@ impl Jobs {
     pub(super) fn act(&self, cx: &Context<'_>, view: &ClusterView, scrubber: &Scrubber, effects: &mut Effects) {
         for job in running(cx) {
             let is_due = |run: &&Run| {
-                let must_search = job.task.goal == Goal::Scrub && run.adopted.is_some() && run.search_summary.is_none();
+                let must_search =
+                    job.task.goal == Goal::Scrub && run.adopted_at.is_some() && run.search_summary.is_none();
                 (must_search || !run.unscrubbed.is_empty())
                     && cx.now >= run.not_before
                     && !effects.is_running(Purpose::Scrub(job.id))
@@ -106,13 +107,13 @@ impl Jobs {
             let action = if run.unscrubbed.is_empty() {
                 Action::FindBroken(rate, view.usable.clone())
             } else {
-                Action::Check(checks.collect(), rate, view.all.clone())
+                Action::Check(checks.collect(), rate, view.listed.clone())
             };
             effects.execute(Purpose::Scrub(job.id), action);
         }
     }
 
-    pub(super) fn scrubbed(&mut self, id: JobId, error: Option<String>, now: Moment) {
+    pub(super) fn record_scrub_batch(&mut self, id: JobId, error: Option<String>, now: Moment) {
         let Some(run) = self.0.get_mut(&id) else { return };
         if error.is_some() {
             (run.scrub_failures, run.not_before) = (run.scrub_failures + 1, now.after(SCRUB_RETRY_AFTER));
@@ -123,7 +124,7 @@ impl Jobs {
         run.scrub_error = error;
     }
 
-    pub(super) fn searched(&mut self, id: JobId, result: &Result<Option<BrokenObjects>, String>, now: Moment) {
+    pub(super) fn record_search(&mut self, id: JobId, result: &Result<Option<BrokenObjects>, String>, now: Moment) {
         let Some(run) = self.0.get_mut(&id).filter(|run| run.unscrubbed.is_empty()) else {
             return;
         };
@@ -132,7 +133,7 @@ impl Jobs {
             Ok(None) => Some("no filer runs, so objects were not checked for missing chunks".to_owned()),
             Err(_) => None,
         };
-        self.scrubbed(id, result.as_ref().err().cloned(), now);
+        self.record_scrub_batch(id, result.as_ref().err().cloned(), now);
     }
 
     /// Commits the progress or the end of each job. `view` is none without a complete survey.
@@ -161,7 +162,7 @@ impl Jobs {
             };
             let change = match run.progress(cx, job, view, repairs, scrubber, effects) {
                 Progress::Ended(state, detail) => RecordChange::JobEnded { id, state, detail },
-                Progress::Left(_, detail) if cx.now.since(run.last_progress) >= STALL_MAX => {
+                Progress::Remaining(_, detail) if cx.now.since(run.last_progress) >= STALL_MAX => {
                     let detail = format!("no progress for {} s: {detail}", STALL_MAX.as_secs());
                     RecordChange::JobEnded {
                         id,
@@ -169,12 +170,13 @@ impl Jobs {
                         detail,
                     }
                 }
-                Progress::Left(left, detail) => {
+                Progress::Remaining(left, detail) => {
                     let total = job.total.max(job.done + left as u64);
                     let done = total - left as u64;
                     // The checkpoint must not pass corruption that is not committed yet, or the next leader would miss
                     // it.
-                    let may_advance = run.adopted.is_some() && scrubber.corrupt().is_subset(&cx.record.state.corrupt);
+                    let may_advance =
+                        run.adopted_at.is_some() && scrubber.corrupt().is_subset(&cx.record.state.corrupt);
                     let task = Task {
                         scrub_from: run.unscrubbed.front().copied(),
                         ..job.task.clone()
@@ -208,7 +210,7 @@ impl Run {
         effects: &mut Effects,
     ) -> Progress {
         let unchanged = |detail: &str| {
-            Progress::Left(
+            Progress::Remaining(
                 usize::try_from(job.total.saturating_sub(job.done)).unwrap_or_default(),
                 detail.to_owned(),
             )
@@ -226,7 +228,7 @@ impl Run {
             return unchanged("the cluster is paused");
         }
         let Some(view) =
-            view.filter(|view| self.adopted.is_some_and(|at| view.started > at) && !view.usable.servers.is_empty())
+            view.filter(|view| self.adopted_at.is_some_and(|at| view.started > at) && !view.usable.servers.is_empty())
         else {
             return unchanged("waiting for the masters' list of volumes");
         };
@@ -238,7 +240,7 @@ impl Run {
             return Progress::Ended(JobState::Failed, format!("a copy could not be read: {why}"));
         }
         if let Some(next) = self.unscrubbed.front() {
-            return Progress::Left(self.unscrubbed.len(), format!("reading volume {next}"));
+            return Progress::Remaining(self.unscrubbed.len(), format!("reading volume {next}"));
         }
         match &job.task.goal {
             Goal::Scrub => scrub_progress(cx, self.search_summary.as_deref(), scrubber),
@@ -256,9 +258,9 @@ impl Run {
                         },
                         None,
                     );
-                    Progress::Left(0, String::new())
+                    Progress::Remaining(0, String::new())
                 }
-                Some(left) => Progress::Left(left, activity(view, repairs)),
+                Some(left) => Progress::Remaining(left, activity(view, repairs)),
             },
         }
     }
@@ -274,7 +276,7 @@ fn scrub_progress(cx: &Context<'_>, search_summary: Option<&str>, scrubber: &Scr
                 scrubber.corrupt().len()
             ),
         ),
-        None => Progress::Left(0, "searching for objects with missing chunks".to_owned()),
+        None => Progress::Remaining(0, "searching for objects with missing chunks".to_owned()),
     }
 }
 
@@ -300,10 +302,10 @@ fn repair_progress(view: &ClusterView, repairs: &Repairs, scrubber: &Scrubber) -
         .filter(|id| view.usable.volume(**id).is_some());
     let left = volumes.len() + unverified.count();
     if left > 0 {
-        return Progress::Left(left, activity(view, repairs));
+        return Progress::Remaining(left, activity(view, repairs));
     }
     if scrubber.has_backlog() {
-        return Progress::Left(0, "checking copies".to_owned());
+        return Progress::Remaining(0, "checking copies".to_owned());
     }
     let mut failed = plan.waiting.iter().filter_map(|(step, wait, _)| match wait {
         WaitReason::Failed { why, .. } => Some(format!("{step}: {why}")),

@@ -8,7 +8,7 @@ use quorate_model::seaweedfs::Change;
 use quorate_planner::seaweedfs::{Change as Incident, OpenIncidents};
 
 use super::effects::{Effects, is_automatic, is_pending};
-use super::{Context, Report};
+use super::{ChangeReport, Context};
 use crate::runner::Effect;
 
 /// The most steps that one event names.
@@ -35,7 +35,7 @@ impl Journal {
     pub(super) fn record(
         &mut self,
         cx: &Context<'_>,
-        reports: impl IntoIterator<Item = Report>,
+        reports: impl IntoIterator<Item = ChangeReport>,
         effects: &mut Effects,
     ) {
         for report in reports {
@@ -84,7 +84,7 @@ impl Journal {
                 cx,
                 &mut self.incidents,
                 kind,
-                Report {
+                ChangeReport {
                     problem,
                     steps: vec![step],
                     failed: None,
@@ -106,7 +106,7 @@ impl Journal {
                 cx,
                 &mut self.incidents,
                 "incident",
-                Report {
+                ChangeReport {
                     problem,
                     steps,
                     failed: None,
@@ -117,8 +117,8 @@ impl Journal {
     }
 }
 
-fn append(cx: &Context<'_>, list: &mut VecDeque<RepairView>, kind: &str, report: Report, effects: &mut Effects) {
-    let Report { problem, steps, failed } = report;
+fn append(cx: &Context<'_>, list: &mut VecDeque<RepairView>, kind: &str, report: ChangeReport, effects: &mut Effects) {
+    let ChangeReport { problem, steps, failed } = report;
     let outcome = failed
         .as_ref()
         .map_or_else(|| steps.join("; "), |why| format!("failed: {why}"));

@@ -14,9 +14,9 @@ use quorate_model::{Moment, UnixMillis};
 use super::{Context, Survey};
 
 /// A missing server is forgotten after this time.
-pub(super) const KNOWN_FOR: Duration = Duration::from_hours(1);
+pub(super) const SERVER_RETENTION: Duration = Duration::from_hours(1);
 /// An agent's name and settings are kept longer, because its server may still be reported as missing.
-const AGENT_KNOWN_FOR: Duration = Duration::from_hours(7 * 24);
+const AGENT_RETENTION: Duration = Duration::from_hours(7 * 24);
 const AGENTS_MAX: usize = 1024;
 /// A running server that stays unlisted for this long, while the list does not change, has left.
 const REGISTERS_WITHIN: Duration = Duration::from_secs(60);
@@ -33,7 +33,7 @@ pub(super) const fn age(last_seen: UnixMillis, now: UnixMillis) -> Duration {
 
 #[derive(Debug, Default)]
 pub(super) struct Members {
-    pub(super) roster: Roster,
+    pub(super) known_servers: Roster,
     /// The last measurement of each listed server: free and total bytes.
     disks: BTreeMap<String, (u64, u64)>,
     listed: BTreeSet<String>,
@@ -46,7 +46,7 @@ pub(super) struct Members {
 
 /// Known servers that the master does not list.
 #[derive(Debug, Default)]
-pub(super) struct Missing {
+pub(super) struct UnlistedServers {
     pub(super) running: BTreeSet<String>,
     /// The servers that are down, except those that operators have taken out of service.
     pub(super) gone: BTreeSet<String>,
@@ -54,15 +54,15 @@ pub(super) struct Missing {
 
 impl Members {
     pub(super) fn merge(&mut self, committed: &Roster) {
-        let roster = &mut self.roster;
+        let known_servers = &mut self.known_servers;
         for (address, server) in &committed.volume_servers {
-            let own = roster.volume_servers.entry(address.clone()).or_insert(*server);
+            let own = known_servers.volume_servers.entry(address.clone()).or_insert(*server);
             own.last_seen = own.last_seen.max(server.last_seen);
         }
-        roster.agents.extend(committed.agents.clone());
+        known_servers.agents.extend(committed.agents.clone());
         for (own, theirs) in [
-            (&mut roster.filers, &committed.filers),
-            (&mut roster.gateways, &committed.gateways),
+            (&mut known_servers.filers, &committed.filers),
+            (&mut known_servers.gateways, &committed.gateways),
         ] {
             if theirs.len() > own.len() {
                 own.clone_from(theirs);
@@ -72,7 +72,7 @@ impl Members {
 
     /// Records a survey, and returns the missing servers. None if the survey began before a server became known, and so
     /// has not probed it.
-    pub(super) fn observe(&mut self, cx: &Context<'_>, survey: &Survey) -> Option<Missing> {
+    pub(super) fn observe(&mut self, cx: &Context<'_>, survey: &Survey) -> Option<UnlistedServers> {
         let (listed, last_seen) = (&survey.topology.servers, rounded(cx.unix));
         self.observe_agents(cx);
         self.observe_departure(survey);
@@ -81,7 +81,7 @@ impl Members {
         }
         self.disks.extend(survey.disks.clone());
         self.disks.retain(|server, _| listed.contains_key(server));
-        let known = &mut self.roster.volume_servers;
+        let known = &mut self.known_servers.volume_servers;
         known.extend(listed.iter().map(|(address, server)| {
             (
                 address.clone(),
@@ -92,11 +92,11 @@ impl Members {
             )
         }));
         known.retain(|address, it| {
-            age(it.last_seen, cx.unix) < KNOWN_FOR || cx.record.maintenance.contains_key(address)
+            age(it.last_seen, cx.unix) < SERVER_RETENTION || cx.record.maintenance.contains_key(address)
         });
 
         let is_awaited = listed.is_empty() || cx.now.since(self.list_changed) < REGISTERS_WITHIN;
-        let mut missing = Missing::default();
+        let mut missing = UnlistedServers::default();
         for address in known.keys().filter(|address| !listed.contains_key(*address)) {
             if *survey.unlisted.get(address)? && self.stopping.as_ref() != Some(address) {
                 missing.running.extend(is_awaited.then(|| address.clone()));
@@ -113,11 +113,11 @@ impl Members {
         let is_new_master = std::mem::replace(&mut self.master, topology.leader.clone()) != topology.leader;
         self.stopping
             .take_if(|server| is_new_master || topology.servers.contains_key(server));
-        let mut left = self
+        let mut departed = self
             .listed
             .iter()
             .filter(|server| !topology.servers.contains_key(*server));
-        if let (Some(server), None) = (left.next(), left.next())
+        if let (Some(server), None) = (departed.next(), departed.next())
             && !is_new_master
             && !topology.servers.is_empty()
             && !survey.is_warming_up
@@ -127,7 +127,7 @@ impl Members {
     }
 
     fn observe_agents(&mut self, cx: &Context<'_>) {
-        let agents = &mut self.roster.agents;
+        let agents = &mut self.known_servers.agents;
         let linked = || {
             cx.agents
                 .iter()
@@ -135,7 +135,7 @@ impl Members {
         };
         let owners: BTreeMap<&String, &String> = linked().map(|(name, agent)| (&agent.report.address, name)).collect();
         agents.retain(|name, it| {
-            age(it.last_seen, cx.unix) < AGENT_KNOWN_FOR && owners.get(&it.address).is_none_or(|owner| *owner == name)
+            age(it.last_seen, cx.unix) < AGENT_RETENTION && owners.get(&it.address).is_none_or(|owner| *owner == name)
         });
         for (name, report) in linked().map(|(name, agent)| (name, &agent.report)) {
             let before = agents.remove(name).and_then(|it| it.min_free_bytes);
@@ -161,7 +161,7 @@ impl Members {
             )
         };
         let mut disks: BTreeMap<String, Disk> = self.disks.iter().map(assumed).collect();
-        for agent in self.roster.agents.values() {
+        for agent in self.known_servers.agents.values() {
             if let Some((disk, reserve)) = disks.get_mut(&agent.address).zip(agent.min_free_bytes) {
                 disk.reserve = reserve.max(disk.total / 100);
             }

@@ -18,7 +18,7 @@ pub enum Observation {
         /// The listed volume servers that did not answer.
         missed: BTreeSet<String>,
         /// Those that most masters cannot reach either.
-        by_masters: BTreeSet<String>,
+        missed_by_masters: BTreeSet<String>,
     },
     /// The topology and when it was requested. Sent while a server misses pings, because a survey can wait for that server.
     Topology(Moment, Arc<Topology>),
@@ -39,7 +39,7 @@ pub struct Survey {
     pub topology: Arc<Topology>,
     /// Free and total bytes of each server's fullest disk.
     pub disks: BTreeMap<String, (u64, u64)>,
-    /// Whether each of [`Poll::servers`] that the master does not list answers.
+    /// Whether each of [`PollTargets::servers`] that the master does not list answers.
     pub unlisted: BTreeMap<String, bool>,
     /// Whether that master was elected in the last 15 s.
     pub is_warming_up: bool,
@@ -52,7 +52,7 @@ pub struct Frontends {
     pub masters: BTreeMap<String, bool>,
     /// The listed filers.
     pub filers: Option<BTreeMap<String, bool>>,
-    /// The listed gateways, and those of [`Poll::gateways`] that answer.
+    /// The listed gateways, and those of [`PollTargets::gateways`] that answer.
     pub gateways: Option<BTreeMap<String, bool>>,
     /// The masters' maintenance scripts.
     pub scripts: Option<String>,
@@ -62,13 +62,13 @@ pub struct Frontends {
 
 /// The controller's instructions for the observer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Poll {
+pub struct PollTargets {
     /// The known volume servers, with their gRPC ports.
     pub servers: BTreeMap<String, u32>,
     /// The known gateways.
     pub gateways: BTreeSet<String>,
     /// Servers whose calls fail at once, including those in progress.
-    pub abandoned: BTreeSet<String>,
+    pub hung_servers: BTreeSet<String>,
     /// Changes when the next survey should come early.
     pub refresh: u64,
 }
@@ -87,9 +87,9 @@ pub enum Action {
     /// Sets and clears read-only marks at the leading master.
     Fence {
         /// Volumes that take no writes, each with one of its servers.
-        withheld: BTreeMap<VolumeId, String>,
+        to_fence: BTreeMap<VolumeId, String>,
         /// Volumes that take writes again.
-        released: BTreeSet<VolumeId>,
+        to_unfence: BTreeSet<VolumeId>,
     },
     /// Creates volumes without the masters, with ids well above this one and the masters' highest.
     Allocate(Vec<Allocation>, VolumeId, Arc<Topology>),
@@ -107,7 +107,7 @@ pub enum Action {
 #[derive(Debug, Clone)]
 pub enum Outcome {
     /// The action has ended, with these events.
-    Done(Vec<Report>),
+    Done(Vec<ChangeReport>),
     /// It was cancelled, or failed without an event.
     Incomplete,
     /// The step as it was run, and whether it changed anything.
@@ -135,7 +135,7 @@ pub enum RepairError {
 
 /// An automatic change, for the event log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Report {
+pub struct ChangeReport {
     /// Its reason.
     pub problem: String,
     /// The steps that were done or attempted.

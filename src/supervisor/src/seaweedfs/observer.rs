@@ -16,8 +16,8 @@ use quorate_seaweedfs::{Client, Error};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 
-use super::repairs::SETTLING;
-use super::{Frontends, Observation, Poll, Survey};
+use super::repairs::TOPOLOGY_LAG;
+use super::{Frontends, Observation, PollTargets, Survey};
 
 const PING_EVERY: Duration = Duration::from_millis(150);
 const POLL_EVERY: Duration = Duration::from_secs(1);
@@ -29,7 +29,7 @@ const FILER_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct Observer<'a> {
     client: &'a Client,
     masters: &'a [String],
-    poll: watch::Receiver<Poll>,
+    poll: watch::Receiver<PollTargets>,
     observations: mpsc::Sender<Observation>,
     topology: RefCell<Arc<Topology>>,
     missed: watch::Sender<BTreeSet<String>>,
@@ -39,7 +39,7 @@ impl<'a> Observer<'a> {
     pub(super) fn new(
         client: &'a Client,
         masters: &'a [String],
-        poll: watch::Receiver<Poll>,
+        poll: watch::Receiver<PollTargets>,
         observations: mpsc::Sender<Observation>,
     ) -> Self {
         Self {
@@ -75,24 +75,24 @@ impl<'a> Observer<'a> {
     }
 
     async fn ping(&self) -> Infallible {
-        let (mut by_masters, mut abandoned) = (BTreeSet::new(), BTreeSet::new());
+        let (mut missed_by_masters, mut hung_servers) = (BTreeSet::new(), BTreeSet::new());
         loop {
             let (interval, topology) = (sleep(PING_EVERY), self.topology.borrow().clone());
-            let suspects = &*self.missed.borrow() - &by_masters;
+            let suspects = &*self.missed.borrow() - &missed_by_masters;
             let probe = async |server: String| self.client.masters_miss(&server, &topology).await.then_some(server);
             let (missed, confirmed) =
                 tokio::join!(self.client.silent(&topology), join_all(suspects.into_iter().map(probe)));
-            by_masters.extend(confirmed.into_iter().flatten());
-            by_masters.retain(|server| missed.contains(server));
+            missed_by_masters.extend(confirmed.into_iter().flatten());
+            missed_by_masters.retain(|server| missed.contains(server));
             self.missed.send_replace(missed.clone());
             self.send(Observation::Pinged {
                 missed,
-                by_masters: by_masters.clone(),
+                missed_by_masters: missed_by_masters.clone(),
             })
             .await;
-            if self.poll.borrow().abandoned != abandoned {
-                abandoned.clone_from(&self.poll.borrow().abandoned);
-                self.client.set_hung_servers(abandoned.clone());
+            if self.poll.borrow().hung_servers != hung_servers {
+                hung_servers.clone_from(&self.poll.borrow().hung_servers);
+                self.client.set_hung_servers(hung_servers.clone());
             }
             interval.await;
         }
@@ -118,12 +118,12 @@ impl<'a> Observer<'a> {
             self.send(Observation::Survey(survey)).await;
             drop(
                 timeout(
-                    POLL_EVERY.saturating_sub(SETTLING),
+                    POLL_EVERY.saturating_sub(TOPOLOGY_LAG),
                     poll.wait_for(|it| it.refresh != refresh),
                 )
                 .await,
             );
-            sleep(SETTLING).await;
+            sleep(TOPOLOGY_LAG).await;
         }
     }
 

@@ -18,7 +18,7 @@ use quorate_planner::seaweedfs::{
 use super::effects::{Effects, Purpose, is_automatic, is_pending};
 use super::journal::{STEPS_MAX, summarize_steps};
 use super::survey::ClusterView;
-use super::{Action, Context, Outcome, Report};
+use super::{Action, ChangeReport, Context, Outcome};
 
 /// The number of consecutive failed reads that makes a finding.
 const FAILURES_MIN: usize = 3;
@@ -48,7 +48,7 @@ pub(super) struct PolicySync {
 #[derive(Debug)]
 struct InFlight {
     commit: Option<(Change, Option<Note>)>,
-    report: Report,
+    report: ChangeReport,
 }
 
 impl PolicySync {
@@ -82,8 +82,8 @@ impl PolicySync {
 
     /// Why the settings cannot be read.
     pub(super) fn read_error(&self) -> Option<FilerReadError> {
-        let lasting = self.failure.clone().filter(|_| self.failures >= FAILURES_MIN);
-        lasting.or_else(|| self.config()?.file_error.clone().map(FilerReadError::SettingsFile))
+        let persistent_failure = self.failure.clone().filter(|_| self.failures >= FAILURES_MIN);
+        persistent_failure.or_else(|| self.config()?.file_error.clone().map(FilerReadError::SettingsFile))
     }
 
     pub(super) fn track_servers(&mut self, usable: &Topology, now: Moment, effects: &mut Effects) {
@@ -162,14 +162,14 @@ impl PolicySync {
             file = (merged != self.file).then(|| merged.clone());
         }
         let policies = effective_policies(&merged, cx.record.spec.default_policy, Some(config), &view.usable);
-        let follow = if !is_automatic(cx) || cx.now.since(self.master.1) < WARM_UP {
+        let adjustment = if !is_automatic(cx) || cx.now.since(self.master.1) < WARM_UP {
             RuleAdjustment::EditsOnly
         } else if self.is_stable(&policies, cx.now) {
             RuleAdjustment::AllowRaising
         } else {
             RuleAdjustment::AllowLowering
         };
-        let rules = rule_changes(&view.usable, &policies, config, &edited, follow);
+        let rules = rule_changes(&view.usable, &policies, config, &edited, adjustment);
         audit_rules(&policies, &rules).ok()?;
         let mut steps = summarize_steps(&describe_rules(&rules), STEPS_MAX);
         if config.file.is_none() && file.is_some() && state.pending.is_empty() {
@@ -186,7 +186,7 @@ impl PolicySync {
             update,
             InFlight {
                 commit,
-                report: Report {
+                report: ChangeReport {
                     problem,
                     steps,
                     failed: None,
@@ -195,7 +195,7 @@ impl PolicySync {
         ))
     }
 
-    pub(super) fn finish(&mut self, cx: &Context<'_>, outcome: Outcome, effects: &mut Effects) -> Option<Report> {
+    pub(super) fn finish(&mut self, cx: &Context<'_>, outcome: Outcome, effects: &mut Effects) -> Option<ChangeReport> {
         let InFlight { commit, mut report } = self.in_flight.take()?;
         // The next attempt waits for the commit or for a survey.
         self.is_due = false;

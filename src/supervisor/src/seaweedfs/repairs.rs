@@ -19,15 +19,15 @@ use super::active_jobs::{drained_by, running};
 use super::effects::{Effects, Purpose, is_automatic, is_pending};
 use super::journal::{STEPS_MAX, summarize_steps};
 use super::survey::ClusterView;
-use super::{Action, Context, Outcome, RepairError, Report};
+use super::{Action, ChangeReport, Context, Outcome, RepairError};
 
 /// The time until the masters' topology shows the result of a repair.
-pub(super) const SETTLING: Duration = Duration::from_millis(300);
+pub(super) const TOPOLOGY_LAG: Duration = Duration::from_millis(300);
 /// Results are collected into one event for this long.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
 /// After a minute of repairs none is started for five seconds, so that another client can get the lock.
 const BUSY_S: u64 = 60;
-const YIELDING_S: u64 = 5;
+const LOCK_YIELD_S: u64 = 5;
 /// A former leader releases the lock within moments, so the first retry comes early.
 const FIRST_LOCK_RETRY: Duration = Duration::from_secs(1);
 /// Removals per commit.
@@ -36,7 +36,7 @@ const APPROVALS_MAX: usize = 64;
 #[derive(Debug, Default)]
 pub(super) struct Repairs {
     /// Steps stay here until a survey shows their result.
-    started: BTreeMap<VolumeId, Started>,
+    started: BTreeMap<VolumeId, StartedStep>,
     slots: RepairSlots,
     busy_since: Moment,
     is_due: bool,
@@ -47,12 +47,12 @@ pub(super) struct Repairs {
     /// Results that have no event yet: the problems by code, the steps, and the first failure.
     problems: BTreeMap<Option<FindingCode>, String>,
     changed: Vec<Step>,
-    failure: Option<Report>,
+    failure: Option<ChangeReport>,
     reported: Moment,
 }
 
 #[derive(Debug)]
-struct Started {
+struct StartedStep {
     step: Step,
     rate: u64,
     topology: Arc<Topology>,
@@ -85,7 +85,7 @@ impl Repairs {
     }
 
     pub(super) fn views(&self, now: Moment) -> Vec<RunningView> {
-        let view = |it: &Started| RunningView {
+        let view = |it: &StartedStep| RunningView {
             what: it.step.to_string(),
             running_ms: millis(now.since(it.at)),
             expected_ms: it
@@ -104,10 +104,9 @@ impl Repairs {
 
     /// The steps whose result a survey that started at `surveyed` may not show. It releases the other volumes.
     pub(super) fn unobserved(&mut self, surveyed: Moment) -> BTreeMap<VolumeId, Step> {
-        for (volume, _) in self
-            .started
-            .extract_if(.., |_, it| it.ended.is_some_and(|at| surveyed.since(at) >= SETTLING))
-        {
+        for (volume, _) in self.started.extract_if(.., |_, it| {
+            it.ended.is_some_and(|at| surveyed.since(at) >= TOPOLOGY_LAG)
+        }) {
             self.slots.release(volume);
         }
         self.started
@@ -116,7 +115,7 @@ impl Repairs {
             .collect()
     }
 
-    pub(super) fn planned(&mut self, view: &ClusterView) {
+    pub(super) fn on_new_plan(&mut self, view: &ClusterView) {
         let has_the_lock = self.active().any(|(_, at)| view.started.since(at) > FIRST_LOCK_RETRY);
         if has_the_lock || view.plan.due.is_empty() && self.is_idle() {
             self.lock_error = None;
@@ -135,7 +134,7 @@ impl Repairs {
         if self.is_idle() {
             self.busy_since = cx.now;
         }
-        if cx.now.since(self.busy_since).as_secs() % (BUSY_S + YIELDING_S) >= BUSY_S {
+        if cx.now.since(self.busy_since).as_secs() % (BUSY_S + LOCK_YIELD_S) >= BUSY_S {
             return;
         }
         let is_permitted = permission(cx, view);
@@ -154,8 +153,8 @@ impl Repairs {
                 .findings
                 .iter()
                 .find(|candidate| candidate.steps.contains(&step));
-            let unequal = || (None, "copies differed after an outage or a move".to_owned());
-            let problem = finding.map_or_else(unequal, |it| (Some(it.code.clone()), it.problem.clone()));
+            let default_problem = || (None, "copies differed after an outage or a move".to_owned());
+            let problem = finding.map_or_else(default_problem, |it| (Some(it.code.clone()), it.problem.clone()));
             let topology = view.usable.clone();
             effects.execute(
                 Purpose::Repair(step.volume()),
@@ -163,7 +162,7 @@ impl Repairs {
             );
             self.started.insert(
                 step.volume(),
-                Started {
+                StartedStep {
                     step,
                     rate,
                     topology,
@@ -190,7 +189,7 @@ impl Repairs {
         }
     }
 
-    pub(super) fn finish(&mut self, volume: VolumeId, outcome: Outcome, history: &mut PlannerState, now: Moment) {
+    pub(super) fn finish(&mut self, volume: VolumeId, outcome: Outcome, planner_state: &mut PlannerState, now: Moment) {
         let Some(started) = self.started.get_mut(&volume) else {
             return;
         };
@@ -203,7 +202,7 @@ impl Repairs {
         let (code, problem) = started.problem.clone();
         let (problem, why) = match &result {
             Ok(has_changed) => {
-                history.record_success(&step, &started.topology, now);
+                planner_state.record_success(&step, &started.topology, now);
                 self.lock_error = None;
                 if *has_changed {
                     self.problems.entry(code).or_insert(problem);
@@ -213,7 +212,7 @@ impl Repairs {
                 return;
             }
             Err(RepairError::Failed(why)) => {
-                history.record_failure(&step, why.clone(), now);
+                planner_state.record_failure(&step, why.clone(), now);
                 self.lock_error = None;
                 (problem, why)
             }
@@ -229,7 +228,7 @@ impl Repairs {
                 ("repairs need SeaweedFS's lock".to_owned(), why)
             }
         };
-        self.failure.get_or_insert_with(|| Report {
+        self.failure.get_or_insert_with(|| ChangeReport {
             problem,
             steps: Vec::new(),
             failed: Some(why.clone()),
@@ -237,7 +236,7 @@ impl Repairs {
     }
 
     /// The events that are due.
-    pub(super) fn reports(&mut self, now: Moment) -> Vec<Report> {
+    pub(super) fn reports(&mut self, now: Moment) -> Vec<ChangeReport> {
         if self.changed.is_empty() && self.failure.is_none()
             || !self.is_idle() && now.since(self.reported) < REPORT_EVERY
         {
@@ -246,7 +245,7 @@ impl Repairs {
         self.reported = now;
         let problem = Vec::from_iter(std::mem::take(&mut self.problems).into_values()).join("; ");
         let steps = summarize_steps(&std::mem::take(&mut self.changed), STEPS_MAX);
-        let repaired = (!steps.is_empty()).then_some(Report {
+        let repaired = (!steps.is_empty()).then_some(ChangeReport {
             problem,
             steps,
             failed: None,

@@ -22,8 +22,8 @@ const SURVEY_AGE_MAX: Duration = Duration::from_secs(30);
 /// Bounds the record and the policy file.
 const POLICIES_MAX: usize = 10_000;
 
-fn unfit(why: impl Into<String>, hint: impl Into<String>) -> Denied {
-    Denied::Unfit {
+fn precondition_failed(why: impl Into<String>, hint: impl Into<String>) -> Denied {
+    Denied::PreconditionFailed {
         why: why.into(),
         hint: hint.into(),
     }
@@ -38,12 +38,18 @@ pub(super) fn prepare(
     request: &Request,
     view: Option<&ClusterView>,
     sync: &PolicySync,
-    roster: &Roster,
+    known_servers: &Roster,
 ) -> Result<Prepared<Seaweedfs>, Denied> {
-    let address = |name: &String| roster.agents.get(name).map_or(name, |agent| &agent.address).clone();
+    let address = |name: &String| {
+        known_servers
+            .agents
+            .get(name)
+            .map_or(name, |agent| &agent.address)
+            .clone()
+    };
     let view = view.filter(|view| cx.now.since(view.started) < SURVEY_AGE_MAX);
     let view = view.ok_or_else(|| {
-        unfit(
+        precondition_failed(
             "the SeaweedFS masters have not answered",
             "see `quorate doctor`, and repeat the request",
         )
@@ -60,7 +66,7 @@ pub(super) fn prepare(
         Request::Undrain(name) => {
             let server = address(name);
             if !cx.record.state.drained.contains(&server) {
-                return Err(unfit(
+                return Err(precondition_failed(
                     format!("`{}` is not drained", name.escape_debug()),
                     "`quorate job cancel` stops a running drain",
                 ));
@@ -87,35 +93,35 @@ fn policy(
     sync: &PolicySync,
 ) -> Result<Prepared<Seaweedfs>, Denied> {
     let config = sync.config().ok_or_else(|| {
-        unfit(
+        precondition_failed(
             "no SeaweedFS filer has answered",
             "start a filer, and repeat the request",
         )
     })?;
     if let Some(why) = &config.file_error {
-        return Err(unfit(
+        return Err(precondition_failed(
             why,
             "delete that file in the filers; the supervisors restore the policies that they have",
         ));
     }
-    let (mut file, by_default) = (sync.file(cx).clone(), cx.record.spec.default_policy);
-    let before = effective_policies(&file, by_default, Some(config), &view.usable);
+    let (mut file, is_default_enabled) = (sync.file(cx).clone(), cx.record.spec.default_policy);
+    let before = effective_policies(&file, is_default_enabled, Some(config), &view.usable);
     file.apply(edit);
     if file.buckets.len() > POLICIES_MAX.max(before.own.len()) {
-        return Err(unfit(
+        return Err(precondition_failed(
             format!("the limit of {POLICIES_MAX} policies is reached"),
             "use the default policy for most buckets",
         ));
     }
-    let after = effective_policies(&file, by_default, Some(config), &view.usable);
-    let effect = forecast(edit, &before, &after, config, &view.usable).map_err(invalid)?;
+    let after = effective_policies(&file, is_default_enabled, Some(config), &view.usable);
+    let predicted = forecast(edit, &before, &after, config, &view.usable).map_err(invalid)?;
     let event = Some(Note::new("policy_changed", edit.to_string()));
     Ok(Prepared {
-        plan: effect.lines(),
+        plan: predicted.lines(),
         details: json!({
-            "bucket": effect.name, "replication": effect.rule.map(|rule| rule.to_string()), "volumes": effect.volumes,
-            "bytes": effect.estimate.bytes, "repair_s": effect.estimate.seconds, "volumes_waiting": effect.waiting,
-            "warnings": effect.warnings,
+            "bucket": predicted.name, "replication": predicted.rule.map(|rule| rule.to_string()), "volumes": predicted.volumes,
+            "bytes": predicted.estimate.bytes, "repair_s": predicted.estimate.seconds, "volumes_waiting": predicted.waiting,
+            "warnings": predicted.warnings,
         }),
         change: Some(RecordChange::Engine {
             change: Change::Policy(edit.clone()),
@@ -132,7 +138,7 @@ fn job(cx: &Context<'_>, task: Task, view: &ClusterView) -> Result<Prepared<Seaw
         });
     }
     if let Some(other) = cx.record.active_jobs().find(|job| job.task.goal == task.goal) {
-        return Err(unfit(
+        return Err(precondition_failed(
             format!("job {} is already running: {}", other.id, other.what),
             format!("run `quorate job wait {}`, or cancel it", other.id),
         ));
@@ -141,7 +147,8 @@ fn job(cx: &Context<'_>, task: Task, view: &ClusterView) -> Result<Prepared<Seaw
         Goal::Scrub => ("scrub", Vec::new()),
         Goal::Drain(server) => (
             "drain",
-            drain_steps(&view.usable, server, &active_jobs::restrictions(cx)).map_err(|it| unfit(it.why, it.hint))?,
+            drain_steps(&view.usable, server, &active_jobs::restrictions(cx))
+                .map_err(|it| precondition_failed(it.why, it.hint))?,
         ),
         Goal::Repair => {
             let waiting = view

@@ -28,8 +28,8 @@ pub(super) struct Scrubber {
     pub(super) scrub: ScrubState,
     /// Volumes in which an earlier leader found a corrupt copy.
     pub(super) unverified: BTreeSet<VolumeId>,
-    tails: Vec<Check>,
-    objects: Vec<Check>,
+    tail_checks: Vec<Check>,
+    object_checks: Vec<Check>,
     search_not_before: Option<Moment>,
     /// The latest unclean start of a volume server that has brought the search forward.
     unclean_start: Option<UnixMillis>,
@@ -46,14 +46,14 @@ impl Scrubber {
 
     /// Whether a check that may lead to a repair is outstanding, as of the last [plan](Self::plan).
     pub(super) fn has_backlog(&self) -> bool {
-        !self.tails.is_empty() || self.objects.iter().any(|check| check.is_urgent)
+        !self.tail_checks.is_empty() || self.object_checks.iter().any(|check| check.is_urgent)
     }
 
     /// Whether a long check that repairs wait for is running.
     pub(super) fn is_verifying(&self, effects: &Effects) -> bool {
         let is_urgent = self.has_backlog() && effects.is_running(Purpose::CheckObjects);
         is_urgent
-            || self.tails.len() == QUEUE_MAX
+            || self.tail_checks.len() == QUEUE_MAX
             || self
                 .unverified
                 .iter()
@@ -68,7 +68,7 @@ impl Scrubber {
         effects: &mut Effects,
     ) {
         let due = |depth| {
-            let mut due = self.scrub.due(&view.all, depth, cx.now);
+            let mut due = self.scrub.due(&view.listed, depth, cx.now);
             due.retain(|check| {
                 view.usable.servers.contains_key(&check.at) && !view.restrictions.maintenance.contains(&check.at)
             });
@@ -83,8 +83,8 @@ impl Scrubber {
             due
         };
         let is_paused = cx.record.paused.is_some();
-        self.tails = due(CheckDepth::Tail);
-        self.objects = if rate(cx) == 0 || is_paused {
+        self.tail_checks = due(CheckDepth::Tail);
+        self.object_checks = if rate(cx) == 0 || is_paused {
             Vec::new()
         } else {
             due(CheckDepth::Objects)
@@ -100,7 +100,11 @@ impl Scrubber {
         {
             effects.execute(
                 Purpose::Verify(*id),
-                Action::Check(self.scrub.verification(&view.usable, *id), rate(cx), view.all.clone()),
+                Action::Check(
+                    self.scrub.verification(&view.usable, *id),
+                    rate(cx),
+                    view.listed.clone(),
+                ),
             );
         }
     }
@@ -133,12 +137,12 @@ impl Scrubber {
     /// that.
     pub(super) fn act(&mut self, cx: &Context<'_>, view: &ClusterView, effects: &mut Effects) {
         for (purpose, queue, count) in [
-            (Purpose::CheckTails, &mut self.tails, TAILS_PER_ACTION),
-            (Purpose::CheckObjects, &mut self.objects, 1),
+            (Purpose::CheckTails, &mut self.tail_checks, TAILS_PER_ACTION),
+            (Purpose::CheckObjects, &mut self.object_checks, 1),
         ] {
             if !queue.is_empty() && !effects.is_running(purpose) {
                 let checks = queue.split_off(queue.len().saturating_sub(count));
-                effects.execute(purpose, Action::Check(checks, rate(cx), view.all.clone()));
+                effects.execute(purpose, Action::Check(checks, rate(cx), view.listed.clone()));
             }
         }
     }
@@ -156,9 +160,9 @@ impl Scrubber {
         }
         for (check, result) in results {
             let queue = if check.depth == CheckDepth::Tail {
-                &mut self.tails
+                &mut self.tail_checks
             } else {
-                &mut self.objects
+                &mut self.object_checks
             };
             queue.retain(|queued| queued.at != check.at || result.is_ok() && queued.volume != check.volume);
             match result {

@@ -7,28 +7,28 @@ use quorate_model::seaweedfs::{KnownAgent, Roster};
 use quorate_planner::seaweedfs::VolumeInventory;
 use quorate_seaweedfs::{grpc_address, http_address};
 
-use super::frontends::{FrontendHealth, Group};
+use super::frontends::{FrontendHealth, ServerGroup};
 use super::survey::ClusterView;
 
 /// Lists all known servers. `view` is none while no master answers.
 pub(super) fn list(
     view: Option<&ClusterView>,
-    roster: &Roster,
+    known_servers: &Roster,
     health: &FrontendHealth,
     inventory: &VolumeInventory,
 ) -> Vec<ServerView> {
     let mut servers = Vec::new();
-    for (master, answers) in health.masters.answers.iter().flatten() {
-        let state = if *answers {
+    for (master, responds) in health.masters.responds.iter().flatten() {
+        let state = if *responds {
             NodeStateView::Healthy
         } else {
             NodeStateView::Down
         };
-        let leads = view.is_some_and(|view| grpc_address(master).is_ok_and(|it| it == view.all.leader));
-        let detail = if leads { "leader" } else { "" }.to_owned();
+        let is_leader = view.is_some_and(|view| grpc_address(master).is_ok_and(|it| it == view.listed.leader));
+        let detail = if is_leader { "leader" } else { "" }.to_owned();
         servers.push(ServerView {
             detail,
-            ..server(roster, ServerRole::Master, http_address(master), state)
+            ..server(known_servers, ServerRole::Master, http_address(master), state)
         });
     }
     let unlisted = if view.is_some_and(|view| !view.is_partial) {
@@ -37,11 +37,11 @@ pub(super) fn list(
         NodeStateView::Unknown
     };
     let mut volume_servers = inventory.servers_with_missing_copies();
-    volume_servers.extend(roster.volume_servers.keys());
+    volume_servers.extend(known_servers.volume_servers.keys());
     for address in volume_servers {
-        let mut shown = server(roster, ServerRole::Volume, address, unlisted);
+        let mut entry = server(known_servers, ServerRole::Volume, address, unlisted);
         if let Some(view) = view
-            && let Some(listed) = view.all.servers.get(address)
+            && let Some(listed) = view.listed.servers.get(address)
         {
             let usable = view.usable.servers.get(address);
             let draining = if view.restrictions.draining.contains(address) {
@@ -49,59 +49,64 @@ pub(super) fn list(
             } else {
                 ""
             };
-            shown.state = usable.map_or(NodeStateView::Stuck, |_| NodeStateView::Healthy);
-            shown.detail = format!(
+            entry.state = usable.map_or(NodeStateView::Stuck, |_| NodeStateView::Healthy);
+            entry.detail = format!(
                 "{} volumes, {} free slots{draining}",
                 listed.volumes.len(),
                 usable.map_or(0, |it| it.free)
             );
-            shown.requests = Some(listed.volumes.values().map(|copy| copy.written.objects).sum());
+            entry.requests = Some(listed.volumes.values().map(|copy| copy.written.objects).sum());
         }
-        servers.push(shown);
+        servers.push(entry);
     }
     let groups = [
         (
             ServerRole::Filer,
             &health.filers,
-            roster.filers.keys().cloned().collect(),
+            known_servers.filers.keys().cloned().collect(),
         ),
-        (ServerRole::Gateway, &health.gateways, health.known_gateways(roster)),
+        (
+            ServerRole::Gateway,
+            &health.gateways,
+            health.known_gateways(known_servers),
+        ),
     ];
     for (role, group, known) in &groups {
         servers.extend(
             states(group, known, unlisted)
                 .into_iter()
-                .map(|(address, state)| server(roster, *role, address, state)),
+                .map(|(address, state)| server(known_servers, *role, address, state)),
         );
     }
     servers
 }
 
 fn states<'a>(
-    group: &'a Group,
+    group: &'a ServerGroup,
     known: &'a BTreeSet<String>,
     unlisted: NodeStateView,
 ) -> BTreeMap<&'a String, NodeStateView> {
-    let unlisted = group.answers.as_ref().map_or(NodeStateView::Unknown, |_| unlisted);
+    let unlisted = group.responds.as_ref().map_or(NodeStateView::Unknown, |_| unlisted);
     let mut states: BTreeMap<_, _> = known.iter().map(|address| (address, unlisted)).collect();
-    for (address, answers) in group.answers.iter().flatten() {
+    for (address, responds) in group.responds.iter().flatten() {
         let silent = if known.contains(address) {
             NodeStateView::Stuck
         } else {
             NodeStateView::Unknown
         };
-        states.insert(address, if *answers { NodeStateView::Healthy } else { silent });
+        states.insert(address, if *responds { NodeStateView::Healthy } else { silent });
     }
     states
 }
 
-fn server(roster: &Roster, role: ServerRole, address: &str, state: NodeStateView) -> ServerView {
-    let agent = agent_of(roster, role, address);
+fn server(known_servers: &Roster, role: ServerRole, address: &str, state: NodeStateView) -> ServerView {
+    let agent = agent_of(known_servers, role, address);
     let host = agent
         .map(|(_, agent)| agent.host.as_str())
         .filter(|host| !host.is_empty());
     // Clients know a gateway by its HTTP address. The agent of an embedded one reports its filer's or volume server's instead.
-    let is_separate = |it: &&str| !roster.filers.contains_key(*it) && !roster.volume_servers.contains_key(*it);
+    let is_separate =
+        |it: &&str| !known_servers.filers.contains_key(*it) && !known_servers.volume_servers.contains_key(*it);
     let address = agent
         .map(|(_, agent)| agent.address.as_str())
         .filter(is_separate)
@@ -119,13 +124,13 @@ fn server(roster: &Roster, role: ServerRole, address: &str, state: NodeStateView
     }
 }
 
-fn agent_of<'a>(roster: &'a Roster, role: ServerRole, address: &str) -> Option<(&'a String, &'a KnownAgent)> {
+fn agent_of<'a>(known_servers: &'a Roster, role: ServerRole, address: &str) -> Option<(&'a String, &'a KnownAgent)> {
     if role != ServerRole::Gateway {
-        return roster.agents.iter().find(|(_, agent)| agent.address == address);
+        return known_servers.agents.iter().find(|(_, agent)| agent.address == address);
     }
     // Gateways register their gRPC port, and agents report the HTTP port: by default 10000 less, or else usually the next below.
     let (host, grpc) = host_and_port(address);
-    let gateways = || roster.agents.iter().filter(|(_, agent)| agent.is_gateway);
+    let gateways = || known_servers.agents.iter().filter(|(_, agent)| agent.is_gateway);
     let distance = |(_, agent): &(&String, &KnownAgent)| grpc.wrapping_sub(host_and_port(&agent.address).1) % 10_000;
     let local = gateways().filter(|(_, agent)| host_and_port(&agent.address).0 == host);
     // A gateway may also register another address of its machine. Then only an unambiguous port identifies it.
@@ -141,8 +146,8 @@ fn host_and_port(address: &str) -> (&str, u16) {
 }
 
 /// A server's key in the record's maintenance list: the address by which its agent knows it.
-pub(super) fn maintenance_key<'a>(roster: &'a Roster, server: &'a ServerView) -> &'a str {
-    roster
+pub(super) fn maintenance_key<'a>(known_servers: &'a Roster, server: &'a ServerView) -> &'a str {
+    known_servers
         .agents
         .get(&server.name)
         .map_or(&server.address, |agent| &agent.address)

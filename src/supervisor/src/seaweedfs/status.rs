@@ -46,9 +46,9 @@ impl StatusCache {
         self.status.as_ref().map_or(&[], |status| &status.troubles)
     }
 
-    pub(super) fn maintenance_key<'a>(&'a self, address: &str, roster: &'a Roster) -> Option<&'a str> {
+    pub(super) fn maintenance_key<'a>(&'a self, address: &str, known_servers: &'a Roster) -> Option<&'a str> {
         let server = self.status.as_ref()?.members.iter().find(|it| it.address == address)?;
-        Some(maintenance_key(roster, server))
+        Some(maintenance_key(known_servers, server))
     }
 
     pub(super) fn current(
@@ -56,7 +56,7 @@ impl StatusCache {
         cx: &Context<'_>,
         repairs: &Repairs,
         journal: &Journal,
-        roster: &Roster,
+        known_servers: &Roster,
     ) -> Option<SeaweedfsStatus> {
         let mut status = self.status.clone()?;
         status.automatic = !cx.record.spec.manual;
@@ -64,7 +64,10 @@ impl StatusCache {
         status.repairs = journal.repairs.iter().cloned().collect();
         status.incidents = journal.incidents.iter().cloned().collect();
         for server in &mut status.members {
-            server.maintenance = cx.record.maintenance.contains_key(maintenance_key(roster, server));
+            server.maintenance = cx
+                .record
+                .maintenance
+                .contains_key(maintenance_key(known_servers, server));
         }
         Some(status)
     }
@@ -93,7 +96,7 @@ impl StatusCache {
         );
     }
 
-    pub(super) fn surveyed(
+    pub(super) fn update_from_survey(
         &mut self,
         cx: &Context<'_>,
         view: &ClusterView,
@@ -139,7 +142,7 @@ impl StatusCache {
                 .into_iter()
                 .chain(notices.iter().map(finding_view))
                 .collect(),
-            held_back: held_back(&plan.waiting)
+            held_back: waiting_views(&plan.waiting)
                 .into_iter()
                 .chain(queued(cx, view, repairs))
                 .collect(),
@@ -184,14 +187,14 @@ fn queued(cx: &Context<'_>, view: &ClusterView, repairs: &Repairs) -> impl Itera
         "an operator: `quorate storage repair` (repair: manual)"
     };
     let running = repairs.is_running().then(|| "the running repairs".to_owned());
-    let obstacle = repairs.lock_error.as_ref().map(describe_lock_error).or(running);
-    held(&forbidden, operator.to_owned(), None)
+    let blocker = repairs.lock_error.as_ref().map(describe_lock_error).or(running);
+    waiting_view(&forbidden, operator.to_owned(), None)
         .into_iter()
-        .chain(obstacle.and_then(|it| held(&permitted, it, None)))
+        .chain(blocker.and_then(|it| waiting_view(&permitted, it, None)))
 }
 
 fn servers(view: &ClusterView) -> Vec<VolumeServerView> {
-    let views = view.all.servers.iter().map(|(address, server)| {
+    let views = view.listed.servers.iter().map(|(address, server)| {
         let usable = view.usable.servers.get(address);
         let only = server
             .volumes
@@ -210,7 +213,7 @@ fn servers(view: &ClusterView) -> Vec<VolumeServerView> {
 }
 
 /// Describes the waiting steps, one line per reason.
-fn held_back(waiting: &[Waiting]) -> Vec<HeldBackView> {
+fn waiting_views(waiting: &[Waiting]) -> Vec<HeldBackView> {
     let mut reasons: BTreeMap<&WaitReason, (Vec<&Step>, Option<Duration>)> = BTreeMap::new();
     for (step, wait, left) in waiting {
         let (steps, longest) = reasons.entry(wait).or_default();
@@ -220,11 +223,11 @@ fn held_back(waiting: &[Waiting]) -> Vec<HeldBackView> {
     let lines = reasons
         .into_iter()
         .take(STEPS_SHOWN)
-        .filter_map(|(wait, (steps, left))| held(&steps, describe_wait(wait), left));
+        .filter_map(|(wait, (steps, left))| waiting_view(&steps, describe_wait(wait), left));
     lines.collect()
 }
 
-fn held(steps: &[&Step], waiting_for: String, left: Option<Duration>) -> Option<HeldBackView> {
+fn waiting_view(steps: &[&Step], waiting_for: String, left: Option<Duration>) -> Option<HeldBackView> {
     (!steps.is_empty()).then(|| HeldBackView {
         what: summarize_steps(steps, 1).join(", "),
         waiting_for,

@@ -24,7 +24,7 @@ const VALID_FOR: Duration = Duration::from_secs(5);
 pub(super) struct ClusterView {
     /// When the topology was requested.
     pub(super) started: Moment,
-    pub(super) all: Arc<Topology>,
+    pub(super) listed: Arc<Topology>,
     /// The topology without hung servers, and with damage and full disks marked.
     pub(super) usable: Arc<Topology>,
     pub(super) policies: Policies,
@@ -55,7 +55,7 @@ impl ClusterView {
         let full = mark_full_disks(&mut usable, disk_space);
         Self {
             started: survey.started,
-            all: survey.topology.clone(),
+            listed: survey.topology.clone(),
             usable: Arc::new(usable),
             committed_policies: cx.record.state.policies.clone(),
             restrictions: active_jobs::restrictions(cx),
@@ -93,9 +93,9 @@ impl ClusterView {
 }
 
 /// Plans, and drops the steps of every volume that fails the audit.
-pub(super) fn audited_plan(history: &mut PlannerState, situation: &PlanInput<'_>) -> Plan {
-    let mut plan = plan(history, situation);
-    let violations = audit(situation, &plan.due);
+pub(super) fn audited_plan(planner_state: &mut PlannerState, input: &PlanInput<'_>) -> Plan {
+    let mut plan = plan(planner_state, input);
+    let violations = audit(input, &plan.due);
     if let Some((volume, violation)) = violations.first_key_value() {
         plan.due.retain(|(step, _)| !violations.contains_key(&step.volume()));
         let problem = format!(

@@ -314,7 +314,7 @@ fn a_slow_update_is_replaced_when_a_server_is_lost() {
     let refusal = it
         .controller
         .request(&it.quorum.context(), &job(Goal::Drain("d".to_owned())));
-    assert!(matches!(refusal, Err(Denied::Unfit { .. })));
+    assert!(matches!(refusal, Err(Denied::PreconditionFailed { .. })));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use quorate_api::rest::{EngineView, OperationReply, RedisFixRequest};
 use quorate_deploy::redis_cluster::problem;
 use quorate_model::redis::HealthReport;
 use quorate_output::{Console, Exit, Progress};
-use quorate_supervisor::redis::operation::{Host, Operation, Session, not_converging, prepare, repair, run};
+use quorate_supervisor::redis::operation::{Operation, OperationHost, Session, not_converging, prepare, repair, run};
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -151,7 +151,7 @@ impl Terminal {
     }
 }
 
-impl Host for Terminal {
+impl OperationHost for Terminal {
     fn note(&self, line: String) {
         self.clear();
         self.console.remark(line);

@@ -65,7 +65,7 @@ pub(super) async fn inspect(console: Console, target: &Target, options: DirectOp
 
 /// Prints the findings, and returns the exit code for them.
 pub(super) fn report(console: Console, seen: &Inspection) -> anyhow::Result<Exit> {
-    let (servers, found) = (seen.topology.servers.len(), &seen.found);
+    let (servers, found) = (seen.topology.servers.len(), &seen.report);
     let is_degraded = found
         .findings
         .iter()

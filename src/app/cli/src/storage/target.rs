@@ -8,7 +8,7 @@ use quorate_lab::seaweedfs_access;
 use quorate_output::api::problem;
 use quorate_output::{Console, Problem};
 use quorate_seaweedfs::{Client, Tls};
-use quorate_supervisor::seaweedfs::{Direct, DirectError, DirectOptions};
+use quorate_supervisor::seaweedfs::{DirectClient, DirectError, DirectOptions};
 
 use crate::global::Global;
 use crate::operation::{ApiOptions, Supervised};
@@ -74,8 +74,8 @@ impl Target {
         api.connect(console, global, EngineView::Seaweedfs, &self.masters).await
     }
 
-    pub(super) fn direct(&self, console: Console, options: DirectOptions) -> Direct<impl Fn(String) + use<>> {
-        Direct::new(self.client(), options, move |message: String| console.remark(message))
+    pub(super) fn direct(&self, console: Console, options: DirectOptions) -> DirectClient<impl Fn(String) + use<>> {
+        DirectClient::new(self.client(), options, move |message: String| console.remark(message))
     }
 
     /// A client for the cluster.

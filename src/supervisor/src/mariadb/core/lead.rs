@@ -27,7 +27,7 @@ const QUORUM_ACK_INTERVAL_MAX: Duration = Duration::from_millis(300);
 const TRANSFER_AFTER_CHECKS: u32 = 3;
 
 impl Core {
-    pub(super) fn leadership(&mut self, now: Leadership) -> Result<(), Error> {
+    pub(super) fn on_leadership_change(&mut self, now: Leadership) -> Result<(), Error> {
         match now.role {
             Role::Leader => {
                 self.tasks.spawn(confirm_leadership(
@@ -41,31 +41,31 @@ impl Core {
                 if self.term.take().is_some() {
                     info!(term = now.term, "this supervisor lost the leadership");
                 }
-                self.confirm(None);
+                self.publish_leadership(None);
                 self.feed_all(&Event::Leadership {
                     leading: false,
                     term: now.term,
                 });
             }
         }
-        self.report_standing(&Group::read(&self.me, &self.peers, &self.node));
+        self.report_raft_status(&Group::read(&self.me, &self.peers, &self.node));
         Ok(())
     }
 
     /// Handles confirmed leadership. The machines may act from here on, unless the term has changed meanwhile.
-    pub(super) fn leading(&mut self, term: u64) {
+    pub(super) fn on_leadership_confirmed(&mut self, term: u64) {
         if !leads(&self.node, term) {
             return;
         }
         info!(term, "this supervisor leads");
-        self.adopt(&self.node.state());
+        self.sync_with_tier(&self.node.state());
         self.term = Some(term);
-        self.confirm(None);
+        self.publish_leadership(None);
         self.feed_all(&Event::Leadership { leading: true, term });
-        self.quorum();
+        self.report_quorum_ack();
     }
 
-    pub(super) fn quorum(&mut self) {
+    pub(super) fn report_quorum_ack(&mut self) {
         if self.term.is_none() {
             return;
         }
@@ -83,16 +83,16 @@ impl Core {
         };
         // An acknowledgement from before a suspend is older than Raft's clock shows, so it is ignored.
         if let Some(age) = age.filter(|age| *age < awake) {
-            if self.controllers.tier().is_founding(Clock.now()) {
+            if self.controllers.tier().is_bootstrapping(Clock.now()) {
                 return self.feed_tier(Event::QuorumAcked { age });
             }
-            self.confirm(Some(Clock.now().before(age)));
+            self.publish_leadership(Some(Clock.now().before(age)));
             self.feed_all(&Event::QuorumAcked { age });
         }
     }
 
     /// Passes the leadership to the clusters' threads. They are woken only for a new term, and read acknowledgements when they run.
-    fn confirm(&self, acked: Option<Moment>) {
+    fn publish_leadership(&self, acked: Option<Moment>) {
         self.confirmed.send_if_modified(|confirmed| {
             confirmed.acked = acked;
             std::mem::replace(&mut confirmed.term, self.term) != self.term
@@ -101,10 +101,10 @@ impl Core {
 
     /// Transfers the leadership to a supervisor that reaches more agents, or as many agents and more routers. Each
     /// transfer improves connectivity, so they cannot loop. A leader without any link tries the other voters in turn.
-    pub(super) fn yield_if_cut_off(&mut self) {
+    pub(super) fn transfer_if_poorly_connected(&mut self) {
         let Some((id, name)) = self
             .term
-            .and_then(|_| self.better_placed().or_else(|| self.next_if_isolated()))
+            .and_then(|_| self.better_connected_voter().or_else(|| self.next_if_isolated()))
         else {
             self.better_peer_checks = 0;
             return;
@@ -124,17 +124,17 @@ impl Core {
         }
     }
 
-    fn better_placed(&mut self) -> Option<(u64, String)> {
+    fn better_connected_voter(&mut self) -> Option<(u64, String)> {
         let now = Clock.now();
-        let here: usize = self
+        let local_agents: usize = self
             .controllers
             .machines()
             .map(|machine| machine.connected_agents(now))
             .sum();
-        let voters = self.node.members().into_iter().filter(|(_, _, votes)| *votes);
+        let voters = self.node.members().into_iter().filter(|(_, _, is_voter)| *is_voter);
         let others = voters.filter_map(|(id, member, _)| {
             let voter = SupervisorId::new(&member.name);
-            let there: Option<usize> = self
+            let peer_connectivity: Option<usize> = self
                 .controllers
                 .machines()
                 .map(|machine| machine.connected_agents_of(&voter, now))
@@ -146,11 +146,11 @@ impl Core {
                 .collect();
             // No cluster may lose routers, or the leadership would be transferred back.
             let more_routers = routers.iter().any(|it| it.is_lt()) && routers.iter().all(|it| it.is_le());
-            Some(((there?, more_routers), id, member.name))
+            Some(((peer_connectivity?, more_routers), id, member.name))
         });
         others
             .max()
-            .filter(|(there, ..)| *there > (here, false))
+            .filter(|(peer_connectivity, ..)| *peer_connectivity > (local_agents, false))
             .map(|(_, id, name)| (id, name))
     }
 
@@ -164,7 +164,7 @@ impl Core {
         if !is_unlinked || !self.controllers.machines().all(|machine| is_isolated(machine)) {
             return None;
         }
-        let voters = self.node.members().into_iter().filter(|(_, _, votes)| *votes);
+        let voters = self.node.members().into_iter().filter(|(_, _, is_voter)| *is_voter);
         let mut voters: Vec<(u64, String)> = voters.map(|(id, member, _)| (id, member.name)).collect();
         let own = voters.iter().position(|(_, name)| *name == self.me)?;
         voters.rotate_left(own);
@@ -175,15 +175,15 @@ impl Core {
     }
 
     /// Reports to the machines whether there is a quorum, and which voters lag behind the log.
-    pub(super) fn report_standing(&mut self, group: &Group) {
-        let late = self.node.metrics().map(|raft| self.stragglers.of(&raft));
-        let late = late.unwrap_or_default();
+    pub(super) fn report_raft_status(&mut self, group: &Group) {
+        let lagging_ids = self.node.metrics().map(|raft| self.lagging_voters.of(&raft));
+        let lagging_ids = lagging_ids.unwrap_or_default();
         let members = self.node.members().into_iter();
-        let voters = members.filter(|(id, _, votes)| *votes && late.contains(id));
+        let voters = members.filter(|(id, _, is_voter)| *is_voter && lagging_ids.contains(id));
         let names = voters.map(|(_, member, _)| SupervisorId::new(member.name));
-        let is_led = |machine: &Machine| group.clone().with_reachability(machine, Clock.now()).0.view.quorum;
+        let sees_quorum = |machine: &Machine| group.clone().with_reachability(machine, Clock.now()).0.view.quorum;
         let has_quorum = if self.controllers.has_mariadb() {
-            self.controllers.machines().all(|machine| is_led(machine))
+            self.controllers.machines().all(|machine| sees_quorum(machine))
         } else {
             group
                 .clone()
@@ -193,15 +193,15 @@ impl Core {
                 .quorum
         };
         let role = self.node.leadership().borrow().role;
-        self.feed_all(&Event::Standing(RaftStatus {
+        self.feed_all(&Event::RaftStatusChanged(RaftStatus {
             has_quorum,
             has_vote: matches!(role, Role::Leader | Role::Follower | Role::Candidate),
-            stragglers: names.collect(),
+            lagging_voters: names.collect(),
         }));
     }
 
     fn is_only_voter(&self) -> bool {
-        self.node.members().iter().filter(|(_, _, votes)| *votes).count() == 1
+        self.node.members().iter().filter(|(_, _, is_voter)| *is_voter).count() == 1
     }
 
     pub(super) fn applied(&mut self, tier: &Arc<Tier>) -> Result<(), Error> {
@@ -217,11 +217,11 @@ impl Core {
                 wanted: self.declared.iter().map(ToString::to_string).collect(),
             });
         }
-        self.adopt(tier);
+        self.sync_with_tier(tier);
         Ok(())
     }
 
-    fn adopt(&mut self, tier: &Arc<Tier>) {
+    fn sync_with_tier(&mut self, tier: &Arc<Tier>) {
         if let Some(effect) = self.controllers.tier_mut().applied(tier.clone()) {
             self.perform(&ClusterId::default(), effect);
         }
@@ -235,7 +235,7 @@ impl Core {
             };
             self.feed(cluster, done);
         }
-        for (cluster, state) in self.controllers.adopt(tier, Clock.now()) {
+        for (cluster, state) in self.controllers.sync_with_tier(tier, Clock.now()) {
             self.feed(&cluster, Event::Applied(state));
             // A newly created controller does not know the leadership yet.
             if let Some(term) = self.term {

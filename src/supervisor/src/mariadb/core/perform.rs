@@ -29,11 +29,11 @@ impl Core {
                 }
             }
             Effect::Routes(table) => match EncodedRouteTable::new(table) {
-                Ok(issued) => {
+                Ok(encoded) => {
                     let _ = self
                         .controllers
                         .get(cluster)
-                        .map(|controller| controller.routes.send_replace(Some(issued)));
+                        .map(|controller| controller.routes.send_replace(Some(encoded)));
                 }
                 Err(error) => error!(%cluster, %error, "the route table cannot be sent; routers keep the last one"),
             },

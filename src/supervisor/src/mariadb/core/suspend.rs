@@ -9,7 +9,7 @@ use quorate_model::Moment;
 use tokio::time::Instant;
 
 /// The two clocks are read in sequence. A larger difference between their advances means a suspend.
-const STEP_MIN: Duration = Duration::from_millis(20);
+const SUSPEND_MIN: Duration = Duration::from_millis(20);
 
 /// Compares the clock that counts suspended time with the one that does not.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ impl SuspendDetector {
         let slept = now
             .since(moment)
             .saturating_sub(instant.saturating_duration_since(before));
-        if slept >= STEP_MIN {
+        if slept >= SUSPEND_MIN {
             self.since = now;
         }
         self.last = (now, instant);

@@ -64,13 +64,13 @@ impl Machine {
     }
 
     /// Describes the routers that cannot write their state file.
-    pub(crate) fn router_disks(&self, now: Moment) -> Option<String> {
+    pub(crate) fn router_disk_faults(&self, now: Moment) -> Option<String> {
         let (who, why) = self.routers_reporting(now, |report| report.disk_fault.as_ref())?;
         Some(format!("{who} cannot write the state file: {why}"))
     }
 
     /// Describes the routers whose own login to the servers fails.
-    pub(crate) fn router_logins(&self, now: Moment) -> Option<String> {
+    pub(crate) fn router_login_faults(&self, now: Moment) -> Option<String> {
         let (who, why) = self.routers_reporting(now, |report| report.login_fault.as_ref())?;
         Some(format!("{who} cannot check clients' logins: {why}"))
     }
@@ -95,70 +95,70 @@ impl Machine {
     /// The pairs of a live supervisor and an agent that reports to another supervisor but not to that one.
     #[must_use]
     pub fn partitions(&self, now: Moment) -> Vec<(&SupervisorId, &NodeId)> {
-        let here = self
-            .seen
+        let local = self
+            .observed
             .agents
             .iter()
-            .map(|(node, seen)| (&self.settings.me, node, now.since(seen.at)));
-        let present = self
-            .seen
+            .map(|(node, entry)| (&self.settings.me, node, now.since(entry.at)));
+        let fresh_views = self
+            .observed
             .voters
             .iter()
             .filter(|(_, view)| now.since(view.at) < CONNECTED_WITHIN);
-        let there = present.flat_map(|(voter, view)| {
-            let never = view
+        let at_peer = fresh_views.flat_map(|(voter, view)| {
+            let never_reported = view
                 .value
                 .never_reported
                 .iter()
                 .filter(|(_, waited)| **waited > PARTITIONED_AFTER);
-            let silences = view.value.silence.iter().chain(never);
+            let silences = view.value.silence.iter().chain(never_reported);
             silences.map(move |(node, silence)| (voter, node, *silence))
         });
-        let all: Vec<_> = here.chain(there).collect();
+        let all: Vec<_> = local.chain(at_peer).collect();
         let is_connected = |node| {
             all.iter()
                 .any(|(_, other, silence)| *other == node && *silence < CONNECTED_WITHIN)
         };
         // Peer views lag behind an agent's reconnection.
         let is_new = |node| {
-            self.seen
+            self.observed
                 .links
                 .get(node)
                 .is_some_and(|link| link.connected && now.since(link.since) < PARTITIONED_AFTER)
         };
-        let cut = all
+        let partitioned = all
             .iter()
             .filter(|(_, node, silence)| *silence > PARTITIONED_AFTER && is_connected(*node) && !is_new(*node));
-        cut.map(|(voter, node, _)| (*voter, *node)).collect()
+        partitioned.map(|(voter, node, _)| (*voter, *node)).collect()
     }
 
     /// Whether this supervisor is a follower and misses an agent that reports to a peer. Its verdict on that node is
     /// then unreliable.
     pub(crate) fn is_partitioned_from(&self, node: &NodeId, now: Moment) -> bool {
         let is_recent = |silence: Duration| silence < CONNECTED_WITHIN;
-        let is_connected_there = |view: &Timestamped<VoterView>| {
+        let is_connected_to_peer = |view: &Timestamped<VoterView>| {
             let silence = view.value.silence.get(node);
             silence.is_some_and(|silence| is_recent(silence.saturating_add(now.since(view.at))))
         };
-        !self.leads()
-            && !self.seen.silence(node, now).is_some_and(is_recent)
-            && self.seen.voters.values().any(is_connected_there)
+        !self.is_leader()
+            && !self.observed.silence(node, now).is_some_and(is_recent)
+            && self.observed.voters.values().any(is_connected_to_peer)
     }
 
     /// How many of this cluster's agents report to this supervisor.
     #[must_use]
     pub fn connected_agents(&self, now: Moment) -> usize {
-        self.seen
+        self.observed
             .agents
             .values()
-            .filter(|seen| now.since(seen.at) < CONNECTED_HERE_WITHIN)
+            .filter(|entry| now.since(entry.at) < CONNECTED_HERE_WITHIN)
             .count()
     }
 
     /// How many report to another supervisor; none if that one is unfit to be the leader.
     #[must_use]
     pub fn connected_agents_of(&self, voter: &SupervisorId, now: Moment) -> Option<usize> {
-        let view = self.seen.voters.get(voter)?;
+        let view = self.observed.voters.get(voter)?;
         let received = view
             .value
             .silence
@@ -169,24 +169,24 @@ impl Machine {
 
     /// How many routers have reported here within this time.
     pub(super) fn connected_routers(&self, now: Moment, within: Duration) -> usize {
-        let received = self.seen.routers.values();
-        received.filter(|seen| now.since(seen.at) <= within).count()
+        let received = self.observed.routers.values();
+        received.filter(|entry| now.since(entry.at) <= within).count()
     }
 
     /// Compares the number of routers that report here and to `voter`. Only the leader sends route tables, so a router
     /// that cannot reach it stays in its old epoch. Small differences are ignored, because routers come and go.
     #[must_use]
     pub fn compare_routers(&self, voter: &SupervisorId, now: Moment) -> Ordering {
-        let view = self.seen.voters.get(voter);
-        let present = view.filter(|view| now.since(view.at) < CONNECTED_WITHIN);
-        let Some(there) = present.and_then(|view| view.value.routers) else {
+        let view = self.observed.voters.get(voter);
+        let fresh_views = view.filter(|view| now.since(view.at) < CONNECTED_WITHIN);
+        let Some(at_peer) = fresh_views.and_then(|view| view.value.routers) else {
             return Ordering::Equal;
         };
         // The window is longer here, so that routers that have just died do not make the peer appear better connected.
-        let here = self.connected_routers(now, RouterReport::AGE_MAX.saturating_add(CONNECTED_HERE_WITHIN));
-        if there > here.saturating_add(here / ROUTERS_MARGIN) {
+        let local = self.connected_routers(now, RouterReport::AGE_MAX.saturating_add(CONNECTED_HERE_WITHIN));
+        if at_peer > local.saturating_add(local / ROUTERS_MARGIN) {
             Ordering::Less
-        } else if here > there.saturating_add(there / ROUTERS_MARGIN) {
+        } else if local > at_peer.saturating_add(at_peer / ROUTERS_MARGIN) {
             Ordering::Greater
         } else {
             Ordering::Equal

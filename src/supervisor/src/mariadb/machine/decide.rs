@@ -15,14 +15,14 @@ impl Machine {
         if !self.may_act(now) {
             return;
         }
-        self.age_suspicions(now);
-        let plan = plan(&self.state, &self.seen, now);
+        self.count_unproven_failovers(now);
+        let plan = plan(&self.state, &self.observed, now);
         self.act_on(now, plan, effects);
     }
 
     /// Acts on a plan that passes the audit.
     pub(super) fn act_on(&mut self, now: Moment, plan: Plan, effects: &mut Vec<Effect>) {
-        let violations = audit(&plan, &self.state, &self.seen, now);
+        let violations = audit(&plan, &self.state, &self.observed, now);
         if violations != self.violations {
             effects.push(Effect::Alarm(violations.clone()));
             self.violations = violations;
@@ -35,7 +35,7 @@ impl Machine {
             }
         }
         let plan = Arc::new(plan);
-        self.shown = Some((now, plan.clone()));
+        self.plan_cache = Some((now, plan.clone()));
         self.plan = Some(plan);
     }
 }

@@ -7,7 +7,7 @@ use quorate_model::cluster::EngineKind;
 use quorate_model::{Finding, FindingCode, NodeId, Severity};
 
 use super::Machine;
-use crate::runner::{differs, majority};
+use crate::runner::{config_differs_finding, majority};
 
 impl Machine {
     /// Whether the file differs from the committed declaration, and may replace it.
@@ -37,9 +37,9 @@ impl Machine {
                 ),
             ));
         }
-        let voters = self.seen.voters.iter();
-        let differing = voters.filter(|(_, seen)| seen.value.spec_digest != self.settings.spec_digest);
-        differs(
+        let voters = self.observed.voters.iter();
+        let differing = voters.filter(|(_, entry)| entry.value.spec_digest != self.settings.spec_digest);
+        config_differs_finding(
             EngineKind::Mariadb,
             &self.settings.spec.name,
             me,
@@ -54,7 +54,7 @@ impl Machine {
     /// Whether a majority of the supervisors has the same declaration. This keeps leaders with different files from
     /// undoing each other's.
     fn has_majority(&self) -> bool {
-        let others = self.seen.voters.values().map(|seen| &seen.value.spec_digest);
+        let others = self.observed.voters.values().map(|entry| &entry.value.spec_digest);
         let own = &self.settings.spec_digest;
         majority([own].into_iter().chain(others), self.settings.supervisors) == Some(own)
     }

@@ -32,10 +32,10 @@ impl DuplicateIdDetector {
     }
 
     pub(super) fn names(&self, now: Moment) -> Vec<&str> {
-        let often = |times: &VecDeque<Moment>| {
+        let is_frequent = |times: &VecDeque<Moment>| {
             times.len() >= REPLACEMENTS_MIN && times.front().is_some_and(|first| now.since(*first) <= WINDOW)
         };
-        let names = self.0.iter().filter(|(_, times)| often(times));
+        let names = self.0.iter().filter(|(_, times)| is_frequent(times));
         names.map(|(name, _)| name.as_str()).collect()
     }
 }

@@ -42,7 +42,7 @@ pub enum Event {
     /// A router closed its link, so it has shut down rather than been partitioned.
     RouterLeft(RouterId),
     /// A new connection replaced one that was still open. If this repeats, two processes are using the same id.
-    Replaced {
+    ConnectionReplaced {
         /// The peer's full name, as in its certificate.
         peer: String,
     },
@@ -57,9 +57,9 @@ pub enum Event {
     /// A write to that disk has not returned for seconds. The next measurement ends it.
     DiskHangs,
     /// The point from which this supervisor cannot decode the log, because its build is older than its peers'.
-    Outdated(Option<String>),
+    UndecodableLog(Option<String>),
     /// This supervisor's status in the Raft group, which it sends to its peers.
-    Standing(RaftStatus),
+    RaftStatusChanged(RaftStatus),
     /// A proposal ended.
     ProposalDone {
         /// The command's key.

@@ -24,12 +24,12 @@ impl Machine {
         if !std::mem::take(&mut self.violations).is_empty() {
             effects.push(Effect::Alarm(Vec::new()));
         }
-        self.sent.clear();
+        self.sent_orders.clear();
         self.published = None;
         self.forget_proposals(effects);
-        self.seen.leader_since = self.lease_wait_start(now);
-        self.seen.last_grant = None;
-        self.seen.phase_since = now;
+        self.observed.leader_since = self.lease_wait_start(now);
+        self.observed.last_grant = None;
+        self.observed.phase_since = now;
     }
 
     /// Accounts for a shortened `lease_ttl`: leases granted earlier keep their original duration.
@@ -37,14 +37,14 @@ impl Machine {
         let wait = |state: &State| state.spec.as_ref().map(|spec| spec.policy.lease_wait());
         if wait(before) > wait(&self.state) {
             self.longer_leases_until = now.after(wait(before).unwrap_or_default());
-            self.seen.leader_since = self.lease_wait_start(self.seen.leader_since);
+            self.observed.leader_since = self.lease_wait_start(self.observed.leader_since);
         }
     }
 
     /// The time from which one `lease_wait` outlasts every earlier grant, including those under a longer `lease_ttl`.
-    fn lease_wait_start(&self, lead: Moment) -> Moment {
+    fn lease_wait_start(&self, leader_since: Moment) -> Moment {
         let wait = u64::try_from(self.policy().lease_wait().as_micros()).unwrap_or(u64::MAX);
-        lead.max(Moment::from_micros(
+        leader_since.max(Moment::from_micros(
             self.longer_leases_until.as_micros().saturating_sub(wait),
         ))
     }
@@ -62,18 +62,18 @@ impl Machine {
             return;
         }
         let leased = self.plan.as_ref().and_then(|plan| plan.lease.as_ref());
-        let (Some((primary, epoch)), Some(quorum)) = (leased, self.authority.acked()) else {
+        let (Some((primary, epoch)), Some(quorum_acked_at)) = (leased, self.authority.acked()) else {
             return;
         };
         if primary != node || *epoch != self.state.epoch {
             return;
         }
         let epoch = *epoch;
-        let ttl = now.until(quorum.after(self.policy().lease_ttl));
+        let ttl = now.until(quorum_acked_at.after(self.policy().lease_ttl));
         if ttl < LEASE_MIN {
             return;
         }
-        self.seen.last_grant = Some((epoch, now));
+        self.observed.last_grant = Some((epoch, now));
         effects.push(Effect::Grant {
             node: node.clone(),
             grant: LeaseGrant { epoch, seq, ttl },

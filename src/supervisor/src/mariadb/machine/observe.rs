@@ -15,11 +15,11 @@ use super::{Effect, Machine, RaftStatus};
 use crate::runner::Voter as _;
 
 /// How often this supervisor sends its view. It is slightly under two ticks, so that jitter does not make it three.
-const VIEW_EVERY: Duration = Duration::from_millis(90);
+const VIEW_INTERVAL: Duration = Duration::from_millis(90);
 /// The interval while every agent is reporting, when a view cannot be evidence of a failure.
-const VIEW_EVERY_CALM: Duration = Duration::from_millis(390);
+const VIEW_INTERVAL_HEALTHY: Duration = Duration::from_millis(390);
 /// The window in which failovers count against the flap budget.
-const SUSPICION_WINDOW: Duration = Duration::from_secs(600);
+const FLAP_WINDOW: Duration = Duration::from_secs(600);
 
 impl Machine {
     pub(super) fn applied(&mut self, now: Moment, state: Arc<State>, effects: &mut Vec<Effect>) {
@@ -28,10 +28,10 @@ impl Machine {
         }
         let before = std::mem::replace(&mut self.state, state);
         if (before.epoch, before.phase) != (self.state.epoch, self.state.phase) {
-            self.seen.phase_changed(before.phase, self.state.phase, now);
+            self.observed.phase_changed(before.phase, self.state.phase, now);
         }
         if self.state.phase == Phase::Open {
-            self.seen.failures.clear();
+            self.observed.failures.clear();
         }
         self.policy_changed(now, &before);
         // Epochs in the first state loaded after a start are old, and do not count against the flap budget.
@@ -43,14 +43,14 @@ impl Machine {
                     Cause::PrimarySilent | Cause::ReplicationCut | Cause::DiskStalled
                 )
             });
-            self.suspicions.extend(suspected.map(|_| now));
+            self.unproven_failovers.extend(suspected.map(|_| now));
         }
-        self.settle(effects);
+        self.complete_if_applied(effects);
         self.decide(now, effects);
     }
 
     pub(super) fn agent_connected(&mut self, now: Moment, node: &NodeId, effects: &mut Vec<Effect>) {
-        self.seen.links.insert(
+        self.observed.links.insert(
             node.clone(),
             Link {
                 connected: true,
@@ -66,7 +66,7 @@ impl Machine {
         if let Some(stats) = self.heartbeats.get_mut(&node) {
             stats.interrupt();
         }
-        self.seen.links.insert(
+        self.observed.links.insert(
             node,
             Link {
                 connected: false,
@@ -91,10 +91,10 @@ impl Machine {
             .map_or(&self.settings.spec.policy, |spec| &spec.policy);
         let stats = self.heartbeats.entry(node.clone()).or_default();
         stats.record(now, policy);
-        self.seen.thresholds.insert(node.clone(), stats.threshold(policy));
-        let link = self.seen.links.get(&node);
+        self.observed.thresholds.insert(node.clone(), stats.threshold(policy));
+        let link = self.observed.links.get(&node);
         if link.is_none_or(|link| !link.connected) {
-            self.seen.links.insert(
+            self.observed.links.insert(
                 node.clone(),
                 Link {
                     connected: true,
@@ -104,15 +104,15 @@ impl Machine {
             );
         }
         let seq = report.seq;
-        let news = is_significant(self.seen.report(&node), &report);
+        let news = is_significant(self.observed.report(&node), &report);
         if self.state.phase == Phase::Elected
             && self.state.primary.as_ref() == Some(&node)
             && let Progress::Stuck { epoch, why } = &report.progress
             && *epoch == self.state.epoch
         {
-            self.seen.record_promotion_failure(&report, *epoch, why);
+            self.observed.record_promotion_failure(&report, *epoch, why);
         }
-        self.seen.record_report(now, report);
+        self.observed.record_report(now, report);
         // In an open epoch, positions change with every report, and planning on them can wait for the next tick.
         if news || self.state.phase != Phase::Open {
             self.decide(now, effects);
@@ -122,17 +122,17 @@ impl Machine {
 
     pub(super) fn router_report(&mut self, now: Moment, report: RouterReport, effects: &mut Vec<Effect>) {
         let router = report.router.clone();
-        self.left.remove(&router);
+        self.departed_routers.remove(&router);
         self.last_router_report = Some(now);
         let confirmed = report.confirmed;
         // Plan immediately only for a router that awaits admission, or a named one that an opening epoch may wait for.
         // The rest wait for the next tick, because ten thousand routers may confirm at once.
-        let matters = match &self.state.routers {
+        let may_change_plan = match &self.state.routers {
             Admission::Named(names) => self.state.phase != Phase::Open || !names.contains(&router),
             Admission::Any => false,
         };
-        let before = self.seen.record_router_report(now, report);
-        if matters && before.is_none_or(|before| before.value.confirmed != confirmed) {
+        let before = self.observed.record_router_report(now, report);
+        if may_change_plan && before.is_none_or(|before| before.value.confirmed != confirmed) {
             self.decide(now, effects);
         }
     }
@@ -143,9 +143,9 @@ impl Machine {
         }
         let voter = view.voter.clone();
         // A supervisor that has just started has not measured its disk yet.
-        view.disk = view.disk.or_else(|| self.seen.voters.get(&voter)?.value.disk);
+        view.disk = view.disk.or_else(|| self.observed.voters.get(&voter)?.value.disk);
         let disconnected = view.disconnected.clone();
-        let before = self.seen.voters.insert(voter, Timestamped { at: now, value: view });
+        let before = self.observed.voters.insert(voter, Timestamped { at: now, value: view });
         if before.map_or(!disconnected.is_empty(), |before| {
             before.value.disconnected != disconnected
         }) {
@@ -156,21 +156,22 @@ impl Machine {
     /// Drops the reports of silent routers, which would otherwise accumulate.
     fn forget_routers(&mut self, now: Moment) {
         let timeout = self.policy().router_patience;
-        self.seen.routers.retain(|_, seen| now.since(seen.at) <= timeout);
-        self.left.retain(|router| self.seen.routers.contains_key(router));
+        self.observed.routers.retain(|_, entry| now.since(entry.at) <= timeout);
+        self.departed_routers
+            .retain(|router| self.observed.routers.contains_key(router));
     }
 
     pub(super) fn send_view_if_due(&mut self, now: Moment, effects: &mut Vec<Effect>) {
-        let every = |was_calm| {
-            if was_calm && self.is_calm(now) {
-                VIEW_EVERY_CALM
+        let interval = |all_were_reporting| {
+            if all_were_reporting && self.all_agents_reporting(now) {
+                VIEW_INTERVAL_HEALTHY
             } else {
-                VIEW_EVERY
+                VIEW_INTERVAL
             }
         };
         if self
             .last_view
-            .is_none_or(|(at, was_calm)| now.since(at) >= every(was_calm))
+            .is_none_or(|(at, all_were_reporting)| now.since(at) >= interval(all_were_reporting))
         {
             self.forget_routers(now);
             self.view(now, effects);
@@ -178,28 +179,31 @@ impl Machine {
     }
 
     /// Sends a changed status immediately, because peers display this supervisor from its last view.
-    pub(super) fn update_standing(&mut self, now: Moment, standing: RaftStatus, effects: &mut Vec<Effect>) {
-        if self.health.raft_status != standing {
-            self.health.raft_status = standing;
+    pub(super) fn update_raft_status(&mut self, now: Moment, raft_status: RaftStatus, effects: &mut Vec<Effect>) {
+        if self.health.raft_status != raft_status {
+            self.health.raft_status = raft_status;
             self.view(now, effects);
         }
     }
 
     /// Whether no agent is even half-way to being suspected.
-    fn is_calm(&self, now: Moment) -> bool {
-        let is_recent = |seen: &Timestamped<AgentReport>| now.since(seen.at) < self.policy().silence_floor / 2;
-        self.seen.agents.values().all(is_recent)
-            && self.seen.links.values().all(|link| link.connected)
+    fn all_agents_reporting(&self, now: Moment) -> bool {
+        let is_recent = |entry: &Timestamped<AgentReport>| now.since(entry.at) < self.policy().silence_floor / 2;
+        self.observed.agents.values().all(is_recent)
+            && self.observed.links.values().all(|link| link.connected)
             && self.never_reported(now).is_empty()
     }
 
     /// Declared nodes that never reported here, with the time since this supervisor started or their link came up.
     fn never_reported(&self, now: Moment) -> BTreeMap<NodeId, Duration> {
         let spec = self.state.spec.as_ref().unwrap_or(&self.settings.spec);
-        let nodes = spec.nodes.keys().filter(|node| !self.seen.agents.contains_key(*node));
+        let nodes = spec
+            .nodes
+            .keys()
+            .filter(|node| !self.observed.agents.contains_key(*node));
         nodes
             .map(|node| {
-                let linked = self.seen.links.get(node).filter(|link| link.connected);
+                let linked = self.observed.links.get(node).filter(|link| link.connected);
                 let since = linked.map_or(self.health.started, |link| link.since.max(self.health.started));
                 (node.clone(), now.since(since))
             })
@@ -207,16 +211,16 @@ impl Machine {
     }
 
     fn view(&mut self, now: Moment, effects: &mut Vec<Effect>) {
-        self.last_view = Some((now, self.is_calm(now)));
+        self.last_view = Some((now, self.all_agents_reporting(now)));
         let never_reported = self.never_reported(now);
-        let links = self.seen.links.iter();
+        let links = self.observed.links.iter();
         effects.push(Effect::View(VoterView {
             cluster: self.settings.spec.cluster.clone(),
             silence: self
-                .seen
+                .observed
                 .agents
                 .iter()
-                .map(|(node, seen)| (node.clone(), now.since(seen.at)))
+                .map(|(node, entry)| (node.clone(), now.since(entry.at)))
                 .collect(),
             disconnected: links
                 .filter(|(_, link)| !link.connected)
@@ -230,15 +234,15 @@ impl Machine {
     }
 
     /// Counts the failovers without proof of death in the last ten minutes.
-    pub(super) fn age_suspicions(&mut self, now: Moment) {
+    pub(super) fn count_unproven_failovers(&mut self, now: Moment) {
         while self
-            .suspicions
+            .unproven_failovers
             .front()
-            .is_some_and(|&began| now.since(began) > SUSPICION_WINDOW)
+            .is_some_and(|&began| now.since(began) > FLAP_WINDOW)
         {
-            self.suspicions.pop_front();
+            self.unproven_failovers.pop_front();
         }
-        self.seen.recent_suspicions = u32::try_from(self.suspicions.len()).unwrap_or(u32::MAX);
+        self.observed.recent_suspicions = u32::try_from(self.unproven_failovers.len()).unwrap_or(u32::MAX);
     }
 
     fn is_declared(&self, node: &NodeId) -> bool {

@@ -12,16 +12,16 @@ use quorate_model::{Change, Incarnation, Moment, NodeId};
 use super::{Effect, Machine};
 
 /// The initial delay before an unexecuted order is resent.
-const REPEAT_MIN: Duration = Duration::from_millis(100);
+const RESEND_MIN: Duration = Duration::from_millis(100);
 /// The maximum delay.
-const REPEAT_MAX: Duration = Duration::from_secs(1);
+const RESEND_MAX: Duration = Duration::from_secs(1);
 
 /// The last order to one agent.
 #[derive(Debug)]
-pub(super) struct Sent {
+pub(super) struct SentOrder {
     order: Order,
     at: Moment,
-    pause: Duration,
+    backoff: Duration,
     /// The agent has reconnected, so the order may have been lost.
     must_resend: bool,
 }
@@ -29,26 +29,26 @@ pub(super) struct Sent {
 impl Machine {
     pub(super) fn send_orders(&mut self, now: Moment, orders: &BTreeMap<NodeId, Order>, effects: &mut Vec<Effect>) {
         for (node, order) in orders {
-            if !self.seen.links.get(node).is_some_and(|link| link.connected) {
+            if !self.observed.links.get(node).is_some_and(|link| link.connected) {
                 continue;
             }
             let order = self.without_readmission(node, self.restrict_to_proposal(order));
-            let pause = match self.sent.get(node) {
-                Some(sent) if !sent.must_resend && same(&sent.order, &order) => {
-                    let done = self.seen.report(node).is_some_and(|report| is_done(&order, report));
-                    if done || now.since(sent.at) < sent.pause {
+            let backoff = match self.sent_orders.get(node) {
+                Some(sent) if !sent.must_resend && is_same_order(&sent.order, &order) => {
+                    let done = self.observed.report(node).is_some_and(|report| is_done(&order, report));
+                    if done || now.since(sent.at) < sent.backoff {
                         continue;
                     }
-                    sent.pause.saturating_mul(2).min(REPEAT_MAX)
+                    sent.backoff.saturating_mul(2).min(RESEND_MAX)
                 }
-                _ => REPEAT_MIN,
+                _ => RESEND_MIN,
             };
-            self.sent.insert(
+            self.sent_orders.insert(
                 node.clone(),
-                Sent {
+                SentOrder {
                     order: order.clone(),
                     at: now,
-                    pause,
+                    backoff,
                     must_resend: false,
                 },
             );
@@ -57,12 +57,12 @@ impl Machine {
                 order,
             });
         }
-        self.sent.retain(|node, _| orders.contains_key(node));
+        self.sent_orders.retain(|node, _| orders.contains_key(node));
     }
 
     /// Marks the last order for resending after a reconnect.
     pub(super) fn send_again(&mut self, node: &NodeId) {
-        if let Some(sent) = self.sent.get_mut(node) {
+        if let Some(sent) = self.sent_orders.get_mut(node) {
             sent.must_resend = true;
         }
     }
@@ -70,7 +70,7 @@ impl Machine {
     /// Keeps the ack set from growing between two orders with the same index, which an agent cannot put in sequence.
     /// Once the agent has accepted an order that excludes a member, no order in flight can readmit it (I3).
     fn without_readmission(&self, node: &NodeId, mut order: Order) -> Order {
-        if let Some(Sent { order: last, .. }) = self.sent.get(node)
+        if let Some(SentOrder { order: last, .. }) = self.sent_orders.get(node)
             && (last.epoch, last.index) == (order.epoch, order.index)
             && let Task::Serve { ack_set: before, .. } | Task::Promote { ack_set: before, .. } = &last.task
             && let Task::Serve { ack_set, .. } | Task::Promote { ack_set, .. } = &mut order.task
@@ -102,9 +102,9 @@ impl Machine {
     /// Whether the primary has accepted its last order, and that order excludes every member that `proposed` removes.
     pub(super) fn is_exclusion_accepted(&self, proposed: &BTreeMap<NodeId, Incarnation>) -> bool {
         let primary = self.state.primary.as_ref();
-        let sent = primary.and_then(|primary| self.sent.get(primary));
-        let report = primary.and_then(|primary| self.seen.report(primary));
-        let (Some(Sent { order, .. }), Some(report)) = (sent, report) else {
+        let sent = primary.and_then(|primary| self.sent_orders.get(primary));
+        let report = primary.and_then(|primary| self.observed.report(primary));
+        let (Some(SentOrder { order, .. }), Some(report)) = (sent, report) else {
             return false;
         };
         let (Task::Serve { ack_set, .. } | Task::Promote { ack_set, .. }) = &order.task else {
@@ -136,7 +136,7 @@ impl Machine {
 }
 
 /// Whether two orders are equal, apart from their index.
-fn same(one: &Order, other: &Order) -> bool {
+fn is_same_order(one: &Order, other: &Order) -> bool {
     (one.epoch, one.unprotected, &one.keep_binlog_until, &one.task)
         == (other.epoch, other.unprotected, &other.keep_binlog_until, &other.task)
 }
@@ -160,8 +160,11 @@ fn is_done(order: &Order, report: &AgentReport) -> bool {
             .as_ref()
             .is_some_and(|rebuild| rebuild.operation == *operation && rebuild.source == *source),
         (Task::Serve { ack_set, routers }, Progress::Serving { epoch: at }) => {
-            let armed = matches!(&report.server, ServerState::Running { facts, .. } if facts.semi_sync_armed);
-            at == epoch && report.ackable == *ack_set && report.admitted == *routers && armed != order.unprotected
+            let semi_sync_on = matches!(&report.server, ServerState::Running { facts, .. } if facts.semi_sync_armed);
+            at == epoch
+                && report.ackable == *ack_set
+                && report.admitted == *routers
+                && semi_sync_on != order.unprotected
         }
         _ => false,
     }

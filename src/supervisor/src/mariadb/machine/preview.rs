@@ -31,7 +31,7 @@ impl Machine {
                 phase: self.state.phase,
             });
         };
-        let to = switchover_precheck(&self.state, &self.seen, now, to).map_err(unfit)?;
+        let to = switchover_precheck(&self.state, &self.observed, now, to).map_err(precheck_denial)?;
         Ok(SwitchoverPreview {
             epoch: self.state.epoch,
             from: from.clone(),
@@ -57,7 +57,8 @@ impl Machine {
                 phase: self.state.phase,
             });
         }
-        let from = rebuild_precheck(&self.state, &self.seen, now, node, from, unprotected).map_err(unfit)?;
+        let from =
+            rebuild_precheck(&self.state, &self.observed, now, node, from, unprotected).map_err(precheck_denial)?;
         Ok(RebuildPreview {
             epoch: self.state.epoch,
             node: node.clone(),
@@ -71,7 +72,7 @@ impl Machine {
     pub(super) fn preview_loss(&self, now: Moment, node: &NodeId) -> Result<RebuildPreview, Denied> {
         self.must_not_be_paused()?;
         self.must_be_declared(node)?;
-        let loss = loss_precheck(&self.state, &self.seen, now, node).map_err(unfit)?;
+        let loss = loss_precheck(&self.state, &self.observed, now, node).map_err(precheck_denial)?;
         Ok(RebuildPreview {
             epoch: self.state.epoch,
             node: node.clone(),
@@ -87,20 +88,20 @@ impl Machine {
         if !self.state.supports_maintenance() {
             return Err(Denied::NotReplicated);
         }
-        quorate_planner::maintenance_precheck(&self.state, &self.seen, now, node, on).map_err(unfit)
+        quorate_planner::maintenance_precheck(&self.state, &self.observed, now, node, on).map_err(precheck_denial)
     }
 
     /// The size of a node's data directory, once it has been measured.
     fn data_bytes(&self, node: &NodeId) -> Option<u64> {
-        let bytes = self.seen.report(node).map(|report| report.data_bytes);
+        let bytes = self.observed.report(node).map(|report| report.data_bytes);
         bytes.filter(|bytes| *bytes > 0)
     }
 
     /// Refuses a removal while agents still report: they would keep serving or replicating without supervision.
     pub(super) fn must_have_no_agents(&self, now: Moment) -> Result<(), Denied> {
-        let nodes = self.seen.agents.keys();
+        let nodes = self.observed.agents.keys();
         let is_reporting = |node: &&NodeId| {
-            self.seen
+            self.observed
                 .silence(node, now)
                 .is_some_and(|silence| silence < STOPPED_AFTER)
         };
@@ -108,7 +109,7 @@ impl Machine {
         if running.is_empty() {
             return Ok(());
         }
-        Err(Denied::Unfit {
+        Err(Denied::PreconditionFailed {
             why: format!("agents of this cluster still run: {}", running.join(", ")),
             hint: "stop them first; their data stays where it is".to_owned(),
         })
@@ -117,10 +118,11 @@ impl Machine {
     /// Refuses a removal while routers have clients. Silent agents may only be partitioned from the supervisors, and
     /// still be serving.
     pub(super) fn must_be_unused(&self, now: Moment) -> Result<(), Denied> {
-        let mut routers = self.seen.routers.iter();
-        let used = routers.find(|(_, seen)| now.since(seen.at) <= RouterReport::AGE_MAX && seen.value.connections > 0);
+        let mut routers = self.observed.routers.iter();
+        let used =
+            routers.find(|(_, entry)| now.since(entry.at) <= RouterReport::AGE_MAX && entry.value.connections > 0);
         used.map_or(Ok(()), |(router, _)| {
-            Err(Denied::Unfit {
+            Err(Denied::PreconditionFailed {
                 why: format!("router {router} still has clients of this cluster"),
                 hint: "stop the applications or their routers first".to_owned(),
             })
@@ -129,12 +131,13 @@ impl Machine {
 
     /// Refuses a rebuild that equals the committed one in its source and options.
     pub(super) fn must_be_new(&self, node: &NodeId, requested: (Option<&NodeId>, bool, bool)) -> Result<(), Denied> {
-        let known = self.state.rebuilds.get(node);
-        let same = |known: &Rebuild| (known.source.as_ref(), known.unprotected, known.accept_loss) == requested;
-        if !known.is_some_and(same) {
+        let existing = self.state.rebuilds.get(node);
+        let same =
+            |existing: &Rebuild| (existing.source.as_ref(), existing.unprotected, existing.accept_loss) == requested;
+        if !existing.is_some_and(same) {
             return Ok(());
         }
-        Err(Denied::Unfit {
+        Err(Denied::PreconditionFailed {
             why: format!("the rebuild of {node} has been agreed already"),
             hint: "`quorate status` shows the progress, and `quorate explain` what it waits for".to_owned(),
         })
@@ -145,7 +148,7 @@ impl Machine {
         if self.state.rebuilds.contains_key(node) {
             return Ok(());
         }
-        Err(Denied::Unfit {
+        Err(Denied::PreconditionFailed {
             why: format!("{node} is not being rebuilt"),
             hint: "`quorate status` shows what is in progress".to_owned(),
         })
@@ -169,15 +172,15 @@ impl Machine {
     }
 
     fn backlog(&self, node: &NodeId) -> u64 {
-        match self.seen.report(node).map(|report| &report.server) {
+        match self.observed.report(node).map(|report| &report.server) {
             Some(ServerState::Running { facts, .. }) => facts.applied.missing(&facts.received),
             _ => 0,
         }
     }
 }
 
-fn unfit(refused: Refused) -> Denied {
-    Denied::Unfit {
+fn precheck_denial(refused: Refused) -> Denied {
+    Denied::PreconditionFailed {
         why: refused.why,
         hint: refused.hint,
     }

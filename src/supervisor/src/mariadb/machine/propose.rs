@@ -7,7 +7,7 @@ use quorate_model::mariadb::{PLANNER, Plan};
 use quorate_model::{Change, Moment, OperationId, UnixMillis};
 
 use super::{Denied, Done, Effect, Machine, OperatorRequest, ProposalOutcome};
-use crate::runner::{Completion, Draft};
+use crate::runner::{CommandDraft, Completion};
 
 /// How many recent journal entries are searched for a proposal's own entry.
 const JOURNAL_SEARCH_DEPTH: usize = 16;
@@ -16,13 +16,13 @@ const JOURNAL_SEARCH_DEPTH: usize = 16;
 #[derive(Debug)]
 pub(super) struct Proposed {
     change: Change,
-    asked: Option<OperatorRequest>,
+    operator_request: Option<OperatorRequest>,
 }
 
 impl Proposed {
     fn answer(self, answer: Result<Done, Denied>) -> Option<Effect> {
-        self.asked.map(|asked| Effect::Answer {
-            request: asked.id,
+        self.operator_request.map(|operator_request| Effect::Answer {
+            request: operator_request.id,
             answer,
         })
     }
@@ -47,7 +47,7 @@ impl Machine {
                 Change::Begin { .. } | Change::Elect { .. } | Change::Open { .. }
             )
         });
-        if urgent.is_none() && (self.propose_waiting(now, effects) || self.end_pause(now, effects)) {
+        if urgent.is_none() && (self.propose_queued(now, effects) || self.end_pause(now, effects)) {
             return;
         }
         if let Some(change) = changes.first().filter(|change| self.is_due(change)) {
@@ -59,10 +59,10 @@ impl Machine {
 
     /// Proposes the end of an expired pause, in the name of the operator who requested it.
     fn end_pause(&mut self, now: Moment, effects: &mut Vec<Effect>) -> bool {
-        let over = |until: UnixMillis| self.proposals.unix(now) >= until;
+        let has_expired = |until: UnixMillis| self.proposals.unix(now) >= until;
         let Some(by) = self.state.paused.as_ref().and_then(|pause| {
             let until = pause.until?;
-            over(until).then(|| pause.by.clone())
+            has_expired(until).then(|| pause.by.clone())
         }) else {
             return false;
         };
@@ -87,10 +87,10 @@ impl Machine {
         now: Moment,
         by: &str,
         change: Change,
-        asked: Option<OperatorRequest>,
+        operator_request: Option<OperatorRequest>,
         effects: &mut Vec<Effect>,
     ) {
-        let draft = Draft {
+        let draft = CommandDraft {
             key: None,
             cluster: self.settings.spec.cluster.clone(),
             by: by.to_owned(),
@@ -99,7 +99,10 @@ impl Machine {
         effects.push(Effect::Propose(self.proposals.start(
             now,
             draft,
-            Proposed { change, asked },
+            Proposed {
+                change,
+                operator_request,
+            },
         )));
     }
 
@@ -112,14 +115,14 @@ impl Machine {
     ) {
         match self.proposals.complete(now, key, outcome) {
             Completion::Pending => return,
-            Completion::Committed => self.settle(effects),
+            Completion::Committed => self.complete_if_applied(effects),
             Completion::Failed(proposed, denied) => effects.extend(proposed.answer(Err(denied))),
         }
         self.decide(now, effects);
     }
 
     /// Completes the proposal once the replicated state includes it.
-    pub(super) fn settle(&mut self, effects: &mut Vec<Effect>) {
+    pub(super) fn complete_if_applied(&mut self, effects: &mut Vec<Effect>) {
         // A removed cluster has no state that could include it.
         let removed = self.is_proposing(|change| matches!(change, Change::Removed { .. }));
         let applied = if removed { u64::MAX } else { self.state.index };
@@ -142,9 +145,9 @@ impl Machine {
                 .reset()
                 .and_then(|proposed| proposed.answer(Err(Denied::LeadershipLost))),
         );
-        let waiting = self.waiting.drain(..);
-        effects.extend(waiting.map(|asked| Effect::Answer {
-            request: asked.id,
+        let waiting = self.queued_requests.drain(..);
+        effects.extend(waiting.map(|operator_request| Effect::Answer {
+            request: operator_request.id,
             answer: Err(Denied::NotLeader),
         }));
     }

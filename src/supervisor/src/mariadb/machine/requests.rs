@@ -7,11 +7,11 @@ use super::{Denied, Done, Effect, Machine, OperatorRequest, Request};
 use crate::runner::deadline;
 
 /// The most requests that can be queued behind the proposal in flight.
-const WAITING_MAX: usize = 16;
+const QUEUED_MAX: usize = 16;
 
 impl Machine {
     pub(super) fn request(&mut self, now: Moment, requested: OperatorRequest, effects: &mut Vec<Effect>) {
-        let busy = (self.waiting.len() >= WAITING_MAX).then_some(Denied::Busy);
+        let busy = (self.queued_requests.len() >= QUEUED_MAX).then_some(Denied::Busy);
         if let Some(denied) = self.authority.check(now).err().or(busy) {
             effects.push(Effect::Answer {
                 request: requested.id,
@@ -56,18 +56,18 @@ impl Machine {
             });
             return;
         }
-        self.waiting.push_back(requested);
+        self.queued_requests.push_back(requested);
         self.decide(now, effects);
         // A failed audit stops the planner, but an operator must still be able to pause the cluster.
         if !self.violations.is_empty() && self.proposing().is_none() {
-            self.propose_waiting(now, effects);
+            self.propose_queued(now, effects);
         }
     }
 
     /// Proposes the oldest queued request that is valid now, and rejects the invalid ones before it. Returns whether it
     /// proposed one.
-    pub(super) fn propose_waiting(&mut self, now: Moment, effects: &mut Vec<Effect>) -> bool {
-        while let Some(requested) = self.waiting.pop_front() {
+    pub(super) fn propose_queued(&mut self, now: Moment, effects: &mut Vec<Effect>) -> bool {
+        while let Some(requested) = self.queued_requests.pop_front() {
             match self.change_for(now, &requested) {
                 Ok(change) => {
                     let by = requested.by.clone();

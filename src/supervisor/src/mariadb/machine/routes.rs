@@ -11,11 +11,11 @@ use super::{Effect, Machine};
 const TERM_SHIFT: u32 = 24;
 /// With very many routers, the minimum interval between tables that differ only in their replicas. A failover produces
 /// several, and each would delay the delivery of the previous one.
-const READERS_EVERY: Duration = Duration::from_millis(500);
+const REPLICA_UPDATE_INTERVAL: Duration = Duration::from_millis(500);
 /// With very many routers, the longest delay before publishing an epoch without a primary. Most failovers finish
 /// sooner, and then cost one table instead of two. Meanwhile agents refuse the old epoch, and routers hold their
 /// clients by themselves.
-const CLOSED_AFTER: Duration = Duration::from_millis(250);
+const NO_PRIMARY_DELAY: Duration = Duration::from_millis(250);
 
 /// The table that was published last.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub(super) struct Published {
     count: u64,
     at: Moment,
     /// When its primary was first seen to be deposed.
-    closed: Option<Moment>,
+    deposed_at: Option<Moment>,
 }
 
 impl Published {
@@ -32,7 +32,7 @@ impl Published {
     fn is_superseded(&mut self, table: &RouteTable, now: Moment) -> bool {
         let last = &self.table;
         if table.lazy_confirmation && last.writable.is_some() && table.writable.is_none() {
-            return now.since(*self.closed.get_or_insert(now)) >= CLOSED_AFTER;
+            return now.since(*self.deposed_at.get_or_insert(now)) >= NO_PRIMARY_DELAY;
         }
         let write_route = |table: &RouteTable| {
             (
@@ -45,7 +45,7 @@ impl Published {
         if write_route(last) != write_route(table) || last.cluster != table.cluster {
             return true;
         }
-        let may_wait = table.lazy_confirmation && now.since(self.at) < READERS_EVERY;
+        let may_wait = table.lazy_confirmation && now.since(self.at) < REPLICA_UPDATE_INTERVAL;
         (last.readable != table.readable || last.standby != table.standby) && !may_wait
     }
 }
@@ -66,7 +66,7 @@ impl Machine {
             table,
             count,
             at: now,
-            closed: None,
+            deposed_at: None,
         });
     }
 

@@ -11,9 +11,9 @@ use quorate_planner::redis::OffsetGap;
 const STEPS_MAX: usize = 64;
 /// The most incidents in one update. A Raft log entry is limited to 1 MiB, and an incident that lists every other slot
 /// takes 45 kB.
-const AT_ONCE_MAX: usize = 8;
+const INCIDENTS_PER_UPDATE_MAX: usize = 8;
 /// A new master that appears more than this many milliseconds after a promotion is not attributed to it.
-const OWN_WITHIN_MS: u64 = 60_000;
+const ATTRIBUTION_WINDOW_MS: u64 = 60_000;
 
 /// The number of uncommitted incidents that are kept, which is as many as the map holds.
 const PENDING_MAX: usize = 50;
@@ -38,7 +38,7 @@ pub(super) struct History {
     /// Whether `pending` has every incident since a committed map. This is false after a start.
     is_complete: bool,
     /// The index of the last committed map whose masters matched those observed here.
-    agreed: Option<u64>,
+    last_matching_index: Option<u64>,
 }
 
 impl History {
@@ -55,7 +55,7 @@ impl History {
             incident.steps.push(format!("and {more} more steps"));
         }
         self.own
-            .retain(|(node, own)| Some(node) != promoted && incident.at.0.abs_diff(own.at.0) < OWN_WITHIN_MS);
+            .retain(|(node, own)| Some(node) != promoted && incident.at.0.abs_diff(own.at.0) < ATTRIBUTION_WINDOW_MS);
         self.own.extend(promoted.map(|node| (node.clone(), incident.clone())));
         self.enqueue(incident, None);
     }
@@ -114,7 +114,7 @@ impl History {
         }
         // A takeover and its reversal restore the same masters without any commit, so matching masters alone prove
         // nothing.
-        let is_newer = self.agreed.replace(map.index) != Some(map.index);
+        let is_newer = self.last_matching_index.replace(map.index) != Some(map.index);
         if another_leads && is_newer {
             (self.pending, self.is_complete) = (VecDeque::new(), true);
         }
@@ -124,13 +124,13 @@ impl History {
     pub(super) fn update(&self, map: &Map) -> Option<MapUpdate> {
         // The members must not be committed before their incidents, or the next leader would assume that those are
         // committed too.
-        let is_last = self.pending.len() <= AT_ONCE_MAX;
+        let is_last = self.pending.len() <= INCIDENTS_PER_UPDATE_MAX;
         let members = (is_last && !self.members.is_empty()).then(|| self.members.clone());
         let update = map.update(
             members,
             self.pending
                 .iter()
-                .take(AT_ONCE_MAX)
+                .take(INCIDENTS_PER_UPDATE_MAX)
                 .map(|it| it.incident.clone())
                 .collect(),
         );
@@ -171,7 +171,7 @@ impl History {
             let gap = gap(former, new);
             lost.push(gap.map_or(0, OffsetGap::bytes));
             let was_replica = followed(&former);
-            let cost = gap.map_or_else(|| unknown_gap(was_replica), |gap| gap.to_string());
+            let gap_description = gap.map_or_else(|| unknown_gap(was_replica), |gap| gap.to_string());
             let (slots, taken) = (&before[*former].slots, &members[*new]);
             let slot = slots
                 .iter()
@@ -185,7 +185,11 @@ impl History {
             let incident = Incident {
                 at: now,
                 problem: format!("{} no longer owns slots {slots}", name_of(&before, former)),
-                steps: vec![format!("{} took over", name_of(members, new)), cost, id.to_string()],
+                steps: vec![
+                    format!("{} took over", name_of(members, new)),
+                    gap_description,
+                    id.to_string(),
+                ],
                 failed: None,
             };
             self.takeover(id, incident);
@@ -199,8 +203,9 @@ impl History {
             "takeover",
             format!("{}: {}", observed.problem, observed.steps.join("; ")),
         );
-        let is_own =
-            |(node, own): &(NodeId, Incident)| *node == id.master && observed.at.0.abs_diff(own.at.0) < OWN_WITHIN_MS;
+        let is_own = |(node, own): &(NodeId, Incident)| {
+            *node == id.master && observed.at.0.abs_diff(own.at.0) < ATTRIBUTION_WINDOW_MS
+        };
         let incident = match self.own.iter().position(is_own).map(|at| self.own.remove(at)) {
             Some((_, mut own)) => {
                 own.steps.extend(observed.steps.into_iter().skip(1));
@@ -384,15 +389,21 @@ mod tests {
     #[test]
     fn many_incidents_are_committed_in_parts_and_the_masters_last() {
         let (mut leader, mut map) = mapped();
-        for nth in 0..=AT_ONCE_MAX {
+        for nth in 0..=INCIDENTS_PER_UPDATE_MAX {
             sees(&mut leader, &format!("m{nth}"));
         }
         let first = leader.update(&map).unwrap();
-        assert_eq!((first.incidents.len(), &first.members), (AT_ONCE_MAX, &None));
+        assert_eq!(
+            (first.incidents.len(), &first.members),
+            (INCIDENTS_PER_UPDATE_MAX, &None)
+        );
         map.apply(map.index + 1, &first).unwrap();
         leader.drop_committed(&map, false);
         commit(&mut leader, &mut map);
-        assert_eq!(shown(&History::default(), Some(&map)).len(), AT_ONCE_MAX + 1);
+        assert_eq!(
+            shown(&History::default(), Some(&map)).len(),
+            INCIDENTS_PER_UPDATE_MAX + 1
+        );
         assert_eq!(map.members, leader.members);
     }
 

@@ -7,13 +7,13 @@ use quorate_model::Moment;
 use quorate_model::cluster::{Job, JobId, JobState, Note, Record, RecordChange};
 use quorate_model::redis::{Members, NodeId, Observation, Policy, Redis, Task};
 
-use super::{Cx, Effects, Polled};
+use super::{AssessedPoll, Cx, Effects};
 use crate::redis::operation::{ErrorKind, OperationError, with_addresses};
 use crate::redis::{Action, Outcome, Request};
 use crate::runner::{ActionId, Denied, Effect, Prepared};
 
 /// The interval between commits of a job's progress, and between attempts to run it.
-const PACE: Duration = Duration::from_secs(1);
+const STEP_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
@@ -21,7 +21,7 @@ pub(super) struct Jobs {
     /// A result that the record does not show yet.
     ended: Option<(JobId, JobState, String)>,
     /// A term in which this leader has seen no active job since its last attempt. A job that appears then is new.
-    idle_in: Option<u64>,
+    idle_term: Option<u64>,
     /// Slots done in this round and slots left, if not yet proposed.
     progress: Option<(u64, u64)>,
     next_at: Option<Moment>,
@@ -43,8 +43,8 @@ impl Jobs {
 
     /// An interrupted `fix --policy cache` fails: its consent does not cover shards that were lost since. This must be proposed before
     /// any loss.
-    pub(super) fn expire_consent(&mut self, cx: &Cx<'_>, out: &mut Effects) {
-        let is_current = self.idle_in == cx.term || self.attempt.as_ref().is_some_and(|it| it.term == cx.term);
+    pub(super) fn fail_interrupted_lossy_fix(&mut self, cx: &Cx<'_>, out: &mut Effects) {
+        let is_current = self.idle_term == cx.term || self.attempt.as_ref().is_some_and(|it| it.term == cx.term);
         let mut lossy = cx
             .record
             .active_jobs()
@@ -63,9 +63,9 @@ impl Jobs {
         }
     }
 
-    pub(super) fn drive(&mut self, cx: &Cx<'_>, latest: Option<&Polled>, out: &mut Effects) {
+    pub(super) fn drive(&mut self, cx: &Cx<'_>, latest: Option<&AssessedPoll>, out: &mut Effects) {
         let Some(job) = cx.record.active_jobs().next() else {
-            (self.idle_in, self.ended, self.progress, self.next_at) = (cx.term, None, None, None);
+            (self.idle_term, self.ended, self.progress, self.next_at) = (cx.term, None, None, None);
             return;
         };
         if !cx.leads {
@@ -83,7 +83,7 @@ impl Jobs {
                 detail,
                 task: None,
             }));
-            self.next_at = Some(cx.now.after(PACE));
+            self.next_at = Some(cx.now.after(STEP_INTERVAL));
         }
         if let Some(attempt) = &mut self.attempt {
             // After a change of maintenance the job starts again, with the new restrictions.
@@ -101,8 +101,8 @@ impl Jobs {
         }
     }
 
-    fn start(&mut self, cx: &Cx<'_>, job: &Job<Task>, latest: &Polled, out: &mut Effects) {
-        let answering = latest
+    fn start(&mut self, cx: &Cx<'_>, job: &Job<Task>, latest: &AssessedPoll, out: &mut Effects) {
+        let reachable = latest
             .observations
             .iter()
             .filter(|(_, observation)| matches!(observation, Observation::Reachable(view) if view.brief || view.nodes.len() > 1));
@@ -111,9 +111,9 @@ impl Jobs {
         let action = out.execute(Action::Job {
             id: job.id,
             task: job.task.clone(),
-            seeds: answering.map(|(address, _)| address.clone()).collect(),
+            seeds: reachable.map(|(address, _)| address.clone()).collect(),
             eligibility,
-            resumed: self.idle_in.take() != cx.term,
+            resumed: self.idle_term.take() != cx.term,
         });
         self.attempt = Some(Attempt {
             action,
@@ -128,7 +128,7 @@ impl Jobs {
         let Some(attempt) = self.attempt.take_if(|it| it.action == id) else {
             return;
         };
-        self.next_at = Some(cx.now.after(PACE));
+        self.next_at = Some(cx.now.after(STEP_INTERVAL));
         // Another leader may have worked on the job since an earlier term.
         let Some(Outcome::Job { result, output }) = outcome.filter(|_| attempt.term == cx.term) else {
             return;
@@ -163,7 +163,7 @@ fn describe(error: &OperationError) -> String {
 /// Turns a planned operation into the start of a job.
 pub(super) fn admit(record: &Record<Redis>, request: &Request, members: &Members) -> Result<Prepared<Redis>, Denied> {
     if let Some(job) = record.active_jobs().next().filter(|_| !request.dry_run) {
-        return Err(Denied::Unfit {
+        return Err(Denied::PreconditionFailed {
             why: format!(
                 "job {} ({}) is running, and a Redis cluster runs one job at a time",
                 job.id, job.what
@@ -179,12 +179,12 @@ pub(super) fn admit(record: &Record<Redis>, request: &Request, members: &Members
          }| match kind {
             ErrorKind::Invalid => Denied::Invalid { why, hint },
             ErrorKind::NoQuorum => Denied::NoQuorum,
-            ErrorKind::Refused => Denied::Unfit { why, hint },
+            ErrorKind::Refused => Denied::PreconditionFailed { why, hint },
             ErrorKind::Failed | ErrorKind::Cancelled => Denied::ServerFailed { why, hint },
         },
     )?;
     if let Some(refusal) = preview.refusal {
-        return Err(Denied::Unfit {
+        return Err(Denied::PreconditionFailed {
             why: format!("{}. The plan: {}", refusal.what, preview.lines.join("; ")),
             hint: refusal.remedy,
         });

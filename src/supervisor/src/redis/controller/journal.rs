@@ -11,12 +11,12 @@ use quorate_planner::redis::{Offsets, reachable_views};
 
 use super::history::History;
 use super::status::Availability;
-use super::{Cx, Effects, Polled, committed_map};
+use super::{AssessedPoll, Cx, Effects, committed_map};
 use crate::redis::{Action, Repaired};
 use crate::runner::Effect;
 
 /// The interval between commits of the map. During a slot migration every poll changes it.
-const MAP_PACE: Duration = Duration::from_secs(1);
+const MAP_COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a takeover's event waits for an unresponsive successor, which alone can report the offset gap.
 const SUCCESSOR_MAX: Duration = Duration::from_secs(3);
 /// A shorter interruption is an ordinary failover, which has its own event.
@@ -35,8 +35,8 @@ const ROUTINE_PERIOD_MS: u64 = 3_600_000;
 #[derive(Debug, Default)]
 pub(super) struct Journal {
     pub(super) history: History,
-    successor_silent_since: Option<Moment>,
-    map_after: Option<Moment>,
+    successor_unresponsive_since: Option<Moment>,
+    next_map_commit_at: Option<Moment>,
     /// Steps whose failure has an event, and when.
     failures: Vec<(Step, Moment)>,
 }
@@ -52,19 +52,20 @@ impl Journal {
         }
     }
 
-    pub(super) fn observe(&mut self, cx: &Cx<'_>, polled: &Polled, offsets: &Offsets, out: &mut Effects) {
-        let is_silent = polled.found.shards.iter().any(|shard| {
+    pub(super) fn observe(&mut self, cx: &Cx<'_>, polled: &AssessedPoll, offsets: &Offsets, out: &mut Effects) {
+        let is_successor_unresponsive = polled.health.shards.iter().any(|shard| {
             let observation = shard
                 .address
                 .as_ref()
                 .and_then(|address| polled.observations.get(address));
             observation == Some(&Observation::Unresponsive) && self.history.had_no_slots(&shard.master)
         });
-        self.successor_silent_since = is_silent.then(|| self.successor_silent_since.unwrap_or(cx.now));
-        let waits = self
-            .successor_silent_since
+        self.successor_unresponsive_since =
+            is_successor_unresponsive.then(|| self.successor_unresponsive_since.unwrap_or(cx.now));
+        let awaits_successor = self
+            .successor_unresponsive_since
             .is_some_and(|since| cx.now.since(since) < SUCCESSOR_MAX);
-        if let Some(members) = polled.found.members.as_ref().filter(|_| !waits) {
+        if let Some(members) = polled.health.members.as_ref().filter(|_| !awaits_successor) {
             let gap = |former: &NodeId, new: &NodeId| {
                 offsets.gap(
                     former,
@@ -97,10 +98,10 @@ impl Journal {
             is_reported = false;
         }
         if is_reported
-            && self.map_after <= Some(cx.now)
+            && self.next_map_commit_at <= Some(cx.now)
             && let Some(update) = self.history.update(&map)
         {
-            self.map_after = Some(cx.now.after(MAP_PACE));
+            self.next_map_commit_at = Some(cx.now.after(MAP_COMMIT_INTERVAL));
             out.push(Effect::Commit(quorate_model::Change::RedisMapped { update }));
         }
     }
@@ -132,7 +133,7 @@ impl Journal {
             .as_ref()
             .is_some_and(|(step, _)| self.has_failed_before(step, cx.now));
         let is_notable = result.conflicts.is_some() || result.done.iter().any(|step| step.promoted().is_some());
-        if cx.is_replicated && cx.may_record && (is_notable || (!is_repeated && has_room(cx))) {
+        if cx.is_replicated && cx.may_record && (is_notable || (!is_repeated && may_add_routine_event(cx))) {
             let kind = if incident.failed.is_some() {
                 "repair_failed"
             } else {
@@ -159,7 +160,7 @@ impl Journal {
 }
 
 /// Whether a routine event may be added. A flapping node must not displace the audit trail.
-pub(super) fn has_room(cx: &Cx<'_>) -> bool {
+pub(super) fn may_add_routine_event(cx: &Cx<'_>) -> bool {
     let recent = cx
         .record
         .events
@@ -202,7 +203,7 @@ fn report_agents(cx: &Cx<'_>, members: &Members, out: &mut Effects) {
 }
 
 /// Reports the beginning and the end of an outage, also one that nothing can repair.
-pub(super) fn report_outage(cx: &Cx<'_>, polled: &Polled, availability: &Availability, out: &mut Effects) {
+pub(super) fn report_outage(cx: &Cx<'_>, polled: &AssessedPoll, availability: &Availability, out: &mut Effects) {
     match (cx.record.state.outage, availability.blocked_since) {
         (true, None) => out.record(
             cx,
@@ -211,21 +212,21 @@ pub(super) fn report_outage(cx: &Cx<'_>, polled: &Polled, availability: &Availab
         ),
         (false, Some(since)) if cx.now.since(since) >= OUTAGE_MIN => {
             let worst = polled
-                .found
+                .health
                 .findings
                 .iter()
                 .map(|it| it.severity)
                 .max()
                 .max(Some(Severity::Warning));
             let causes = polled
-                .found
+                .health
                 .findings
                 .iter()
                 .filter(|it| Some(it.severity) == worst)
                 .map(|it| it.problem.clone());
             let summary = format!(
                 "writes are blocked, and {} of {SLOTS} slots are served",
-                polled.found.served
+                polled.health.served
             );
             let what: Vec<String> = std::iter::once(summary).chain(causes.take(3)).collect();
             out.record(

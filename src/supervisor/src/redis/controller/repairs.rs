@@ -13,8 +13,8 @@ use quorate_model::redis::{Change, NodeId, PendingRepairs, RedisFinding, Step};
 use quorate_planner::redis::{Violation, WaitReason, audit, due, plan, reachable_views, urgent_bars};
 
 use super::history::History;
-use super::{Cx, Effects, Polled};
-use crate::redis::protocol::{is_atomic, moves_keys};
+use super::{AssessedPoll, Cx, Effects};
+use crate::redis::protocol::{is_uninterruptible, moves_keys};
 use crate::redis::{Action, Failure, Outcome, Repaired};
 use crate::runner::{ActionId, Effect};
 
@@ -27,32 +27,32 @@ const POLL_AGE_MAX: Duration = Duration::from_millis(200);
 /// The most steps in one vote, so that it fits into a frame. The rest is voted on once these are done.
 const VOTE_MAX: usize = 1024;
 /// Attempts to search a new master for stranded keys.
-const SEARCH_TRIES: u8 = 20;
+const SCAN_ATTEMPTS: u8 = 20;
 
 /// A repair that is not being executed.
 #[derive(Debug)]
-pub(super) struct Held {
+pub(super) struct DeferredRepair {
     pub(super) what: String,
     pub(super) due_at: Moment,
-    pub(super) hold: Option<WaitReason>,
+    pub(super) wait_for: Option<WaitReason>,
     pub(super) violation: Option<Violation>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Repairs {
-    pub(super) held: Vec<Held>,
-    due: PendingRepairs,
+    pub(super) deferred: Vec<DeferredRepair>,
+    pending: PendingRepairs,
     running: Option<(ActionId, Vec<RedisFinding>)>,
     is_cancelled: bool,
     generation: u64,
     /// The last batch's repairs, each with the time at which its grace period restarts if the next poll still proposes
     /// it.
     attempted: Vec<(Vec<Step>, Moment)>,
-    barring: Option<ActionId>,
-    bar_after: Option<Moment>,
+    running_bar: Option<ActionId>,
+    next_bar_at: Option<Moment>,
     /// New masters, each with its remaining attempts to scan it for stranded keys.
-    unsearched: BTreeMap<NodeId, u8>,
-    searching: Option<(ActionId, NodeId)>,
+    scans_left: BTreeMap<NodeId, u8>,
+    running_scan: Option<(ActionId, NodeId)>,
 }
 
 impl Repairs {
@@ -68,17 +68,17 @@ impl Repairs {
     }
 
     /// Processes a poll. It must be called before `history` records that poll.
-    pub(super) fn observe(&mut self, cx: &Cx<'_>, polled: &Polled, history: &History, out: &mut Effects) {
-        let found = &polled.found;
-        self.due.update(found, cx.now);
+    pub(super) fn observe(&mut self, cx: &Cx<'_>, polled: &AssessedPoll, history: &History, out: &mut Effects) {
+        let report = &polled.health;
+        self.pending.update(report, cx.now);
         if polled.generation == self.generation {
             self.attempted
                 .drain(..)
-                .for_each(|(steps, from)| self.due.postpone(&steps, from));
+                .for_each(|(steps, from)| self.pending.postpone(&steps, from));
         }
         let nodes = urgent_bars(cx.record, &polled.observations);
-        if !nodes.is_empty() && self.barring.is_none() && self.bar_after <= Some(cx.now) {
-            self.barring = Some(out.execute(Action::Bar {
+        if !nodes.is_empty() && self.running_bar.is_none() && self.next_bar_at <= Some(cx.now) {
+            self.running_bar = Some(out.execute(Action::Bar {
                 nodes,
                 observations: polled.observations.clone(),
             }));
@@ -88,24 +88,25 @@ impl Repairs {
             .state
             .approved
             .iter()
-            .filter(|step| found.steps().all(|it| it != *step))
+            .filter(|step| report.steps().all(|it| it != *step))
         {
             out.record(cx, Change::LossSettled(step.clone()), None);
         }
-        self.unsearched
+        self.scans_left
             .retain(|id, tries| *tries > 0 && polled.members.contains_key(id));
-        let promoted = found
+        let promoted = report
             .shards
             .iter()
             .map(|shard| &shard.master)
             .filter(|id| history.had_no_slots(id));
-        self.unsearched.extend(promoted.map(|id| (id.clone(), SEARCH_TRIES)));
-        self.search(cx, polled, out);
+        self.scans_left.extend(promoted.map(|id| (id.clone(), SCAN_ATTEMPTS)));
+        self.scan_for_stranded_keys(cx, polled, out);
     }
 
     /// This supervisor's vote: the repairs that are due, and a bar for each `lagging` replica that the leader should record.
-    pub(super) fn vote(&self, cx: &Cx<'_>, polled: &Polled, lagging: &BTreeSet<NodeId>) -> Vec<Step> {
-        let repairs = due(&polled.found, &self.due, cx.record.spec.grace, cx.now).flat_map(RedisFinding::next_steps);
+    pub(super) fn vote(&self, cx: &Cx<'_>, polled: &AssessedPoll, lagging: &BTreeSet<NodeId>) -> Vec<Step> {
+        let repairs =
+            due(&polled.health, &self.pending, cx.record.spec.grace, cx.now).flat_map(RedisFinding::next_steps);
         let bars = lagging.iter().map(|node| Step::Bar {
             node: node.clone(),
             barred: true,
@@ -114,29 +115,34 @@ impl Repairs {
     }
 
     /// Starts the repairs that nothing holds back, or interrupts the running ones for a failover or a pause.
-    pub(super) fn act(&mut self, cx: &Cx<'_>, polled: &Polled, out: &mut Effects) {
+    pub(super) fn act(&mut self, cx: &Cx<'_>, polled: &AssessedPoll, out: &mut Effects) {
         let mut ready = self.ready(cx, polled, out);
         if let Some((id, batch)) = &self.running {
             let steps = || batch.iter().flat_map(RedisFinding::next_steps);
-            let is_outranked = steps().any(moves_keys)
+            let is_preempted = steps().any(moves_keys)
                 && ready
                     .iter()
                     .flat_map(RedisFinding::steps)
                     .any(|step| is_urgent(step) && steps().all(|it| it != step));
             let is_forbidden = batch.iter().any(|it| WaitReason::by_record(cx.record, it).is_some());
-            if (is_outranked || is_forbidden) && !batch.iter().any(is_atomic) && !self.is_cancelled {
+            if (is_preempted || is_forbidden) && !batch.iter().any(is_uninterruptible) && !self.is_cancelled {
                 self.is_cancelled = true;
                 out.push(Effect::Cancel(*id));
             }
             return;
         }
         // The scan marks slots, so only a failover may run beside it.
-        ready.retain(|it| self.searching.is_none() || it.steps().iter().any(is_urgent));
+        ready.retain(|it| self.running_scan.is_none() || it.steps().iter().any(is_urgent));
         if ready.iter().any(promotes) {
             ready.retain(promotes);
         }
         if !ready.is_empty() {
-            ready.truncate(ready.iter().position(is_atomic).map_or(usize::MAX, |at| at + 1));
+            ready.truncate(
+                ready
+                    .iter()
+                    .position(is_uninterruptible)
+                    .map_or(usize::MAX, |at| at + 1),
+            );
             let id = out.execute(Action::Repair {
                 findings: ready.clone(),
                 observations: polled.observations.clone(),
@@ -145,22 +151,22 @@ impl Repairs {
         }
     }
 
-    fn ready(&mut self, cx: &Cx<'_>, polled: &Polled, out: &mut Effects) -> Vec<RedisFinding> {
+    fn ready(&mut self, cx: &Cx<'_>, polled: &AssessedPoll, out: &mut Effects) -> Vec<RedisFinding> {
         let may_act = cx.leads && polled.generation == self.generation && cx.now.since(polled.at) <= POLL_AGE_MAX;
         let mut ready = Vec::new();
-        self.held.clear();
+        self.deferred.clear();
         for planned in plan(
             cx.record,
-            &polled.found,
-            &self.due,
+            &polled.health,
+            &self.pending,
             cx.votes,
             cx.others_needed,
             polled.at,
         ) {
-            let (finding, hold) = (planned.finding, planned.wait_for);
-            let mut audited = finding.next_steps().iter().filter(|_| hold.is_none());
+            let (finding, wait_for) = (planned.finding, planned.wait_for);
+            let mut audited = finding.next_steps().iter().filter(|_| wait_for.is_none());
             let violation = audited.find_map(|step| audit(cx.record, &polled.observations, step).err());
-            if may_act && hold.is_none() && violation.is_none() {
+            if may_act && wait_for.is_none() && violation.is_none() {
                 ready.push(finding.clone());
                 continue;
             }
@@ -168,15 +174,15 @@ impl Repairs {
             for step in finding
                 .steps()
                 .iter()
-                .filter(|step| may_act && hold == Some(WaitReason::Commit) && step.loses_data())
+                .filter(|step| may_act && wait_for == Some(WaitReason::Commit) && step.loses_data())
             {
                 let event = Note::new("loss_approved", format!("{}: {what}", finding.problem));
                 out.record(cx, Change::LossApproved(step.clone()), Some(event));
             }
-            self.held.push(Held {
+            self.deferred.push(DeferredRepair {
                 what,
                 due_at: planned.due_at,
-                hold,
+                wait_for,
                 violation,
             });
         }
@@ -184,22 +190,22 @@ impl Repairs {
     }
 
     /// If Redis has replaced both masters of a migration, only the keys at the target's successor reveal it.
-    fn search(&mut self, cx: &Cx<'_>, polled: &Polled, out: &mut Effects) {
-        let shards = &polled.found.shards;
+    fn scan_for_stranded_keys(&mut self, cx: &Cx<'_>, polled: &AssessedPoll, out: &mut Effects) {
+        let shards = &polled.health.shards;
         let may_act = cx.leads && cx.record.spec.automatic && cx.record.paused.is_none();
-        let is_calm =
+        let is_stable =
             shards.iter().all(|shard| shard.serves) && reachable_views(&polled.observations).all(|view| !view.moving);
-        let is_idle = self.running.is_none() && self.searching.is_none() && polled.generation == self.generation;
+        let is_idle = self.running.is_none() && self.running_scan.is_none() && polled.generation == self.generation;
         if may_act
-            && is_calm
+            && is_stable
             && is_idle
-            && let Some(shard) = shards.iter().find(|it| self.unsearched.contains_key(&it.master))
+            && let Some(shard) = shards.iter().find(|it| self.scans_left.contains_key(&it.master))
         {
-            let id = out.execute(Action::Search {
+            let id = out.execute(Action::ScanForStrandedKeys {
                 shard: shard.clone(),
                 observations: polled.observations.clone(),
             });
-            self.searching = Some((id, shard.master.clone()));
+            self.running_scan = Some((id, shard.master.clone()));
         }
     }
 
@@ -211,11 +217,11 @@ impl Repairs {
         outcome: Option<&Outcome>,
     ) -> Vec<(RedisFinding, Repaired)> {
         let succeeded = matches!(outcome, Some(Outcome::Done(true)));
-        if self.barring.take_if(|it| *it == id).is_some() && !succeeded {
-            self.bar_after = Some(cx.now.after(BAR_RETRY_AFTER));
+        if self.running_bar.take_if(|it| *it == id).is_some() && !succeeded {
+            self.next_bar_at = Some(cx.now.after(BAR_RETRY_AFTER));
         }
-        if let Some((_, master)) = self.searching.take_if(|(it, _)| *it == id)
-            && let Some(tries) = self.unsearched.get_mut(&master)
+        if let Some((_, master)) = self.running_scan.take_if(|(it, _)| *it == id)
+            && let Some(tries) = self.scans_left.get_mut(&master)
         {
             *tries = if succeeded { 0 } else { tries.saturating_sub(1) };
         }

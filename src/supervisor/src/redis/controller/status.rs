@@ -15,8 +15,8 @@ use quorate_model::{FindingCode, Moment};
 use quorate_planner::redis::{WaitReason, reachable_views};
 
 use super::history::History;
-use super::repairs::{Held, Repairs};
-use super::{Cx, Polled, committed_map};
+use super::repairs::{DeferredRepair, Repairs};
+use super::{AssessedPoll, Cx, committed_map};
 
 type Views<'a> = BTreeMap<&'a NodeId, &'a View>;
 
@@ -24,36 +24,36 @@ type Views<'a> = BTreeMap<&'a NodeId, &'a View>;
 #[derive(Debug, Default)]
 pub(super) struct Availability {
     pub(super) blocked_since: Option<Moment>,
-    earlier: Duration,
+    past_blocked_time: Duration,
 }
 
 impl Availability {
-    pub(super) fn observe(&mut self, polled: &Polled) {
+    pub(super) fn observe(&mut self, polled: &AssessedPoll) {
         // A cluster that was never created has no outage.
-        if is_blocked(&polled.found) && !polled.members.is_empty() {
+        if is_blocked(&polled.health) && !polled.members.is_empty() {
             self.blocked_since.get_or_insert(polled.at);
         } else if let Some(since) = self.blocked_since.take() {
-            self.earlier += polled.at.since(since);
+            self.past_blocked_time += polled.at.since(since);
         }
     }
 }
 
-fn is_blocked(found: &HealthReport) -> bool {
-    found.served < usize::from(SLOTS) || found.findings.iter().any(|it| it.code == FindingCode::MasterRefuses)
+fn is_blocked(health: &HealthReport) -> bool {
+    health.served < usize::from(SLOTS) || health.findings.iter().any(|it| it.code == FindingCode::MasterRefuses)
 }
 
 pub(super) fn status(
     cx: &Cx<'_>,
-    polled: &Polled,
+    polled: &AssessedPoll,
     repairs: &Repairs,
     history: &History,
     availability: &Availability,
 ) -> RedisStatus {
-    let (found, map) = (&polled.found, committed_map(cx));
+    let (health, map) = (&polled.health, committed_map(cx));
     let views: Views<'_> = reachable_views(&polled.observations)
         .map(|view| (&view.id, view))
         .collect();
-    let gap = availability.earlier
+    let gap = availability.past_blocked_time
         + availability
             .blocked_since
             .map_or(Duration::ZERO, |since| cx.now.since(since));
@@ -63,20 +63,20 @@ pub(super) fn status(
         .map(|(id, member)| server(cx, polled, &views, id, member))
         .collect();
     members.sort_by(|one, other| one.name.cmp(&other.name));
-    let findings = found.findings.iter().map(|it| finding_view(it, &polled.members));
-    let unprotected = found
+    let findings = health.findings.iter().map(|it| finding_view(it, &polled.members));
+    let unprotected = health
         .shards
         .iter()
         .filter_map(|it| unprotected(cx, it, &polled.members));
-    let mut troubles: Vec<TroubleView> = repairs
-        .held
+    let mut finding_views: Vec<TroubleView> = repairs
+        .deferred
         .iter()
         .filter_map(refused)
         .chain(findings)
         .chain(unprotected)
         .chain(cx.agents.values().filter_map(|it| rewrite_space(&it.report)))
         .collect();
-    troubles.sort_by_key(|it| {
+    finding_views.sort_by_key(|it| {
         (
             it.severity != SeverityView::Critical,
             it.severity != SeverityView::Warning,
@@ -84,18 +84,22 @@ pub(super) fn status(
     });
     RedisStatus {
         name: cx.name.to_owned(),
-        served: u32::try_from(found.served).unwrap_or(u32::MAX),
-        shards: found.shards.iter().map(shard).collect(),
+        served: u32::try_from(health.served).unwrap_or(u32::MAX),
+        shards: health.shards.iter().map(shard).collect(),
         members,
         vitals: VitalsView {
-            writes_blocked: is_blocked(found),
+            writes_blocked: is_blocked(health),
             write_gap_ms: u64::try_from(gap.as_millis()).unwrap_or(u64::MAX),
             lag: views.values().filter_map(|view| lag_bytes(view, &views)).max(),
         },
-        troubles,
+        troubles: finding_views,
         automatic: cx.record.spec.automatic,
         cache: cx.record.spec.policy == Policy::Cache,
-        held_back: repairs.held.iter().map(|held| held_back(held, cx.now)).collect(),
+        held_back: repairs
+            .deferred
+            .iter()
+            .map(|deferred| held_back(deferred, cx.now))
+            .collect(),
         generation: map
             .as_ref()
             .map(|map| map.generation)
@@ -108,11 +112,11 @@ pub(super) fn status(
 /// A shard whose reachable replicas are all in maintenance mode.
 fn unprotected(cx: &Cx<'_>, shard: &Shard, members: &Members) -> Option<TroubleView> {
     let (_, replica) = shard.replicas.first()?;
-    let is_withheld = shard
+    let all_in_maintenance = shard
         .replicas
         .iter()
         .all(|(id, _)| cx.record.maintenance.contains_key(id.as_str()));
-    is_withheld.then(|| TroubleView {
+    all_in_maintenance.then(|| TroubleView {
         code: FindingCode::ShardUnprotected,
         severity: SeverityView::Warning,
         problem: format!(
@@ -139,17 +143,17 @@ fn rewrite_space(report: &AgentReport) -> Option<TroubleView> {
 }
 
 fn lag_bytes(replica: &View, views: &Views<'_>) -> Option<u64> {
-    let stream = &replica.replication;
+    let replication = &replica.replication;
     let master = views
         .get(replica.master()?)
         .map(|it| &it.replication)
-        .filter(|it| it.replication_id == stream.replication_id);
+        .filter(|it| it.replication_id == replication.replication_id);
     master
-        .map(|it| it.offset.saturating_sub(stream.offset))
-        .or(stream.behind_bytes)
+        .map(|it| it.offset.saturating_sub(replication.offset))
+        .or(replication.behind_bytes)
 }
 
-fn server(cx: &Cx<'_>, polled: &Polled, views: &Views<'_>, id: &NodeId, member: &Member) -> ServerView {
+fn server(cx: &Cx<'_>, polled: &AssessedPoll, views: &Views<'_>, id: &NodeId, member: &Member) -> ServerView {
     let (view, address) = (views.get(id).copied(), member.address.clone().unwrap_or_default());
     let state = match (view, polled.observations.get(&address)) {
         (Some(view), _) if view.master().is_none() && (!view.ok || view.write_refusal.is_some()) => {
@@ -210,31 +214,31 @@ fn server(cx: &Cx<'_>, polled: &Polled, views: &Views<'_>, id: &NodeId, member: 
     }
 }
 
-fn held_back(held: &Held, now: Moment) -> HeldBackView {
-    let waiting_for = match held.hold {
+fn held_back(deferred: &DeferredRepair, now: Moment) -> HeldBackView {
+    let waiting_for = match deferred.wait_for {
         Some(WaitReason::Paused) => "`quorate resume` or `quorate redis fix`, since the cluster is paused",
         Some(WaitReason::Manual) => "`quorate redis fix`, since `repair` is `manual`",
         Some(WaitReason::Grace) => "the grace period: the fault may be transient or a manual change",
         Some(WaitReason::Commit) => "the commit that must precede a loss of data",
-        None if held.violation.is_some() => "a plan that passes the safety audit",
+        None if deferred.violation.is_some() => "a plan that passes the safety audit",
         Some(WaitReason::Votes) | None => "a leader, and the votes of a majority of the supervisors",
     };
     HeldBackView {
-        what: held.what.clone(),
+        what: deferred.what.clone(),
         waiting_for: waiting_for.to_owned(),
-        until_ms: u64::try_from(held.due_at.since(now).as_millis())
+        until_ms: u64::try_from(deferred.due_at.since(now).as_millis())
             .ok()
-            .filter(|ms| held.hold == Some(WaitReason::Grace) && *ms > 0),
+            .filter(|ms| deferred.wait_for == Some(WaitReason::Grace) && *ms > 0),
     }
 }
 
-fn refused(held: &Held) -> Option<TroubleView> {
+fn refused(deferred: &DeferredRepair) -> Option<TroubleView> {
     Some(TroubleView {
         code: FindingCode::RepairUnsafe,
         severity: SeverityView::Critical,
         problem: format!(
             "the safety audit refused the repair \"{}\": {}",
-            held.what, held.violation?
+            deferred.what, deferred.violation?
         ),
         repair: "if this persists, report it as a bug, with the output of `quorate --json redis check`".to_owned(),
     })

@@ -11,7 +11,7 @@ use quorate_planner::redis::{
 use quorate_redis::NodeQueryError;
 
 use super::migration::migrate;
-use super::session::SETTLING;
+use super::session::GOSSIP_DELAY;
 use super::{ErrorKind, OperationError, Session, repair};
 
 const POLL_PAUSE: Duration = Duration::from_millis(200);
@@ -36,7 +36,7 @@ pub(super) async fn add(session: &mut Session<'_>, new: &Admission) -> Result<He
     let (mut observations, _) = session.check(Policy::Store).await?;
     if new.erase.as_ref() == Some(&server_at(&observations, address)?.id) {
         let keys = non_member_keys(&observations, address).map_err(OperationError::refused)?;
-        session.checkpoint().await?;
+        session.ensure_may_continue().await?;
         session.client.peer(address).await?.empty().await?;
         session
             .host
@@ -72,8 +72,8 @@ pub(super) fn needs_vacating(observations: &Observations, node: &NodeId) -> bool
     )
 }
 
-pub(super) fn last_replica_warning(found: &HealthReport, node: &NodeId) -> Option<String> {
-    let shard = found
+pub(super) fn last_replica_warning(report: &HealthReport, node: &NodeId) -> Option<String> {
+    let shard = report
         .shards
         .iter()
         .find(|shard| matches!(&shard.replicas[..], [(only, _)] if only == node))?;
@@ -88,11 +88,11 @@ pub(super) async fn remove(
     node: &NodeId,
     replicas: &[NodeId],
 ) -> Result<HealthReport, OperationError> {
-    let (mut observations, mut found) = session.check(Policy::Store).await?;
+    let (mut observations, mut report) = session.check(Policy::Store).await?;
     session.seeds = observations.keys().cloned().collect();
     if needs_vacating(&observations, node) {
         migrate(session, &|observations| vacate(observations, node)).await?;
-        (observations, found) = session.check(Policy::Store).await?;
+        (observations, report) = session.check(Policy::Store).await?;
     }
     if let Some(successor) = replaced_by(replicas, &observations) {
         let what = format!("{successor} has taken over from {node} meanwhile, and has the rest of its slots");
@@ -100,7 +100,7 @@ pub(super) async fn remove(
         return Err(OperationError::new(ErrorKind::Refused, what, remedy));
     }
     let steps = plan_removal(&observations, node).map_err(OperationError::refused)?;
-    if let Some(warning) = last_replica_warning(&found, node) {
+    if let Some(warning) = last_replica_warning(&report, node) {
         session.host.warn(warning);
     }
     session.execute(&steps, &observations).await?;
@@ -109,7 +109,7 @@ pub(super) async fn remove(
             .get(address)
             .is_none_or(|observation| !is_at_address(node, observation))
     });
-    let name = quorate_model::redis::name_of(&found.members.unwrap_or_default(), node);
+    let name = quorate_model::redis::name_of(&report.members.unwrap_or_default(), node);
     session
         .host
         .warn(format!("{name} is out of the cluster: stop its server"));
@@ -117,7 +117,7 @@ pub(super) async fn remove(
 }
 
 async fn finish(session: &mut Session<'_>) -> Result<HealthReport, OperationError> {
-    session.pause(SETTLING).await?;
+    session.pause(GOSSIP_DELAY).await?;
     Ok(repair(session, Policy::Store).await?.0)
 }
 

@@ -5,8 +5,8 @@ use quorate_model::redis::{HealthReport, Observations, Policy, SlotMigration};
 use quorate_planner::redis::Refusal;
 use quorate_redis::StepError;
 
-use super::rescue::{self, AtRisk};
-use super::session::{ROUNDS_MAX, SETTLING};
+use super::rescue::{self, AtRiskKeys};
+use super::session::{GOSSIP_DELAY, ROUNDS_MAX};
 use super::{ErrorKind, OperationError, Session, capacity, not_converging, repair};
 
 /// The number of slots that are open at the same time.
@@ -20,22 +20,22 @@ pub(super) async fn migrate(
     session: &mut Session<'_>,
     remaining: Remaining<'_>,
 ) -> Result<HealthReport, OperationError> {
-    let mut at_risk = AtRisk::default();
+    let mut at_risk = AtRiskKeys::default();
     let ended = Box::pin(rounds(session, remaining, &mut at_risk)).await;
-    let accounted = rescue::account_for(session, at_risk).await;
-    ended.and_then(|found| accounted.map(|()| found))
+    let accounted = rescue::verify_arrival(session, at_risk).await;
+    ended.and_then(|report| accounted.map(|()| report))
 }
 
 async fn rounds(
     session: &mut Session<'_>,
     remaining: Remaining<'_>,
-    at_risk: &mut AtRisk,
+    at_risk: &mut AtRiskKeys,
 ) -> Result<HealthReport, OperationError> {
     let (mut may_be_open, mut has_begun) = (session.is_resumed(), session.is_resumed());
     for _ in 0..ROUNDS_MAX {
-        let (observations, found) = session.check(Policy::Store).await?;
+        let (observations, report) = session.check(Policy::Store).await?;
         let migrations = match remaining(&observations) {
-            Ok(migrations) if migrations.is_empty() => return Ok(found),
+            Ok(migrations) if migrations.is_empty() => return Ok(report),
             Ok(migrations) => migrations,
             Err(why) if !may_be_open => return Err(OperationError::refused(why)),
             Err(_) => {
@@ -62,7 +62,7 @@ async fn rounds(
             session.host.note("continuing with the remaining slots".to_owned());
         }
         Box::pin(round(session, &migrations, &observations, at_risk)).await?;
-        session.pause(SETTLING).await?;
+        session.pause(GOSSIP_DELAY).await?;
     }
     Err(not_converging())
 }
@@ -72,22 +72,22 @@ async fn round(
     session: &Session<'_>,
     migrations: &[SlotMigration],
     observations: &Observations,
-    at_risk: &mut AtRisk,
+    at_risk: &mut AtRiskKeys,
 ) -> Result<(), OperationError> {
     let total: usize = migrations.iter().map(|migration| migration.slots.len()).sum();
     let (mut done, mut keys) = (0, 0);
     for migration in migrations {
-        session.checkpoint().await?;
-        let mut mover = match session.client.mover(&migration.from, &migration.to, observations).await {
-            Ok(mover) => mover,
+        session.ensure_may_continue().await?;
+        let mut migrator = match session.client.mover(&migration.from, &migration.to, observations).await {
+            Ok(migrator) => migrator,
             Err(error) => return interrupted(session, &error, done, total),
         };
         let slots: Vec<u16> = migration.slots.iter().collect();
         for batch in slots.chunks(BATCH) {
-            match Box::pin(mover.slots(batch)).await {
+            match Box::pin(migrator.slots(batch)).await {
                 Ok(moved) => (done, keys) = (done + batch.len(), keys + moved),
                 Err(error) => {
-                    at_risk.add(session, mover.into_backups());
+                    at_risk.add(session, migrator.into_backups());
                     return interrupted(session, &error, done, total);
                 }
             }

@@ -97,12 +97,12 @@ pub async fn prepare(session: &mut Session<'_>, operation: &Operation) -> Result
         Operation::Fix(request) => policy = request.policy,
         _ => {}
     }
-    let (observations, found) = session.check(policy).await?;
+    let (observations, report) = session.check(policy).await?;
     let cluster = Snapshot {
         session,
         observations,
-        found,
-        measures: operation.is_dry_run(),
+        report,
+        count_keys: operation.is_dry_run(),
     };
     match operation {
         Operation::Switchover(request) => cluster.switchover(request).await,
@@ -126,9 +126,9 @@ pub(crate) fn with_addresses(shown: &impl ToString, members: &Members) -> String
 struct Snapshot<'a> {
     session: &'a Session<'a>,
     observations: Observations,
-    found: HealthReport,
+    report: HealthReport,
     /// Whether to count the keys of every migration, which can take seconds.
-    measures: bool,
+    count_keys: bool,
 }
 
 impl Snapshot<'_> {
@@ -144,9 +144,9 @@ impl Snapshot<'_> {
     }
 
     fn fix(&self, policy: Policy) -> Preview {
-        let members = self.found.members.clone().unwrap_or_default();
+        let members = self.report.members.clone().unwrap_or_default();
         let findings = self
-            .found
+            .report
             .findings
             .iter()
             .map(|it| format!("{}: {}", it.problem, it.describe_repair(&members)));
@@ -157,7 +157,7 @@ impl Snapshot<'_> {
         Preview {
             task: Task::Fix { policy },
             lines,
-            details: json!(self.found),
+            details: json!(self.report),
             slots: 0,
             refusal: None,
         }
@@ -180,7 +180,7 @@ impl Snapshot<'_> {
         let to = self.node(&request.to).await?;
         let migrations = planner::reshard(&self.observations, &to, &wanted).map_err(OperationError::refused)?;
         let anchor = self
-            .found
+            .report
             .shards
             .iter()
             .find(|shard| shard.master == to)
@@ -257,7 +257,7 @@ impl Snapshot<'_> {
         let node = self.node(&request.node).await?;
         if !needs_vacating(&self.observations, &node) {
             let steps = planner::plan_removal(&self.observations, &node).map_err(OperationError::refused)?;
-            let warning = last_replica_warning(&self.found, &node);
+            let warning = last_replica_warning(&self.report, &node);
             let mut preview = self.steps(
                 Task::Remove {
                     node,
@@ -281,7 +281,7 @@ impl Snapshot<'_> {
 
     async fn rollback(&self, request: &RedisRollbackRequest) -> Result<Preview, OperationError> {
         let migrations = planner::open_migrations(&self.observations);
-        let back: Vec<SlotMigration> = migrations
+        let reversed: Vec<SlotMigration> = migrations
             .iter()
             .cloned()
             .map(|SlotMigration { from, to, slots }| SlotMigration {
@@ -295,13 +295,13 @@ impl Snapshot<'_> {
                 migrations,
                 offline: request.offline,
             },
-            &back,
+            &reversed,
         )
         .await
     }
 
     fn steps(&self, task: Task, steps: &[Step]) -> Preview {
-        let members = self.found.members.clone().unwrap_or_default();
+        let members = self.report.members.clone().unwrap_or_default();
         let lines = steps.iter().map(|step| step.describe(&members)).collect();
         Preview {
             task,
@@ -328,7 +328,7 @@ impl Snapshot<'_> {
                 "the keys were not measured within {MEASURE_MAX:?}; the job checks the capacity first, and so does `--dry-run --direct`"
             )),
         }
-        let members = self.found.members.clone().unwrap_or_default();
+        let members = self.report.members.clone().unwrap_or_default();
         preview.lines = preview
             .lines
             .iter()
@@ -341,7 +341,7 @@ impl Snapshot<'_> {
     }
 
     async fn measure(&self, migrations: &[SlotMigration], preview: &mut Preview) -> Result<(), OperationError> {
-        if self.measures {
+        if self.count_keys {
             let mut measured = Vec::new();
             for migration in migrations {
                 measured.push(capacity::measure(self.session.client, migration, &self.observations).await?);

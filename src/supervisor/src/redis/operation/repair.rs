@@ -6,7 +6,7 @@ use quorate_api::chain;
 use quorate_model::FindingCode;
 use quorate_model::redis::{HealthReport, Observations, Policy, RedisFinding, Repair, Step};
 
-use super::session::{ROUNDS_MAX, SETTLING};
+use super::session::{GOSSIP_DELAY, ROUNDS_MAX};
 use super::{ErrorKind, OperationError, Session};
 
 /// Polls in a row that may find new open slots before another tool is assumed to be at work.
@@ -37,12 +37,16 @@ pub async fn repair(session: &mut Session<'_>, policy: Policy) -> Result<(Health
     while rounds < ROUNDS_MAX {
         // An unresponsive node must not delay repairs, unless it is the only known one or its data would be given up.
         let quick = session.examine(session.poll().await, policy).ok();
-        let (observations, found) = match quick.filter(|(_, found)| !found.steps().any(Step::loses_data)) {
+        let (observations, report) = match quick.filter(|(_, report)| !report.steps().any(Step::loses_data)) {
             Some(polled) => polled,
             None => session.check(policy).await?,
         };
-        let own: Vec<&RedisFinding> = found.findings.iter().filter(|it| is_own(session, it)).collect();
-        let open_now = open_slots(&found);
+        let own_repairs: Vec<&RedisFinding> = report
+            .findings
+            .iter()
+            .filter(|it| is_repaired_here(session, it))
+            .collect();
+        let open_now = open_slots(&report);
         if !open_now.is_subset(&open) {
             // A running migration has other slots open at the next poll.
             (open, foreign_polls) = (open_now, foreign_polls + 1);
@@ -54,24 +58,24 @@ pub async fn repair(session: &mut Session<'_>, policy: Policy) -> Result<(Health
                     "wait until that ends, then repeat the command",
                 ));
             }
-        } else if !own.is_empty() {
+        } else if !own_repairs.is_empty() {
             (rounds, polls, foreign_polls) = (rounds + 1, 0, 0);
-            for finding in own {
-                execute(session, finding, &found, &observations).await?;
+            for finding in own_repairs {
+                execute(session, finding, &report, &observations).await?;
             }
             session.report_conflicts();
             session.seeds.extend(observations.into_keys());
-        } else if polls < polls_worthwhile(&found, rounds > 0) {
+        } else if polls < extra_polls(&report, rounds > 0) {
             polls += 1;
         } else {
-            return Ok((found, true));
+            return Ok((report, true));
         }
-        session.pause(SETTLING).await?;
+        session.pause(GOSSIP_DELAY).await?;
     }
     Ok((session.check(Policy::Store).await?.1, false))
 }
 
-fn is_own(session: &Session<'_>, finding: &RedisFinding) -> bool {
+fn is_repaired_here(session: &Session<'_>, finding: &RedisFinding) -> bool {
     let is_left_to_controller = session.supervision.is_some() && finding.steps().iter().any(Step::is_failover);
     !finding.steps().is_empty() && !is_left_to_controller
 }
@@ -79,12 +83,12 @@ fn is_own(session: &Session<'_>, finding: &RedisFinding) -> bool {
 async fn execute(
     session: &Session<'_>,
     finding: &RedisFinding,
-    found: &HealthReport,
+    report: &HealthReport,
     observations: &Observations,
 ) -> Result<(), OperationError> {
-    session.checkpoint().await?;
+    session.ensure_may_continue().await?;
     session.host.note(finding.problem.clone());
-    let members = found.members.clone().unwrap_or_default();
+    let members = report.members.clone().unwrap_or_default();
     for step in finding.steps() {
         let text = step.describe(&members);
         match Box::pin(session.client.execute(step, observations)).await {
@@ -96,8 +100,8 @@ async fn execute(
     Ok(())
 }
 
-fn open_slots(found: &HealthReport) -> BTreeSet<u16> {
-    let steps = found
+fn open_slots(report: &HealthReport) -> BTreeSet<u16> {
+    let steps = report
         .findings
         .iter()
         .filter(|it| it.code == FindingCode::SlotOpen)
@@ -109,12 +113,16 @@ fn open_slots(found: &HealthReport) -> BTreeSet<u16> {
     steps.filter_map(slot).collect()
 }
 
-fn polls_worthwhile(found: &HealthReport, has_repaired: bool) -> usize {
-    if found.steps().next().is_some() {
+fn extra_polls(report: &HealthReport, has_repaired: bool) -> usize {
+    if report.steps().next().is_some() {
         FAILOVER_POLLS
-    } else if found.findings.iter().any(|it| matches!(it.repair, Repair::Wait { .. })) {
+    } else if report
+        .findings
+        .iter()
+        .any(|it| matches!(it.repair, Repair::Wait { .. }))
+    {
         TRANSIENT_POLLS
-    } else if has_repaired && !found.findings.is_empty() {
+    } else if has_repaired && !report.findings.is_empty() {
         POLLS_AFTER_REPAIR
     } else {
         0

@@ -15,13 +15,13 @@ const POD_DIR: &str = "/var/lib/quorate";
 
 /// Keys that had only one copy when a node failed.
 #[derive(Debug, Default)]
-pub(super) struct AtRisk {
+pub(super) struct AtRiskKeys {
     keys: Vec<Backup>,
     /// Deleted once the keys are accounted for, so they outlast an operation that is killed or abandoned.
     files: Vec<PathBuf>,
 }
 
-impl AtRisk {
+impl AtRiskKeys {
     /// Adds keys and writes them to disk immediately, since it can take a minute to learn whether they have arrived.
     pub(super) fn add(&mut self, session: &Session<'_>, keys: Vec<Backup>) {
         if !keys.is_empty()
@@ -38,26 +38,26 @@ impl AtRisk {
 }
 
 /// Saves those of these keys that the cluster is not known to have, and fails if some are known to be gone.
-pub(super) async fn account_for(session: &Session<'_>, at_risk: AtRisk) -> Result<(), OperationError> {
+pub(super) async fn verify_arrival(session: &Session<'_>, at_risk: AtRiskKeys) -> Result<(), OperationError> {
     if at_risk.keys.is_empty() {
         return Ok(());
     }
     let observations = Box::pin(session.client.poll_with_retries(&session.addresses())).await;
-    let found = Box::pin(session.client.exist(&at_risk.keys, &observations)).await;
-    report(session, &at_risk, &found)
+    let existence = Box::pin(session.client.exist(&at_risk.keys, &observations)).await;
+    report(session, &at_risk, &existence)
 }
 
 fn report(
     session: &Session<'_>,
-    AtRisk { keys: at_risk, files }: &AtRisk,
-    found: &[Option<bool>],
+    AtRiskKeys { keys: at_risk, files }: &AtRiskKeys,
+    existence: &[Option<bool>],
 ) -> Result<(), OperationError> {
     let remove_files = || files.iter().for_each(|file| drop(std::fs::remove_file(file)));
-    let those = |answer: Option<bool>| {
-        let all = at_risk.iter().zip(found);
+    let keys_with_state = |answer: Option<bool>| {
+        let all = at_risk.iter().zip(existence);
         all.filter_map(move |(backup, exists)| (*exists == answer).then_some(backup))
     };
-    let unconfirmed: Vec<&Backup> = those(Some(false)).chain(those(None)).collect();
+    let unconfirmed: Vec<&Backup> = keys_with_state(Some(false)).chain(keys_with_state(None)).collect();
     if unconfirmed.is_empty() {
         remove_files();
         return Ok(());
@@ -76,7 +76,7 @@ fn report(
         )),
         Err(error) => session.host.warn(format!("warning: {what}, and cannot be saved: {error}")),
     }
-    let gone: Vec<String> = those(Some(false)).map(Backup::name).collect();
+    let gone: Vec<String> = keys_with_state(Some(false)).map(Backup::name).collect();
     if gone.is_empty() {
         return Ok(());
     }
@@ -100,7 +100,7 @@ fn report(
 fn save(session: &Session<'_>, prefix: &str, backups: &[&Backup]) -> io::Result<(PathBuf, usize)> {
     let mut builder = tempfile::Builder::new();
     builder.prefix(prefix).suffix(".redis");
-    let dir = session.supervision.as_ref().and_then(|it| it.rescue_dir.clone());
+    let dir = session.supervision.as_ref().and_then(|it| it.key_backup_dir.clone());
     let file = builder
         .tempfile_in(dir.unwrap_or_else(std::env::temp_dir))
         .or_else(|_| builder.tempfile_in("."));

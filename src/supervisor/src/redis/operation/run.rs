@@ -6,7 +6,7 @@ use quorate_planner::redis::{open_migrations, resume_rebalance, resume_reshard, 
 use quorate_redis::{Client, StepError};
 
 use super::migration::migrate;
-use super::session::SETTLING;
+use super::session::GOSSIP_DELAY;
 use super::{OperationError, Session, members, not_converging, repair};
 
 /// Runs or resumes a task, and returns the state of the cluster afterwards.
@@ -17,7 +17,7 @@ pub async fn run(session: &mut Session<'_>, task: &Task) -> Result<HealthReport,
     if session.is_resumed() {
         // A former leader that is frozen or partitioned still holds the migration lock.
         let observations = session.poll().await;
-        session.checkpoint().await?;
+        session.ensure_may_continue().await?;
         if let Err(error) = Box::pin(session.client.disconnect_movers(&observations)).await {
             session.host.note(chain(&error));
         }
@@ -26,7 +26,7 @@ pub async fn run(session: &mut Session<'_>, task: &Task) -> Result<HealthReport,
         Task::Switchover { from, to } => Box::pin(switchover(session, from, to)).await,
         Task::Fix { policy } => {
             let repaired = Box::pin(repair(session, *policy)).await;
-            repaired.and_then(|(found, is_done)| is_done.then_some(found).ok_or_else(not_converging))
+            repaired.and_then(|(report, is_done)| is_done.then_some(report).ok_or_else(not_converging))
         }
         Task::Reshard { migrations, anchor } => {
             migrate(session, &|observations| {
@@ -49,9 +49,9 @@ pub async fn run(session: &mut Session<'_>, task: &Task) -> Result<HealthReport,
 }
 
 async fn switchover(session: &Session<'_>, from: &NodeId, to: &NodeId) -> Result<HealthReport, OperationError> {
-    let (observations, found) = session.check(Policy::Store).await?;
-    if found.shards.iter().any(|shard| shard.master == *to) {
-        return Ok(found);
+    let (observations, report) = session.check(Policy::Store).await?;
+    if report.shards.iter().any(|shard| shard.master == *to) {
+        return Ok(report);
     }
     let node = switchover_target(&observations, from, Some(to)).map_err(OperationError::refused)?;
     session
@@ -63,7 +63,7 @@ async fn switchover(session: &Session<'_>, from: &NodeId, to: &NodeId) -> Result
             &observations,
         )
         .await?;
-    tokio::time::sleep(SETTLING).await;
+    tokio::time::sleep(GOSSIP_DELAY).await;
     Ok(session.check(Policy::Store).await?.1)
 }
 
@@ -86,7 +86,7 @@ async fn rollback(
             .warn("no slot migration is open between two reachable masters".to_owned());
     }
     for migration in &open {
-        session.checkpoint().await?;
+        session.ensure_may_continue().await?;
         Box::pin(revert(session.client, migration, offline, &observations))
             .await
             .map_err(|error| {
@@ -105,7 +105,7 @@ async fn rollback(
             "slots {} and their keys are back at {}",
             migration.slots, migration.from
         ));
-        session.pause(SETTLING).await?;
+        session.pause(GOSSIP_DELAY).await?;
     }
     if session.is_resumed() {
         return Ok(repair(session, Policy::Store).await?.0);
@@ -120,9 +120,9 @@ async fn revert(
     observations: &Observations,
 ) -> Result<(), StepError> {
     let slots: Vec<u16> = migration.slots.iter().collect();
-    let mut mover = client.mover(&migration.from, &migration.to, observations).await?;
-    match mover.roll_back(&slots).await {
-        Err(StepError::Irreversible(_)) if offline => mover.roll_back_offline(&slots).await,
+    let mut migrator = client.mover(&migration.from, &migration.to, observations).await?;
+    match migrator.roll_back(&slots).await {
+        Err(StepError::Irreversible(_)) if offline => migrator.roll_back_offline(&slots).await,
         outcome => outcome.map(drop),
     }
 }

@@ -19,10 +19,10 @@ use super::OperationError;
 /// them.
 pub(super) const ROUNDS_MAX: usize = 12;
 /// The time for a change to spread over the cluster bus.
-pub(super) const SETTLING: Duration = Duration::from_millis(1500);
+pub(super) const GOSSIP_DELAY: Duration = Duration::from_millis(1500);
 
 /// The environment of an operation. By default its output is discarded and it needs no permission.
-pub trait Host: Sync + fmt::Debug {
+pub trait OperationHost: Sync + fmt::Debug {
     /// Reports a step.
     fn note(&self, _line: String) {}
 
@@ -40,37 +40,37 @@ pub trait Host: Sync + fmt::Debug {
     }
 }
 
-impl Host for () {}
+impl OperationHost for () {}
 
 /// The additional context of an operation that runs in a supervisor. There the controller performs all failovers,
 /// because it knows the replicas' lag.
 #[derive(Debug, Clone, Default)]
-pub struct Supervision {
+pub struct SupervisorContext {
     /// The committed restrictions.
     pub eligibility: Eligibility,
     /// Whether an earlier attempt may have left the work half done.
     pub resumed: bool,
     /// Where keys are saved that a migration may have lost.
-    pub rescue_dir: Option<PathBuf>,
+    pub key_backup_dir: Option<PathBuf>,
 }
 
 /// One operation's access to a cluster.
 #[derive(Debug)]
 pub struct Session<'a> {
     pub(super) client: &'a Client,
-    pub(super) host: &'a dyn Host,
+    pub(super) host: &'a dyn OperationHost,
     /// Grows with each round, because the first addresses may fail.
     pub(super) seeds: BTreeSet<String>,
     /// Stops the operation at the next point where no slot is open.
     pub stop: CancellationToken,
     /// None for a direct command.
-    pub supervision: Option<Supervision>,
+    pub supervision: Option<SupervisorContext>,
 }
 
 impl<'a> Session<'a> {
     /// A session with the cluster that `seeds` lead to.
     #[must_use]
-    pub fn new(client: &'a Client, seeds: &[String], host: &'a dyn Host) -> Self {
+    pub fn new(client: &'a Client, seeds: &[String], host: &'a dyn OperationHost) -> Self {
         Self {
             client,
             host,
@@ -122,9 +122,9 @@ impl<'a> Session<'a> {
             .map(|it| it.eligibility.clone())
             .unwrap_or_default();
         Offsets::default().exclude(&mut observations, &eligibility);
-        let mut found = examine_declared(&observations, usize::MAX, policy);
-        respect_maintenance(&mut found, &observations, &eligibility.maintenance);
-        Ok((observations, found))
+        let mut report = examine_declared(&observations, usize::MAX, policy);
+        respect_maintenance(&mut report, &observations, &eligibility.maintenance);
+        Ok((observations, report))
     }
 
     pub(super) fn is_resumed(&self) -> bool {
@@ -132,7 +132,7 @@ impl<'a> Session<'a> {
     }
 
     /// Fails if the operation was cancelled or has lost its authority.
-    pub(super) async fn checkpoint(&self) -> Result<(), OperationError> {
+    pub(super) async fn ensure_may_continue(&self) -> Result<(), OperationError> {
         if self.stop.is_cancelled() {
             return Err(OperationError::cancelled());
         }
@@ -151,7 +151,7 @@ impl<'a> Session<'a> {
 
     /// Executes steps that belong together, until one fails.
     pub(super) async fn execute(&self, steps: &[Step], observations: &Observations) -> Result<(), OperationError> {
-        self.checkpoint().await?;
+        self.ensure_may_continue().await?;
         for step in steps {
             Box::pin(self.client.execute(step, observations))
                 .await

@@ -67,15 +67,15 @@ fn merge(all: &mut DoctorView, name: &str, mut view: DoctorView) {
 
 fn of_mariadb(machine: &mut Machine, now: Moment, group: Group) -> DoctorView {
     let (group, _, plan) = group.assess(machine, now);
-    let (machine, seen) = (&*machine, machine.observations());
-    let shown = status::cluster(machine, &plan, now, &group);
-    let nodes: Vec<NodeFindings> = shown
+    let (machine, observations) = (&*machine, machine.observations());
+    let status_view = status::cluster(machine, &plan, now, &group);
+    let nodes: Vec<NodeFindings> = status_view
         .nodes
         .iter()
         .map(|node| {
             let id = NodeId::new(node.id.as_str());
             NodeFindings {
-                heard_ms: seen.silence(&id, now).map(millis),
+                heard_ms: observations.silence(&id, now).map(millis),
                 findings: of_node(machine, &plan, now, &id, node),
                 node: node.id.clone(),
             }
@@ -85,9 +85,9 @@ fn of_mariadb(machine: &mut Machine, now: Moment, group: Group) -> DoctorView {
     cluster.extend(machine.declaration_finding().as_ref().map(finding));
     cluster.extend(of_links(machine, now));
     cluster.extend(of_plan(machine, &plan, now, &group));
-    cluster.extend(known::of_cluster(&shown));
+    cluster.extend(known::of_cluster(&status_view));
     let reported = nodes.iter().flat_map(|node| &node.findings).chain(&cluster);
-    let unexplained = known::unexplained_alarms(&shown.alarms, &reported.collect::<Vec<_>>());
+    let unexplained = known::unexplained_alarms(&status_view.alarms, &reported.collect::<Vec<_>>());
     cluster.extend(unexplained);
     cluster.sort_by_key(|finding| Reverse(finding.severity));
     let all = nodes.iter().flat_map(|node| &node.findings).chain(&cluster);
@@ -106,7 +106,7 @@ fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
         found(FindingCode::DoorUnreachable, SeverityView::Critical, problem, "availability: their clients cannot use this node, also when it is the primary",
             "compare its `door` in the supervisors' configuration with the agent's, and check `door.routers` and the firewalls; if it is the primary and some routers still reach it, `quorate switchover --to` a node that all reach")
     }));
-    findings.extend(status::cuts(machine, now).into_iter().map(|problem| {
+    findings.extend(status::partitions(machine, now).into_iter().map(|problem| {
         found(
             FindingCode::SupervisorCutOff,
             SeverityView::Warning,
@@ -115,7 +115,7 @@ fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
             "check the network between them, and `supervisors` in the agents' configuration",
         )
     }));
-    findings.extend(status::all_silent(machine, now).map(|problem| {
+    findings.extend(status::routers_silent_alarm(machine, now).map(|problem| {
         found(
             FindingCode::RoutersSilent,
             SeverityView::Critical,
@@ -124,7 +124,7 @@ fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
             "see the routers' logs",
         )
     }));
-    findings.extend(machine.router_logins(now).map(|problem| {
+    findings.extend(machine.router_login_faults(now).map(|problem| {
         found(
             FindingCode::RouterLogin,
             SeverityView::Critical,
@@ -133,7 +133,7 @@ fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
             "unless a node has a finding about the routers' account, correct the password in that router's `service.password_file`",
         )
     }));
-    findings.extend(machine.router_disks(now).map(|problem| {
+    findings.extend(machine.router_disk_faults(now).map(|problem| {
         found(
             FindingCode::RouterDisk,
             SeverityView::Warning,
@@ -176,11 +176,14 @@ pub(in crate::rest) fn add_removed(doctor: &mut DoctorView, clusters: impl Itera
     extend(doctor, findings);
 }
 
-pub(super) fn of_maintenance(node: &str, hold: &PauseView) -> FindingView {
+pub(super) fn of_maintenance(node: &str, maintenance: &PauseView) -> FindingView {
     found(
         FindingCode::NodeMaintenance,
         SeverityView::Notice,
-        format!("{node} is in maintenance mode, started by {}: {}", hold.by, hold.why),
+        format!(
+            "{node} is in maintenance mode, started by {}: {}",
+            maintenance.by, maintenance.why
+        ),
         "availability: the cluster has one node less to fall back on",
         &format!("run `quorate maintenance end {node}` when the work is done"),
     )
@@ -194,12 +197,17 @@ pub(in crate::rest) fn extend(doctor: &mut DoctorView, found: impl Iterator<Item
 }
 
 /// The findings of a node's agent, and the node's state unless one of them already explains it.
-fn of_node(machine: &Machine, plan: &Plan, now: Moment, node: &NodeId, shown: &NodeStatus) -> Vec<FindingView> {
+fn of_node(machine: &Machine, plan: &Plan, now: Moment, node: &NodeId, status_view: &NodeStatus) -> Vec<FindingView> {
     let report = machine.observations().agents.get(node);
-    let present = report.filter(|report| now.since(report.at) < SILENT_AFTER);
-    let reported = present.iter().flat_map(|report| &report.value.findings);
+    let recent = report.filter(|report| now.since(report.at) < SILENT_AFTER);
+    let reported = recent.iter().flat_map(|report| &report.value.findings);
     let mut findings: Vec<FindingView> = reported.map(finding).collect();
-    findings.extend(shown.maintenance.as_ref().map(|hold| of_maintenance(&shown.id, hold)));
+    findings.extend(
+        status_view
+            .maintenance
+            .as_ref()
+            .map(|maintenance| of_maintenance(&status_view.id, maintenance)),
+    );
     if report.is_none() && !machine.state().is_out_of_service(node) {
         findings.push(found(
             FindingCode::AgentUnheard,
@@ -208,9 +216,12 @@ fn of_node(machine: &Machine, plan: &Plan, now: Moment, node: &NodeId, shown: &N
             "availability: the node can neither acknowledge writes nor be promoted",
             "start its agent and see its log",
         ));
-    } else if !findings.iter().any(|finding| shown.note.contains(&finding.problem)) {
+    } else if !findings
+        .iter()
+        .any(|finding| status_view.note.contains(&finding.problem))
+    {
         findings.extend(known::of_node(
-            shown,
+            status_view,
             plan.nodes.get(node).and_then(|verdict| verdict.stuck),
         ));
     }
@@ -225,7 +236,7 @@ fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
             FindingCode::SupervisorsNoQuorum,
             SeverityView::Critical,
             why,
-            if group.is_left_out() {
+            if group.is_excluded_from_quorum() {
                 "failover, unless the other supervisors go on without this one"
             } else {
                 "failover: a lost MariaDB primary is not replaced, and the supervisors repair nothing"
@@ -268,7 +279,7 @@ fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
             "upgrade it; nothing is lost meanwhile",
         )
     });
-    let unfinished = machine.behind().map(|(id, format)| {
+    let unfinished = machine.on_older_build().map(|(id, format)| {
         found(
             FindingCode::SupervisorOlder,
             SeverityView::Notice,
@@ -336,11 +347,11 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
             "give one of them another id, with a certificate of its own (`quorate pki`)",
         ));
     }
-    let seen = machine.observations();
+    let observations = machine.observations();
     let settings: Vec<_> = plan
         .nodes
         .keys()
-        .filter_map(|node| Some((node, &seen.report(node)?.uniform_settings)))
+        .filter_map(|node| Some((node, &observations.report(node)?.uniform_settings)))
         .collect();
     findings.extend(drift_findings(&settings).iter().map(finding));
     findings

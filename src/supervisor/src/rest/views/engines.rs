@@ -109,11 +109,11 @@ impl EngineClusters {
                 &format!("run `quorate resume --cluster {name}` when the work is done"),
             ));
         }
-        for (node, hold) in &snapshot.record.maintenance {
+        for (node, maintenance) in &snapshot.record.maintenance {
             let node = members.iter().find(|it| it.is(node)).map_or(node, |it| &it.name);
-            let hold = pause(hold);
-            findings.push(of_maintenance(node, &hold));
-            summary.maintenance.insert(node.clone(), hold);
+            let maintenance = pause(maintenance);
+            findings.push(of_maintenance(node, &maintenance));
+            summary.maintenance.insert(node.clone(), maintenance);
         }
         let product = if *engine == EngineView::Redis {
             "Redis Cluster"
@@ -158,7 +158,7 @@ fn seaweedfs_findings(cluster: &SeaweedfsStatus) -> Vec<FindingView> {
     } else if cluster
         .troubles
         .iter()
-        .any(|trouble| trouble.code == FindingCode::VolumesLost)
+        .any(|problem| problem.code == FindingCode::VolumesLost)
     {
         "durability: some objects cannot be read"
     } else {
@@ -171,8 +171,8 @@ fn seaweedfs_findings(cluster: &SeaweedfsStatus) -> Vec<FindingView> {
     with_impact(&cluster.troubles, impact).chain(advisories).collect()
 }
 
-fn with_impact(troubles: &[TroubleView], impact: &str) -> impl Iterator<Item = FindingView> {
-    troubles
+fn with_impact(problems: &[TroubleView], impact: &str) -> impl Iterator<Item = FindingView> {
+    problems
         .iter()
         .map(move |it| found(it.code.clone(), it.severity, it.problem.clone(), impact, &it.repair))
 }

@@ -25,13 +25,15 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
     let running = routers.iter().filter(|it| !machine.has_left(&RouterId::new(&it.id)));
     let phase_ms = phase_ms(machine, now, Clock.unix());
     let is_settled = state.phase == Phase::Open && phase_ms > ROUTER_SILENT_AFTER_MS;
-    let mut behind = running
-        .filter_map(|it| stale(it, state.epoch.0).or_else(|| unconfirmed(it, state.epoch.0).filter(|_| is_settled)));
+    let mut behind = running.filter_map(|it| {
+        stale_router_problem(it, state.epoch.0)
+            .or_else(|| unconfirmed_router_problem(it, state.epoch.0).filter(|_| is_settled))
+    });
     let behind = behind.next().map(|first| match behind.count() {
         0 => first,
         more => format!("{first}; `quorate doctor` names {more} more"),
     });
-    let cut_off = all_silent(machine, now).into_iter().chain(behind);
+    let cut_off = routers_silent_alarm(machine, now).into_iter().chain(behind);
     ClusterStatus {
         name: spec.name.clone(),
         cluster: spec.cluster.to_string(),
@@ -44,7 +46,7 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
             .keys()
             .map(|node| node_status(machine, node, spec, plan))
             .collect(),
-        ack_set: acknowledging(machine, group),
+        ack_set: effective_ack_set(machine, group),
         quorum: group.view.quorum,
         supervisors: supervisors(group),
         router_count: u64::try_from(routers.len()).unwrap_or(u64::MAX),
@@ -74,7 +76,7 @@ pub(super) fn supervisors(group: &Group) -> Vec<SupervisorStatus> {
 
 /// The effective ack set. The primary cuts a replica off before its removal is committed, and without a quorum that
 /// commit never follows.
-fn acknowledging(machine: &Machine, group: &Group) -> Vec<String> {
+fn effective_ack_set(machine: &Machine, group: &Group) -> Vec<String> {
     if group.is_behind {
         return Vec::new();
     }
@@ -83,11 +85,12 @@ fn acknowledging(machine: &Machine, group: &Group) -> Vec<String> {
         .primary
         .as_ref()
         .and_then(|primary| machine.observations().report(primary));
-    let decisive = report.filter(|it| !group.view.quorum && it.progress == Progress::Serving { epoch: state.epoch });
+    let primary_report =
+        report.filter(|it| !group.view.quorum && it.progress == Progress::Serving { epoch: state.epoch });
     let members = state
         .ack_set
         .keys()
-        .filter(|node| decisive.is_none_or(|it| it.ackable.contains(node)));
+        .filter(|node| primary_report.is_none_or(|it| it.ackable.contains(node)));
     members.map(ToString::to_string).collect()
 }
 
@@ -226,7 +229,7 @@ pub(super) fn most_relevant(mut routers: Vec<RouterStatus>) -> Vec<RouterStatus>
 pub(super) const ROUTER_SILENT_AFTER_MS: u64 = 5_000;
 
 /// Describes a router that is silent and has not confirmed the current epoch.
-pub(super) fn stale(router: &RouterStatus, epoch: u64) -> Option<String> {
+pub(super) fn stale_router_problem(router: &RouterStatus, epoch: u64) -> Option<String> {
     let (id, ms) = (&router.id, router.silent_ms?);
     (ms > ROUTER_SILENT_AFTER_MS && router.confirmed? < epoch).then(|| {
         format!(
@@ -237,7 +240,7 @@ pub(super) fn stale(router: &RouterStatus, epoch: u64) -> Option<String> {
 }
 
 /// Describes a router whose last report does not confirm the current epoch.
-pub(super) fn unconfirmed(router: &RouterStatus, epoch: u64) -> Option<String> {
+pub(super) fn unconfirmed_router_problem(router: &RouterStatus, epoch: u64) -> Option<String> {
     let (id, confirmed) = (&router.id, router.confirmed.filter(|confirmed| *confirmed < epoch)?);
     Some(format!(
         "router {id} has not confirmed epoch {epoch}: it still has connections of epoch {confirmed}, or cannot write its state file"
@@ -246,7 +249,7 @@ pub(super) fn unconfirmed(router: &RouterStatus, epoch: u64) -> Option<String> {
 
 /// The remedy for blocked writes. The planner's advice assumes a quorum, so regaining it comes first.
 pub(super) fn remedy(blocked: &Blocked, group: &Group) -> Option<String> {
-    if group.has_majority() || group.is_left_out() {
+    if group.has_majority() || group.is_excluded_from_quorum() {
         return blocked.remedy.clone();
     }
     let first = "first bring a majority of the supervisors back: without it restarted agents cannot rejoin, and no rebuild begins";
@@ -259,7 +262,7 @@ pub(super) fn remedy(blocked: &Blocked, group: &Group) -> Option<String> {
 }
 
 /// The alarm for when all routers are silent. Single routers come and go with their applications.
-pub(super) fn all_silent(machine: &Machine, now: Moment) -> Option<String> {
+pub(super) fn routers_silent_alarm(machine: &Machine, now: Moment) -> Option<String> {
     let ms = millis(machine.routers_silence(now)?);
     (ms > ROUTER_SILENT_AFTER_MS).then(|| {
         format!(
@@ -327,33 +330,33 @@ fn alarms(machine: &Machine, now: Moment, group: &Group) -> Vec<String> {
             .filter(|finding| finding.severity == Severity::Critical);
         findings.map(move |finding| format!("{node}: {}; {}", finding.problem, finding.lost_guarantee))
     });
-    let twice = machine.duplicate_peers(now).into_iter().map(duplicate_id);
+    let duplicates = machine.duplicate_peers(now).into_iter().map(duplicate_id);
     let outdated = machine.outdated().map(|(id, why)| outdated(id, why));
-    let alone = unprotected_alarm(machine.state(), group);
+    let unprotected = unprotected_alarm(machine.state(), group);
     let refused = machine
         .declaration_finding()
         .filter(|found| found.code == FindingCode::ConfigRefused);
     violations
         .chain(refused.map(|found| found.problem))
         .chain(machine.unreachable_proxies(now))
-        .chain(machine.router_disks(now))
-        .chain(machine.router_logins(now))
-        .chain(cuts(machine, now))
-        .chain(alone)
-        .chain(twice)
+        .chain(machine.router_disk_faults(now))
+        .chain(machine.router_login_faults(now))
+        .chain(partitions(machine, now))
+        .chain(unprotected)
+        .chain(duplicates)
         .chain(outdated)
         .chain(findings)
         .collect()
 }
 
 /// Describes each supervisor that gets no reports from agents that another supervisor reaches.
-pub(super) fn cuts(machine: &Machine, now: Moment) -> Vec<String> {
-    let cuts = machine.partitions(now);
-    let by_supervisor = cuts.chunk_by(|one, other| one.0 == other.0).map(|cuts| {
-        let nodes: Vec<&str> = cuts.iter().map(|(_, node)| node.as_str()).collect();
+pub(super) fn partitions(machine: &Machine, now: Moment) -> Vec<String> {
+    let partitions = machine.partitions(now);
+    let by_supervisor = partitions.chunk_by(|one, other| one.0 == other.0).map(|partitions| {
+        let nodes: Vec<&str> = partitions.iter().map(|(_, node)| node.as_str()).collect();
         format!(
             "supervisor {} gets no reports from {}, while another supervisor does",
-            cuts[0].0,
+            partitions[0].0,
             nodes.join(", ")
         )
     });

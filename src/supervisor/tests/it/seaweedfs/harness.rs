@@ -13,7 +13,7 @@ use quorate_model::{Moment, SupervisorId, Tier, UnixMillis};
 use quorate_planner::seaweedfs::{Check, CheckDepth};
 use quorate_supervisor::runner::{ActionId, Agent, Context, Controller as _, Effect, Input};
 use quorate_supervisor::seaweedfs::{
-    Action, Frontends, Observation, Outcome, Poll, Request, SeaweedfsController, Survey,
+    Action, Frontends, Observation, Outcome, PollTargets, Request, SeaweedfsController, Survey,
 };
 
 /// The servers, and what was done to them.
@@ -78,10 +78,10 @@ impl Cluster {
             Action::Configure(update) => {
                 return Outcome::Configured(Ok(self.configure(*update)), Some(Box::new(self.filer.clone())));
             }
-            Action::Fence { withheld, released } => {
-                self.fenced = (&self.fenced - &released)
+            Action::Fence { to_fence, to_unfence } => {
+                self.fenced = (&self.fenced - &to_unfence)
                     .into_iter()
-                    .chain(withheld.into_keys())
+                    .chain(to_fence.into_keys())
                     .collect();
             }
             Action::SkipIds(used, ..) => self.skipped_past = Some(used),
@@ -118,7 +118,7 @@ pub(super) struct Harness {
     running: Vec<(ActionId, Action)>,
     /// While set, only cancelled actions end.
     pub(super) is_slow: bool,
-    poll: Poll,
+    poll: PollTargets,
 }
 
 pub(super) struct Quorum {
@@ -177,7 +177,7 @@ impl Harness {
             quorum,
             running: Vec::new(),
             is_slow: false,
-            poll: Poll::default(),
+            poll: PollTargets::default(),
         };
         harness.run(3);
         harness
@@ -259,7 +259,7 @@ impl Harness {
             for observation in [
                 Observation::Pinged {
                     missed: BTreeSet::new(),
-                    by_masters: BTreeSet::new(),
+                    missed_by_masters: BTreeSet::new(),
                 },
                 Observation::Filer(started, Ok(self.cluster.filer.clone())),
                 Observation::Frontends(self.cluster.frontends.clone()),

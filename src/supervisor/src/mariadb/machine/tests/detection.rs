@@ -184,7 +184,7 @@ fn the_silence_of_the_last_router_is_remembered() {
     }));
     rig.wait(Duration::from_secs(600));
     rig.run(Duration::from_secs(1), &["m1", "m2", "m3"]);
-    assert!(rig.machine.seen.routers.is_empty());
+    assert!(rig.machine.observed.routers.is_empty());
     assert!(rig.machine.routers_silence(rig.now) > Some(Duration::from_secs(600)));
 }
 
@@ -227,17 +227,17 @@ fn routers_with_a_full_disk_are_named_for_as_long_as_they_say_so() {
             alternatives: None,
         }));
     }
-    let said = rig.machine.router_disks(rig.now).unwrap();
+    let said = rig.machine.router_disk_faults(rig.now).unwrap();
     assert_eq!(said, "router r2 and 1 more cannot write the state file: full");
     rig.wait(Duration::from_secs(6));
-    assert_eq!(rig.machine.router_disks(rig.now), None);
+    assert_eq!(rig.machine.router_disk_faults(rig.now), None);
 }
 
 #[test]
 fn the_routers_of_a_supervisor_that_is_gone_do_not_count() {
     let (mut rig, s2) = (Rig::leading(), "s2".into());
     rig.view("s2", Duration::ZERO);
-    rig.machine.seen.voters.get_mut(&s2).unwrap().value.routers = Some(100);
+    rig.machine.observed.voters.get_mut(&s2).unwrap().value.routers = Some(100);
     assert!(rig.machine.compare_routers(&s2, rig.now).is_lt());
     rig.wait(Duration::from_secs(2));
     assert!(rig.machine.compare_routers(&s2, rig.now).is_eq());

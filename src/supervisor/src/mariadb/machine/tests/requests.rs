@@ -83,7 +83,7 @@ fn impossible_requests_are_denied_with_a_reason() {
     assert_eq!(answers(&ask(&mut rig, switchover(Some("m9")))), [&Err(unknown)]);
     let itself = ask(&mut rig, switchover(Some("m1")));
     assert!(
-        matches!(answers(&itself)[0], Err(Denied::Unfit { why, .. }) if why.contains("already")),
+        matches!(answers(&itself)[0], Err(Denied::PreconditionFailed { why, .. }) if why.contains("already")),
         "{itself:?}"
     );
 }
@@ -180,7 +180,7 @@ fn a_rebuild_is_agreed_in_the_operators_name_and_asking_again_changes_nothing() 
     };
     let refused = ask(&mut Rig::leading(), cancel.clone());
     assert!(
-        matches!(answers(&refused)[0], Err(Denied::Unfit { why, .. }) if why.contains("not being rebuilt")),
+        matches!(answers(&refused)[0], Err(Denied::PreconditionFailed { why, .. }) if why.contains("not being rebuilt")),
         "{refused:?}"
     );
     let effects = ask(&mut rig, cancel);
@@ -195,7 +195,7 @@ fn a_rebuild_that_cannot_be_is_denied_with_a_reason() {
     let mut rig = Rig::leading();
     let primary = ask(&mut rig, rebuild("m1", None, false));
     assert!(
-        matches!(answers(&primary)[0], Err(Denied::Unfit { hint, .. }) if hint.contains("switchover")),
+        matches!(answers(&primary)[0], Err(Denied::PreconditionFailed { hint, .. }) if hint.contains("switchover")),
         "{primary:?}"
     );
     let unknown = Denied::UnknownNode { node: "m9".into() };
@@ -241,7 +241,7 @@ fn a_pause_with_an_end_is_ended_in_the_name_of_who_gave_it() {
 fn a_cluster_whose_agents_are_silent_is_not_removed_while_it_has_clients() {
     for (connections, removed) in [(1, false), (0, true)] {
         let mut rig = Rig::leading();
-        rig.machine.seen.agents.clear();
+        rig.machine.observed.agents.clear();
         rig.state.routers = quorate_model::mariadb::Admission::Any;
         rig.applied();
         rig.feed(Event::RouterReport(quorate_model::mariadb::RouterReport {

@@ -12,7 +12,7 @@ use quorate_model::{Epoch, FindingCode};
 use super::found;
 use crate::group::{RAFT_PORT_ADVICE, SILENT_AFTER};
 use crate::rest::views::millis;
-use crate::rest::views::status::{ROUTER_SILENT_AFTER_MS, stale, unconfirmed};
+use crate::rest::views::status::{ROUTER_SILENT_AFTER_MS, stale_router_problem, unconfirmed_router_problem};
 
 /// Findings about the cluster as a whole. Its nodes have their own.
 pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
@@ -56,7 +56,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
         ));
     }
     // A supervisor whose log is behind sees the numbers of later epochs.
-    findings.extend(foreign_numbers(status).filter(|_| *phase == PhaseView::Open));
+    findings.extend(later_epoch_sequence_numbers(status).filter(|_| *phase == PhaseView::Open));
     let settled = *phase_ms > ROUTER_SILENT_AFTER_MS;
     findings.extend(
         routers
@@ -73,9 +73,9 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
 
 /// Detects sequence numbers of a later epoch. They normally identify a transaction's epoch, but an imported binlog can
 /// raise them.
-fn foreign_numbers(status: &ClusterStatus) -> Option<FindingView> {
-    let leads = |node: &&NodeStatus| Some(&node.id) == status.primary.as_ref();
-    let position: GtidSet = status.nodes.iter().find(leads)?.gtid.parse().ok()?;
+fn later_epoch_sequence_numbers(status: &ClusterStatus) -> Option<FindingView> {
+    let is_primary = |node: &&NodeStatus| Some(&node.id) == status.primary.as_ref();
+    let position: GtidSet = status.nodes.iter().find(is_primary)?.gtid.parse().ok()?;
     let last = position.seq(HISTORY_DOMAIN)?;
     (last >= Epoch(status.epoch).next().first_seq()).then(|| {
         found(
@@ -112,7 +112,7 @@ pub(super) fn of_node(node: &NodeStatus, stuck: Option<StuckCode>) -> Option<Fin
     let waiting = rebuild.as_ref().filter(|it| it.step == RebuildStepView::Waiting);
     let last_error = waiting.and_then(|rebuild| rebuild.trouble.as_deref());
     let (code, remedy) = condition(*state, stuck, last_error.is_some())?;
-    let word = code.as_str().trim_start_matches("node.");
+    let state_name = code.as_str().trim_start_matches("node.");
     let is_expected = maintenance.is_some() && *role != NodeRoleView::Primary;
     let last_error = last_error
         .filter(|last_error| !note.contains(last_error))
@@ -124,7 +124,7 @@ pub(super) fn of_node(node: &NodeStatus, stuck: Option<StuckCode>) -> Option<Fin
         } else {
             SeverityView::Warning
         },
-        format!("{id} is {word}: {note}{last_error}"),
+        format!("{id} is {state_name}: {note}{last_error}"),
         lost_guarantee(*role, *state),
         remedy,
     ))
@@ -234,9 +234,9 @@ fn of_supervisor(supervisor: &SupervisorStatus, quorum: bool) -> Option<FindingV
         build: _,
     } = supervisor;
     let is_reporting = silent_ms.is_some_and(|ms| ms < millis(SILENT_AFTER));
-    let straggles = *role == MemberRole::Unreachable && is_reporting;
+    let is_lagging = *role == MemberRole::Unreachable && is_reporting;
     let what = match (role, silent_ms) {
-        _ if straggles => format!("supervisor {id} is connected, but the leader's log does not reach it"),
+        _ if is_lagging => format!("supervisor {id} is connected, but the leader's log does not reach it"),
         (MemberRole::Unreachable, Some(ms)) => format!("supervisor {id} has not reported for {} s", ms / 1000),
         (MemberRole::Unreachable, None) => format!("supervisor {id} has never reported"),
         (MemberRole::Absent, _) => format!("supervisor {id} is configured but is not a Raft member"),
@@ -252,7 +252,7 @@ fn of_supervisor(supervisor: &SupervisorStatus, quorum: bool) -> Option<FindingV
         } else {
             "failover: there is no quorum without it, as seen from here"
         },
-        if straggles {
+        if is_lagging {
             RAFT_PORT_ADVICE
         } else {
             "start it, or fix its network, and see its log; with a lost disk see docs/runbooks/lost-supervisor-disk.md"
@@ -286,7 +286,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
         silent_ms,
         build: _,
     } = router;
-    if let Some(problem) = stale(router, epoch) {
+    if let Some(problem) = stale_router_problem(router, epoch) {
         return Some(found(
             FindingCode::RouterStale,
             SeverityView::Warning,
@@ -306,7 +306,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
                 } else {
                     SeverityView::Notice
                 },
-                unconfirmed(router, epoch)?,
+                unconfirmed_router_problem(router, epoch)?,
                 "speed: a failover waits until the old primary's lease has expired",
                 "see its log, and the disk with its state file",
             ));
