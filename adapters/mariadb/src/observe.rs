@@ -176,13 +176,13 @@ impl Facts {
             applied: self.applied(),
             received: self.received(),
             read_only: self.read_only,
-            semi_sync_armed: self.semi_sync.master_enabled && self.semi_sync.master_on,
+            semi_sync_primary_on: self.semi_sync.master_enabled && self.semi_sync.master_on,
             unprotected_commits: self.semi_sync.no_tx,
             waiting_commits: self.semi_sync.wait_sessions,
             acknowledged_commits: self.semi_sync.yes_tx,
-            acknowledgers: self.semi_sync.clients,
-            io: replication.map_or(IoThread::No, |r| r.io),
-            applier: replication.is_some_and(|r| r.applier),
+            semi_sync_clients: self.semi_sync.clients,
+            io_thread: replication.map_or(IoThread::No, |r| r.io),
+            applier_running: replication.is_some_and(|r| r.applier),
             semi_sync_replica_off: self.semi_sync.slave_enabled
                 && !self.semi_sync.slave_on
                 && replication.is_some_and(|r| r.io == IoThread::Yes),
@@ -190,7 +190,7 @@ impl Facts {
                 .and_then(|r| r.applier_error.as_ref().or(r.io_error.as_ref()))
                 .map(ThreadError::report),
             lag_ms: lag.map(|lag| u64::try_from(lag.as_millis()).unwrap_or(u64::MAX)),
-            local: self.local.clone(),
+            local_position: self.local.clone(),
             local_change: self.strayed.clone(),
             apply_failure: self.unappliable().map(ThreadError::report),
         }

@@ -5,7 +5,7 @@
 
 use std::net::IpAddr;
 
-use quorate_model::redis::{NodeId, Observations, Step, Winner};
+use quorate_model::redis::{ConflictWinner, NodeId, Observations, Step};
 use redis::cmd;
 use tokio::time::sleep;
 
@@ -35,9 +35,9 @@ impl Client {
                 self.take_over(node, from, IncompleteCopy::Allowed, observations).await
             }
             Step::Reassign { node, from, slots } => self.reassign(node, from, slots, observations).await,
-            Step::Withdraw { node, owner, slots } => self.withdraw(node, owner, slots, observations).await,
+            Step::WithdrawClaim { node, owner, slots } => self.withdraw(node, owner, slots, observations).await,
             Step::HandOver { node, from } => self.hand_over(node, from, observations).await,
-            Step::Bar { node, barred } => self.bar(node, *barred, observations).await,
+            Step::SetBarred { node, barred } => self.bar(node, *barred, observations).await,
             Step::Meet { on, node, address } => self.meet(on, node, address, observations).await,
             Step::Forget { on, node } => {
                 let mut connection = self.connection(on, observations, REPLY_TIMEOUT).await?;
@@ -52,20 +52,20 @@ impl Client {
                 connection.cluster(&["REPLICATE", master.as_str()]).await.map(drop)
             }
             Step::SetStable { node, slot } => self.set_stable(node, *slot, observations).await,
-            Step::Finish { slot, from, to, winner } => {
+            Step::FinishMigration { slot, from, to, winner } => {
                 let mut mover = self.mover(from, to, observations).await?;
                 // After a failover either side may have lost its migration flag. The source would then accept writes
                 // that the end of the migration deletes.
                 self.reopen(*slot, from, to, observations).await?;
                 mover.finish(&[*slot], *winner).await.map(drop)
             }
-            Step::Reopen { slot, from, to } => self.reopen(*slot, from, to, observations).await,
+            Step::ReopenMigration { slot, from, to } => self.reopen(*slot, from, to, observations).await,
             Step::ReturnKeys { slot, from, to } => {
                 // The node may still list a former master as the owner, and would then refuse.
                 self.set_importing(from, *slot, to, observations).await?;
                 self.mover(from, to, observations)
                     .await?
-                    .keys(*slot, Winner::Receiver)
+                    .keys(*slot, ConflictWinner::Target)
                     .await?;
                 self.set_stable(from, *slot, observations).await
             }
@@ -144,7 +144,7 @@ impl Client {
         let (host, port) = address.rsplit_once(':').unwrap_or((address, "6379"));
         let ip = resolve(host).await?.to_string();
         let (_, view) = find(node, observations)?;
-        let bus = view.own().map_or(0, |own| own.bus_port).to_string();
+        let bus = view.own_line().map_or(0, |own| own.bus_port).to_string();
         let mut connection = self.connection(on, observations, REPLY_TIMEOUT).await?;
         connection.cluster(&["MEET", &ip, port, &bus]).await.map(drop)
     }

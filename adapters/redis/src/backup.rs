@@ -80,7 +80,7 @@ impl Client {
     /// master.
     pub async fn exist(&self, backups: &[Backup], observations: &Observations) -> Vec<Option<bool>> {
         let mut found = vec![None; backups.len()];
-        for owner in views(observations).filter_map(|view| view.own()) {
+        for owner in views(observations).filter_map(|view| view.own_line()) {
             let all = backups.iter().zip(&mut found);
             let owned = all.filter(|(backup, _)| owner.slots.contains(key_slot(&backup.key)));
             let (keys, places): (Vec<_>, Vec<_>) = owned.map(|(backup, place)| (backup.key.clone(), place)).unzip();

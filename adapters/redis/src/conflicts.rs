@@ -4,7 +4,7 @@
 use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::{MutexGuard, PoisonError};
 
-use quorate_model::redis::{Winner, key_slot};
+use quorate_model::redis::{ConflictWinner, key_slot};
 use redis::{FromRedisValue, cmd};
 
 use crate::conflict_counts::PREFIX;
@@ -31,7 +31,7 @@ impl Client {
         &self,
         masters: [&mut NodeConnection; 2],
         key: &[u8],
-        winner: Winner,
+        winner: ConflictWinner,
     ) -> Result<(), StepError> {
         match copy(masters, key, winner).await {
             Ok(Copied::TooLarge) => self.conflicts().dropped += 1,
@@ -58,10 +58,14 @@ enum Copied {
     TooLarge,
 }
 
-async fn copy([source, target]: [&mut NodeConnection; 2], key: &[u8], winner: Winner) -> Result<Copied, StepError> {
+async fn copy(
+    [source, target]: [&mut NodeConnection; 2],
+    key: &[u8],
+    winner: ConflictWinner,
+) -> Result<Copied, StepError> {
     let (winning, losing) = match winner {
-        Winner::Sender => (&mut *source, &mut *target),
-        Winner::Receiver => (&mut *target, &mut *source),
+        ConflictWinner::Source => (&mut *source, &mut *target),
+        ConflictWinner::Target => (&mut *target, &mut *source),
     };
     if is_too_large(losing, key).await? {
         return Ok(Copied::TooLarge);

@@ -13,7 +13,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use std::{fs, io};
 
 use quorate_model::UnixMillis;
-use quorate_model::redis::{NodeId, NodeLine, Nodes};
+use quorate_model::redis::{NodeId, NodeLine, NodeTable};
 
 use crate::parse::{following, readdressed, stored};
 
@@ -157,7 +157,7 @@ impl DataDir {
 
     /// All nodes in its `nodes.conf`.
     #[must_use]
-    pub fn nodes(&self) -> Option<Nodes> {
+    pub fn nodes(&self) -> Option<NodeTable> {
         let text = fs::read_to_string(self.dir.join(&self.nodes_conf)).ok()?;
         stored(&text, &self.address, self.encrypted).ok()
     }

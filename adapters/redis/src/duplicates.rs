@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::redis::{NodeId, Observations, Winner};
+use quorate_model::redis::{ConflictWinner, NodeId, Observations};
 use redis::{Cmd, cmd};
 use tokio::time::{Instant, timeout_at};
 
@@ -71,7 +71,12 @@ impl Client {
                 both.truncate(self.keep_conflicts([sender, &mut receiver], &both, deadline).await);
                 if !both.is_empty() {
                     let migrate_timeout = sender.migrate_timeout().await.min(RESEND_TIMEOUT_MAX);
-                    commands.push(self.migrate(receiver.address(), (0, &both), Winner::Sender, migrate_timeout));
+                    commands.push(self.migrate(
+                        receiver.address(),
+                        (0, &both),
+                        ConflictWinner::Source,
+                        migrate_timeout,
+                    ));
                 }
             }
         }
@@ -90,7 +95,7 @@ impl Client {
             let _only_a_replica_needs_it = sender.execute(&cmd("READONLY"), "READONLY").await;
         }
         for (done, key) in keys.iter().enumerate() {
-            let kept = self.keep_conflict([sender, receiver], key, Winner::Sender);
+            let kept = self.keep_conflict([sender, receiver], key, ConflictWinner::Source);
             if !matches!(timeout_at(deadline, kept).await, Ok(Ok(()))) {
                 return done;
             }

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Clients are served throughout: the source answers `ASK` for a key that has moved. If the migration is interrupted, its
-//! state remains in the flags of the two nodes, and [`Step::Finish`](quorate_model::redis::Step::Finish) continues it.
+//! state remains in the flags of the two nodes, and [`Step::FinishMigration`](quorate_model::redis::Step::Finish) continues it.
 //!
 //! Invariants: only one migration runs in a cluster at a time. If the target has a replica in sync, a slot changes its
 //! owner only after that replica has the migrated keys.
@@ -19,7 +19,7 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_model::redis::{NodeId, Observations, Winner};
+use quorate_model::redis::{ConflictWinner, NodeId, Observations};
 use redis::{Cmd, cmd};
 use tokio::time::sleep;
 
@@ -99,8 +99,8 @@ impl Client {
         observations: &Observations,
     ) -> Result<Mover<'a>, StepError> {
         // A removed server may still be reachable, but knows no other node.
-        let masters =
-            views(observations).filter(|view| view.master().is_none() && (view.brief || view.nodes.contains_key(to)));
+        let masters = views(observations)
+            .filter(|view| view.master().is_none() && (view.is_partial || view.nodes.contains_key(to)));
         let masters = masters.map(|view| &view.id);
         let mut others = Vec::new();
         for node in masters.filter(|id| *id != from && *id != to) {
@@ -162,13 +162,13 @@ impl Mover<'_> {
         self.backups.get_or_insert_default();
         self.target.set_slots(slots, "IMPORTING", self.from).await?;
         self.source.set_slots(slots, "MIGRATING", self.to).await?;
-        self.finish(slots, Winner::Sender).await
+        self.finish(slots, ConflictWinner::Source).await
     }
 
     /// Completes the migration of open slots. If the target runs out of memory they are rolled back, or it would refuse all writes.
-    pub(crate) async fn finish(&mut self, slots: &[u16], winner: Winner) -> Result<usize, StepError> {
+    pub(crate) async fn finish(&mut self, slots: &[u16], winner: ConflictWinner) -> Result<usize, StepError> {
         match self.transfer(slots, winner).await {
-            Err(error) if error.is(UncodedError::TargetFull) && winner == Winner::Sender => {
+            Err(error) if error.is(UncodedError::TargetFull) && winner == ConflictWinner::Source => {
                 let address = self.target.address().to_owned();
                 let rollback = Box::pin(self.roll_back(slots)).await.err().map(Box::new);
                 Err(StepError::TargetFull { address, rollback })
@@ -178,7 +178,7 @@ impl Mover<'_> {
     }
 
     /// Moves the keys, then assigns the slots: on the target first, then on the source and all other masters.
-    async fn transfer(&mut self, slots: &[u16], winner: Winner) -> Result<usize, StepError> {
+    async fn transfer(&mut self, slots: &[u16], winner: ConflictWinner) -> Result<usize, StepError> {
         // A client may have started using another database since the last batch of slots. The source accepts no new
         // keys in these slots.
         let databases = self.source.databases().await?;
@@ -204,13 +204,13 @@ impl Mover<'_> {
     }
 
     /// Moves the keys of a slot without changing its owner.
-    pub(crate) async fn keys(&mut self, slot: u16, winner: Winner) -> Result<usize, StepError> {
+    pub(crate) async fn keys(&mut self, slot: u16, winner: ConflictWinner) -> Result<usize, StepError> {
         self.keys_durably(&[slot], winner).await
     }
 
     /// Moves the keys with `appendfsync always` on the target. If the migration is killed or loses a server, the target
     /// keeps that setting until it restarts.
-    async fn keys_durably(&mut self, slots: &[u16], winner: Winner) -> Result<usize, StepError> {
+    async fn keys_durably(&mut self, slots: &[u16], winner: ConflictWinner) -> Result<usize, StepError> {
         let former = self.target.sync_always().await?;
         let moved = Box::pin(self.all_keys(slots, winner)).await;
         let has_replied = match &moved {
@@ -226,7 +226,7 @@ impl Mover<'_> {
         }
     }
 
-    async fn all_keys(&mut self, slots: &[u16], winner: Winner) -> Result<usize, StepError> {
+    async fn all_keys(&mut self, slots: &[u16], winner: ConflictWinner) -> Result<usize, StepError> {
         let mut moved = 0;
         for slot in slots {
             for database in self.databases.clone() {
@@ -236,7 +236,7 @@ impl Mover<'_> {
         Ok(moved)
     }
 
-    async fn keys_of(&mut self, slot: u16, database: u32, winner: Winner) -> Result<usize, StepError> {
+    async fn keys_of(&mut self, slot: u16, database: u32, winner: ConflictWinner) -> Result<usize, StepError> {
         if self.databases.len() > 1 {
             for connection in [&mut self.source, &mut self.target] {
                 connection.execute(cmd("SELECT").arg(database), "SELECT").await?;
@@ -261,7 +261,7 @@ impl Mover<'_> {
             // The first attempt never uses `REPLACE`: the target may have keys left by an earlier, forgotten migration.
             match self
                 .source
-                .execute(&self.migrate(database, &keys, Winner::Receiver), "MIGRATE")
+                .execute(&self.migrate(database, &keys, ConflictWinner::Target), "MIGRATE")
                 .await
             {
                 Err(error) if error.is(UncodedError::TargetHasKey) => {
@@ -294,10 +294,10 @@ impl Mover<'_> {
     }
 
     /// Migrates a batch key by key and resolves conflicts, after the target has reported that some keys already exist.
-    async fn one_by_one(&mut self, database: u32, keys: &[Vec<u8>], winner: Winner) -> Result<(), StepError> {
+    async fn one_by_one(&mut self, database: u32, keys: &[Vec<u8>], winner: ConflictWinner) -> Result<(), StepError> {
         for key in keys {
             let one = std::slice::from_ref(key);
-            let migrate = self.migrate(database, one, Winner::Receiver);
+            let migrate = self.migrate(database, one, ConflictWinner::Target);
             match self.source.execute(&migrate, "MIGRATE").await {
                 Err(error) if error.is(UncodedError::TargetHasKey) => {}
                 outcome => {
@@ -308,7 +308,7 @@ impl Mover<'_> {
             self.client
                 .keep_conflict([&mut self.source, &mut self.target], key, winner)
                 .await?;
-            if winner == Winner::Sender {
+            if winner == ConflictWinner::Source {
                 self.source
                     .execute(&self.migrate(database, one, winner), "MIGRATE")
                     .await?;
@@ -320,7 +320,7 @@ impl Mover<'_> {
         Ok(())
     }
 
-    fn migrate(&self, database: u32, keys: &[Vec<u8>], winner: Winner) -> Cmd {
+    fn migrate(&self, database: u32, keys: &[Vec<u8>], winner: ConflictWinner) -> Cmd {
         self.client
             .migrate(self.target.address(), (database, keys), winner, self.migrate_timeout)
     }
@@ -332,14 +332,14 @@ impl Client {
         &self,
         target: &str,
         (database, keys): (u32, &[Vec<u8>]),
-        winner: Winner,
+        winner: ConflictWinner,
         migrate_timeout: Duration,
     ) -> Cmd {
         let (host, port) = target.rsplit_once(':').unwrap_or((target, "6379"));
         let limit = migrate_timeout.as_millis().to_string();
         let mut command = cmd("MIGRATE");
         command.arg(&[host, port, "", &database.to_string(), &limit]);
-        if winner == Winner::Sender {
+        if winner == ConflictWinner::Source {
             command.arg("REPLACE");
         }
         let account = &self.account;

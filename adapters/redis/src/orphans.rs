@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
-use quorate_model::redis::{NodeId, Nodes, Observation, Observations, Role, SLOTS, SlotSet};
+use quorate_model::redis::{NodeId, NodeTable, Observation, Observations, Role, SLOTS, SlotSet};
 
 use crate::node_connection::{NodeConnection, views};
 use crate::timeouts::REPLY_TIMEOUT;
@@ -23,7 +23,7 @@ impl Client {
         let seen = &*observations;
         let masters = views(seen).filter(|view| view.master().is_none());
         let queries = masters.map(async |view| {
-            let own = &view.own()?.slots;
+            let own = &view.own_line()?.slots;
             let slots: Vec<u16> = slots.iter().filter(|slot| !own.contains(*slot)).collect();
             let mut line = self.connection(&view.id, seen, REPLY_TIMEOUT).await.ok()?;
             Some((view.id.clone(), line.non_empty_slots(&slots).await.ok()?))
@@ -33,7 +33,7 @@ impl Client {
                 if let Observation::Reachable(view) = observation
                     && view.id == id
                 {
-                    found.ranges().for_each(|range| view.orphans.insert(range));
+                    found.ranges().for_each(|range| view.stranded_slots.insert(range));
                 }
             }
         }
@@ -63,7 +63,7 @@ impl Client {
     pub(crate) async fn unflagged_moves(
         &self,
         (from, slots): (&NodeId, &SlotSet),
-        known: &Nodes,
+        known: &NodeTable,
         observations: &Observations,
     ) -> BTreeMap<u16, NodeId> {
         let is_master = |id: &NodeId| known.get(id).is_some_and(|line| line.role == Role::Master);
@@ -75,7 +75,7 @@ impl Client {
         // The master with the highest epoch may have just taken over from the target, and not be marked yet.
         let masters =
             views(observations).filter(|view| view.master().is_none() && view.id != *from && is_master(&view.id));
-        let latest = masters.max_by_key(|view| view.own().map(|own| own.config_epoch));
+        let latest = masters.max_by_key(|view| view.own_line().map(|own| own.config_epoch));
         let slots: Vec<u16> = slots.iter().collect();
         let mut queries = Vec::new();
         for (holder, receiver) in replicas.chain(latest.map(|view| (&view.id, &view.id))) {
@@ -96,10 +96,10 @@ impl Client {
 /// The slots of interrupted migrations: those migrating to an unreachable node, and those importing without a migrating
 /// source.
 fn interrupted_slots(observations: &Observations) -> SlotSet {
-    if views(observations).any(|view| view.moving) {
+    if views(observations).any(|view| view.migration_active) {
         return SlotSet::default();
     }
-    let masters = || views(observations).filter_map(|view| view.own().filter(|own| own.role == Role::Master));
+    let masters = || views(observations).filter_map(|view| view.own_line().filter(|own| own.role == Role::Master));
     let is_reachable = |node: &NodeId| views(observations).any(|view| view.id == *node);
     let leaving = masters().flat_map(|own| &own.migrating);
     let leaving = leaving.filter(|(_, to)| !is_reachable(to)).map(|(slot, _)| slot);

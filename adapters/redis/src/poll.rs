@@ -76,7 +76,10 @@ impl Client {
             {
                 let (client, witnesses) = (self.clone(), witnesses.clone());
                 polls.spawn(async move {
-                    let is_here = |view: &&View| view.own().is_some_and(|own| own.address.as_ref() == Some(&address));
+                    let is_here = |view: &&View| {
+                        view.own_line()
+                            .is_some_and(|own| own.address.as_ref() == Some(&address))
+                    };
                     let observation = match witnesses.iter().find(is_here) {
                         Some(view) => Observation::Reachable(Box::new(view.clone())),
                         None => client.poll_with_witnesses(&address, &witnesses).await,
@@ -191,13 +194,13 @@ impl Client {
             },
         };
         let open = view
-            .own()
+            .own_line()
             .is_some_and(|own| !own.migrating.is_empty() || !own.importing.is_empty());
-        view.moving = open && !movers(connection).await?.is_empty();
+        view.migration_active = open && !movers(connection).await?.is_empty();
         view.users = users;
         let assigned = Info::of(&replies.cluster).number("cluster_slots_assigned");
-        if keys > 0 && !view.brief && assigned != Some(SLOTS.into()) {
-            view.orphans = orphans(connection, &view.nodes).await?;
+        if keys > 0 && !view.is_partial && assigned != Some(SLOTS.into()) {
+            view.stranded_slots = orphans(connection, &view.nodes).await?;
         }
         Ok(Observation::Reachable(Box::new(view)))
     }

@@ -4,7 +4,7 @@
 //! is requested only from a sample of the nodes, which changes with each poll, and from every node that they disagree
 //! about.
 
-use quorate_model::redis::{NodeId, NodeLine, Nodes, SlotSet, View};
+use quorate_model::redis::{NodeId, NodeLine, NodeTable, SlotSet, View};
 
 use crate::ParseError;
 use crate::parse::{Info, disk_fails, nodes, refuses_writes, replication};
@@ -75,10 +75,13 @@ impl PollReplies {
             Some(master) => view.replication.is_in_sync() && view.replication.source == master.address,
             None => view.replication.source.is_none() && !reported.slots.is_empty(),
         };
-        (fits && view.ok && reported.address.as_deref() == Some(address)).then_some(View { brief: true, ..view })
+        (fits && view.cluster_ok && reported.address.as_deref() == Some(address)).then_some(View {
+            is_partial: true,
+            ..view
+        })
     }
 
-    fn view(&self, nodes: Nodes) -> View {
+    fn view(&self, nodes: NodeTable) -> View {
         let (cluster, info) = (Info::of(&self.cluster), Info::of(&self.info));
         let valkey = info.text("valkey_version");
         let version = valkey.or_else(|| info.text("redis_version")).unwrap_or_default();
@@ -86,22 +89,22 @@ impl PollReplies {
             id: self.id.clone(),
             run_id: info.text("run_id").unwrap_or_default().to_owned(),
             nodes,
-            brief: false,
-            ok: cluster.text("cluster_state") == Some("ok"),
+            is_partial: false,
+            cluster_ok: cluster.text("cluster_state") == Some("ok"),
             current_epoch: cluster.number("cluster_current_epoch").unwrap_or(0),
             replication: replication(&info),
             keys: self.keys,
             commands: info.number("total_commands_processed").unwrap_or(0),
             version: version.to_owned(),
             valkey: valkey.is_some(),
-            moving: false,
+            migration_active: false,
             write_refusal: refuses_writes(&info),
-            disk_fails: disk_fails(&info),
+            aof_write_failed: disk_fails(&info),
             without_agent: false,
             requires_coverage: false,
             users: None,
             disk_percent: None,
-            orphans: SlotSet::default(),
+            stranded_slots: SlotSet::default(),
             at_unix_ms: self.at_unix_ms,
         }
     }

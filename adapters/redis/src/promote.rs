@@ -6,7 +6,7 @@
 //! not claim slots that a reachable master reports as having moved away.
 
 use futures_util::future::join_all;
-use quorate_model::redis::{Inheritance, NodeId, NodeLine, Nodes, Observations, inherit};
+use quorate_model::redis::{Inheritance, NodeId, NodeLine, NodeTable, Observations, inherit};
 use redis::{Cmd, Pipeline, cmd};
 use tokio::time::sleep;
 
@@ -56,20 +56,20 @@ impl Client {
         let masters = views(observations).filter(|view| view.master().is_none());
         let replies = join_all(masters.map(|master| self.stop_movers_and_list(&master.id, observations))).await;
         // If a master does not reply now, the next poll finds its migrations as torn slots.
-        let masters: Vec<Nodes> = replies.into_iter().filter_map(Result::ok).collect();
+        let masters: Vec<NodeTable> = replies.into_iter().filter_map(Result::ok).collect();
         self.learn_epoch(replica, node, &masters, observations).await?;
         let known = replica.nodes().await?;
         if known.get(node).and_then(NodeLine::master) != Some(from) {
             return Err(StepError::Changed(format!("{node} no longer replicates from {from}")));
         }
         let mut inheritance = inherit(&known, &masters, from);
-        let resends = self.resends(replica, &inheritance.open, observations).await;
+        let resends = self.resends(replica, &inheritance.migrating, observations).await;
         if !planned.valkey {
             for (slot, to) in self
                 .unflagged_moves((from, &inheritance.slots), &known, observations)
                 .await
             {
-                inheritance.open.entry(slot).or_insert(to);
+                inheritance.migrating.entry(slot).or_insert(to);
             }
         }
         if !planned.replication.barred && replication(&Info::of(&replica.replication().await?)).awaited_bytes > 0 {
@@ -99,7 +99,7 @@ impl Client {
             let _ = replica.execute(resend, "MIGRATE").await;
         }
         let _ = self
-            .resend_to(promotion.node, &promotion.inheritance.arriving, observations)
+            .resend_to(promotion.node, &promotion.inheritance.importing, observations)
             .await;
         // Valkey replicas already know of migrations. A failure does not affect the takeover, and Redis marks these
         // slots itself at its next start.
@@ -154,10 +154,10 @@ impl Client {
         &self,
         replica: &mut NodeConnection,
         node: &NodeId,
-        masters: &[Nodes],
+        masters: &[NodeTable],
         observations: &Observations,
     ) -> Result<(), StepError> {
-        let highest = |nodes: &Nodes| nodes.values().map(|line| line.config_epoch).max();
+        let highest = |nodes: &NodeTable| nodes.values().map(|line| line.config_epoch).max();
         let Some(informed) = masters.iter().max_by_key(|nodes| highest(nodes)) else {
             return Ok(());
         };
@@ -177,8 +177,8 @@ impl Client {
     }
 
     /// Stops the slot migrations on a master, then reads its `CLUSTER NODES`.
-    async fn stop_movers_and_list(&self, master: &NodeId, observations: &Observations) -> Result<Nodes, StepError> {
-        let own = find(master, observations)?.1.own();
+    async fn stop_movers_and_list(&self, master: &NodeId, observations: &Observations) -> Result<NodeTable, StepError> {
+        let own = find(master, observations)?.1.own_line();
         let is_moving = own.is_some_and(|own| !own.importing.is_empty() || !own.migrating.is_empty());
         let reply_timeout = if is_moving { PARTNER_MAX } else { REPLY_TIMEOUT };
         let mut line = self.connection(master, observations, reply_timeout).await?;
@@ -189,12 +189,12 @@ impl Client {
 
 /// Builds the takeover transaction. A takeover claims all slots that the replica attributes to its master, so wrongly
 /// attributed slots are deleted before it and missing ones are added after it.
-fn takeover(known: &Nodes, from: &NodeId, inheritance: &Inheritance, is_valkey: bool) -> Pipeline {
+fn takeover(known: &NodeTable, from: &NodeId, inheritance: &Inheritance, is_valkey: bool) -> Pipeline {
     let Inheritance {
         slots,
-        elsewhere,
-        open,
-        arriving,
+        owned_elsewhere,
+        migrating,
+        importing,
     } = inheritance;
     let owner = |slot: u16| {
         known
@@ -204,7 +204,7 @@ fn takeover(known: &Nodes, from: &NodeId, inheritance: &Inheritance, is_valkey: 
     };
     let lacks: Vec<u16> = slots.iter().filter(|slot| owner(*slot) != Some(from)).collect();
     let others = || {
-        elsewhere
+        owned_elsewhere
             .iter()
             .flat_map(|(id, slots)| slots.iter().map(move |slot| (slot, id)))
     };
@@ -229,10 +229,10 @@ fn takeover(known: &Nodes, from: &NodeId, inheritance: &Inheritance, is_valkey: 
     others().for_each(|(slot, owner)| set(slot, "NODE", owner));
     // Valkey replicas already have the migration flags.
     if !is_valkey {
-        for (slot, to) in open {
+        for (slot, to) in migrating {
             set(*slot, "MIGRATING", to);
         }
-        for (slot, sender) in arriving {
+        for (slot, sender) in importing {
             set(*slot, "IMPORTING", sender);
         }
     }
@@ -252,7 +252,7 @@ impl NodeConnection {
         Err(StepError::Busy("another replica of this master is being promoted"))
     }
 
-    pub(crate) async fn nodes(&mut self) -> Result<Nodes, StepError> {
+    pub(crate) async fn nodes(&mut self) -> Result<NodeTable, StepError> {
         let text: String = self.query(cmd("CLUSTER").arg("NODES"), "CLUSTER NODES").await?;
         nodes(&text, self.address()).map_err(|error| StepError::Changed(error.to_string()))
     }

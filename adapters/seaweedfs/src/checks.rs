@@ -3,7 +3,7 @@
 use futures_util::StreamExt as _;
 use futures_util::future::ready;
 use futures_util::stream;
-use quorate_model::seaweedfs::{Access, Damage, Step, Topology, VolumeId, missing};
+use quorate_model::seaweedfs::{Access, Damage, Step, Topology, VolumeId, missing_objects};
 
 use crate::comparison::Comparison;
 use crate::replicas::Replicas;
@@ -43,8 +43,7 @@ impl Client {
                 continue;
             };
             let listed = server.volumes.get(&step.volume());
-            let is_old =
-                matches!((step, listed), (Step::Raise { placement, .. }, Some(it)) if it.placement != *placement);
+            let is_old = matches!((step, listed), (Step::RaiseReplication { placement, .. }, Some(it)) if it.placement != *placement);
             let status = self.replicas(&topology, step.volume(), 0).status_if_any(at).await;
             if status.is_ok_and(|it| is_old || it.is_some() != listed.is_some()) {
                 return false;
@@ -90,10 +89,10 @@ impl Replicas<'_> {
     pub(crate) async fn count_missing(&self, holders: &[String]) -> Result<usize, Error> {
         let (mut comparison, mut count) = (Comparison::new(holders), 0);
         while let Some(page) = comparison
-            .next_page(self, &|copies| !missing(copies).is_empty())
+            .next_page(self, &|copies| !missing_objects(copies).is_empty())
             .await?
         {
-            count += missing(&self.settled(page).await?).len();
+            count += missing_objects(&self.settled(page).await?).len();
         }
         Ok(count)
     }

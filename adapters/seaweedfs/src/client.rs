@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_model::seaweedfs::{Place, Placement, Topology, Volume, VolumeServer, WriteCounters};
+use quorate_model::seaweedfs::{Placement, ServerLocation, Topology, Volume, VolumeServer, WriteCounters};
 use tokio::sync::Semaphore;
 
 use crate::address::CALL_TIMEOUT;
@@ -68,7 +68,7 @@ impl Client {
         for center in list.topology.into_iter().flat_map(|topology| topology.centers) {
             for rack in center.racks {
                 for node in rack.nodes {
-                    let place = Place {
+                    let place = ServerLocation {
                         center: center.id.clone(),
                         rack: rack.id.clone(),
                     };
@@ -89,7 +89,7 @@ impl Client {
     }
 }
 
-fn server(node: &DataNodeInfo, place: Place) -> VolumeServer {
+fn server(node: &DataNodeInfo, place: ServerLocation) -> VolumeServer {
     let disks = || node.disks.values();
     let volumes = disks().flat_map(|disk| &disk.volumes).map(|volume| {
         let copy = Volume {
@@ -97,12 +97,12 @@ fn server(node: &DataNodeInfo, place: Place) -> VolumeServer {
             placement: Placement::from_number(volume.replica_placement),
             size: volume.size,
             read_only: volume.read_only,
-            written: WriteCounters {
+            counters: WriteCounters {
                 objects: volume.files,
                 deleted: volume.deleted,
                 revision: volume.revision,
             },
-            is_special: volume.ttl != 0 || !volume.disk_type.is_empty(),
+            has_ttl_or_disk_type: volume.ttl != 0 || !volume.disk_type.is_empty(),
             damage: None,
         };
         (volume.id, copy)

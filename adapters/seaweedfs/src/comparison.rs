@@ -3,7 +3,7 @@
 //! A page has only the objects that need work, so memory does not depend on the size of the volume. Each object is on at most one
 //! page, with its state in every copy, and the rules of `quorate_model::seaweedfs` judge it as they would in the whole index.
 
-use quorate_model::seaweedfs::{Copies, ObjectId};
+use quorate_model::seaweedfs::{CopyIndexes, ObjectId};
 
 use crate::Error;
 use crate::digest::Selection;
@@ -15,7 +15,7 @@ use crate::replicas::Replicas;
 const PAGE_OBJECTS: usize = 4096;
 
 /// Given one object that differs between the copies, returns whether it belongs on a page.
-pub(crate) type NeedsWork<'a> = &'a (dyn Fn(&Copies) -> bool + Sync);
+pub(crate) type NeedsWork<'a> = &'a (dyn Fn(&CopyIndexes) -> bool + Sync);
 
 #[derive(Debug)]
 pub(crate) struct Comparison<'a> {
@@ -24,8 +24,8 @@ pub(crate) struct Comparison<'a> {
     /// The highest id that has not been compared.
     highest: Option<ObjectId>,
     /// The state of each copy, without objects.
-    states: Copies,
-    page: Copies,
+    states: CopyIndexes,
+    page: CopyIndexes,
     /// The number of objects that still fit on the page.
     room: usize,
 }
@@ -36,8 +36,8 @@ impl<'a> Comparison<'a> {
             holders,
             selection: Selection::default(),
             highest: Some(ObjectId::MAX),
-            states: Copies::new(),
-            page: Copies::new(),
+            states: CopyIndexes::new(),
+            page: CopyIndexes::new(),
             room: 0,
         }
     }
@@ -47,7 +47,7 @@ impl<'a> Comparison<'a> {
         &mut self,
         replicas: &Replicas<'_>,
         needs_work: NeedsWork<'_>,
-    ) -> Result<Option<Copies>, Error> {
+    ) -> Result<Option<CopyIndexes>, Error> {
         if self.states.is_empty() {
             self.selection = replicas.selection(self.holders).await?;
         }
@@ -115,7 +115,7 @@ impl<'a> Comparison<'a> {
     }
 }
 
-fn add(entries: &[Option<Entry>], copies: &mut Copies) {
+fn add(entries: &[Option<Entry>], copies: &mut CopyIndexes) {
     for (entry, copy) in entries.iter().zip(copies.values_mut()) {
         if let Some(entry) = entry {
             entry.add_to(copy);
@@ -125,15 +125,15 @@ fn add(entries: &[Option<Entry>], copies: &mut Copies) {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::seaweedfs::{Missing, Objects, missed_deletions, missing, spare};
+    use quorate_model::seaweedfs::{CopyIndex, MissingObject, missed_deletions, missing_objects, surplus_copy};
     use quorate_testkit::Rng;
 
     use super::*;
     use crate::window::Window;
 
     /// A random index file, and its content.
-    fn random_copy(rng: &mut Rng) -> (Vec<Entry>, Objects) {
-        let (mut log, mut whole) = (Vec::new(), Objects::default());
+    fn random_copy(rng: &mut Rng) -> (Vec<Entry>, CopyIndex) {
+        let (mut log, mut whole) = (Vec::new(), CopyIndex::default());
         whole.revision = rng.chance(400).into();
         let ids = 1 + rng.below(40);
         for offset in 1..rng.below(70) {
@@ -160,13 +160,13 @@ mod tests {
     #[test]
     fn pages_of_any_size_lead_to_the_same_work_as_whole_indexes() {
         let holders = ["b", "c", "a"].map(str::to_owned);
-        let rules: [fn(&Copies) -> Vec<Missing<'_>>; 3] = [missing, missed_deletions, |copies| {
-            spare(copies, 2, &["a".to_owned()], &[]).unwrap().transfers
+        let rules: [fn(&CopyIndexes) -> Vec<MissingObject<'_>>; 3] = [missing_objects, missed_deletions, |copies| {
+            surplus_copy(copies, 2, &["a".to_owned()], &[]).unwrap().transfers
         }];
         for (seed, rule) in (0..900).zip(rules.iter().cycle()) {
             let mut rng = Rng::new(seed);
             let copies = holders.clone().map(|at| (at, random_copy(&mut rng)));
-            let work = |copies: &Copies| Vec::from_iter(rule(copies).iter().map(|it| format!("{it:?}")));
+            let work = |copies: &CopyIndexes| Vec::from_iter(rule(copies).iter().map(|it| format!("{it:?}")));
             let (mut comparison, mut found) = (Comparison::new(&holders), Vec::new());
             while let Some(highest) = comparison.highest {
                 let indexes = copies.iter().map(|(at, (log, whole))| {
@@ -175,9 +175,9 @@ mod tests {
                         .filter(|it| it.object <= highest)
                         .for_each(|it| window.push(*it));
                     assert!(window.entries.len() <= 20);
-                    let state = Objects {
+                    let state = CopyIndex {
                         revision: whole.revision,
-                        ..Objects::default()
+                        ..CopyIndex::default()
                     };
                     Index {
                         at: at.clone(),

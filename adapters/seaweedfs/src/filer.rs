@@ -61,12 +61,12 @@ impl Client {
             Some(own) => own,
             None => placement(&self.leading().await?.1.replication).unwrap_or_default(),
         };
-        let (configured, default_rule) = rules.root(fallback);
+        let (base_replication, default_rule) = rules.root(fallback);
         Ok(FilerConfig {
             file,
             file_error,
             buckets_dir: format!("{}/", settings.buckets.trim_end_matches('/')),
-            configured,
+            base_replication,
             default_rule,
             rules: rules.paths(),
         })
@@ -415,10 +415,10 @@ mod tests {
     fn the_policies_and_rules_of_release_419b4bb8_load() {
         let release = concat!(env!("CARGO_MANIFEST_DIR"), "/../../src/app/tests/releases/419b4bb8");
         let stored = |(_, name): (&str, &str)| std::fs::read(format!("{release}/{name}")).unwrap();
-        let policy = |copies, minimum, apart, grace_s, rate_mib| Policy {
+        let policy = |copies, minimum, failure_domain, grace_s, rate_mib| Policy {
             copies,
             minimum,
-            apart,
+            failure_domain,
             grace_s,
             rate_mib,
         };

@@ -1,6 +1,6 @@
 //! The format of a volume's index file. It is a log, in which the last entry of an object counts.
 
-use quorate_model::seaweedfs::{ObjectId, ObjectLocation, Objects};
+use quorate_model::seaweedfs::{CopyIndex, ObjectId, ObjectLocation};
 
 const KEY_BYTES: usize = 8;
 const SIZE_BYTES: usize = 4;
@@ -70,7 +70,7 @@ impl Entry {
         }
     }
 
-    pub(crate) fn add_to(self, copy: &mut Objects) {
+    pub(crate) fn add_to(self, copy: &mut CopyIndex) {
         if matches!(self.state, State::Deleted | State::DeletedWithLocation) {
             copy.deleted.insert(self.object);
         }
@@ -140,12 +140,12 @@ mod tests {
         [&key.to_be_bytes()[..], &offset.to_be_bytes(), &size.to_be_bytes()].concat()
     }
 
-    fn parse(log: &[u8], offset_bytes: u32, piece_bytes: usize) -> (Objects, Option<u64>) {
+    fn parse(log: &[u8], offset_bytes: u32, piece_bytes: usize) -> (CopyIndex, Option<u64>) {
         let (mut decoder, mut window) = (Decoder::new(offset_bytes).unwrap(), Window::new(4));
         for piece in log.chunks(piece_bytes) {
             decoder.feed(piece, |entry| window.push(entry));
         }
-        let mut found = Objects::default();
+        let mut found = CopyIndex::default();
         window
             .finish()
             .entries
@@ -174,7 +174,7 @@ mod tests {
             assert_eq!(Vec::from_iter(found.deleted), [1, 3]);
             assert_eq!(found.deleted_locations[&1], ObjectLocation { offset: 8, size: 10 });
         }
-        assert_eq!(parse(&[1; 15], 4, 15), (Objects::default(), None));
+        assert_eq!(parse(&[1; 15], 4, 15), (CopyIndex::default(), None));
         let large = [&7_u64.to_be_bytes()[..], &[0, 0, 0, 1, 2], &5_i32.to_be_bytes()].concat();
         assert_eq!(
             parse(&large, 5, 16).0.live[&7],

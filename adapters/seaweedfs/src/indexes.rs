@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::hash::RandomState;
 
 use futures_util::future::try_join_all;
-use quorate_model::seaweedfs::{Access, Copies, ObjectId, Objects};
+use quorate_model::seaweedfs::{Access, CopyIndex, CopyIndexes, ObjectId};
 use tokio::sync::SemaphorePermit;
 
 use crate::Error;
@@ -26,7 +26,7 @@ const REVISION_END: u64 = 6;
 pub(crate) struct Index {
     pub(crate) at: String,
     /// Only its access and revision.
-    pub(crate) state: Objects,
+    pub(crate) state: CopyIndex,
     pub(crate) window: Window,
 }
 
@@ -82,7 +82,7 @@ impl Replicas<'_> {
     }
 
     /// The state of these objects in each copy.
-    pub(crate) async fn look_up(&self, holders: &[String], objects: &BTreeSet<ObjectId>) -> Result<Copies, Error> {
+    pub(crate) async fn look_up(&self, holders: &[String], objects: &BTreeSet<ObjectId>) -> Result<CopyIndexes, Error> {
         let wanted = |object| objects.contains(&object);
         let (indexes, _permit) = self.indexes(holders, 2 * (objects.len() + 1), &wanted).await?;
         let copy = |Index { at, mut state, window }| {
@@ -93,7 +93,7 @@ impl Replicas<'_> {
     }
 
     /// The same for one copy. Without `objects`, it returns only the access and the revision.
-    pub(crate) async fn copy_at(&self, at: &str, objects: &[ObjectId]) -> Result<Objects, Error> {
+    pub(crate) async fn copy_at(&self, at: &str, objects: &[ObjectId]) -> Result<CopyIndex, Error> {
         let mut copies = self
             .look_up(&[at.to_owned()], &objects.iter().copied().collect())
             .await?;
@@ -158,15 +158,15 @@ impl Replicas<'_> {
         let access = match (is_torn, read_only, info.read_only) {
             (true, ..) => Access::Torn,
             (false, false, _) => Access::Writable,
-            (false, true, true) => Access::Marked,
+            (false, true, true) => Access::MarkedReadOnly,
             (false, true, false) => Access::ReadOnly,
         };
         Ok(Index {
             at: at.to_owned(),
-            state: Objects {
+            state: CopyIndex {
                 revision: status.revision,
                 access,
-                ..Objects::default()
+                ..CopyIndex::default()
             },
             window: window.finish(),
         })

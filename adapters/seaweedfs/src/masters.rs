@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::future::try_join_all;
 use futures_util::stream::FuturesUnordered;
-use quorate_model::seaweedfs::{Allocation, Growth, PLACEHOLDER, Topology, VolumeId};
+use quorate_model::seaweedfs::{Allocation, GrowRequest, PLACEHOLDER_COLLECTION, Topology, VolumeId};
 
 use crate::address::{CALL_TIMEOUT, grpc_address};
 use crate::call::Server;
@@ -86,8 +86,8 @@ impl Client {
     ///
     /// # Errors
     /// No master leads or answers, or it refuses.
-    pub async fn grow(&self, growth: &Growth, topology: &Topology) -> Result<(), Error> {
-        let place = topology.servers.get(&growth.at).map(|server| &server.place);
+    pub async fn grow(&self, growth: &GrowRequest, topology: &Topology) -> Result<(), Error> {
+        let place = topology.servers.get(&growth.server_addr).map(|server| &server.place);
         let (center, rack) = place.map(|it| (it.center.clone(), it.rack.clone())).unwrap_or_default();
         let request = Grow {
             count: 1,
@@ -95,7 +95,7 @@ impl Client {
             collection: growth.collection.clone(),
             center,
             rack,
-            server: growth.at.clone(),
+            server: growth.server_addr.clone(),
         };
         let call = "/master_pb.Seaweed/VolumeGrow";
         self.leader()
@@ -134,7 +134,7 @@ impl Client {
     }
 
     /// Makes the masters assign only ids above `volume`. They continue from the highest id that any server reports, so
-    /// an empty volume with that id is created briefly on server `at` (docs/decisions/seaweedfs-repair.md).
+    /// an empty volume with that id is created briefly on server `server_addr` (docs/decisions/seaweedfs-repair.md).
     ///
     /// # Errors
     /// The server refuses.
@@ -142,7 +142,7 @@ impl Client {
         let server = Server::connect_listed(&self.pool, topology, at).await?;
         let placeholder = AllocateVolume {
             volume,
-            collection: PLACEHOLDER.to_owned(),
+            collection: PLACEHOLDER_COLLECTION.to_owned(),
             replication: "000".to_owned(),
             version: VERSION,
         };

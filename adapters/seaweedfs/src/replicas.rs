@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{Access, Copies, Missing, ObjectId, ObjectLocation, Topology, VolumeId, missing};
+use quorate_model::seaweedfs::{
+    Access, CopyIndexes, MissingObject, ObjectId, ObjectLocation, Topology, VolumeId, missing_objects,
+};
 use tokio::time::sleep;
 
 use crate::address::CALL_TIMEOUT;
@@ -147,22 +149,22 @@ impl Replicas<'_> {
     }
 
     /// Reads a page again if objects are missing, because a write may have been on its way to the other copies.
-    pub(crate) async fn settled(&self, page: Copies) -> Result<Copies, Error> {
-        if missing(&page).is_empty() {
+    pub(crate) async fn settled(&self, page: CopyIndexes) -> Result<CopyIndexes, Error> {
+        if missing_objects(&page).is_empty() {
             return Ok(page);
         }
         let objects = page.values().flat_map(|copy| copy.live.keys().copied()).collect();
         let holders = Vec::from_iter(page.into_keys());
         sleep(WRITE_SETTLE_TIME).await;
-        self.without_corrupt(self.look_up(&holders, &objects).await?, missing)
+        self.without_corrupt(self.look_up(&holders, &objects).await?, missing_objects)
             .await
     }
 
     /// Removes from `copies` the objects that `wanted` would read from a copy in which they are unreadable. They then
     /// count as missing there.
-    pub(crate) async fn without_corrupt<F>(&self, mut copies: Copies, wanted: F) -> Result<Copies, Error>
+    pub(crate) async fn without_corrupt<F>(&self, mut copies: CopyIndexes, wanted: F) -> Result<CopyIndexes, Error>
     where
-        F: for<'c> Fn(&'c Copies) -> Vec<Missing<'c>>,
+        F: for<'c> Fn(&'c CopyIndexes) -> Vec<MissingObject<'c>>,
     {
         // Each round rules out one source of an object.
         for _ in 0..copies.len() {
@@ -188,8 +190,12 @@ impl Replicas<'_> {
 
     /// Writes the missing objects to their copies. An unwritable copy gets none, and is reported as an error after the
     /// others are complete.
-    pub(crate) async fn complete(&self, copies: &Copies, missing: &[Missing<'_>]) -> Result<(), Error> {
-        let is_writable = |it: &&Missing<'_>| copies.get(it.at).is_some_and(|copy| copy.access == Access::Writable);
+    pub(crate) async fn complete(&self, copies: &CopyIndexes, missing: &[MissingObject<'_>]) -> Result<(), Error> {
+        let is_writable = |it: &&MissingObject<'_>| {
+            copies
+                .get(it.server_addr)
+                .is_some_and(|copy| copy.access == Access::Writable)
+        };
         let (writable, others): (Vec<_>, Vec<_>) = missing.iter().partition(is_writable);
         for it in writable {
             self.reload_if_unindexed(it).await?;
@@ -199,18 +205,23 @@ impl Replicas<'_> {
         others.first().map_or(Ok(()), |it| {
             Err(Error::ReadOnly {
                 volume: self.volume,
-                at: it.at.to_owned(),
+                at: it.server_addr.to_owned(),
             })
         })
     }
 
     /// Reloads a copy whose server still has an object in memory that the index file has lost. The server would skip
     /// the write as a duplicate.
-    async fn reload_if_unindexed(&self, &Missing { object, at, .. }: &Missing<'_>) -> Result<(), Error> {
-        if self.read(at, object).await? == ReadResult::Intact
-            && !self.copy_at(at, &[object]).await?.live.contains_key(&object)
+    async fn reload_if_unindexed(
+        &self,
+        &MissingObject {
+            object, server_addr, ..
+        }: &MissingObject<'_>,
+    ) -> Result<(), Error> {
+        if self.read(server_addr, object).await? == ReadResult::Intact
+            && !self.copy_at(server_addr, &[object]).await?.live.contains_key(&object)
         {
-            self.reload(at).await?;
+            self.reload(server_addr).await?;
         }
         Ok(())
     }
@@ -244,15 +255,15 @@ impl Replicas<'_> {
     }
 
     /// Copies one object to the copy that lacks it, and returns its size in bytes.
-    async fn copy_object(&self, missing: &Missing<'_>) -> Result<usize, Error> {
-        let Missing {
+    async fn copy_object(&self, missing: &MissingObject<'_>) -> Result<usize, Error> {
+        let MissingObject {
             object,
-            at,
+            server_addr,
             from,
-            stored,
+            location,
         } = *missing;
-        let (volume, size) = (self.volume, stored.size);
-        let content = self.record(from, stored).await?;
+        let (volume, size) = (self.volume, location.size);
+        let content = self.record(from, location).await?;
         // After a compaction, a different object is at that offset.
         if index::object_of(&content) != Some(object) {
             return Err(self.invalid_index(from));
@@ -265,7 +276,7 @@ impl Replicas<'_> {
             size,
             content,
         };
-        self.server(at)
+        self.server(server_addr)
             .await?
             .unary::<_, Empty>(call, write, OBJECT_MAX)
             .await?;
@@ -274,19 +285,19 @@ impl Replicas<'_> {
 
     /// Repeats a deletion on a copy that has missed it. The server compares the cookie, so a different object with the
     /// same id is kept.
-    pub(crate) async fn delete(&self, missed: &Missing<'_>) -> Result<(), Error> {
-        let Missing {
+    pub(crate) async fn delete(&self, missed: &MissingObject<'_>) -> Result<(), Error> {
+        let MissingObject {
             object,
-            at,
+            server_addr,
             from,
-            stored,
+            location,
         } = *missed;
         let volume = self.volume;
         let deleted_record = OneObject {
             volume,
             object,
-            offset: i64::try_from(stored.offset).unwrap_or(i64::MAX),
-            size: stored.size,
+            offset: i64::try_from(location.offset).unwrap_or(i64::MAX),
+            size: location.size,
         };
         let call = "/volume_server_pb.VolumeServer/ReadNeedleMeta";
         let cookie = match self.server(from).await?.unary(call, deleted_record, CALL_TIMEOUT).await {
@@ -297,7 +308,7 @@ impl Replicas<'_> {
         };
         let file_ids = vec![format!("{volume},{object:02x}{cookie:08x}")];
         let call = "/volume_server_pb.VolumeServer/BatchDelete";
-        self.server(at)
+        self.server(server_addr)
             .await?
             .unary(call, Delete { file_ids }, OBJECT_MAX)
             .await

@@ -7,7 +7,9 @@
 
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{Access, Copies, Missing, ObjectId, Placement, Step, missed_deletions, missing, spare};
+use quorate_model::seaweedfs::{
+    Access, CopyIndexes, MissingObject, ObjectId, Placement, Step, missed_deletions, missing_objects, surplus_copy,
+};
 use tokio::time::sleep;
 
 use crate::Error;
@@ -44,7 +46,7 @@ impl Replicas<'_> {
     pub(crate) async fn execute(&self, step: &mut Step) -> Result<bool, Error> {
         match step {
             Step::Copy { from, to, .. } => self.copy(from, to).await?,
-            Step::Raise {
+            Step::RaiseReplication {
                 placement, holders, to, ..
             } => {
                 // Configure the existing copies first. The volume then takes no writes until all copies exist, so none
@@ -72,21 +74,29 @@ impl Replicas<'_> {
                     })
                     .await?;
             }
-            Step::Replace { at, from, holders, .. } => {
-                let torn = std::slice::from_ref(at);
+            Step::Replace {
+                server_addr,
+                from,
+                holders,
+                ..
+            } => {
+                let torn = std::slice::from_ref(server_addr);
                 self.quarantine(Surplus {
                     holders,
                     candidate_servers: torn,
                     protected: holders,
                 })
                 .await?;
-                self.overwrite(from, at).await?;
-                self.compare(from, at).await?;
+                self.overwrite(from, server_addr).await?;
+                self.compare(from, server_addr).await?;
                 self.announce_repair().await?;
             }
             Step::Restore {
-                at, objects, holders, ..
-            } => self.restore(at, objects, holders).await?,
+                server_addr,
+                objects,
+                holders,
+                ..
+            } => self.restore(server_addr, objects, holders).await?,
         }
         Ok(true)
     }
@@ -216,8 +226,8 @@ impl Replicas<'_> {
         let newest = self
             .without_corrupt(newest, |copies| self.required_transfers(copies, surplus))
             .await?;
-        let Some(at) =
-            spare(&newest, self.wanted(), surplus.candidate_servers, surplus.protected).map(|it| it.at.to_owned())
+        let Some(at) = surplus_copy(&newest, self.wanted(), surplus.candidate_servers, surplus.protected)
+            .map(|it| it.server_addr.to_owned())
         else {
             return Ok(Vec::new());
         };
@@ -256,7 +266,7 @@ impl Replicas<'_> {
         Err(error)
     }
 
-    /// The number of objects that the other copies still need before the copy on `at` can be removed.
+    /// The number of objects that the other copies still need before the copy on `server_addr` can be removed.
     async fn lacking_without(&self, at: &str, surplus: Surplus<'_>) -> Result<usize, Error> {
         if self.is_unlinked(at).await?
             && let objects @ 1.. = self.served_only_at(at, surplus.holders).await?
@@ -279,10 +289,10 @@ impl Replicas<'_> {
         &self,
         comparison: &mut Comparison<'_>,
         surplus: Surplus<'_>,
-    ) -> Result<Option<Copies>, Error> {
+    ) -> Result<Option<CopyIndexes>, Error> {
         let wanted = self.wanted();
-        let is_needed = |copies: &Copies| {
-            spare(copies, wanted, surplus.candidate_servers, surplus.protected)
+        let is_needed = |copies: &CopyIndexes| {
+            surplus_copy(copies, wanted, surplus.candidate_servers, surplus.protected)
                 .is_some_and(|it| !it.transfers.is_empty())
         };
         let Some(page) = comparison.next_page(self, &is_needed).await? else {
@@ -293,8 +303,8 @@ impl Replicas<'_> {
             .map(Some)
     }
 
-    fn required_transfers<'c>(&self, copies: &'c Copies, surplus: Surplus<'_>) -> Vec<Missing<'c>> {
-        spare(copies, self.wanted(), surplus.candidate_servers, surplus.protected)
+    fn required_transfers<'c>(&self, copies: &'c CopyIndexes, surplus: Surplus<'_>) -> Vec<MissingObject<'c>> {
+        surplus_copy(copies, self.wanted(), surplus.candidate_servers, surplus.protected)
             .map_or_else(Vec::new, |spare| spare.transfers)
     }
 
@@ -306,7 +316,8 @@ impl Replicas<'_> {
 
     /// Gives each copy the objects and the deletions that it has missed.
     async fn reconcile(&self, holders: &[String]) -> Result<bool, Error> {
-        let differs = |copies: &Copies| !missing(copies).is_empty() || !missed_deletions(copies).is_empty();
+        let differs =
+            |copies: &CopyIndexes| !missing_objects(copies).is_empty() || !missed_deletions(copies).is_empty();
         let (mut comparison, mut outcome) = (Comparison::new(holders), Ok(false));
         while let Some(page) = comparison.next_page(self, &differs).await? {
             outcome = match Box::pin(self.reconcile_page(page)).await {
@@ -319,16 +330,16 @@ impl Replicas<'_> {
         outcome
     }
 
-    async fn reconcile_page(&self, page: Copies) -> Result<bool, Error> {
+    async fn reconcile_page(&self, page: CopyIndexes) -> Result<bool, Error> {
         let copies = self.settled(page).await?;
-        let (lacking, undeleted) = (missing(&copies), missed_deletions(&copies));
+        let (lacking, undeleted) = (missing_objects(&copies), missed_deletions(&copies));
         match self.complete(&copies, &lacking).await {
             // The read-only mark is left from an interrupted repair, since any other client that sets a temporary mark
             // holds the lock meanwhile. Remounting clears it.
             Err(Error::ReadOnly { at, .. }) if copies.get(&at).is_some_and(|copy| copy.access == Access::ReadOnly) => {
                 self.reload(&at).await?;
                 let copies = self.settled(copies.clone()).await?;
-                self.complete(&copies, &missing(&copies)).await?;
+                self.complete(&copies, &missing_objects(&copies)).await?;
             }
             completed => completed?,
         }
@@ -380,9 +391,9 @@ impl Replicas<'_> {
     }
 }
 
-/// Those of `objects` that the copy on `at` lacks and another copy can supply.
-fn restorable<'c>(copies: &'c Copies, at: &str, objects: &[ObjectId]) -> Vec<Missing<'c>> {
-    let mut found = missing(copies);
-    found.retain(|it| it.at == at && objects.contains(&it.object));
+/// Those of `objects` that the copy on `server_addr` lacks and another copy can supply.
+fn restorable<'c>(copies: &'c CopyIndexes, at: &str, objects: &[ObjectId]) -> Vec<MissingObject<'c>> {
+    let mut found = missing_objects(copies);
+    found.retain(|it| it.server_addr == at && objects.contains(&it.object));
     found
 }

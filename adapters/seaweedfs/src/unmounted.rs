@@ -1,6 +1,6 @@
 //! Verifies that the files of an unmounted copy are redundant, without mounting it.
 
-use quorate_model::seaweedfs::{Access, Copies, Topology, VolumeId, spare};
+use quorate_model::seaweedfs::{Access, CopyIndexes, Topology, VolumeId, surplus_copy};
 
 use crate::comparison::Comparison;
 use crate::replicas::Replicas;
@@ -34,10 +34,10 @@ impl Client {
             return Ok(false);
         }
         holders.push(at.to_owned());
-        let is_needed = |copies: &Copies| {
+        let is_needed = |copies: &CopyIndexes| {
             // Objects that the unmounted copy lacks are ignored: they may be writes in progress to the mounted ones.
             copies.get(at).is_some_and(|copy| !copy.live.is_empty())
-                && spare(copies, wanted, &own, &[]).is_none_or(|it| !it.transfers.is_empty())
+                && surplus_copy(copies, wanted, &own, &[]).is_none_or(|it| !it.transfers.is_empty())
         };
         let needed = Comparison::new(&holders).next_page(&replicas, &is_needed).await?;
         Ok(needed.is_some_and(|page| {

@@ -248,11 +248,11 @@ async fn follow(router: RouterId, stream: TlsStream<TcpStream>, arrivals: Arc<Ar
         confirmed: Epoch::ZERO,
         index: 0,
         connections: 0,
-        held: 0,
+        held_connections: 0,
         unreachable: [].into(),
         disk_fault: None,
         login_fault: None,
-        alternatives: None,
+        reachable_alternatives: None,
     };
     let newest = Mutex::new(None::<Arc<RouteTable>>);
     let (newest, awaited) = (|| newest.lock().unwrap_or_else(PoisonError::into_inner), Notify::new());

@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use quorate_chaos::redis::{Cluster, Layout};
 use quorate_chaos::standalone::Connection;
 use quorate_chaos::wait::until;
-use quorate_model::redis::{NodeId, Step, Winner};
+use quorate_model::redis::{ConflictWinner, NodeId, Step};
 use quorate_redis::Client;
 use rustix::process::Signal;
 
@@ -152,11 +152,11 @@ fn a_move_is_not_finished_behind_the_back_of_its_sender() -> Result<()> {
     owner.ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
     // That stops the move at its first keys.
     receiver.ask("ACL SETUSER default -restore-asking")?;
-    let step = Step::Finish {
+    let step = Step::FinishMigration {
         slot: SLOT,
         from: NodeId::new(&owner.id),
         to: NodeId::new(&receiver.id),
-        winner: Winner::Sender,
+        winner: ConflictWinner::Source,
     };
     let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
     let sights = runtime.block_on(client.poll_with_retries(&[owner.address()]));

@@ -283,7 +283,7 @@ impl Migration {
                 let current = follower
                     .direction
                     .shared(position::current(&mut follower.origin).await?);
-                let behind = follower.applied().missing(&current);
+                let behind = follower.applied().missing_count(&current);
                 self.progress(format!(
                     "at GTID '{}', {behind} transactions behind",
                     follower.applied()

@@ -125,7 +125,7 @@ pub enum ToSupervisor {
     /// From another supervisor, about a Redis Cluster.
     Redis(RepairVote<redis::Step>),
     /// From another supervisor, about SeaweedFS.
-    Seaweedfs(RepairVote<seaweedfs::Fence>),
+    Seaweedfs(RepairVote<seaweedfs::FenceProposal>),
     /// From another supervisor, about itself. The view names no nodes.
     Tier(VoterView),
     /// From another supervisor, about its configuration.

@@ -82,7 +82,7 @@ async fn attempt(client: &Client, nodes: &[String], masters: usize) -> anyhow::R
 
 /// Whether cluster creation is incomplete: no server holds a key, and one has neither slots nor a master.
 fn is_unfinished(observations: &Observations) -> bool {
-    let is_idle = |view: &View| view.master().is_none() && view.own().is_some_and(|own| own.slots.is_empty());
+    let is_idle = |view: &View| view.master().is_none() && view.own_line().is_some_and(|own| own.slots.is_empty());
     observations
         .values()
         .all(|observation| matches!(observation, Observation::Reachable(view) if view.keys == 0))

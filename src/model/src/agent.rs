@@ -61,7 +61,7 @@ impl ProcessState {
 
 /// Why an agent takes no automatic action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Hold {
+pub enum AutomationBlocker {
     /// The cluster is paused.
     Paused,
     /// The cluster has `repair: manual`.
@@ -70,7 +70,7 @@ pub enum Hold {
     Maintenance,
 }
 
-impl fmt::Display for Hold {
+impl fmt::Display for AutomationBlocker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Paused => "the cluster is paused",
@@ -81,6 +81,6 @@ impl fmt::Display for Hold {
 }
 
 /// Agents apply the expiry themselves, because no supervisor may be up to commit it.
-pub(crate) fn is_in_force(pause: Option<&Pause>, now: UnixMillis) -> bool {
+pub(crate) fn is_pause_active(pause: Option<&Pause>, now: UnixMillis) -> bool {
     pause.is_some_and(|pause| pause.until.is_none_or(|until| now < until))
 }

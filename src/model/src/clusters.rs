@@ -237,9 +237,9 @@ impl Tier {
     #[must_use]
     pub fn redis_map(&self, name: &ClusterId) -> Option<Arc<Map>> {
         let mut states = self.clusters.keys().filter_map(|id| self.mariadb(id));
-        let is_understood = self.format >= FORMAT_OF_MAPS || states.any(|state| state.format >= FORMAT_OF_MAPS);
+        let is_supported = self.format >= FORMAT_OF_MAPS || states.any(|state| state.format >= FORMAT_OF_MAPS);
         let committed = self.redis.get(name).map(|SharedMap(map)| map.clone());
-        committed.or_else(|| is_understood.then(Arc::default))
+        committed.or_else(|| is_supported.then(Arc::default))
     }
 
     /// Converts the single-cluster state that early releases stored.

@@ -63,7 +63,7 @@ fn maps_are_written_only_once_their_format_is_agreed() {
 
     tier.apply(3, &command("main", "l", Change::FormatRaised { format: 2 }));
     let update = MapUpdate {
-        after: tier.redis_map(&name).unwrap().index,
+        base_index: tier.redis_map(&name).unwrap().index,
         members: Some(BTreeMap::new()),
         incidents: Vec::new(),
     };
@@ -79,7 +79,7 @@ fn snapshots_gain_no_field_before_format_3_which_reaches_all_clusters() {
     declare(&mut tier, 1, "main");
     declare(&mut tier, 2, "billing");
     tier.apply(3, &command("main", "k", Change::FormatRaised { format: 2 }));
-    let early = Redis::wrap(Box::new(RecordChange::Removed), None);
+    let early = Redis::to_log_change(Box::new(RecordChange::Removed), None);
     assert!(matches!(
         tier.apply(4, &command("cache", "l", early)),
         Reply::Refused { .. }

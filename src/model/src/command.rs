@@ -78,7 +78,8 @@ pub enum Change {
         /// The epoch.
         epoch: Epoch,
         /// GTID of its first transaction, the epoch row.
-        barrier: Gtid,
+        #[serde(rename = "barrier")]
+        epoch_row: Gtid,
         /// The observations that justify it, including the read fence.
         evidence: Vec<Evidence>,
     },

@@ -22,21 +22,21 @@ mod step;
 mod task;
 
 pub use agent::{AgentOrder, AgentReport, Takeover, TakeoverCause};
-pub use command::{BeginSearch, Command, FindKeys, KeySpec, RequestPolicy, ResponsePolicy, Words};
+pub use command::{Arguments, BeginSearch, Command, FindKeys, KeySpec, RequestPolicy, ResponsePolicy};
 pub use eligibility::{Eligibility, Exclusion};
 pub use health_report::{HealthReport, Shard};
-pub use inheritance::{Inheritance, Nodes, inherit};
+pub use inheritance::{Inheritance, NodeTable, inherit};
 pub use key::key_slot;
 pub use map::{
-    Incident, Incidents, Map, MapUpdate, Member, Members, Published, PublishedMaps, TakeoverId, is_same_takeover,
+    Incident, Incidents, Map, MapUpdate, Member, Members, PublishedMap, PublishedMaps, TakeoverId, is_same_takeover,
     masters, name_of,
 };
-pub use node::{Failing, NodeId, NodeLine, Role};
+pub use node::{FailureFlag, NodeId, NodeLine, Role};
 pub use observation::{Observation, Observations, Replication, View};
 pub use policy::Policy;
 pub use record::{Change, Grace, Redis, Spec, State};
 pub use repair_vote::{PendingRepairs, RepairVote};
 pub use slot_migration::SlotMigration;
 pub use slots::{ParseSlotsError, SLOTS, SlotSet};
-pub use step::{RedisFinding, Repair, Step, Winner};
-pub use task::{Admission, Task};
+pub use step::{ConflictWinner, RedisFinding, Repair, Step};
+pub use task::{JoinRequest, Task};

@@ -25,16 +25,17 @@ pub use filer::{FilerConfig, FilerUpdate, PathRule, RuleChanges};
 pub use master::MasterRole;
 pub use member::{Member, MemberKind};
 pub use objects::{
-    Access, Copies, Missing, ObjectId, ObjectLocation, Objects, SurplusCopy, missed_deletions, missing, spare,
+    Access, CopyIndex, CopyIndexes, MissingObject, ObjectId, ObjectLocation, SurplusCopy, missed_deletions,
+    missing_objects, surplus_copy,
 };
-pub use path::{PLACEHOLDER, collection_of, label, path_of};
-pub use placement::{Place, Placement};
+pub use path::{PLACEHOLDER_COLLECTION, collection_label, collection_of, path_of};
+pub use placement::{Placement, ServerLocation};
 pub use policies::{DefaultPolicy, Policies, PolicyEdit, PolicyFile};
 pub use policy::{COPIES_MAX, FailureDomain, Policy};
 pub use record::{
-    Change, Goal, InventoryDelta, KnownAgent, KnownServer, Removal, Roster, Seaweedfs, Spec, State, Task,
+    Change, Goal, InventoryDelta, KnownAgent, KnownServer, KnownServers, Removal, Seaweedfs, Spec, State, Task,
 };
-pub use repair::{Allocation, Fence, Growth, HealthReport, Step, StorageFinding};
+pub use repair::{Allocation, FenceProposal, GrowRequest, HealthReport, Step, StorageFinding};
 pub use repair_slots::RepairSlots;
 pub use topology::{Damage, Disk, LastSeen, Topology, Volume, VolumeServer, WriteCounters};
 pub use volume_id::VolumeId;

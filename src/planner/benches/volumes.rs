@@ -46,7 +46,7 @@ impl Cluster {
         let policy = Policy {
             copies: 3,
             minimum: 2,
-            apart: FailureDomain::Servers,
+            failure_domain: FailureDomain::Servers,
             grace_s: None,
             rate_mib: None,
         };
@@ -111,7 +111,7 @@ impl Cluster {
     fn round(&mut self) -> Duration {
         let (started, now, mut topology) = (Instant::now(), Moment::ZERO, self.topology.clone());
         let config = FilerConfig {
-            configured: Placement::from_number(2),
+            base_replication: Placement::from_number(2),
             ..FilerConfig::default()
         };
         let room = topology
@@ -137,7 +137,7 @@ impl Cluster {
         };
         let plan = plan(&mut self.history, &situation);
         assert!(audit(&situation, &plan.due).is_empty());
-        assert_eq!(plan.due.len(), plan.report.volumes - plan.report.complete);
+        assert_eq!(plan.due.len(), plan.report.volumes - plan.report.fully_replicated);
         plan.due
             .iter()
             .for_each(|(step, _)| self.silence.step_attempted(step, now));

@@ -112,7 +112,7 @@ pub fn examine_with(
             order if is_torn && (order.is_ge() || damage::has_intact_copy(topology, id)) => torn.push(id),
             std::cmp::Ordering::Less => under_replicated.push((copies.len(), id)),
             std::cmp::Ordering::Equal => {
-                report.complete += 1;
+                report.fully_replicated += 1;
                 on_draining.extend(restrictions.draining_server(topology, id).map(|server| (id, server)));
             }
             std::cmp::Ordering::Greater => surplus.push(id),

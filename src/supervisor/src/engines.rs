@@ -7,7 +7,7 @@ use quorate_api::clock::Clock;
 use quorate_api::link::{Declarations, ToSupervisor};
 use quorate_api::tls::{PeerName, Role};
 use quorate_model::redis::{PublishedMaps, Step};
-use quorate_model::seaweedfs::Fence;
+use quorate_model::seaweedfs::FenceProposal;
 use quorate_model::{Tier, backup};
 use tokio::sync::watch;
 
@@ -27,7 +27,7 @@ pub(crate) struct Engines {
     pub(crate) redis_config: BTreeMap<String, RedisConfig>,
     pub(crate) declarations: Declarations,
     pub(crate) redis_votes: watch::Sender<Votes<Step>>,
-    pub(crate) seaweedfs_votes: watch::Sender<Votes<Fence>>,
+    pub(crate) seaweedfs_votes: watch::Sender<Votes<FenceProposal>>,
     pub(crate) redis_maps: watch::Sender<PublishedMaps>,
 }
 

@@ -112,7 +112,7 @@ impl Group {
         let report = report.filter(|report| now.since(report.at) < SILENT_AFTER);
         let lagging_voters = report.map_or_else(
             || &machine.health().raft_status.lagging_voters,
-            |report| &report.value.stragglers,
+            |report| &report.value.lagging_voters,
         );
         let linked = self.count(machine, now, lagging_voters);
         let voters = Voters {

@@ -253,7 +253,7 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
         let silence = now.since(report.at).as_secs_f64();
         node_gauge("quorate_node_silence_seconds", cluster, node).set(silence);
     }
-    for (node, threshold) in &observations.thresholds {
+    for (node, threshold) in &observations.silence_thresholds {
         let threshold = threshold.as_secs_f64();
         node_gauge("quorate_node_silence_threshold_seconds", cluster, node).set(threshold);
     }

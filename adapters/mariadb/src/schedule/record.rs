@@ -53,7 +53,7 @@ pub async fn keep(session: &mut Session, last: Option<Record>, limit: Duration) 
         .split_local()
         .0;
     let schedule = current_events(session, &last.schedule, deadline).await?;
-    if schedule == last.schedule && last.position.missing(&position) < STALE_AFTER {
+    if schedule == last.schedule && last.position.missing_count(&position) < STALE_AFTER {
         return Ok(last);
     }
     let record = Record { position, schedule };

@@ -5,7 +5,7 @@
 
 use std::mem::swap;
 
-use quorate_model::redis::{NodeId, Nodes, Winner};
+use quorate_model::redis::{ConflictWinner, NodeId, NodeTable};
 use tokio::time::sleep;
 
 use super::Mover;
@@ -27,7 +27,7 @@ impl Mover<'_> {
         self.reverse(replica);
         self.share_epoch().await?;
         // If both have a key, clients have been using the original source's copy.
-        self.transfer(slots, Winner::Receiver).await
+        self.transfer(slots, ConflictWinner::Target).await
     }
 
     /// Rolls back after [`StepError::Irreversible`]. Migrated keys read as missing until they are back.
@@ -40,7 +40,7 @@ impl Mover<'_> {
         for slot in slots {
             let stable = ["SETSLOT", &slot.to_string(), "STABLE"];
             self.target.cluster(&stable).await?;
-            self.keys(*slot, Winner::Receiver).await?;
+            self.keys(*slot, ConflictWinner::Target).await?;
             self.await_replication().await?;
             self.source.cluster(&stable).await?;
         }
@@ -119,7 +119,7 @@ impl Mover<'_> {
 
     /// Waits until the target knows the source's epoch. Otherwise its claim could lose against a delayed ping, which deletes its keys.
     async fn share_epoch(&mut self) -> Result<(), StepError> {
-        let epoch = |nodes: Nodes, node: &NodeId| nodes.get(node).map(|line| line.config_epoch);
+        let epoch = |nodes: NodeTable, node: &NodeId| nodes.get(node).map(|line| line.config_epoch);
         let current = epoch(self.source.nodes().await?, self.from);
         for _ in 0..POLLS_MAX {
             if epoch(self.target.nodes().await?, self.from) >= current {

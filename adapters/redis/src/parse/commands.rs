@@ -87,9 +87,9 @@ fn key_spec(value: &Value) -> Option<KeySpec> {
         "range" => FindKeys::Range {
             last: number(find.get("lastkey")?)?,
             step: count("keystep")?,
-            parts: count("limit")?,
+            limit: count("limit")?,
         },
-        "keynum" => FindKeys::Counted {
+        "keynum" => FindKeys::KeyNum {
             count: count("keynumidx")?,
             first: count("firstkey")?,
             step: count("keystep")?,

@@ -8,7 +8,7 @@ use proptest::collection::{btree_map, vec};
 use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
-use quorate_model::redis::{Failing, NodeId, NodeLine, Role, SLOTS, SlotSet};
+use quorate_model::redis::{FailureFlag, NodeId, NodeLine, Role, SLOTS, SlotSet};
 
 use super::{Info, followers, following, nodes, refuses_writes, replication, stored};
 
@@ -67,7 +67,7 @@ prop_compose! {
         address in option::of((select(&["10.0.0.1", "::1"][..]), 1_u16..)),
         host in option::of(Just("db.example".to_owned())),
         (myself, handshake, connected) in any::<(bool, bool, bool)>(),
-        failing in select(&[Failing::No, Failing::Suspected, Failing::Agreed][..]),
+        failing in select(&[FailureFlag::No, FailureFlag::Suspected, FailureFlag::Confirmed][..]),
         (bus_port, pinged_unix_ms, pong_unix_ms, config_epoch) in any::<(u16, u64, u64, u64)>(),
         ranges in vec((0..SLOTS, 0_u16..3000), 0..4),
         migrating in btree_map(0..SLOTS, id(), 0..2),
@@ -98,8 +98,8 @@ fn printed(node: &NodeLine) -> String {
         ("myself", node.myself),
         ("master", node.role == Role::Master),
         ("slave", node.role != Role::Master),
-        ("fail?", node.failing == Failing::Suspected),
-        ("fail", node.failing == Failing::Agreed),
+        ("fail?", node.failing == FailureFlag::Suspected),
+        ("fail", node.failing == FailureFlag::Confirmed),
         ("handshake", node.handshake),
         ("noaddr", node.address.is_none()),
     ];

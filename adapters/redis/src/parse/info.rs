@@ -61,7 +61,7 @@ pub(crate) fn replication(info: &Info<'_>) -> Replication {
         lacks_replicas: master && info.number("min_slaves_good_slaves") == Some(0),
         awaited_bytes: bar.unwrap_or(0),
         // The first offset of the new history, or -1.
-        inherited: info
+        previous_history: info
             .text("master_replid2")
             .map(str::to_owned)
             .zip(info.number("second_repl_offset").map(|first| first.saturating_sub(1))),

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::redis::{Failing, NodeId, NodeLine, Role, SLOTS, SlotSet};
+use quorate_model::redis::{FailureFlag, NodeId, NodeLine, Role, SLOTS, SlotSet};
 
 use crate::ParseError;
 
@@ -151,9 +151,9 @@ fn line(text: &str, encrypted: bool) -> Option<NodeLine> {
             }
         },
         failing: match (has("fail"), has("fail?")) {
-            (true, _) => Failing::Agreed,
-            (false, true) => Failing::Suspected,
-            (false, false) => Failing::No,
+            (true, _) => FailureFlag::Confirmed,
+            (false, true) => FailureFlag::Suspected,
+            (false, false) => FailureFlag::No,
         },
         handshake: has("handshake"),
         pong_unix_ms,
@@ -220,14 +220,14 @@ de359e676396c2393968d77a658d10ea0aa20240 127.0.0.1:27002@37002,db2.example,shard
         let failed = by("de35");
         assert_eq!(
             (failed.failing, failed.connected, failed.bus_port),
-            (Failing::Agreed, false, 37002)
+            (FailureFlag::Confirmed, false, 37002)
         );
         assert_eq!(
             (failed.host.as_deref(), own.host.as_deref()),
             (Some("db2.example"), None)
         );
         let lost = by("9d6c");
-        assert_eq!((lost.address.as_deref(), lost.failing), (None, Failing::Suspected));
+        assert_eq!((lost.address.as_deref(), lost.failing), (None, FailureFlag::Suspected));
         assert_eq!(
             lost.role,
             Role::Replica {

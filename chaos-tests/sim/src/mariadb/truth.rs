@@ -50,7 +50,7 @@ impl World {
                 holds: self.oracle.history_of(after.epoch.0),
                 acknowledged: self.oracle.acknowledged.iter().map(|acked| acked.uid).collect(),
             }),
-            Change::Open { epoch, barrier, .. } => self.record_opening(*epoch, barrier.seq),
+            Change::Open { epoch, epoch_row, .. } => self.record_opening(*epoch, epoch_row.seq),
             _ => {}
         }
         self.check_instant();

@@ -184,7 +184,7 @@ impl Agent {
             now: tier.unix(),
         };
         if let Some(barred) = memory.bar.next(rules, &model.view(self.node), earlier.as_ref()) {
-            let step = Step::Bar {
+            let step = Step::SetBarred {
                 node: id(self.node),
                 barred,
             };

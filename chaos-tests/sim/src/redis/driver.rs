@@ -115,7 +115,7 @@ impl Driver {
                 has_ended.then(|| Outcome::Repaired(running.results.clone()))
             }
             Action::Bar { nodes, observations } => {
-                let steps = nodes.iter().map(|node| Step::Bar {
+                let steps = nodes.iter().map(|node| Step::SetBarred {
                     node: node.clone(),
                     barred: true,
                 });
@@ -144,9 +144,12 @@ impl Driver {
                         });
                         is_done.then_some(()).ok_or_else(|| error(ErrorKind::Refused))
                     }
-                    Task::Reshard { migrations, anchor } => {
+                    Task::Reshard {
+                        migrations,
+                        anchor_slot,
+                    } => {
                         let slot = migrations.first()?.slots.iter().next()?;
-                        self.migrate(&mut servers.model, execution, piece(slot), piece((*anchor)?))
+                        self.migrate(&mut servers.model, execution, piece(slot), piece((*anchor_slot)?))
                             .then_some(Ok(()))?
                     }
                     _ => Err(error(ErrorKind::Invalid)),
@@ -162,7 +165,7 @@ impl Driver {
         }
     }
 
-    /// Migrates `piece` to the owner of `anchor` by one command, and returns whether it has arrived.
+    /// Migrates `piece` to the owner of `anchor_slot` by one command, and returns whether it has arrived.
     fn migrate(&mut self, model: &mut Model, execution: Execution, piece: usize, anchor: usize) -> bool {
         if self.migration_owner.replace(execution) != Some(execution) {
             model.interrupt_migration();
@@ -190,7 +193,7 @@ impl Running {
         let moves_keys = finding
             .next_steps()
             .iter()
-            .any(|step| matches!(step, Step::Finish { .. }));
+            .any(|step| matches!(step, Step::FinishMigration { .. }));
         if moves_keys && !is_cancelled && tier.now < self.since + FINISH_TIME {
             return None;
         }

@@ -106,10 +106,10 @@ impl World<Redis> {
             to: id(to),
             slots: [first_slot(piece)].into_iter().collect(),
         };
-        let anchor = owners.iter().rposition(|owner| *owner == Some(to)).map(first_slot);
+        let anchor_slot = owners.iter().rposition(|owner| *owner == Some(to)).map(first_slot);
         self.start_job(Task::Reshard {
             migrations: vec![migration],
-            anchor,
+            anchor_slot,
         })
     }
 

@@ -124,7 +124,7 @@ impl Oracle {
         };
         let is_requested =
             matches!(step, Step::HandOver { from, .. } if tier.record().maintenance.contains_key(from.as_str()));
-        if is_halted && !is_requested && !matches!(step, Step::Bar { .. }) {
+        if is_halted && !is_requested && !matches!(step, Step::SetBarred { .. }) {
             tier.fail("pause", format!("{actor:?} acts although automation is off: {step}"));
         }
         let Some(promoted) = step.promoted().map(|id| &self.nodes[node(id)]) else {

@@ -1,6 +1,6 @@
 //! A client that writes to any master that claims a slot, half of the time through a `durability: replicated` listener.
 
-use quorate_model::redis::{Failing, Policy};
+use quorate_model::redis::{FailureFlag, Policy};
 use quorate_router::durability::{Replica, ReplicaState, Verdict, replicated_offset};
 
 use super::model::{Model, PIECES, ProcessState};
@@ -74,7 +74,7 @@ fn verdict(tier: &Tier, model: &Model, master: usize, history: u64) -> Verdict {
         let state = match (model.process_state(node), tier.network.connected(CLIENT, host(node))) {
             (ProcessState::Up, true) => ReplicaState::Responding(Box::new(model.replication(node))),
             (ProcessState::Down, true) => ReplicaState::Down,
-            _ if model.failing(master, node) == Failing::Agreed => ReplicaState::Down,
+            _ if model.failing(master, node) == FailureFlag::Confirmed => ReplicaState::Down,
             _ => ReplicaState::Silent,
         };
         Replica {

@@ -136,7 +136,7 @@ impl Cluster for Seaweedfs {
         if let Some(at) = (0..model.servers.len()).find(|at| !self.servers.answers(tier, CLIENT, *at)) {
             return Some(format!("{} does not answer", address(at)));
         }
-        if filer.file.clone().unwrap_or_default() != *state.policies || !state.pending.is_empty() {
+        if filer.file.clone().unwrap_or_default() != *state.policies || !state.pending_edits.is_empty() {
             return Some("the policy file differs from the record".to_owned());
         }
         let target = |bucket: &str| {
@@ -144,7 +144,7 @@ impl Cluster for Seaweedfs {
                 .policies
                 .buckets
                 .get(bucket)
-                .map_or_else(|| filer.configured.copies(), |it| it.copies)
+                .map_or_else(|| filer.base_replication.copies(), |it| it.copies)
         };
         model.confirmed.keys().find_map(|id| {
             let mut copies = model.servers.iter().filter_map(|server| server.mounted(*id));

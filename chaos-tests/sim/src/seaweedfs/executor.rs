@@ -136,7 +136,7 @@ impl Executor {
                 tier,
                 &it.collection,
                 it.placement,
-                Some(server(&it.at)),
+                Some(server(&it.server_addr)),
             ))),
             Action::SkipIds(used, ..) => {
                 let known = &mut servers.master.highest_id;

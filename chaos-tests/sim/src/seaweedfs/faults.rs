@@ -63,7 +63,7 @@ impl World<Seaweedfs> {
         let policy = Some(Policy {
             copies,
             minimum: 2,
-            apart: FailureDomain::Servers,
+            failure_domain: FailureDomain::Servers,
             grace_s: None,
             rate_mib: None,
         });

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::seaweedfs::{
-    Access, Copies, Damage, Missing, ObjectId, ObjectLocation, Objects, Placement, Step, Topology, Volume, VolumeId,
-    VolumeServer, WriteCounters, missing, spare,
+    Access, CopyIndex, CopyIndexes, Damage, MissingObject, ObjectId, ObjectLocation, Placement, Step, Topology, Volume,
+    VolumeId, VolumeServer, WriteCounters, missing_objects, surplus_copy,
 };
 
 /// The files of one volume on one server.
@@ -15,7 +15,7 @@ pub struct Replica {
     /// The replication in its superblock.
     pub placement: Placement,
     /// Its content.
-    pub objects: Objects,
+    pub objects: CopyIndex,
     /// An unmounted copy keeps its files, and the server's next start mounts it.
     pub is_mounted: bool,
 }
@@ -59,7 +59,7 @@ impl Replica {
     }
 
     fn describe(&self, with_damage: bool) -> Volume {
-        let Objects {
+        let CopyIndex {
             live,
             deleted,
             revision,
@@ -71,8 +71,8 @@ impl Replica {
             size: live.values().map(|stored| stored.size as u64).sum(),
             read_only: self.is_torn(),
             damage: (with_damage && self.is_torn()).then_some(Damage::Torn),
-            is_special: false,
-            written: WriteCounters {
+            has_ttl_or_disk_type: false,
+            counters: WriteCounters {
                 objects: (live.len() + deleted.len()) as u64,
                 deleted: deleted.len() as u64,
                 revision: *revision,
@@ -131,7 +131,7 @@ impl Model {
         let copy = Replica {
             collection: collection.to_owned(),
             placement,
-            objects: Objects::default(),
+            objects: CopyIndex::default(),
             is_mounted: true,
         };
         for server in servers {
@@ -242,7 +242,7 @@ impl Model {
         let id = step.volume();
         match step {
             Step::Copy { from, to, .. } => self.copy(id, from, to, interrupted),
-            Step::Raise {
+            Step::RaiseReplication {
                 placement, holders, to, ..
             } => {
                 for holder in self.objects(id, holders)?.keys() {
@@ -251,7 +251,9 @@ impl Model {
                 to.iter()
                     .try_for_each(|to| self.copy(id, holders.first()?, to, interrupted))
             }
-            Step::Reconcile { holders, .. } => self.complete(id, &missing(&self.objects(id, holders)?), interrupted),
+            Step::Reconcile { holders, .. } => {
+                self.complete(id, &missing_objects(&self.objects(id, holders)?), interrupted)
+            }
             Step::Quarantine {
                 holders,
                 candidate_servers,
@@ -261,16 +263,21 @@ impl Model {
                 *candidate_servers = vec![self.unmount(id, holders, candidate_servers, protected, interrupted)?];
                 Some(())
             }
-            Step::Replace { at, from, holders, .. } => {
-                self.unmount(id, holders, std::slice::from_ref(at), holders, false)?;
-                self.copy(id, from, at, interrupted)
+            Step::Replace {
+                server_addr,
+                from,
+                holders,
+                ..
+            } => {
+                self.unmount(id, holders, std::slice::from_ref(server_addr), holders, false)?;
+                self.copy(id, from, server_addr, interrupted)
             }
             // The model has no corruption.
             Step::Restore { .. } => None,
         }
     }
 
-    fn objects(&self, id: VolumeId, holders: &[String]) -> Option<Copies> {
+    fn objects(&self, id: VolumeId, holders: &[String]) -> Option<CopyIndexes> {
         holders
             .iter()
             .map(|at| Some((at.clone(), self.servers[server(at)].mounted(id)?.objects.clone())))
@@ -297,22 +304,22 @@ impl Model {
     ) -> Option<String> {
         let copies = self.objects(id, holders)?;
         let wanted = self.servers[server(holders.first()?)].mounted(id)?.placement.copies();
-        let spare = spare(&copies, wanted, any_of, valued)?;
+        let spare = surplus_copy(&copies, wanted, any_of, valued)?;
         self.complete(id, &spare.transfers, interrupted)?;
-        self.servers[server(spare.at)].mounted_mut(id)?.is_mounted = interrupted;
-        Some(spare.at.to_owned())
+        self.servers[server(spare.server_addr)].mounted_mut(id)?.is_mounted = interrupted;
+        Some(spare.server_addr.to_owned())
     }
 
     /// Adds the missing objects to their copies; only half of them if `interrupted`.
-    fn complete(&mut self, id: VolumeId, missing: &[Missing<'_>], interrupted: bool) -> Option<()> {
+    fn complete(&mut self, id: VolumeId, missing: &[MissingObject<'_>], interrupted: bool) -> Option<()> {
         for it in missing
             .iter()
             .take(if interrupted { missing.len() / 2 } else { missing.len() })
         {
-            let copy = self.servers[server(it.at)]
+            let copy = self.servers[server(it.server_addr)]
                 .mounted_mut(id)
                 .filter(|copy| !copy.is_torn())?;
-            copy.objects.live.insert(it.object, it.stored);
+            copy.objects.live.insert(it.object, it.location);
         }
         Some(())
     }

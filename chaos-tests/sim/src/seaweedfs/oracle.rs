@@ -148,7 +148,7 @@ impl Oracle {
         let committed = &started.committed;
         let automatic = match &started.action {
             Action::Repair(step, ..) => {
-                if Removal::of(step).is_some_and(|removal| !committed.state.approved.contains(&removal)) {
+                if Removal::of(step).is_some_and(|removal| !committed.state.approved_removals.contains(&removal)) {
                     tier.fail(
                         "commit-first",
                         format!("started before its approval was committed: {step}"),
@@ -176,9 +176,8 @@ impl Oracle {
                 }
                 None
             }
-            Action::Configure(update) => {
-                (!update.rules.is_empty() && committed.state.pending.is_empty()).then(|| format!("{:?}", update.rules))
-            }
+            Action::Configure(update) => (!update.rules.is_empty() && committed.state.pending_edits.is_empty())
+                .then(|| format!("{:?}", update.rules)),
             Action::Allocate(..) | Action::Grow(..) | Action::SkipIds(..) => Some("create a volume".to_owned()),
             Action::Check(..) | Action::FindBroken(..) | Action::FindDeleted(_) | Action::Save(_) => None,
         };

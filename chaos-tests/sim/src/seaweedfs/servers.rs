@@ -64,7 +64,7 @@ pub struct Servers {
 }
 
 impl Servers {
-    pub(super) fn new(model: Model, configured: Placement, sabotage: Option<Sabotage>) -> Self {
+    pub(super) fn new(model: Model, base_replication: Placement, sabotage: Option<Sabotage>) -> Self {
         Self {
             machines: vec![
                 Machine {
@@ -77,7 +77,7 @@ impl Servers {
             master: Master::default(),
             filer: FilerConfig {
                 buckets_dir: "/buckets/".to_owned(),
-                configured,
+                base_replication,
                 ..FilerConfig::default()
             },
             killed: Vec::new(),
@@ -162,7 +162,11 @@ impl Servers {
         }
         machine.frozen.run_if(tier.now, machine.is_frozen);
         if machine.frozen.elapsed() > FROZEN_AFTER
-            && may_restart(Trigger::Frozen, machine.order.hold(&name, &name, tier.unix())).is_ok()
+            && may_restart(
+                Trigger::Frozen,
+                machine.order.restart_blocker(&name, &name, tier.unix()),
+            )
+            .is_ok()
         {
             tier.log(|| format!("agent {name} restarts its frozen server"));
             self.killed.push(at);
@@ -178,7 +182,7 @@ impl Servers {
             .filer
             .rule(bucket)
             .or(self.filer.default_rule)
-            .unwrap_or(self.filer.configured);
+            .unwrap_or(self.filer.base_replication);
         let fits = |id: VolumeId| {
             topology
                 .volume(id)

@@ -165,7 +165,7 @@ impl Cluster {
         self.due.update(&found, now);
         let steps = due(&found, &self.due, Grace::default(), now).flat_map(|it| it.steps());
         // Without bars, any replica can win an election.
-        for step in steps.filter(|step| !matches!(step, Step::Bar { .. })) {
+        for step in steps.filter(|step| !matches!(step, Step::SetBarred { .. })) {
             if let Step::TakeOver { node, from } = step {
                 let age = self.model.lag_ms(model::node(node), model::node(from));
                 prop_assert!(age <= Some(LOST_MAX_MS), "{step} loses what is {age:?} ms old");
@@ -190,7 +190,7 @@ impl Cluster {
             self.repair()?;
             let found = examine_declared(&self.model.poll(|_| true), NODES, Policy::Store);
             if found.findings.iter().all(|it| it.severity < Severity::Warning) {
-                prop_assert_eq!((found.served, found.shards.len()), (usize::from(SLOTS), 3));
+                prop_assert_eq!((found.served_slots, found.shards.len()), (usize::from(SLOTS), 3));
                 break;
             }
             prop_assert!(poll < POLLS_MAX, "{:#?}", found.findings);

@@ -79,7 +79,7 @@ fn the_policy_file_is_imported_after_the_rollback_window() {
     let policy = Policy {
         copies: 3,
         minimum: 2,
-        apart: FailureDomain::Servers,
+        failure_domain: FailureDomain::Servers,
         grace_s: None,
         rate_mib: None,
     };

@@ -47,11 +47,11 @@ fn readiness(report: Option<&AgentReport>) -> (StatusCode, String) {
         }
         Some(AgentReport {
             server: ServerState::Running { facts, .. },
-            door,
+            proxy_state,
             ..
         }) => {
-            let replicates = facts.applier && facts.io == IoThread::Yes;
-            if replicates || matches!(door, ProxyState::Open { .. }) {
+            let replicates = facts.applier_running && facts.io_thread == IoThread::Yes;
+            if replicates || matches!(proxy_state, ProxyState::Open { .. }) {
                 (StatusCode::OK, "ready\n".to_owned())
             } else {
                 let text = "the server neither replicates nor serves clients\n";
@@ -85,7 +85,7 @@ fn metrics(report: &AgentReport, scrape: &Scrape) {
         "Highest epoch for which this node is fenced.",
         report.fenced.0,
     );
-    let open = matches!(report.door, ProxyState::Open { .. });
+    let open = matches!(report.proxy_state, ProxyState::Open { .. });
     scrape.gauge("quorate_agent_open", "Whether clients may write here.", u64::from(open));
     let failsafe = report.lease == LeaseKind::Failsafe;
     scrape.gauge(

@@ -13,7 +13,7 @@ use quorate_api::link::{FromSupervisor, Hello, PROTOCOL, Peer, ToSupervisor, enc
 use quorate_api::log_limit::LogLimit;
 use quorate_api::tls::{Role, Tls, keep_fresh};
 use quorate_api::uplink::{Frame, Link};
-use quorate_model::agent::{Hold, ProcessState};
+use quorate_model::agent::{AutomationBlocker, ProcessState};
 use quorate_model::{ClusterId, UnixMillis};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -45,7 +45,7 @@ pub(crate) trait Report: Clone + Default + PartialEq + Send + Sync + 'static {
     fn peer(&self, cluster: &str) -> Peer;
     fn into_frame(self, server: ProcessState, order_index: Option<u64>) -> ToSupervisor;
     fn order(frame: FromSupervisor) -> Option<Self::Order>;
-    fn hold(&self, order: &Self::Order, now: UnixMillis) -> Option<Hold>;
+    fn hold(&self, order: &Self::Order, now: UnixMillis) -> Option<AutomationBlocker>;
     /// Records the engine's own metrics.
     fn collect(&self, scrape: &Scrape);
 }
@@ -111,7 +111,7 @@ impl<R: Report> Node<R> {
     }
 
     /// The pause or other setting that currently forbids automatic action, if any.
-    pub(crate) fn hold(&self) -> Option<Hold> {
+    pub(crate) fn hold(&self) -> Option<AutomationBlocker> {
         self.status.borrow().1.hold(&self.order(), Clock.unix())
     }
 

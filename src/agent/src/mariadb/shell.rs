@@ -170,7 +170,7 @@ impl EffectExecutor {
         report.findings.extend(self.gate.outdated_routers_finding());
         // A serving primary keeps its role even if `read_only` was set manually, since the machine soon reverts that.
         let is_serving = matches!(report.progress, Progress::Serving { .. });
-        let role = match (&report.door, &report.progress) {
+        let role = match (&report.proxy_state, &report.progress) {
             (ProxyState::Open { .. } | ProxyState::Replicas { .. }, _) => match &report.server {
                 ServerState::Running { facts, .. }
                     if (is_serving || !facts.read_only) && self.machine.is_unprotected() =>

@@ -33,7 +33,7 @@ pub(super) async fn enforce(agent: &Agent) -> Infallible {
         };
         let source = view.replication.source.clone();
         if let Some(barred) = agent.decide(|rules| bar.next(rules, &view, previous_position.as_ref())) {
-            let step = Step::Bar {
+            let step = Step::SetBarred {
                 node: view.id.clone(),
                 barred,
             };

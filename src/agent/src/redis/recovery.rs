@@ -257,7 +257,7 @@ impl<'a> Recovery<'a> {
                 return;
             }
             for step in examine(&observations).steps() {
-                if let Step::Bar { node, barred: false } = step
+                if let Step::SetBarred { node, barred: false } = step
                     && barred.contains(&node)
                 {
                     self.bar(node, None, &observations).await;

@@ -8,7 +8,7 @@ use quorate_api::files::disk_space;
 use quorate_api::link::{FromSupervisor, Peer, ToSupervisor};
 use quorate_api::tls::Role;
 use quorate_model::UnixMillis;
-use quorate_model::agent::{Hold, ProcessState};
+use quorate_model::agent::{AutomationBlocker, ProcessState};
 use quorate_model::redis::{AgentOrder, AgentReport, Observation};
 use quorate_planner::redis::room_for_rewrite;
 use quorate_redis::SyncStatus;
@@ -144,8 +144,8 @@ impl Report for AgentReport {
         Some(*order)
     }
 
-    fn hold(&self, order: &AgentOrder, now: UnixMillis) -> Option<Hold> {
-        order.hold(now)
+    fn hold(&self, order: &AgentOrder, now: UnixMillis) -> Option<AutomationBlocker> {
+        order.automation_hold(now)
     }
 
     fn collect(&self, scrape: &Scrape) {

@@ -5,7 +5,7 @@
 //! hold defers the restart, except after a suspension, and for a changed file under `repair: manual`. Invariant: no
 //! hold prevents the restart that fences a resumed filer or gateway.
 
-use quorate_model::agent::Hold;
+use quorate_model::agent::AutomationBlocker;
 
 /// A reason to restart the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,15 +20,15 @@ pub enum Trigger {
     StuckGateway,
 }
 
-/// Decides on a restart, given the order's [`hold`](quorate_model::seaweedfs::AgentOrder::hold).
+/// Decides on a restart, given the order's [`restart_blocker`](quorate_model::seaweedfs::AgentOrder::hold).
 ///
 /// # Errors
 /// Returns the hold if the restart must wait for its end.
-pub const fn may_restart(trigger: Trigger, hold: Option<Hold>) -> Result<(), Hold> {
+pub const fn may_restart(trigger: Trigger, hold: Option<AutomationBlocker>) -> Result<(), AutomationBlocker> {
     match (trigger, hold) {
         // After a suspension the restart is a fence: the server would apply old requests over newer ones.
         // `repair: manual` has no end, so a certificate would expire while its restart waited.
-        (_, None) | (Trigger::Suspended, _) | (Trigger::FileChanged, Some(Hold::Manual)) => Ok(()),
+        (_, None) | (Trigger::Suspended, _) | (Trigger::FileChanged, Some(AutomationBlocker::Manual)) => Ok(()),
         (_, Some(hold)) => Err(hold),
     }
 }
@@ -44,7 +44,7 @@ mod tests {
     #[test]
     fn an_order_defers_restarts_but_not_the_fence() {
         let allowed = |order: &AgentOrder, node, now| {
-            let hold = order.hold(node, "host:8080", UnixMillis(now));
+            let hold = order.restart_blocker(node, "host:8080", UnixMillis(now));
             [Trigger::Frozen, Trigger::FileChanged, Trigger::Suspended].map(|it| may_restart(it, hold).is_ok())
         };
         let pause = Pause {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use quorate_api::clock::Clock;
-use quorate_model::agent::Hold;
+use quorate_model::agent::AutomationBlocker;
 use quorate_model::seaweedfs::AgentReport;
 use tokio::time::sleep;
 
@@ -98,7 +98,7 @@ pub(super) async fn wait_until_gateway_stuck(
     Box::pin(gateway.wait_until_stuck(pid, move || is_allowed(node, Trigger::StuckGateway, &mut logged))).await
 }
 
-fn is_allowed(node: &Node<AgentReport>, trigger: Trigger, logged: &mut Option<Hold>) -> bool {
+fn is_allowed(node: &Node<AgentReport>, trigger: Trigger, logged: &mut Option<AutomationBlocker>) -> bool {
     let Err(hold) = may_restart(trigger, node.hold()) else {
         return true;
     };

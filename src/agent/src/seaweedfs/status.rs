@@ -12,7 +12,7 @@ use quorate_api::link::{FromSupervisor, Peer, ToSupervisor};
 use quorate_api::tls::Role;
 use quorate_dns::Freshness;
 use quorate_model::UnixMillis;
-use quorate_model::agent::{Hold, ProcessState};
+use quorate_model::agent::{AutomationBlocker, ProcessState};
 use quorate_model::seaweedfs::{AgentOrder, AgentReport, DataDisk};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::task::spawn_blocking;
@@ -149,8 +149,8 @@ impl Report for AgentReport {
         Some(*order)
     }
 
-    fn hold(&self, order: &AgentOrder, now: UnixMillis) -> Option<Hold> {
-        order.hold(&self.node, &self.address, now)
+    fn hold(&self, order: &AgentOrder, now: UnixMillis) -> Option<AutomationBlocker> {
+        order.restart_blocker(&self.node, &self.address, now)
     }
 
     fn collect(&self, scrape: &Scrape) {

@@ -11,7 +11,7 @@ use crate::support::{Cluster, facts, timed};
 async fn only_the_ack_set_acknowledges_and_joining_it_acknowledges_what_was_received() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
     cluster.serve("m1", 1, &[]).await;
-    let alone = |report: &AgentReport| report.ackable.is_empty().then_some(());
+    let alone = |report: &AgentReport| report.accepts_acks_from.is_empty().then_some(());
     timed(
         "m1: Serve without m2 → reported as cut",
         cluster.supervisor.until("m1", "cut", alone),

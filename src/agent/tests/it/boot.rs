@@ -11,12 +11,12 @@ async fn an_empty_directory_becomes_a_server_behind_the_gate() {
     let report = cluster.supervisor.last("m1").unwrap();
     assert!(report.pristine && report.vouch, "{report:?}");
     assert_eq!(report.progress, Progress::Idle);
-    assert_eq!(report.door, ProxyState::Closed);
+    assert_eq!(report.proxy_state, ProxyState::Closed);
     assert_eq!(report.boot_nonce, 1);
     let ServerState::Running { facts, .. } = report.server else {
         panic!("not running")
     };
-    assert!(facts.read_only && !facts.semi_sync_armed);
+    assert!(facts.read_only && !facts.semi_sync_primary_on);
 }
 
 /// Scenario: A replica's server is killed while it has received more than it applied.

@@ -80,10 +80,10 @@ async fn a_living_primary_is_fenced_by_death_and_its_clients_are_cut() {
         cluster.supervisor.until("m1", "fenced", fenced),
     )
     .await;
-    assert_eq!(report.door, ProxyState::Closed);
+    assert_eq!(report.proxy_state, ProxyState::Closed);
     assert!(client.query_drop("SELECT 1").await.is_err());
     let facts = timed("m1: fenced → Revoked behind the gate", cluster.revoked("m1", 2)).await;
-    assert!(facts.read_only && !facts.semi_sync_armed);
+    assert!(facts.read_only && !facts.semi_sync_primary_on);
     assert!(cluster.supervisor.last("m1").unwrap().boot_nonce > boot);
 }
 
@@ -104,6 +104,6 @@ async fn an_aborted_handover_reopens_under_the_new_epoch() {
     client.query_drop("INSERT INTO app.t VALUES (1)").await.unwrap();
     let report = cluster.supervisor.last("m1").unwrap();
     assert_eq!(report.boot_nonce, boot, "the same server goes on");
-    assert!(facts(&report).is_some_and(|facts| facts.semi_sync_armed));
+    assert!(facts(&report).is_some_and(|facts| facts.semi_sync_primary_on));
     cluster.until_rows("m2", &[1]).await;
 }

@@ -15,7 +15,7 @@ async fn without_any_authority_clients_are_put_out_and_replication_goes_on() {
     cluster.stopped("m2").await.unwrap();
     cluster.supervisor.no_lease();
     let closed =
-        |report: &AgentReport| (report.door == ProxyState::Replicas { epoch: Epoch(1) }).then_some(report.lease);
+        |report: &AgentReport| (report.proxy_state == ProxyState::Replicas { epoch: Epoch(1) }).then_some(report.lease);
     let lease = timed(
         "m1: last lease → clients put out",
         cluster.supervisor.until("m1", "closed", closed),
@@ -24,7 +24,7 @@ async fn without_any_authority_clients_are_put_out_and_replication_goes_on() {
     assert_eq!(lease, LeaseKind::None);
     assert!(client.query_drop("SELECT 1").await.is_err());
     cluster.supervisor.lease("m1", 1);
-    let open = |report: &AgentReport| (report.door == ProxyState::Open { epoch: Epoch(1) }).then_some(());
+    let open = |report: &AgentReport| (report.proxy_state == ProxyState::Open { epoch: Epoch(1) }).then_some(());
     cluster.supervisor.until("m1", "open again", open).await;
     port.app().await.unwrap().query_drop("SELECT 1").await.unwrap();
 }
@@ -50,13 +50,13 @@ async fn a_replica_keeps_the_door_open_and_then_delays_its_revocation() {
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     }
     assert_eq!(
-        cluster.supervisor.last("m1").unwrap().door,
+        cluster.supervisor.last("m1").unwrap().proxy_state,
         ProxyState::Open { epoch: Epoch(1) }
     );
 
     cluster.supervisor.order("m2", 2, Task::Revoke).await;
     let busy = |report: &AgentReport| {
-        matches!(&report.progress, Progress::Busy { epoch: Epoch(2), doing } if doing.contains("failsafe"))
+        matches!(&report.progress, Progress::Busy { epoch: Epoch(2), activity } if activity.contains("failsafe"))
             .then_some(())
     };
     cluster
@@ -72,8 +72,8 @@ async fn a_replica_keeps_the_door_open_and_then_delays_its_revocation() {
         client.query_drop("SELECT 1").await.is_err(),
         "out before the grantor confirms"
     );
-    assert_eq!(revoked.io, quorate_model::mariadb::IoThread::No);
+    assert_eq!(revoked.io_thread, quorate_model::mariadb::IoThread::No);
     // Its own report takes another link, and may come later.
-    let closed = |report: &AgentReport| (report.door == ProxyState::Replicas { epoch: Epoch(1) }).then_some(());
+    let closed = |report: &AgentReport| (report.proxy_state == ProxyState::Replicas { epoch: Epoch(1) }).then_some(());
     cluster.supervisor.until("m1", "closed", closed).await;
 }

@@ -127,7 +127,7 @@ async fn filled() -> Cluster {
     cluster.promote("m1", 1, &["m2"], &GtidSet::new()).await;
     cluster.follow("m2", 1, "m1").await;
     until(&cluster, "m2", |report| {
-        facts(report).is_some_and(|facts| facts.applier)
+        facts(report).is_some_and(|facts| facts.applier_running)
     })
     .await;
     cluster.open_under("m1", 1, &["m2"]).await;

@@ -66,7 +66,7 @@ async fn a_search_needs_no_binlog_of_what_the_server_logged_for_itself() {
         cluster.supervisor.order(replica, 2, Task::Revoke).await;
     }
     let (m2, m3) = tokio::join!(cluster.revoked("m2", 2), cluster.revoked("m3", 2));
-    assert!(!m2.local.is_empty(), "{m2:?}");
+    assert!(!m2.local_position.is_empty(), "{m2:?}");
     let (winner, other, required) = if m2.received.covers(&m3.received) {
         ("m2", "m3", m2.received)
     } else {

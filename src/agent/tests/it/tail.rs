@@ -21,7 +21,7 @@ async fn one_received(writers: &TaskTracker) -> (Cluster, GtidSet) {
     let mut app = cluster.port("m1", 1).await.app().await.unwrap();
     app.query_drop("INSERT INTO app.t VALUES (1)").await.unwrap();
     cluster.serve("m1", 1, &[]).await;
-    let cut = |report: &AgentReport| report.ackable.is_empty().then_some(());
+    let cut = |report: &AgentReport| report.accepts_acks_from.is_empty().then_some(());
     cluster.supervisor.until("m1", "cut", cut).await;
     writers.spawn(async move { app.query_drop("INSERT INTO app.t VALUES (2)").await });
     cluster.until_rows("m2", &[1, 2]).await;

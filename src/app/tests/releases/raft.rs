@@ -95,7 +95,7 @@ fn assert_epochs(state: &State, reported: &[Value]) {
     for record in &state.history {
         let view = reported.iter().find(|view| view["epoch"] == record.epoch.0).unwrap();
         let loaded = json!({
-            "by": record.by, "deposed": record.deposed, "primary": record.primary, "token": record.token,
+            "by": record.by, "deposed": record.deposed, "primary": record.primary, "token": record.fencing_token,
             "required": record.required.to_string(), "began_unix_ms": record.began_at.0,
         });
         for (name, value) in loaded.as_object().unwrap() {

@@ -33,7 +33,11 @@ impl Layout {
             masters: BTreeMap::new(),
             sights: Box::pin(client.poll_with_retries(seeds)).await,
         };
-        let lines: Vec<&NodeLine> = layout.nodes().into_iter().filter_map(|(_, view)| view.own()).collect();
+        let lines: Vec<&NodeLine> = layout
+            .nodes()
+            .into_iter()
+            .filter_map(|(_, view)| view.own_line())
+            .collect();
         if let Err(error) = check(&lines) {
             let down = layout
                 .sights
@@ -46,7 +50,7 @@ impl Layout {
         }
         let mut masters = BTreeMap::new();
         for (address, view) in layout.nodes() {
-            let Some(own) = view.own().filter(|own| !own.slots.is_empty()) else {
+            let Some(own) = view.own_line().filter(|own| !own.slots.is_empty()) else {
                 continue;
             };
             let mut node = client.keyspace(address, REPLY_MAX).await.context(address)?;

@@ -190,7 +190,7 @@ impl Engine for Backup {
         &tier.backup_records
     }
 
-    fn wrap(change: Box<RecordChange<Self>>, why: Option<String>) -> crate::Change {
+    fn to_log_change(change: Box<RecordChange<Self>>, why: Option<String>) -> crate::Change {
         crate::Change::Backup { change, why }
     }
 }

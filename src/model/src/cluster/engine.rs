@@ -42,5 +42,5 @@ pub trait Engine: Debug + Clone + Eq + Send + Sync + 'static {
     fn records(tier: &Tier) -> &Records<Self>;
 
     /// The log's form of a change. `why` is the operator's reason.
-    fn wrap(change: Box<RecordChange<Self>>, why: Option<String>) -> Change;
+    fn to_log_change(change: Box<RecordChange<Self>>, why: Option<String>) -> Change;
 }

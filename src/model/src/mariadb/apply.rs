@@ -68,7 +68,7 @@ impl State {
                 self.elect(candidate, required, ack_set)?;
                 let record = self.record();
                 record.primary = Some(candidate.clone());
-                record.token = Some(index);
+                record.fencing_token = Some(index);
                 record.required = required.clone();
                 record.positions = positions.clone();
                 record.elected_at = Some(command.at);
@@ -82,21 +82,21 @@ impl State {
             }
             Change::Open {
                 epoch,
-                barrier,
+                epoch_row,
                 evidence,
             } => {
                 self.require(*epoch, Phase::Elected)?;
-                self.open(*barrier)?;
+                self.open(*epoch_row)?;
                 let record = self.record();
                 record.opened_at = Some(command.at);
                 append_evidence(record, evidence);
                 Ok((
                     EventKind::Open,
-                    format!("epoch {epoch} open, first transaction {barrier}"),
+                    format!("epoch {epoch} open, first transaction {epoch_row}"),
                 ))
             }
             Change::AckSetChanged { epoch, ack_set, .. } => self.change_ack_set(*epoch, ack_set),
-            Change::Protection { epoch, on, .. } => self.protect(*epoch, *on),
+            Change::Protection { epoch, on, .. } => self.set_protection(*epoch, *on),
             Change::RebuildBegan { .. } => self.begin_rebuild(command),
             Change::RebuildCancelled { node, why } => self.cancel_rebuild(command, node, why),
             Change::Maintenance { node, on, why } => self.set_maintenance(command, node, *on, why),
@@ -111,12 +111,12 @@ impl State {
             | Change::Redis { .. }
             | Change::Seaweedfs { .. }
             | Change::Backup { .. }
-            | Change::Noted { .. } => self.administer(command),
+            | Change::Noted { .. } => self.apply_admin_change(command),
         }
     }
 
     /// Applies the changes that are independent of the epoch.
-    fn administer(&mut self, command: &Command) -> Result<(EventKind, String), Refusal> {
+    fn apply_admin_change(&mut self, command: &Command) -> Result<(EventKind, String), Refusal> {
         match &command.change {
             Change::RoutersAdmitted { routers } => {
                 if self.routers == *routers {
@@ -238,7 +238,7 @@ impl State {
             by: command.by.clone(),
             deposed: self.deposed.clone(),
             primary: None,
-            token: None,
+            fencing_token: None,
             required: GtidSet::new(),
             positions: BTreeMap::new(),
             began_at: command.at,
@@ -292,18 +292,18 @@ impl State {
         Ok(())
     }
 
-    fn open(&mut self, barrier: Gtid) -> Result<(), Refusal> {
+    fn open(&mut self, epoch_row: Gtid) -> Result<(), Refusal> {
         let server_id = self.timeline.terms().last().map(|term| term.server_id);
-        if server_id != Some(barrier.server) {
+        if server_id != Some(epoch_row.server) {
             return Err(Refusal::WrongPhase {
-                why: format!("epoch row {barrier} was not written by the elected primary"),
+                why: format!("epoch row {epoch_row} was not written by the elected primary"),
             });
         }
         // A primary that continues in place has commits of the old epoch before its epoch row. Any other term starts
         // with that row.
         let continues_in_place = self.deposed.is_some() && self.deposed == self.primary;
         if !continues_in_place {
-            self.timeline.begin_at(barrier.seq);
+            self.timeline.begin_at(epoch_row.seq);
         }
         self.phase = Phase::Open;
         self.deposed = None;
@@ -331,17 +331,17 @@ impl State {
         // Only one member may change at a time. A command computed from an older set differs in more, and could remove
         // a node that can acknowledge by now (I3). If the policy allows degrading, all may leave at once, because an
         // empty set never proves an election safe.
-        let touched = |a: &BTreeMap<NodeId, Incarnation>, b: &BTreeMap<NodeId, Incarnation>| {
+        let missing_from = |a: &BTreeMap<NodeId, Incarnation>, b: &BTreeMap<NodeId, Incarnation>| {
             a.iter()
                 .filter(|(node, incarnation)| b.get(*node) != Some(*incarnation))
                 .map(|(node, _)| node.clone())
                 .collect::<std::collections::BTreeSet<NodeId>>()
         };
-        let differ: std::collections::BTreeSet<NodeId> = touched(&self.ack_set, ack_set)
-            .union(&touched(ack_set, &self.ack_set))
+        let changed_members: std::collections::BTreeSet<NodeId> = missing_from(&self.ack_set, ack_set)
+            .union(&missing_from(ack_set, &self.ack_set))
             .cloned()
             .collect();
-        if differ.len() > 1 && !(ack_set.is_empty() && self.allows_unprotected()) {
+        if changed_members.len() > 1 && !(ack_set.is_empty() && self.allows_unprotected()) {
             return Err(Refusal::WrongPhase {
                 why: "it was computed from another ack set than the agreed one".to_owned(),
             });
@@ -355,13 +355,13 @@ impl State {
         ))
     }
 
-    fn protect(&mut self, epoch: Epoch, on: bool) -> Result<(EventKind, String), Refusal> {
+    fn set_protection(&mut self, epoch: Epoch, on: bool) -> Result<(EventKind, String), Refusal> {
         self.require(epoch, Phase::Open)?;
         if !self.ack_set.is_empty() || self.unprotected != on {
             return Err(Refusal::NoChange);
         }
         self.unprotected = !on;
-        self.protected_from = self.index;
+        self.protection_index = self.index;
         let what = if on {
             "commits wait for an acknowledgement again"
         } else {
@@ -378,7 +378,7 @@ impl State {
                 by: String::new(),
                 deposed: None,
                 primary: None,
-                token: None,
+                fencing_token: None,
                 required: GtidSet::new(),
                 positions: BTreeMap::new(),
                 began_at: crate::UnixMillis(0),
@@ -407,6 +407,8 @@ fn event_detail(change: &Change) -> EventDetail {
 }
 
 fn append_evidence(record: &mut EpochRecord, evidence: &[Evidence]) {
-    let room = EVIDENCE_MAX.saturating_sub(record.evidence.len());
-    record.evidence.extend(evidence.iter().take(room).cloned());
+    let remaining_capacity = EVIDENCE_MAX.saturating_sub(record.evidence.len());
+    record
+        .evidence
+        .extend(evidence.iter().take(remaining_capacity).cloned());
 }

@@ -151,18 +151,18 @@ impl GtidSet {
     /// epoch ([`crate::Epoch::first_seq`]), so if `other` is in a later epoch, only that epoch's transactions are
     /// counted.
     #[must_use]
-    pub fn missing(&self, other: &Self) -> u64 {
+    pub fn missing_count(&self, other: &Self) -> u64 {
         let mut domains: Vec<u32> = other.iter().map(|gtid| gtid.domain).collect();
         domains.dedup();
         domains
             .into_iter()
             .map(|domain| {
-                let theirs = other.seq(domain).unwrap_or_default();
-                let behind = theirs.saturating_sub(self.seq(domain).unwrap_or_default());
+                let other_seq = other.seq(domain).unwrap_or_default();
+                let behind = other_seq.saturating_sub(self.seq(domain).unwrap_or_default());
                 if behind < SEQ_STRIDE / 2 {
                     behind
                 } else {
-                    theirs % SEQ_STRIDE
+                    other_seq % SEQ_STRIDE
                 }
             })
             .sum()
@@ -257,10 +257,10 @@ mod tests {
 
     #[test]
     fn missing_counts_transactions() {
-        assert_eq!(set("0-1-7").missing(&set("0-2-10,0-1-8")), 3);
-        assert_eq!(set("").missing(&set("0-1-4,1-1-2")), 6);
-        assert_eq!(set("0-1-9").missing(&set("0-1-4")), 0);
-        assert_eq!(set("0-1-1000000000009").missing(&set("0-2-2000000000003")), 3);
+        assert_eq!(set("0-1-7").missing_count(&set("0-2-10,0-1-8")), 3);
+        assert_eq!(set("").missing_count(&set("0-1-4,1-1-2")), 6);
+        assert_eq!(set("0-1-9").missing_count(&set("0-1-4")), 0);
+        assert_eq!(set("0-1-1000000000009").missing_count(&set("0-2-2000000000003")), 3);
     }
 
     #[test]

@@ -57,7 +57,8 @@ pub struct VoterView {
     pub disk_hangs: bool,
     /// The point from which it cannot decode the log, because its build is older than its peers'.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub outdated: Option<String>,
+    #[serde(rename = "outdated")]
+    pub undecodable_from: Option<String>,
     /// The newest [format](crate::FORMAT) that its build supports.
     #[serde(default)]
     #[serde(rename = "understands")]
@@ -72,7 +73,8 @@ pub struct VoterView {
     pub failover_blocker: Option<FailoverBlocker>,
     /// On the leader: the voters to which log replication has stalled for seconds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub stragglers: Vec<SupervisorId>,
+    #[serde(rename = "stragglers")]
+    pub lagging_voters: Vec<SupervisorId>,
     /// It is in contact with a leader that can fail over.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_quorum: bool,
@@ -105,7 +107,8 @@ pub struct Observations {
     /// Last report of each router.
     pub routers: BTreeMap<RouterId, Timestamped<RouterReport>>,
     /// Adaptive silence threshold of each agent.
-    pub thresholds: BTreeMap<NodeId, Duration>,
+    #[serde(rename = "thresholds")]
+    pub silence_thresholds: BTreeMap<NodeId, Duration>,
     /// When this supervisor became the leader.
     pub leader_since: Moment,
     /// When this leader last granted a lease, and for which epoch.
@@ -116,9 +119,11 @@ pub struct Observations {
     /// use [`Self::phase_since`], which restarts with each leader. Consecutive epochs that fail to open count as one
     /// phase.
     #[serde(default)]
-    pub phase_seen: Moment,
+    #[serde(rename = "phase_seen")]
+    pub phase_first_seen: Moment,
     /// The failovers without proof of death that this leader began in the last ten minutes.
-    pub recent_suspicions: u32,
+    #[serde(rename = "recent_suspicions")]
+    pub recent_unproven_failovers: u32,
     /// Since when each node has reported no open replication stream. Updated by [`Observations::record_report`], like the timers
     /// below.
     #[serde(default)]
@@ -141,17 +146,20 @@ pub struct Observations {
     /// Elected candidates that failed to become ready since an epoch was last open. Updated by
     /// [`Observations::record_promotion_failure`].
     #[serde(default)]
-    pub failures: BTreeMap<NodeId, PromotionFailure>,
+    #[serde(rename = "failures")]
+    pub promotion_failures: BTreeMap<NodeId, PromotionFailure>,
     /// Nodes that were stopped deliberately since they last served.
     #[serde(default)]
-    pub stopped: BTreeSet<NodeId>,
+    #[serde(rename = "stopped")]
+    pub deliberately_stopped: BTreeSet<NodeId>,
     /// When each node last reported an open but idle stream.
     #[serde(default)]
     #[serde(rename = "wavered")]
     pub last_idle_at: BTreeMap<NodeId, Moment>,
     /// When each node last reported a server that hangs or cannot write.
     #[serde(default)]
-    pub stuck: BTreeMap<NodeId, Moment>,
+    #[serde(rename = "stuck")]
+    pub last_stuck_at: BTreeMap<NodeId, Moment>,
     /// Each node's persistent fault, if any.
     #[serde(default)]
     #[serde(rename = "ailing")]
@@ -167,7 +175,8 @@ pub struct Observations {
     pub repeat_replacements: BTreeMap<NodeId, u32>,
     /// Since when every router report has listed each node as unreachable. Updated by [`Observations::record_router_report`].
     #[serde(default)]
-    pub unreachable: BTreeMap<NodeId, Moment>,
+    #[serde(rename = "unreachable")]
+    pub unreachable_since: BTreeMap<NodeId, Moment>,
 }
 
 /// Why an elected candidate failed to become ready.
@@ -208,7 +217,7 @@ impl Observations {
             (Phase::Revoking | Phase::Elected, Phase::Revoking | Phase::Elected)
         );
         if !is_same_outage {
-            self.phase_seen = now;
+            self.phase_first_seen = now;
         }
     }
 
@@ -221,24 +230,24 @@ impl Observations {
             links: BTreeMap::new(),
             voters: BTreeMap::new(),
             routers: BTreeMap::new(),
-            thresholds: BTreeMap::new(),
+            silence_thresholds: BTreeMap::new(),
             leader_since: now,
             last_grant: None,
             phase_since: now,
-            phase_seen: now,
-            recent_suspicions: 0,
+            phase_first_seen: now,
+            recent_unproven_failovers: 0,
             no_stream_since: BTreeMap::new(),
             reconnecting_since: BTreeMap::new(),
             idle_since: BTreeMap::new(),
             last_idle_at: BTreeMap::new(),
-            stuck: BTreeMap::new(),
+            last_stuck_at: BTreeMap::new(),
             faults: BTreeMap::new(),
             replaced_at: BTreeMap::new(),
             repeat_replacements: BTreeMap::new(),
-            unreachable: BTreeMap::new(),
+            unreachable_since: BTreeMap::new(),
             apply_stalled_since: BTreeMap::new(),
-            failures: BTreeMap::new(),
-            stopped: BTreeSet::new(),
+            promotion_failures: BTreeMap::new(),
+            deliberately_stopped: BTreeSet::new(),
         }
     }
 
@@ -247,7 +256,7 @@ impl Observations {
         strip_local_domain(&mut report);
         let node = report.node.clone();
         if report.is_stuck() {
-            self.stuck.insert(node.clone(), at);
+            self.last_stuck_at.insert(node.clone(), at);
         }
         if report.source_silence.is_some() {
             self.no_stream_since.remove(&node);
@@ -259,7 +268,7 @@ impl Observations {
         } else {
             self.reconnecting_since.remove(&node);
         }
-        let moved = self
+        let position_changed = self
             .report(&node)
             .and_then(received)
             .zip(received(&report))
@@ -267,7 +276,7 @@ impl Observations {
         let is_receiving = report
             .source_silence
             .is_some_and(|silence| silence <= STREAM_IDLE_AFTER);
-        if moved || is_receiving {
+        if position_changed || is_receiving {
             self.idle_since.remove(&node);
         } else {
             self.idle_since.entry(node.clone()).or_insert(at);
@@ -294,32 +303,33 @@ impl Observations {
         let shut_down =
             matches!(&report.server, ServerState::Down { exit: Some(exit) } if exit.code == ExitKind::Shutdown);
         if report.wants_handover || shut_down {
-            self.stopped.insert(node.clone());
+            self.deliberately_stopped.insert(node.clone());
         } else if matches!(report.progress, Progress::Serving { .. }) {
-            self.stopped.remove(&node);
+            self.deliberately_stopped.remove(&node);
         }
-        match unapplied(&report) {
+        match applied_if_behind(&report) {
             None => drop(self.apply_stalled_since.remove(&node)),
-            Some(applied) if self.report(&node).and_then(unapplied) == Some(applied) => {
+            Some(applied) if self.report(&node).and_then(applied_if_behind) == Some(applied) => {
                 self.apply_stalled_since.entry(node.clone()).or_insert(at);
             }
             Some(_) => drop(self.apply_stalled_since.insert(node.clone(), at)),
         }
         if self
-            .failures
+            .promotion_failures
             .get(&node)
             .is_some_and(|failure| failure.missing_privileges != missing_privileges(&report))
         {
-            self.failures.remove(&node);
+            self.promotion_failures.remove(&node);
         }
         self.agents.insert(node, Timestamped { at, value: report });
     }
 
     /// Stores a router's report and returns its previous one.
     pub fn record_router_report(&mut self, at: Moment, report: RouterReport) -> Option<Timestamped<RouterReport>> {
-        self.unreachable.retain(|node, _| report.unreachable.contains_key(node));
+        self.unreachable_since
+            .retain(|node, _| report.unreachable.contains_key(node));
         for node in report.unreachable.keys() {
-            self.unreachable.entry(node.clone()).or_insert(at);
+            self.unreachable_since.entry(node.clone()).or_insert(at);
         }
         self.routers
             .insert(report.router.clone(), Timestamped { at, value: report })
@@ -328,7 +338,7 @@ impl Observations {
     /// Records that the elected candidate of `epoch` reports that it cannot become ready.
     pub fn record_promotion_failure(&mut self, report: &AgentReport, epoch: Epoch, why: &StuckReason) {
         let known = self
-            .failures
+            .promotion_failures
             .get(&report.node)
             .filter(|failure| failure.has_same_cause(why));
         let failure = PromotionFailure {
@@ -336,19 +346,19 @@ impl Observations {
             why: why.text.clone(),
             missing_privileges: missing_privileges(report),
         };
-        self.failures.insert(report.node.clone(), failure);
+        self.promotion_failures.insert(report.node.clone(), failure);
     }
 
     /// The last report of a node, if any.
     #[must_use]
     pub fn report(&self, node: &NodeId) -> Option<&AgentReport> {
-        self.agents.get(node).map(|seen| &seen.value)
+        self.agents.get(node).map(|entry| &entry.value)
     }
 
     /// The time since the node's agent last reported; none if it never has.
     #[must_use]
     pub fn silence(&self, node: &NodeId, now: Moment) -> Option<Duration> {
-        self.agents.get(node).map(|seen| now.since(seen.at))
+        self.agents.get(node).map(|entry| now.since(entry.at))
     }
 }
 
@@ -370,7 +380,7 @@ fn strip_local_domain(report: &mut AgentReport) {
 }
 
 /// A running server's applied position, if it has an apply backlog.
-fn unapplied(report: &AgentReport) -> Option<&GtidSet> {
+fn applied_if_behind(report: &AgentReport) -> Option<&GtidSet> {
     match &report.server {
         ServerState::Running { facts, .. } if !facts.applied.covers(&facts.received) => Some(&facts.applied),
         ServerState::Running { .. } | ServerState::Down { .. } | ServerState::Starting => None,

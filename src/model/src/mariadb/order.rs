@@ -53,11 +53,13 @@ pub enum Task {
         /// The primary's position in [`crate::mariadb::LOCAL_DOMAIN`]. The replica starts after it; otherwise the
         /// primary would search for it in long or purged binlogs.
         #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
-        source_local: GtidSet,
+        #[serde(rename = "source_local")]
+        source_local_position: GtidSet,
         /// A position that the primary is known to hold. A replica discards a relay log that it cannot apply if this
         /// covers it, then receives and acknowledges it again.
         #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
-        source_holds: GtidSet,
+        #[serde(rename = "source_holds")]
+        source_min_position: GtidSet,
     },
     /// Apply the relay log, enable semi-sync, write the epoch row and wait for its acknowledgement. Clients are not
     /// admitted yet.

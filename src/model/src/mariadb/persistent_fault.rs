@@ -65,17 +65,17 @@ impl PersistentFault {
         {
             return None;
         }
-        let moved = |before: &Self| position.is_some_and(|position| *position != before.applied);
-        let before = before.filter(|before| !moved(before));
+        let position_changed = |before: &Self| position.is_some_and(|position| *position != before.applied);
+        let before = before.filter(|before| !position_changed(before));
         let Some(kind) = FaultKind::from_report(report, before.as_ref()) else {
             return before.filter(|before| match before.kind {
                 FaultKind::Starting { .. } => position.is_none(),
                 FaultKind::Replication { .. } | FaultKind::Stuck { .. } => at.since(before.last) <= RETRY_GAP,
             });
         };
-        let same = before.filter(|before| std::mem::discriminant(&before.kind) == std::mem::discriminant(&kind));
+        let same_kind = before.filter(|before| std::mem::discriminant(&before.kind) == std::mem::discriminant(&kind));
         Some(Self {
-            since: same.map_or(at, |before| before.since),
+            since: same_kind.map_or(at, |before| before.since),
             last: at,
             kind,
             applied: position.cloned().unwrap_or_default(),
@@ -88,22 +88,22 @@ impl FaultKind {
     fn from_report(report: &AgentReport, before: Option<&PersistentFault>) -> Option<Self> {
         match &report.server {
             ServerState::Running { facts, .. } => {
-                let replicates = facts.applier && facts.io == IoThread::Yes;
+                let is_replicating = facts.applier_running && facts.io_thread == IoThread::Yes;
                 match (&facts.replication_error, &report.progress) {
-                    (Some(error), _) if !replicates => Some(Self::Replication { error: error.clone() }),
+                    (Some(error), _) if !is_replicating => Some(Self::Replication { error: error.clone() }),
                     (_, Progress::Stuck { why, .. }) => Some(Self::Stuck { why: why.clone() }),
                     _ => None,
                 }
             }
             ServerState::Starting => None,
             ServerState::Down { exit } => {
-                let failed = match before.map(|before| &before.kind) {
+                let failed_starts = match before.map(|before| &before.kind) {
                     Some(Self::Starting { failures, boot, .. }) if *boot == report.boot_nonce => *failures,
                     Some(Self::Starting { failures, .. }) => failures.saturating_add(1),
                     _ => 1,
                 };
                 Some(Self::Starting {
-                    failures: failed,
+                    failures: failed_starts,
                     boot: report.boot_nonce,
                     exit: exit.clone()?,
                 })

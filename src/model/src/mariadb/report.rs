@@ -33,11 +33,13 @@ pub struct AgentReport {
     /// lower epoch.
     pub fenced: Epoch,
     /// The connections that the proxy admits.
-    pub door: ProxyState,
+    #[serde(rename = "door")]
+    pub proxy_state: ProxyState,
     /// The replicas whose acknowledgements the proxy forwards; empty unless primary. A removed replica disappears from
     /// here only in a report whose facts were read after its disconnection, so `binlog_pos` then covers everything that
     /// it acknowledged.
-    pub ackable: BTreeSet<NodeId>,
+    #[serde(rename = "ackable")]
+    pub accepts_acks_from: BTreeSet<NodeId>,
     /// The routers that the proxy admits; empty unless serving.
     pub admitted: Admission,
     /// The server process.
@@ -166,7 +168,8 @@ pub struct ServerFacts {
     /// `read_only`.
     pub read_only: bool,
     /// `rpl_semi_sync_master_enabled` and its status ON.
-    pub semi_sync_armed: bool,
+    #[serde(rename = "semi_sync_armed")]
+    pub semi_sync_primary_on: bool,
     /// `Rpl_semi_sync_master_no_tx`: commits acknowledged by no replica. Any rise is an incident.
     pub unprotected_commits: u64,
     /// `Rpl_semi_sync_master_wait_sessions`.
@@ -176,11 +179,14 @@ pub struct ServerFacts {
     pub acknowledged_commits: u64,
     /// `Rpl_semi_sync_master_clients`: connections whose acknowledgements the server counts.
     #[serde(default)]
-    pub acknowledgers: u64,
+    #[serde(rename = "acknowledgers")]
+    pub semi_sync_clients: u64,
     /// The state of the I/O thread.
-    pub io: IoThread,
+    #[serde(rename = "io")]
+    pub io_thread: IoThread,
     /// Whether the applier runs.
-    pub applier: bool,
+    #[serde(rename = "applier")]
+    pub applier_running: bool,
     /// It receives but does not acknowledge: `rpl_semi_sync_slave_enabled` was off when its I/O thread started.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "confirms_nothing")]
@@ -191,7 +197,8 @@ pub struct ServerFacts {
     pub lag_ms: Option<u64>,
     /// Its position in [`crate::mariadb::LOCAL_DOMAIN`], which the positions above exclude.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
-    pub local: GtidSet,
+    #[serde(rename = "local")]
+    pub local_position: GtidSet,
     /// A change made only on this server, so that its data differs although its positions match. Only a rebuild
     /// corrects it. The text starts with a verb.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -227,7 +234,8 @@ pub enum Progress {
         /// The epoch.
         epoch: Epoch,
         /// The current step, for display.
-        doing: String,
+        #[serde(rename = "doing")]
+        activity: String,
     },
     /// Cannot carry out the order; it keeps trying.
     Stuck {
@@ -261,7 +269,8 @@ pub enum Progress {
         /// The epoch.
         epoch: Epoch,
         /// GTID of the epoch row.
-        barrier: Gtid,
+        #[serde(rename = "barrier")]
+        epoch_row: Gtid,
     },
     /// Open for writes.
     Serving {

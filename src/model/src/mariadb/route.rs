@@ -50,7 +50,7 @@ pub struct RouteTable {
 impl RouteTable {
     /// Orders tables from oldest to newest: by epoch, log index and revision.
     #[must_use]
-    pub fn cmp_issue(&self, other: &Self) -> Ordering {
+    pub fn cmp_version(&self, other: &Self) -> Ordering {
         (self.epoch, self.index, self.revision).cmp(&(other.epoch, other.index, other.revision))
     }
 }
@@ -67,7 +67,8 @@ pub struct RouterReport {
     /// Client connections open.
     pub connections: u64,
     /// Client connections waiting for a primary.
-    pub held: u64,
+    #[serde(rename = "held")]
+    pub held_connections: u64,
     /// The nodes whose proxy port it has failed to reach for seconds, with the last error.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unreachable: BTreeMap<NodeId, String>,
@@ -79,7 +80,8 @@ pub struct RouterReport {
     pub login_fault: Option<String>,
     /// While the primary is unreachable, the nodes that accept its new connections. None from older routers, which do not probe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub alternatives: Option<BTreeSet<NodeId>>,
+    #[serde(rename = "alternatives")]
+    pub reachable_alternatives: Option<BTreeSet<NodeId>>,
 }
 
 impl RouterReport {

@@ -128,7 +128,7 @@ pub struct Policy {
     /// The most routers that are admitted by name, so that a new primary can wait for each. With more, router changes
     /// are not committed, and a new primary waits for the old lease to expire unless the old primary is known to be
     /// dead.
-    #[serde(skip_serializing_if = "is_named_max")]
+    #[serde(skip_serializing_if = "is_default_named_max")]
     pub routers_named_max: u32,
     /// The failovers without proof of death that start immediately, per ten minutes. Beyond this, an outage must first
     /// last a few seconds. Failovers after a proven death are never delayed.
@@ -143,12 +143,12 @@ pub struct Policy {
 }
 
 /// Default of [`Policy::routers_named_max`].
-const NAMED_MAX: u32 = 64;
+const DEFAULT_ROUTERS_NAMED_MAX: u32 = 64;
 
 /// The default is not serialised, for older supervisors: see [`FORMAT`](crate::FORMAT).
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-const fn is_named_max(max: &u32) -> bool {
-    *max == NAMED_MAX
+const fn is_default_named_max(max: &u32) -> bool {
+    *max == DEFAULT_ROUTERS_NAMED_MAX
 }
 
 impl Default for Policy {
@@ -162,7 +162,7 @@ impl Default for Policy {
             replica_patience: Duration::from_millis(1000),
             freeze_limit: Duration::from_millis(500),
             router_patience: Duration::from_secs(60),
-            routers_named_max: NAMED_MAX,
+            routers_named_max: DEFAULT_ROUTERS_NAMED_MAX,
             flap_budget: 10,
             empty_ack_set: EmptyAckSet::Block,
             read_fence: ReadFence::Strict,

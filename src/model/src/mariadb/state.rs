@@ -44,7 +44,8 @@ pub struct State {
     /// The log index of the last `Protection` change. The primary must accept an order this recent before a replica
     /// joins the empty set.
     #[serde(default)]
-    pub protected_from: u64,
+    #[serde(rename = "protected_from")]
+    pub protection_index: u64,
     /// The position that the primary of the current epoch must hold, as committed at its election.
     pub required: GtidSet,
     /// The operation that began the present epoch.
@@ -188,7 +189,8 @@ pub struct EpochRecord {
     /// Its primary, once elected.
     pub primary: Option<NodeId>,
     /// Log index of the Elect entry: the fencing token.
-    pub token: Option<u64>,
+    #[serde(rename = "token")]
+    pub fencing_token: Option<u64>,
     /// The primary's position at its election.
     pub required: GtidSet,
     /// The positions that were compared.

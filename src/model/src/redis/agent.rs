@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{NodeId, Policy};
-use crate::agent::{Hold, ProcessState, is_in_force};
+use crate::agent::{AutomationBlocker, ProcessState, is_pause_active};
 use crate::mariadb::Pause;
 use crate::{DiskSpace, UnixMillis};
 
@@ -107,16 +107,16 @@ pub struct AgentOrder {
 impl AgentOrder {
     /// The reason that automatic promotions are forbidden at `now`, if any.
     #[must_use]
-    pub fn hold(&self, now: UnixMillis) -> Option<Hold> {
-        if is_in_force(self.paused.as_ref(), now) {
-            return Some(Hold::Paused);
+    pub fn automation_hold(&self, now: UnixMillis) -> Option<AutomationBlocker> {
+        if is_pause_active(self.paused.as_ref(), now) {
+            return Some(AutomationBlocker::Paused);
         }
-        self.manual.then_some(Hold::Manual)
+        self.manual.then_some(AutomationBlocker::Manual)
     }
 
     /// Whether `node` is in maintenance mode at `now`.
     #[must_use]
     pub fn is_in_maintenance(&self, node: &NodeId, now: UnixMillis) -> bool {
-        is_in_force(self.maintenance.get(node), now)
+        is_pause_active(self.maintenance.get(node), now)
     }
 }

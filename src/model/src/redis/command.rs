@@ -100,10 +100,10 @@ pub enum FindKeys {
         /// The distance between consecutive keys.
         step: usize,
         /// With a negative `last`, only the first 1/n of the remaining arguments are keys (`limit`).
-        parts: usize,
+        limit: usize,
     },
     /// A key count, followed by the keys (`keynum`).
-    Counted {
+    KeyNum {
         /// The index of the key count, relative to the start position.
         count: usize,
         /// The index of the first key, relative to the start position.
@@ -115,17 +115,17 @@ pub enum FindKeys {
 
 impl Command {
     /// Replaces the contents of `found` with the indexes of the request's keys, in order.
-    pub fn keys_of(&self, words: &impl Words, found: &mut Vec<usize>) {
+    pub fn keys_of(&self, arguments: &impl Arguments, found: &mut Vec<usize>) {
         found.clear();
         for spec in &self.keys {
-            spec.find_keys(words, found);
+            spec.find_keys(arguments, found);
         }
     }
 
     /// Whether the arity allows this number of arguments.
     #[must_use]
-    pub fn accepts_arity(&self, words: usize) -> bool {
-        let count = i64::try_from(words).unwrap_or(i64::MAX);
+    pub fn accepts_arity(&self, arguments: usize) -> bool {
+        let count = i64::try_from(arguments).unwrap_or(i64::MAX);
         if self.arity < 0 {
             count >= self.arity.saturating_neg()
         } else {
@@ -135,14 +135,14 @@ impl Command {
 }
 
 /// The arguments of a request, independent of how they are stored.
-pub trait Words {
+pub trait Arguments {
     /// The number of arguments, including the command name.
     fn count(&self) -> usize;
     /// The argument at this index.
     fn word(&self, at: usize) -> Option<&[u8]>;
 }
 
-impl Words for Vec<&[u8]> {
+impl Arguments for Vec<&[u8]> {
     fn count(&self) -> usize {
         self.len()
     }
@@ -153,25 +153,27 @@ impl Words for Vec<&[u8]> {
 }
 
 impl KeySpec {
-    fn find_keys(&self, words: &impl Words, found: &mut Vec<usize>) {
-        let Some(begin) = self.begin.find(words) else { return };
-        let count = words.count();
+    fn find_keys(&self, arguments: &impl Arguments, found: &mut Vec<usize>) {
+        let Some(begin) = self.begin.find(arguments) else {
+            return;
+        };
+        let count = arguments.count();
         let (first, last, step) = match self.find {
-            FindKeys::Range { last, step, parts } => {
+            FindKeys::Range { last, step, limit } => {
                 let back = usize::try_from(last.unsigned_abs()).unwrap_or(usize::MAX);
                 let end = if last >= 0 {
                     begin.checked_add(back)
-                } else if parts <= 1 {
+                } else if limit <= 1 {
                     count.checked_sub(back)
                 } else {
                     // Only the first part holds keys, as in `STREAMS key key id id`.
-                    let part = count.saturating_sub(begin) / parts;
+                    let part = count.saturating_sub(begin) / limit;
                     begin.checked_add(part).and_then(|end| end.checked_sub(back))
                 };
                 (begin, end, step)
             }
-            FindKeys::Counted { count: at, first, step } => {
-                let number = begin.checked_add(at).and_then(|at| words.word(at));
+            FindKeys::KeyNum { count: at, first, step } => {
+                let number = begin.checked_add(at).and_then(|at| arguments.word(at));
                 let number = number.and_then(|word| std::str::from_utf8(word).ok()?.parse::<usize>().ok());
                 let Some(keys) = number.filter(|keys| (1..=count).contains(keys)) else {
                     return;
@@ -188,12 +190,16 @@ impl KeySpec {
 }
 
 impl BeginSearch {
-    fn find(&self, words: &impl Words) -> Option<usize> {
-        let count = words.count();
+    fn find(&self, arguments: &impl Arguments) -> Option<usize> {
+        let count = arguments.count();
         match self {
             Self::At(at) => (*at < count).then_some(*at),
             Self::After { word, from } => {
-                let is_keyword = |at: &usize| words.word(*at).is_some_and(|found| found.eq_ignore_ascii_case(word));
+                let is_keyword = |at: &usize| {
+                    arguments
+                        .word(*at)
+                        .is_some_and(|found| found.eq_ignore_ascii_case(word))
+                };
                 let start = usize::try_from(from.unsigned_abs()).ok()?;
                 let at = if *from >= 0 {
                     (start..count).find(is_keyword)
@@ -211,20 +217,20 @@ mod tests {
     use super::*;
 
     fn keys(specs: &[KeySpec], request: &str) -> Vec<usize> {
-        let words: Vec<&[u8]> = request.split(' ').map(str::as_bytes).collect();
+        let arguments: Vec<&[u8]> = request.split(' ').map(str::as_bytes).collect();
         let command = Command {
             keys: specs.to_vec(),
             ..Command::default()
         };
         let mut found = Vec::new();
-        command.keys_of(&words, &mut found);
+        command.keys_of(&arguments, &mut found);
         found
     }
 
     fn range(begin: usize, last: i64, step: usize) -> KeySpec {
         KeySpec {
             begin: BeginSearch::At(begin),
-            find: FindKeys::Range { last, step, parts: 0 },
+            find: FindKeys::Range { last, step, limit: 0 },
         }
     }
 
@@ -247,7 +253,7 @@ mod tests {
             find: FindKeys::Range {
                 last: -1,
                 step: 1,
-                parts: 2,
+                limit: 2,
             },
         };
         let found = keys(std::slice::from_ref(&streams), "XREAD COUNT 2 streams a b 0-0 0-0");
@@ -259,7 +265,7 @@ mod tests {
     fn counted_keys_never_reach_beyond_the_request() {
         let counted = [KeySpec {
             begin: BeginSearch::At(2),
-            find: FindKeys::Counted {
+            find: FindKeys::KeyNum {
                 count: 0,
                 first: 1,
                 step: 1,
@@ -279,12 +285,12 @@ mod tests {
 
     #[test]
     fn words_are_counted_with_the_name() {
-        let accepts_arity = |arity, words| {
+        let accepts_arity = |arity, arguments| {
             Command {
                 arity,
                 ..Command::default()
             }
-            .accepts_arity(words)
+            .accepts_arity(arguments)
         };
         assert!(accepts_arity(2, 2) && !accepts_arity(2, 3) && accepts_arity(-2, 5) && !accepts_arity(-2, 1));
     }

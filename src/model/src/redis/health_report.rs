@@ -31,7 +31,8 @@ pub struct HealthReport {
     /// The shards, in slot order.
     pub shards: Vec<Shard>,
     /// Slots whose master serves clients.
-    pub served: usize,
+    #[serde(rename = "served")]
+    pub served_slots: usize,
     /// The findings, most severe first.
     #[serde(rename = "troubles")]
     pub findings: Vec<RedisFinding>,

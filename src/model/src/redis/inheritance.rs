@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{NodeId, NodeLine, SLOTS, SlotSet};
 
 /// One server's `CLUSTER NODES`, by node ID.
-pub type Nodes = BTreeMap<NodeId, NodeLine>;
+pub type NodeTable = BTreeMap<NodeId, NodeLine>;
 
 /// The slots and open migrations that a replica must adopt when it takes over.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -20,20 +20,20 @@ pub struct Inheritance {
     /// The slots that its master owned last.
     pub slots: SlotSet,
     /// Slots that the replica still attributes to its master, by their current owner.
-    pub elsewhere: BTreeMap<NodeId, SlotSet>,
+    pub owned_elsewhere: BTreeMap<NodeId, SlotSet>,
     /// Slots migrating from its master, with their targets.
-    pub open: BTreeMap<u16, NodeId>,
+    pub migrating: BTreeMap<u16, NodeId>,
     /// Slots migrating to its master, with their sources. The replica has the keys that had arrived, but no other
     /// record of the migration.
-    pub arriving: BTreeMap<u16, NodeId>,
+    pub importing: BTreeMap<u16, NodeId>,
 }
 
 /// Computes the inheritance of `replica` from `master`, using the views of the reachable `masters`. A reachable master
 /// is the authority on its own slots; for any other node, the reported claim with the highest config epoch counts.
 #[must_use]
-pub fn inherit(replica: &Nodes, masters: &[Nodes], master: &NodeId) -> Inheritance {
-    let own = || masters.iter().flat_map(BTreeMap::values).filter(|line| line.myself);
-    let reporters: BTreeSet<&NodeId> = own().map(|line| &line.id).collect();
+pub fn inherit(replica: &NodeTable, masters: &[NodeTable], master: &NodeId) -> Inheritance {
+    let own_lines = || masters.iter().flat_map(BTreeMap::values).filter(|line| line.myself);
+    let reporters: BTreeSet<&NodeId> = own_lines().map(|line| &line.id).collect();
     let mut owners: Vec<Option<(u64, &NodeId)>> = vec![None; usize::from(SLOTS)];
     for line in masters.iter().chain([replica]).flat_map(BTreeMap::values) {
         if !line.myself && reporters.contains(&line.id) {
@@ -45,43 +45,51 @@ pub fn inherit(replica: &Nodes, masters: &[Nodes], master: &NodeId) -> Inheritan
             }
         }
     }
-    let mut found = Inheritance::default();
+    let mut inheritance = Inheritance::default();
     let assumed = replica.get(master).map(|line| &line.slots);
     for (slot, owner) in (0..SLOTS).zip(&owners) {
         match owner {
-            Some((_, owner)) if *owner == master => found.slots.insert(slot..=slot),
+            Some((_, owner)) if *owner == master => inheritance.slots.insert(slot..=slot),
             Some((_, owner)) if assumed.is_some_and(|slots| slots.contains(slot)) => {
-                found.elsewhere.entry((*owner).clone()).or_default().insert(slot..=slot);
+                inheritance
+                    .owned_elsewhere
+                    .entry((*owner).clone())
+                    .or_default()
+                    .insert(slot..=slot);
             }
             _ => {}
         }
     }
-    for line in own() {
-        let coming = line
+    for line in own_lines() {
+        let outgoing = line
             .importing
             .iter()
-            .filter(|(slot, from)| *from == master && found.slots.contains(**slot));
-        found.open.extend(coming.map(|(slot, _)| (*slot, line.id.clone())));
-        let leaving = line
+            .filter(|(slot, from)| *from == master && inheritance.slots.contains(**slot));
+        inheritance
+            .migrating
+            .extend(outgoing.map(|(slot, _)| (*slot, line.id.clone())));
+        let incoming = line
             .migrating
             .iter()
-            .filter(|(slot, to)| *to == master && !found.slots.contains(**slot));
-        found.arriving.extend(leaving.map(|(slot, _)| (*slot, line.id.clone())));
+            .filter(|(slot, to)| *to == master && !inheritance.slots.contains(**slot));
+        inheritance
+            .importing
+            .extend(incoming.map(|(slot, _)| (*slot, line.id.clone())));
     }
-    found
+    inheritance
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::redis::{Failing, Role};
+    use crate::redis::{FailureFlag, Role};
 
     fn id(name: &str) -> NodeId {
         NodeId::new(name)
     }
 
     /// The view of `reporter`: each node with its slots and config epoch.
-    fn view_of(reporter: &str, lines: &[(&str, &str, u64)]) -> Nodes {
+    fn view_of(reporter: &str, lines: &[(&str, &str, u64)]) -> NodeTable {
         let line = |(name, slots, config_epoch): &(&str, &str, u64)| NodeLine {
             id: id(name),
             address: None,
@@ -89,7 +97,7 @@ mod tests {
             bus_port: 0,
             myself: *name == reporter,
             role: Role::Master,
-            failing: Failing::No,
+            failing: FailureFlag::No,
             handshake: false,
             pinged_unix_ms: 0,
             pong_unix_ms: 0,
@@ -110,20 +118,24 @@ mod tests {
         b.get_mut(&id("b")).unwrap().importing.insert(3, id("a"));
         // Of these two only the first is still on its way.
         b.get_mut(&id("b")).unwrap().migrating = [(4, id("a")), (5, id("a"))].into();
-        let found = inherit(&replica, &[b], &id("a"));
-        assert_eq!(found.slots.to_string(), "0 3 5");
-        let elsewhere = [("b", "1"), ("c", "2")].map(|(node, slots)| (id(node), slots.parse().unwrap()));
-        assert_eq!(found.elsewhere, elsewhere.into());
-        assert_eq!(found.open, [(3, id("b"))].into());
-        assert_eq!(found.arriving, [(4, id("b"))].into());
+        let inheritance = inherit(&replica, &[b], &id("a"));
+        assert_eq!(inheritance.slots.to_string(), "0 3 5");
+        let owned_elsewhere = [("b", "1"), ("c", "2")].map(|(node, slots)| (id(node), slots.parse().unwrap()));
+        assert_eq!(inheritance.owned_elsewhere, owned_elsewhere.into());
+        assert_eq!(inheritance.migrating, [(3, id("b"))].into());
+        assert_eq!(inheritance.importing, [(4, id("b"))].into());
     }
 
     #[test]
     fn without_any_other_word_its_own_counts() {
         let replica = view_of("r", &[("a", "0-99", 1)]);
-        let found = inherit(&replica, &[], &id("a"));
+        let inheritance = inherit(&replica, &[], &id("a"));
         assert_eq!(
-            (found.slots.len(), found.elsewhere.len(), found.open.len()),
+            (
+                inheritance.slots.len(),
+                inheritance.owned_elsewhere.len(),
+                inheritance.migrating.len()
+            ),
             (100, 0, 0)
         );
     }

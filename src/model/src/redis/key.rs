@@ -35,12 +35,12 @@ const fn remainders() -> [u16; 256] {
 #[inline]
 #[must_use]
 pub fn key_slot(key: &[u8]) -> u16 {
-    let braced = key.iter().position(|byte| *byte == b'{').and_then(|open| {
+    let hash_tag = key.iter().position(|byte| *byte == b'{').and_then(|open| {
         let rest = key.get(open + 1..)?;
         let close = rest.iter().position(|byte| *byte == b'}').filter(|close| *close > 0)?;
         rest.get(..close)
     });
-    let bytes = braced.unwrap_or(key).iter();
+    let bytes = hash_tag.unwrap_or(key).iter();
     let crc = bytes.fold(0_u16, |crc, byte| {
         let [high, _] = crc.to_be_bytes();
         let remainder = REMAINDERS.get(usize::from(high ^ byte)).copied().unwrap_or_default();

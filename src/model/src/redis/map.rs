@@ -32,7 +32,7 @@ pub struct Map {
 /// The part of a [`Map`] that routers receive: a change counter and seed nodes. Routers query the nodes for slot
 /// ownership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Published {
+pub struct PublishedMap {
     /// The [`Map::generation`].
     pub generation: u64,
     /// Up to 32 nodes, by `host:port`.
@@ -40,7 +40,7 @@ pub struct Published {
 }
 
 /// The published map of each Redis Cluster, by its name in the supervisors' configuration.
-pub type PublishedMaps = BTreeMap<String, Published>;
+pub type PublishedMaps = BTreeMap<String, PublishedMap>;
 
 /// The nodes of a cluster.
 pub type Members = BTreeMap<NodeId, Member>;
@@ -62,7 +62,8 @@ pub struct Member {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MapUpdate {
     /// The [`Map::index`] that the update is based on, so that a late or repeated update changes nothing.
-    pub after: u64,
+    #[serde(rename = "after")]
+    pub base_index: u64,
     /// All nodes, if any has changed.
     pub members: Option<Members>,
     /// New incidents, the oldest first.
@@ -90,14 +91,14 @@ pub struct Incidents(VecDeque<Incident>);
 impl Map {
     /// The part of the map that routers receive.
     #[must_use]
-    pub fn published(&self) -> Published {
-        let placed = self
+    pub fn published(&self) -> PublishedMap {
+        let with_address = self
             .members
             .iter()
             .filter_map(|(id, member)| Some((member.address.clone()?, id.clone())));
-        Published {
+        PublishedMap {
             generation: self.generation,
-            nodes: placed.take(PUBLISHED_MAX).collect(),
+            nodes: with_address.take(PUBLISHED_MAX).collect(),
         }
     }
 
@@ -107,7 +108,7 @@ impl Map {
     pub fn update(&self, members: Option<Members>, incidents: Vec<Incident>) -> Option<MapUpdate> {
         let members = members.filter(|members| *members != self.members);
         (members.is_some() || !incidents.is_empty()).then_some(MapUpdate {
-            after: self.index,
+            base_index: self.index,
             members,
             incidents,
         })
@@ -118,7 +119,7 @@ impl Map {
     /// # Errors
     /// The update is based on an earlier map.
     pub fn apply(&mut self, index: u64, update: &MapUpdate) -> Result<(), Refusal> {
-        if update.after != self.index {
+        if update.base_index != self.index {
             let why = format!("the map was changed at index {} meanwhile", self.index);
             return Err(Refusal::WrongPhase { why });
         }

@@ -49,14 +49,15 @@ pub enum Role {
 /// A node's failure flag.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Failing {
+pub enum FailureFlag {
     /// Not flagged.
     #[default]
     No,
     /// Suspected by the reporting node alone (`fail?`).
     Suspected,
     /// Confirmed by a majority of the masters (`fail`).
-    Agreed,
+    #[serde(rename = "agreed")]
+    Confirmed,
 }
 
 /// The reporting node's view of another node or of itself.
@@ -76,7 +77,7 @@ pub struct NodeLine {
     /// Its replication role.
     pub role: Role,
     /// Its failure flag.
-    pub failing: Failing,
+    pub failing: FailureFlag,
     /// Whether its handshake is unfinished, so that its real ID is not known yet.
     pub handshake: bool,
     /// The time of its last pong, in Unix milliseconds on the reporting node's clock; 0 for the reporting node itself.

@@ -67,9 +67,11 @@ pub struct View {
     /// Whether `CLUSTER NODES` was skipped, as it is for most nodes of a large cluster. `nodes` then has only this
     /// node's line and its master's, as other nodes agree on them.
     #[serde(default)]
-    pub brief: bool,
+    #[serde(rename = "brief")]
+    pub is_partial: bool,
     /// Whether it serves (`cluster_state`).
-    pub ok: bool,
+    #[serde(rename = "ok")]
+    pub cluster_ok: bool,
     /// The highest epoch that it knows.
     pub current_epoch: u64,
     /// Its replication state.
@@ -85,14 +87,16 @@ pub struct View {
     pub valkey: bool,
     /// Whether a client is currently migrating slots to or from it.
     #[serde(default)]
-    pub moving: bool,
+    #[serde(rename = "moving")]
+    pub migration_active: bool,
     /// Why it refuses writes, although it serves.
     #[serde(default)]
     #[serde(rename = "refuses")]
     pub write_refusal: Option<String>,
     /// Whether the last write to its AOF failed.
     #[serde(default)]
-    pub disk_fails: bool,
+    #[serde(rename = "disk_fails")]
+    pub aof_write_failed: bool,
     /// Whether it is known to run without an agent (`quorate redis serve`).
     #[serde(default)]
     #[serde(rename = "unattended")]
@@ -106,7 +110,8 @@ pub struct View {
     /// Slots in which it has keys without owning them. Only unassigned slots and those of interrupted migrations are
     /// checked.
     #[serde(default)]
-    pub orphans: SlotSet,
+    #[serde(rename = "orphans")]
+    pub stranded_slots: SlotSet,
     /// The names of its ACL users; `None` if it does not list them.
     #[serde(default)]
     pub users: Option<BTreeSet<String>>,
@@ -117,14 +122,14 @@ pub struct View {
 impl View {
     /// The node's own line of `CLUSTER NODES`.
     #[must_use]
-    pub fn own(&self) -> Option<&NodeLine> {
+    pub fn own_line(&self) -> Option<&NodeLine> {
         self.nodes.get(&self.id)
     }
 
     /// The master that it replicates.
     #[must_use]
     pub fn master(&self) -> Option<&NodeId> {
-        self.own()?.master()
+        self.own_line()?.master()
     }
 }
 
@@ -168,7 +173,8 @@ pub struct Replication {
     pub awaited_bytes: u64,
     /// Its replication ID before the last takeover in its shard, and the offset at which that history ends.
     #[serde(default)]
-    pub inherited: Option<(String, u64)>,
+    #[serde(rename = "inherited")]
+    pub previous_history: Option<(String, u64)>,
 }
 
 impl Replication {

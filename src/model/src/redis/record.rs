@@ -134,7 +134,7 @@ impl Engine for Redis {
         &tier.redis_records
     }
 
-    fn wrap(change: Box<RecordChange<Self>>, why: Option<String>) -> crate::Change {
+    fn to_log_change(change: Box<RecordChange<Self>>, why: Option<String>) -> crate::Change {
         crate::Change::Redis { change, why }
     }
 }
@@ -149,18 +149,18 @@ impl Record<Redis> {
         }
     }
 
-    /// The policy of a running `fix` job. Such a job permits failovers despite a pause or `repair: manual`.
+    /// The policy of a running `running_fix_policy` job. Such a job permits failovers despite a pause or `repair: manual`.
     #[must_use]
-    pub fn fix(&self) -> Option<Policy> {
+    pub fn running_fix_policy(&self) -> Option<Policy> {
         self.active_jobs().find_map(|job| match job.task {
             Task::Fix { policy } if job.state == JobState::Running => Some(policy),
             _ => None,
         })
     }
 
-    /// The policy for lost shards: that of a running `fix` job, or else the configured one.
+    /// The policy for lost shards: that of a running `running_fix_policy` job, or else the configured one.
     #[must_use]
     pub fn policy(&self) -> Policy {
-        self.fix().unwrap_or(self.spec.policy)
+        self.running_fix_policy().unwrap_or(self.spec.policy)
     }
 }

@@ -14,10 +14,10 @@ pub struct PendingRepairs(Vec<(Vec<Step>, Moment)>);
 
 impl PendingRepairs {
     /// Records the latest health report. Repairs that it no longer proposes are dropped.
-    pub fn update(&mut self, found: &HealthReport, now: Moment) {
+    pub fn update(&mut self, report: &HealthReport, now: Moment) {
         let before = std::mem::take(&mut self.0);
         let since = |steps: &[Step]| before.iter().find(|(known, _)| known == steps).map(|(_, since)| *since);
-        let repairs = found
+        let repairs = report
             .findings
             .iter()
             .map(RedisFinding::steps)

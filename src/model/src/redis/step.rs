@@ -99,13 +99,15 @@ pub enum Repair {
 /// The copy that is kept when both the source and the target of a migration have a key.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Winner {
+pub enum ConflictWinner {
     /// The source's copy, because clients were sent to the source first.
     #[default]
-    Sender,
+    #[serde(rename = "sender")]
+    Source,
     /// The target's copy. For a while the source served the slot as if no key had migrated, so its copy was created
     /// from scratch.
-    Receiver,
+    #[serde(rename = "receiver")]
+    Target,
 }
 
 /// One command, or a few that belong together. Every step is idempotent.
@@ -136,7 +138,8 @@ pub enum Step {
         slots: SlotSet,
     },
     /// A master gives up its claim on slots whose keys another master has.
-    Withdraw {
+    #[serde(rename = "withdraw")]
+    WithdrawClaim {
         /// The master that gives up its claim.
         node: NodeId,
         /// The master that has the keys.
@@ -153,7 +156,8 @@ pub enum Step {
         from: NodeId,
     },
     /// A replica is barred from Redis's own elections, or readmitted.
-    Bar {
+    #[serde(rename = "bar")]
+    SetBarred {
         /// The replica.
         node: NodeId,
         /// True to bar it, false to readmit it.
@@ -193,7 +197,8 @@ pub enum Step {
     },
     /// Restores the migrating state on a master that took over during a migration, so that it redirects clients for
     /// keys that have already moved.
-    Reopen {
+    #[serde(rename = "reopen")]
+    ReopenMigration {
         /// The slot being migrated.
         slot: u16,
         /// The source, which owns the slot.
@@ -202,7 +207,8 @@ pub enum Step {
         to: NodeId,
     },
     /// Finishes a migration: moves the remaining keys, then the slot's ownership.
-    Finish {
+    #[serde(rename = "finish")]
+    FinishMigration {
         /// The slot being migrated.
         slot: u16,
         /// The source, which owns the slot.
@@ -211,7 +217,7 @@ pub enum Step {
         to: NodeId,
         /// The copy that is kept when both have a key.
         #[serde(default)]
-        winner: Winner,
+        winner: ConflictWinner,
     },
     /// Moves stranded keys back to the slot's owner. When both nodes have a key, the owner's copy is kept.
     #[serde(rename = "return")]
@@ -267,7 +273,7 @@ impl Step {
     /// Whether it is a promotion, or decides which replica Redis may elect.
     #[must_use]
     pub const fn is_failover(&self) -> bool {
-        self.promoted().is_some() || matches!(self, Self::Bar { .. })
+        self.promoted().is_some() || matches!(self, Self::SetBarred { .. })
     }
 
     /// The step in words, with the nodes called as in [`name_of`].
@@ -286,22 +292,24 @@ impl Step {
                     name(from)
                 )
             }
-            Self::Withdraw { node, owner, slots } => format!("{} leaves slots {slots} to {}", name(node), name(owner)),
+            Self::WithdrawClaim { node, owner, slots } => {
+                format!("{} leaves slots {slots} to {}", name(node), name(owner))
+            }
             Self::HandOver { node, from } => format!("{} hands over to {}", name(from), name(node)),
-            Self::Bar { node, barred: true } => format!("{} is barred from Redis's own elections", name(node)),
-            Self::Bar { node, barred: false } => format!("{} may be elected again", name(node)),
+            Self::SetBarred { node, barred: true } => format!("{} is barred from Redis's own elections", name(node)),
+            Self::SetBarred { node, barred: false } => format!("{} may be elected again", name(node)),
             Self::Meet { on, node, address } => format!("{} meets {node} at {address}", name(on)),
             Self::Forget { on, node } => format!("{} forgets {}", name(on), name(node)),
             Self::Replicate { node, master } => format!("{} follows {}", name(node), name(master)),
             Self::SetStable { node, slot } => format!("{} ends the migration of slot {slot}", name(node)),
-            Self::Reopen { slot, from, to } => {
+            Self::ReopenMigration { slot, from, to } => {
                 format!(
                     "{} learns that keys of slot {slot} have left for {}",
                     name(from),
                     name(to)
                 )
             }
-            Self::Finish { slot, from, to, .. } => format!(
+            Self::FinishMigration { slot, from, to, .. } => format!(
                 "slot {slot} moves on from {} to {}, with its keys",
                 name(from),
                 name(to)

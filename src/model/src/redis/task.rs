@@ -29,7 +29,8 @@ pub enum Task {
         #[serde(rename = "shifts")]
         migrations: Vec<SlotMigration>,
         /// A slot that the target had before. It identifies the target's successor after a failover.
-        anchor: Option<u16>,
+        #[serde(rename = "anchor")]
+        anchor_slot: Option<u16>,
     },
     /// Every master has its share of the slots.
     Rebalance {
@@ -39,7 +40,7 @@ pub enum Task {
         masters: Vec<NodeId>,
     },
     /// A server joins.
-    Add(Admission),
+    Add(JoinRequest),
     /// A node leaves.
     Remove {
         /// The node to remove.
@@ -59,7 +60,7 @@ pub enum Task {
 
 /// How a server joins a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Admission {
+pub struct JoinRequest {
     /// Its `host:port`.
     pub address: String,
     /// Whether it becomes a master with its share of the slots.

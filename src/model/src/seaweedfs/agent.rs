@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::agent::{Hold, ProcessState, is_in_force};
+use crate::agent::{AutomationBlocker, ProcessState, is_pause_active};
 use crate::mariadb::Pause;
 use crate::{DiskSpace, UnixMillis};
 
@@ -84,16 +84,16 @@ pub struct AgentOrder {
 impl AgentOrder {
     /// The reason, if any, why automatic restarts of this node are forbidden at `now`.
     #[must_use]
-    pub fn hold(&self, node: &str, address: &str, now: UnixMillis) -> Option<Hold> {
-        if is_in_force(self.paused.as_ref(), now) {
-            return Some(Hold::Paused);
+    pub fn restart_blocker(&self, node: &str, address: &str, now: UnixMillis) -> Option<AutomationBlocker> {
+        if is_pause_active(self.paused.as_ref(), now) {
+            return Some(AutomationBlocker::Paused);
         }
         if [node, address]
             .iter()
-            .any(|key| is_in_force(self.maintenance.get(*key), now))
+            .any(|key| is_pause_active(self.maintenance.get(*key), now))
         {
-            return Some(Hold::Maintenance);
+            return Some(AutomationBlocker::Maintenance);
         }
-        self.manual.then_some(Hold::Manual)
+        self.manual.then_some(AutomationBlocker::Manual)
     }
 }

@@ -14,8 +14,8 @@ pub struct FilerConfig {
     /// The directory of the buckets, with a trailing `/`.
     pub buckets_dir: String,
     /// The replication without Quorate: an operator's rule for `/`, else the filers' default, else the masters'.
-    pub configured: Placement,
-    /// The replication with which the default policy has replaced `configured`.
+    pub base_replication: Placement,
+    /// The replication with which the default policy has replaced `base_replication`.
     pub default_rule: Option<Placement>,
     /// The rules below `/`, by path prefix.
     pub rules: BTreeMap<String, PathRule>,

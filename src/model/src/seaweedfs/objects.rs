@@ -5,7 +5,7 @@
 //! recreated elsewhere.
 //!
 //! Inputs: the index of each copy. Rule: a deletion in any copy wins; other objects are copied to the copies that lack
-//! them. [`spare`] states which objects must be saved before a copy is removed.
+//! them. [`surplus_copy`] states which objects must be saved before a copy is removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,7 @@ pub struct ObjectLocation {
 
 /// The index of one copy, or a subset of object ids that is the same for all copies.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Objects {
+pub struct CopyIndex {
     /// The readable objects.
     pub live: BTreeMap<ObjectId, ObjectLocation>,
     /// The objects deleted since the copy was last compacted.
@@ -50,48 +50,48 @@ pub enum Access {
     #[default]
     Writable,
     /// An operator has marked the copy read-only permanently.
-    Marked,
+    MarkedReadOnly,
 }
 
 /// Copies of one volume, by `host:port` of their servers.
-pub type Copies = BTreeMap<String, Objects>;
+pub type CopyIndexes = BTreeMap<String, CopyIndex>;
 
 /// An object that one copy lacks and another one has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Missing<'a> {
+pub struct MissingObject<'a> {
     /// The object's id.
     pub object: ObjectId,
     /// The server whose copy lacks it.
-    pub at: &'a str,
+    pub server_addr: &'a str,
     /// A server whose copy has it.
     pub from: &'a str,
     /// Its location in the copy at `from`.
-    pub stored: ObjectLocation,
+    pub location: ObjectLocation,
 }
 
-impl Objects {
+impl CopyIndex {
     /// The live objects of `other` that this copy neither has nor has deleted.
-    pub fn lacks<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (ObjectId, ObjectLocation)> + 'a {
-        let theirs = other.live.iter().map(|(object, stored)| (*object, *stored));
-        theirs.filter(|(object, _)| !self.live.contains_key(object) && !self.deleted.contains(object))
+    pub fn lacking_objects<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (ObjectId, ObjectLocation)> + 'a {
+        let other_objects = other.live.iter().map(|(object, location)| (*object, *location));
+        other_objects.filter(|(object, _)| !self.live.contains_key(object) && !self.deleted.contains(object))
     }
 }
 
 /// The objects that each copy lacks, except those deleted in any copy. Torn copies receive nothing, since they are
 /// replaced.
 #[must_use]
-pub fn missing(copies: &Copies) -> Vec<Missing<'_>> {
+pub fn missing_objects(copies: &CopyIndexes) -> Vec<MissingObject<'_>> {
     let deleted = |object| copies.values().any(|copy| copy.deleted.contains(&object));
     let mut found = BTreeMap::new();
-    for (at, copy) in copies.iter().filter(|(_, copy)| copy.access != Access::Torn) {
+    for (server_addr, copy) in copies.iter().filter(|(_, copy)| copy.access != Access::Torn) {
         for (from, other) in copies {
-            let lacks = copy.lacks(other);
-            for (object, stored) in lacks.filter(|(object, _)| !deleted(*object)) {
-                found.entry((at, object)).or_insert(Missing {
+            let lacking_objects = copy.lacking_objects(other);
+            for (object, location) in lacking_objects.filter(|(object, _)| !deleted(*object)) {
+                found.entry((server_addr, object)).or_insert(MissingObject {
                     object,
-                    at,
+                    server_addr,
                     from,
-                    stored,
+                    location,
                 });
             }
         }
@@ -99,21 +99,21 @@ pub fn missing(copies: &Copies) -> Vec<Missing<'_>> {
     found.into_values().collect()
 }
 
-/// Deletions that writable copies have missed: `at` still serves the object, and `from` has deleted it but still has
+/// Deletions that writable copies have missed: `server_addr` still serves the object, and `from` has deleted it but still has
 /// its data.
 #[must_use]
-pub fn missed_deletions(copies: &Copies) -> Vec<Missing<'_>> {
+pub fn missed_deletions(copies: &CopyIndexes) -> Vec<MissingObject<'_>> {
     let writable = copies.iter().filter(|(_, copy)| copy.access == Access::Writable);
-    let all = writable.flat_map(|(at, copy)| copy.live.keys().map(move |object| (at, *object)));
-    let missed = all.filter_map(|(at, object)| {
-        let (from, stored) = copies
+    let all = writable.flat_map(|(server_addr, copy)| copy.live.keys().map(move |object| (server_addr, *object)));
+    let missed = all.filter_map(|(server_addr, object)| {
+        let (from, location) = copies
             .iter()
             .find_map(|(from, copy)| Some((from, *copy.deleted_locations.get(&object)?)))?;
-        Some(Missing {
+        Some(MissingObject {
             object,
-            at,
+            server_addr,
             from,
-            stored,
+            location,
         })
     });
     missed.collect()
@@ -123,102 +123,121 @@ pub fn missed_deletions(copies: &Copies) -> Vec<Missing<'_>> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SurplusCopy<'a> {
     /// The server with the surplus copy.
-    pub at: &'a str,
+    pub server_addr: &'a str,
     /// The objects to write to the remaining copies beforehand.
-    pub transfers: Vec<Missing<'a>>,
+    pub transfers: Vec<MissingObject<'a>>,
 }
 
 /// Chooses which surplus copy among `candidate_servers` to quarantine. It prefers a copy whose removal needs no write to an
 /// unwritable copy, then goes by [`Access`], then by the fewest objects to transfer.
 ///
 /// The remaining copies receive every object that is not known to be deleted. Compaction erases the record of
-/// deletions, so an object that is only in copies with an older revision, and in fewer than `wanted`, is assumed to
+/// deletions, so an object that is only in copies with an older revision, and in fewer than `required_copies`, is assumed to
 /// have been deleted while its server was down. There are two exceptions:
 ///
 /// - The copy is `protected`: other copies with the same objects may be offline.
 /// - The object is newer than all that the copy shares with others. It may have been acknowledged, because a server reports
 ///   success for a replicated write even if it no longer has the volume.
 #[must_use]
-pub fn spare<'a>(
-    copies: &'a Copies,
-    wanted: usize,
+pub fn surplus_copy<'a>(
+    copies: &'a CopyIndexes,
+    required_copies: usize,
     candidate_servers: &[String],
     protected: &[String],
 ) -> Option<SurplusCopy<'a>> {
     let deleted = |object: &ObjectId| copies.values().any(|copy| copy.deleted.contains(object));
-    let elsewhere = |at: &str, object: &ObjectId| {
-        let mut others = copies.iter().filter(|(holder, _)| *holder != at);
+    let exists_elsewhere = |server_addr: &str, object: &ObjectId| {
+        let mut others = copies.iter().filter(|(holder, _)| *holder != server_addr);
         others.any(|(_, copy)| copy.live.contains_key(object))
     };
     let mut counts: BTreeMap<ObjectId, (usize, &str, ObjectLocation)> = BTreeMap::new();
     for (holder, copy) in copies {
         // Ids only increase: objects after the last shared one were written while the other copies were offline, or by
         // mistake.
-        let common = copy.live.keys().rfind(|object| elsewhere(holder, object)).copied();
-        let common = common.max(copy.last_shared);
+        let last_shared_id = copy
+            .live
+            .keys()
+            .rfind(|object| exists_elsewhere(holder, object))
+            .copied();
+        let last_shared_id = last_shared_id.max(copy.last_shared);
         let is_outdated = copies.values().any(|other| other.revision > copy.revision);
-        for (object, stored) in &copy.live {
-            let found = counts.entry(*object).or_insert((0, holder, *stored));
-            // An object is kept if its count reaches `wanted`, so one trusted copy is enough.
-            let counts = !is_outdated || protected.contains(holder) || Some(*object) > common;
-            found.0 += if counts { wanted } else { 1 };
+        for (object, location) in &copy.live {
+            let found = counts.entry(*object).or_insert((0, holder, *location));
+            // An object is kept if its count reaches `required_copies`, so one trusted copy is enough.
+            let counts = !is_outdated || protected.contains(holder) || Some(*object) > last_shared_id;
+            found.0 += if counts { required_copies } else { 1 };
         }
     }
-    counts.retain(|object, (count, _, _)| *count >= wanted && !deleted(object));
-    let access = |at: &str| copies.get(at).map(|copy| copy.access).unwrap_or_default();
+    counts.retain(|object, (count, _, _)| *count >= required_copies && !deleted(object));
+    let access = |server_addr: &str| copies.get(server_addr).map(|copy| copy.access).unwrap_or_default();
     let any_intact = copies.values().any(|copy| copy.access != Access::Torn);
-    let without = |at: &'a String| {
+    let plan_removal = |server_addr: &'a String| {
         // Torn copies are removed one after another, so only the intact copies must receive everything.
-        let goes_too = move |copy: &Objects| any_intact && copy.access == Access::Torn && access(at) == Access::Torn;
-        let others = || copies.iter().filter(|(holder, copy)| *holder != at && !goes_too(copy));
-        let lacks = counts.iter().flat_map(|(object, (_, from, stored))| {
+        let is_also_removed =
+            move |copy: &CopyIndex| any_intact && copy.access == Access::Torn && access(server_addr) == Access::Torn;
+        let others = || {
+            copies
+                .iter()
+                .filter(|(holder, copy)| *holder != server_addr && !is_also_removed(copy))
+        };
+        let lacking_objects = counts.iter().flat_map(|(object, (_, from, location))| {
             let lacking = others().filter(|(_, copy)| !copy.live.contains_key(object));
-            lacking.map(|(at, _)| Missing {
+            lacking.map(|(server_addr, _)| MissingObject {
                 object: *object,
-                at,
+                server_addr,
                 from,
-                stored: *stored,
+                location: *location,
             })
         });
         SurplusCopy {
-            at,
-            transfers: lacks.collect(),
+            server_addr,
+            transfers: lacking_objects.collect(),
         }
     };
     // Tie-break: the copy with the fewest objects that no other copy has.
-    let unique_objects = |spare: &SurplusCopy<'_>| {
-        let own = copies.get(spare.at).into_iter().flat_map(|copy| copy.live.keys());
-        own.filter(|object| !elsewhere(spare.at, object) && !deleted(object))
+    let unique_objects = |surplus_copy: &SurplusCopy<'_>| {
+        let own = copies
+            .get(surplus_copy.server_addr)
+            .into_iter()
+            .flat_map(|copy| copy.live.keys());
+        own.filter(|object| !exists_elsewhere(surplus_copy.server_addr, object) && !deleted(object))
             .count()
     };
-    let candidates = candidate_servers.iter().filter_map(|at| copies.get_key_value(at));
-    candidates.map(|(at, _)| without(at)).min_by_key(|spare| {
-        let is_blocked = spare.transfers.iter().any(|it| access(it.at) != Access::Writable);
-        (
-            is_blocked,
-            access(spare.at),
-            spare.transfers.len(),
-            unique_objects(spare),
-        )
-    })
+    let candidates = candidate_servers
+        .iter()
+        .filter_map(|server_addr| copies.get_key_value(server_addr));
+    candidates
+        .map(|(server_addr, _)| plan_removal(server_addr))
+        .min_by_key(|surplus_copy| {
+            let is_blocked = surplus_copy
+                .transfers
+                .iter()
+                .any(|it| access(it.server_addr) != Access::Writable);
+            (
+                is_blocked,
+                access(surplus_copy.server_addr),
+                surplus_copy.transfers.len(),
+                unique_objects(surplus_copy),
+            )
+        })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn copy(live: &[ObjectId], deleted: &[ObjectId]) -> Objects {
-        Objects {
+    fn copy(live: &[ObjectId], deleted: &[ObjectId]) -> CopyIndex {
+        CopyIndex {
             live: live
                 .iter()
                 .map(|object| (*object, ObjectLocation { offset: 8, size: 1 }))
                 .collect(),
             deleted: deleted.iter().copied().collect(),
-            ..Objects::default()
+            ..CopyIndex::default()
         }
     }
 
-    fn copies<const N: usize>(copies: [Objects; N]) -> Copies {
+    fn copies<const N: usize>(copies: [CopyIndex; N]) -> CopyIndexes {
         ["a", "b", "c"].map(ToOwned::to_owned).into_iter().zip(copies).collect()
     }
 
@@ -231,19 +250,19 @@ mod tests {
                 .values_mut()
                 .zip([0, 0, 1])
                 .for_each(|(copy, revision)| copy.revision = revision);
-            let found = spare(&copies, 2, &holders, protected).unwrap();
+            let found = surplus_copy(&copies, 2, &holders, protected).unwrap();
             let transfers = found
                 .transfers
                 .iter()
-                .map(|it| (it.object, it.at.to_owned()))
+                .map(|it| (it.object, it.server_addr.to_owned()))
                 .collect::<Vec<_>>();
-            (found.at.to_owned(), transfers)
+            (found.server_addr.to_owned(), transfers)
         };
-        let at = |holder: &str| (holder.to_owned(), vec![]);
-        assert_eq!(found([&[1, 2], &[1, 2], &[1, 2]], &[]), at("a"));
+        let server_addr = |holder: &str| (holder.to_owned(), vec![]);
+        assert_eq!(found([&[1, 2], &[1, 2], &[1, 2]], &[]), server_addr("a"));
         // What is in one copy only was deleted, and the last copy has forgotten that.
         let all: [&[ObjectId]; 3] = [&[1, 2, 8, 9], &[1, 3, 8, 9], &[1, 9]];
-        assert_eq!(found(all, &[]), at("c"));
+        assert_eq!(found(all, &[]), server_addr("c"));
         // Unless the others that have it are away, or it is newer than everything else.
         let transfers = vec![(2, "b".to_owned())];
         assert_eq!(found(all, &holders[..1]), ("c".to_owned(), transfers));
@@ -262,9 +281,13 @@ mod tests {
     #[test]
     fn without_a_compaction_every_object_is_kept() {
         let all = copies([copy(&[1, 3, 66], &[]), copy(&[1, 3, 66], &[]), copy(&[1, 2, 3], &[])]);
-        let found = spare(&all, 2, &["c".to_owned()], &[]).unwrap();
+        let found = surplus_copy(&all, 2, &["c".to_owned()], &[]).unwrap();
         assert_eq!(
-            found.transfers.iter().map(|it| (it.object, it.at)).collect::<Vec<_>>(),
+            found
+                .transfers
+                .iter()
+                .map(|it| (it.object, it.server_addr))
+                .collect::<Vec<_>>(),
             [(2, "a"), (2, "b")]
         );
     }
@@ -276,27 +299,30 @@ mod tests {
         let chosen = |access, live: &[ObjectId]| {
             let all = copies([
                 copy(&[1, 7], &[]),
-                Objects {
+                CopyIndex {
                     access,
                     ..copy(live, &[])
                 },
                 copy(&[1, 2, 3], &[]),
             ]);
-            let found = spare(&all, 2, &holders, &[]).unwrap();
-            assert!(found.transfers.iter().all(|it| it.at != "b"), "{found:?}");
-            found.at.to_owned()
+            let found = surplus_copy(&all, 2, &holders, &[]).unwrap();
+            assert!(found.transfers.iter().all(|it| it.server_addr != "b"), "{found:?}");
+            found.server_addr.to_owned()
         };
-        for access in [Access::Torn, Access::ReadOnly, Access::Marked] {
+        for access in [Access::Torn, Access::ReadOnly, Access::MarkedReadOnly] {
             assert_eq!(chosen(access, &[1, 2, 3]), "b");
         }
         assert_eq!(chosen(Access::ReadOnly, &[1, 2, 3, 7]), "b");
-        assert_ne!(chosen(Access::Marked, &[1, 2, 3, 7]), "b");
+        assert_ne!(chosen(Access::MarkedReadOnly, &[1, 2, 3, 7]), "b");
     }
 
     #[test]
     fn copies_are_completed_but_nothing_deleted_comes_back() {
         let all = copies([copy(&[1, 2, 4], &[3]), copy(&[1, 3, 5], &[])]);
-        let found: Vec<_> = missing(&all).iter().map(|it| (it.at, it.object, it.from)).collect();
+        let found: Vec<_> = missing_objects(&all)
+            .iter()
+            .map(|it| (it.server_addr, it.object, it.from))
+            .collect();
         assert_eq!(found, [("a", 5, "b"), ("b", 2, "a"), ("b", 4, "a")]);
     }
 }

@@ -4,7 +4,7 @@
 //! The collection is named after the path, with `_` for `/` and `=` for `_`. A bucket name can contain neither.
 
 /// The collection of the empty volume that makes the masters skip ids. No bucket can have this name.
-pub const PLACEHOLDER: &str = "quorate_placeholder";
+pub const PLACEHOLDER_COLLECTION: &str = "quorate_placeholder";
 
 /// Longest path, in bytes: the collection is part of the names of a volume's files.
 const PATH_MAX: usize = 100;
@@ -30,7 +30,7 @@ pub fn path_of(collection: &str) -> Option<String> {
 
 /// The display name of a collection: its bucket or directory.
 #[must_use]
-pub fn label(collection: &str) -> String {
+pub fn collection_label(collection: &str) -> String {
     if collection.is_empty() {
         return "the default collection".to_owned();
     }
@@ -44,10 +44,10 @@ mod tests {
     #[test]
     fn a_collection_tells_its_folder() {
         for path in ["/data/", "/data/a_b/", "/data/a/b/", "/_/"] {
-            assert_eq!(label(&collection_of(path).unwrap()), path);
+            assert_eq!(collection_label(&collection_of(path).unwrap()), path);
         }
         assert_eq!(collection_of("/data/logs").as_deref(), Some("_data_logs"));
-        assert_eq!(label("models"), "models");
+        assert_eq!(collection_label("models"), "models");
         for bad in ["data", "/", "//", "/a//b", "/a/../b", "/a=b", "/a b", &"/a".repeat(51)] {
             assert_eq!(collection_of(bad), None, "{bad}");
         }

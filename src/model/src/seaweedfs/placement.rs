@@ -5,7 +5,7 @@ use std::fmt;
 
 /// The location of a volume server.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct ServerLocation {
     /// Its data centre.
     pub center: String,
     /// Its rack in that data centre.
@@ -47,11 +47,13 @@ impl Placement {
 
     /// Whether copies at `places` satisfy this placement, or can once more are added. Each entry is a different server.
     #[must_use]
-    pub fn allows(self, places: &[&Place]) -> bool {
-        let centers = counted(places.iter().map(|place| &place.center));
-        let Some(main) = most_common(&centers) else { return true };
-        let own = places.iter().filter(|place| place.center == main);
-        let racks = counted(own.map(|place| &place.rack));
+    pub fn allows(self, places: &[&ServerLocation]) -> bool {
+        let centers = count_by_name(places.iter().map(|place| &place.center));
+        let Some(main_center) = most_common(&centers) else {
+            return true;
+        };
+        let in_main_center = places.iter().filter(|place| place.center == main_center);
+        let racks = count_by_name(in_main_center.map(|place| &place.rack));
         let in_main_rack = racks.values().max().copied().unwrap_or_default();
         at_most_one_shared(&centers)
             && centers.len() <= self.centers + 1
@@ -61,7 +63,7 @@ impl Placement {
     }
 }
 
-fn counted<'a>(names: impl Iterator<Item = &'a String>) -> BTreeMap<&'a str, usize> {
+fn count_by_name<'a>(names: impl Iterator<Item = &'a String>) -> BTreeMap<&'a str, usize> {
     let mut counts = BTreeMap::new();
     for name in names {
         *counts.entry(name.as_str()).or_default() += 1;
@@ -89,9 +91,9 @@ mod tests {
     use super::*;
 
     fn allows(number: u32, places: &[(&str, &str)]) -> bool {
-        let places: Vec<Place> = places
+        let places: Vec<ServerLocation> = places
             .iter()
-            .map(|(center, rack)| Place {
+            .map(|(center, rack)| ServerLocation {
                 center: (*center).to_owned(),
                 rack: (*rack).to_owned(),
             })

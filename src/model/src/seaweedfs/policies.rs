@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{FailureDomain, Placement, Policy, label};
+use super::{FailureDomain, Placement, Policy, collection_label};
 
 /// The policy of all data without one of its own.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,8 +17,9 @@ pub struct DefaultPolicy {
     pub copies: Option<usize>,
     /// The fewest copies of new data; none: two, unless the target is one.
     pub minimum: Option<usize>,
-    /// See [`Policy::apart`].
-    pub apart: FailureDomain,
+    /// See [`Policy::failure_domain`].
+    #[serde(rename = "apart")]
+    pub failure_domain: FailureDomain,
     /// See [`Policy::grace_s`].
     pub grace_s: Option<u32>,
     /// See [`Policy::rate_mib`].
@@ -26,16 +27,16 @@ pub struct DefaultPolicy {
 }
 
 impl DefaultPolicy {
-    /// The policy in a cluster with this `configured` replication.
+    /// The policy in a cluster with this `base_replication` replication.
     #[must_use]
-    pub fn resolve(&self, configured: Placement) -> Option<Policy> {
+    pub fn resolve(&self, base_replication: Placement) -> Option<Policy> {
         let copies = self
             .copies
-            .unwrap_or_else(|| configured.copies().max(self.minimum.unwrap_or_default()));
+            .unwrap_or_else(|| base_replication.copies().max(self.minimum.unwrap_or_default()));
         self.enabled.then(|| Policy {
             copies,
             minimum: self.minimum.unwrap_or_else(|| copies.min(2)),
-            apart: self.apart,
+            failure_domain: self.failure_domain,
             grace_s: self.grace_s,
             rate_mib: self.rate_mib,
         })
@@ -84,11 +85,11 @@ impl PolicyEdit {
 
 impl fmt::Display for PolicyEdit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (apart, grace_s, rate_mib) = match self {
+        let (failure_domain, grace_s, rate_mib) = match self {
             Self::Bucket {
                 collection,
                 policy: None,
-            } => return write!(f, "policy of {} removed", label(collection)),
+            } => return write!(f, "policy of {} removed", collection_label(collection)),
             Self::Default(policy) if !policy.enabled => return f.write_str("default policy disabled"),
             Self::Bucket {
                 collection,
@@ -97,11 +98,11 @@ impl fmt::Display for PolicyEdit {
                 write!(
                     f,
                     "policy of {} set to {} copies, minimum {}",
-                    label(collection),
+                    collection_label(collection),
                     policy.copies,
                     policy.minimum
                 )?;
-                (policy.apart, policy.grace_s, policy.rate_mib)
+                (policy.failure_domain, policy.grace_s, policy.rate_mib)
             }
             Self::Default(policy) => {
                 match policy.copies {
@@ -111,10 +112,10 @@ impl fmt::Display for PolicyEdit {
                 policy
                     .minimum
                     .map_or(Ok(()), |minimum| write!(f, ", minimum {minimum}"))?;
-                (policy.apart, policy.grace_s, policy.rate_mib)
+                (policy.failure_domain, policy.grace_s, policy.rate_mib)
             }
         };
-        write!(f, ", on different {apart}")?;
+        write!(f, ", on different {failure_domain}")?;
         grace_s.map_or(Ok(()), |grace| write!(f, ", grace {grace} s"))?;
         rate_mib.map_or(Ok(()), |rate| write!(f, ", rate {rate} MiB/s"))
     }
@@ -160,11 +161,11 @@ impl PolicyFile {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Policies {
     /// The policies of individual collections.
-    pub own: BTreeMap<String, Policy>,
+    pub by_collection: BTreeMap<String, Policy>,
     /// The policy of all other collections.
     pub default: Option<Policy>,
     /// SeaweedFS's configured replication, which the default policy prefers to other placements.
-    pub configured: Placement,
+    pub base_replication: Placement,
     /// Collections outside the default policy, because an operator's rule in `filer.conf` sets their replication.
     pub exempt: BTreeSet<String>,
 }
@@ -179,7 +180,7 @@ impl Policies {
     /// The policy of a collection, its own or the default.
     #[must_use]
     pub fn get(&self, collection: &str) -> Option<&Policy> {
-        self.own
+        self.by_collection
             .get(collection)
             .or_else(|| self.default.as_ref().filter(|_| !self.exempt.contains(collection)))
     }
@@ -187,14 +188,14 @@ impl Policies {
     /// Whether the default policy covers a collection.
     #[must_use]
     pub fn inherits(&self, collection: &str) -> bool {
-        !self.own.contains_key(collection) && self.get(collection).is_some()
+        !self.by_collection.contains_key(collection) && self.get(collection).is_some()
     }
 }
 
 impl<const N: usize> From<[(String, Policy); N]> for Policies {
-    fn from(own: [(String, Policy); N]) -> Self {
+    fn from(by_collection: [(String, Policy); N]) -> Self {
         Self {
-            own: own.into(),
+            by_collection: by_collection.into(),
             ..Self::default()
         }
     }

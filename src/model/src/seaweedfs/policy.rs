@@ -18,7 +18,8 @@ pub struct Policy {
     pub minimum: usize,
     /// The failure domain that no two copies may share.
     #[serde(default)]
-    pub apart: FailureDomain,
+    #[serde(rename = "apart")]
+    pub failure_domain: FailureDomain,
     /// Seconds for which a server may be down before its volumes are re-replicated; none: the cluster's setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_s: Option<u32>,
@@ -55,18 +56,19 @@ impl Policy {
         let digits = || 0..COPIES_MAX as u32;
         let all = digits().flat_map(move |x| digits().flat_map(move |y| digits().map(move |z| (x, y, z))));
         let all = all.filter(|(x, y, z)| x * 100 + y * 10 + z <= u32::from(u8::MAX));
-        let apart = self.apart;
-        let mut fit: Vec<_> = all
+        let failure_domain = self.failure_domain;
+        let mut matching: Vec<_> = all
             .filter(|(x, y, z)| (x + y + z + 1) as usize == copies)
-            .filter(|(_, y, z)| match apart {
+            .filter(|(_, y, z)| match failure_domain {
                 FailureDomain::Servers => true,
                 FailureDomain::Racks => *z == 0,
                 FailureDomain::Centers => *y == 0 && *z == 0,
             })
             .collect();
         // Prefer other racks: another data centre adds latency, and the same rack shares failures.
-        fit.sort_unstable_by_key(|(x, _, z)| (*x, *z));
-        fit.into_iter()
+        matching.sort_unstable_by_key(|(x, _, z)| (*x, *z));
+        matching
+            .into_iter()
             .map(|(x, y, z)| Placement::from_number(x * 100 + y * 10 + z))
     }
 }
@@ -87,11 +89,11 @@ mod tests {
 
     #[test]
     fn copies_stand_as_far_apart_as_wanted_and_no_further_than_needed() {
-        let placements = |copies: usize, apart| {
+        let placements = |copies: usize, failure_domain| {
             let policy = Policy {
                 copies,
                 minimum: 1,
-                apart,
+                failure_domain,
                 grace_s: None,
                 rate_mib: None,
             };

@@ -40,11 +40,13 @@ pub struct State {
     /// Whether that file has been imported.
     pub is_imported: bool,
     /// Edits that have not reached the filers, each with its log index, by [key](PolicyEdit::key).
-    pub pending: BTreeMap<String, (u64, PolicyEdit)>,
+    #[serde(rename = "pending")]
+    pub pending_edits: BTreeMap<String, (u64, PolicyEdit)>,
     /// The highest volume id ever seen.
     pub highest_id: VolumeId,
     /// The known servers.
-    pub roster: Shared<Roster>,
+    #[serde(rename = "roster")]
+    pub known_servers: Shared<KnownServers>,
     /// Where each volume was last seen.
     pub volumes: VolumeMap<LastSeen>,
     /// Until when volumes whose copies moved take no writes.
@@ -54,11 +56,13 @@ pub struct State {
     /// The result of the last search for objects with missing chunks.
     pub broken: BrokenObjects,
     /// When that search ended.
-    pub searched_at: Option<UnixMillis>,
+    #[serde(rename = "searched_at")]
+    pub broken_checked_at: Option<UnixMillis>,
     /// Codes of the findings whose beginning has an event, and whose end has none.
     pub incidents: BTreeSet<FindingCode>,
     /// The destructive steps that may run.
-    pub approved: BTreeSet<Removal>,
+    #[serde(rename = "approved")]
+    pub approved_removals: BTreeSet<Removal>,
     /// Volume servers that are kept empty.
     pub drained: BTreeSet<String>,
 }
@@ -66,7 +70,7 @@ pub struct State {
 /// The servers of a cluster by address, including those that the masters no longer list.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Roster {
+pub struct KnownServers {
     /// Volume servers.
     pub volume_servers: BTreeMap<String, KnownServer>,
     /// Filers, and roughly when each last answered.
@@ -120,8 +124,10 @@ impl Removal {
     pub fn of(step: &Step) -> Option<Self> {
         let (servers, overwrites) = match step {
             Step::Quarantine { candidate_servers, .. } => (candidate_servers.iter().cloned().collect(), false),
-            Step::Replace { at, .. } => ([at.clone()].into(), true),
-            Step::Copy { .. } | Step::Raise { .. } | Step::Reconcile { .. } | Step::Restore { .. } => return None,
+            Step::Replace { server_addr, .. } => ([server_addr.clone()].into(), true),
+            Step::Copy { .. } | Step::RaiseReplication { .. } | Step::Reconcile { .. } | Step::Restore { .. } => {
+                return None;
+            }
         };
         Some(Self {
             volume: step.volume(),
@@ -152,7 +158,8 @@ pub enum Change {
     /// An operator edits a policy.
     Policy(PolicyEdit),
     /// The filers have the edits up to a log index.
-    Projected {
+    #[serde(rename = "projected")]
+    PoliciesWritten {
         /// That index.
         index: u64,
         /// Other edits that were found in the file.
@@ -162,11 +169,12 @@ pub enum Change {
     Inventory(InventoryDelta),
     /// Replaces [`State::broken`].
     Broken(BrokenObjects),
-    /// Replaces [`State::roster`].
-    Roster(Roster),
+    /// Replaces [`State::known_servers`].
+    #[serde(rename = "roster")]
+    KnownServers(KnownServers),
     /// Replaces [`State::incidents`].
     Incidents(BTreeSet<FindingCode>),
-    /// Replaces [`State::approved`].
+    /// Replaces [`State::approved_removals`].
     Approved(BTreeSet<Removal>),
     /// Starts or stops keeping a volume server empty.
     Drained {
@@ -221,14 +229,17 @@ impl Engine for Seaweedfs {
         match change {
             Change::Policy(edit) => {
                 state.policies.apply(edit);
-                state.pending.insert(edit.key().to_owned(), (index, edit.clone()));
+                state.pending_edits.insert(edit.key().to_owned(), (index, edit.clone()));
             }
-            Change::Projected { index, imported } => {
+            Change::PoliciesWritten { index, imported } => {
                 // An edit that was committed meanwhile is newer than the file.
-                for edit in imported.iter().filter(|edit| !state.pending.contains_key(edit.key())) {
+                for edit in imported
+                    .iter()
+                    .filter(|edit| !state.pending_edits.contains_key(edit.key()))
+                {
                     state.policies.apply(edit);
                 }
-                state.pending.retain(|_, (committed, _)| *committed > *index);
+                state.pending_edits.retain(|_, (committed, _)| *committed > *index);
                 state.is_imported = true;
             }
             Change::Inventory(delta) => {
@@ -239,10 +250,10 @@ impl Engine for Seaweedfs {
                     toggle(&mut state.corrupt, id, *is_corrupt);
                 }
             }
-            Change::Broken(broken) => (state.broken, state.searched_at) = (broken.clone(), Some(at)),
-            Change::Roster(roster) => state.roster = Shared::new(roster.clone()),
+            Change::Broken(broken) => (state.broken, state.broken_checked_at) = (broken.clone(), Some(at)),
+            Change::KnownServers(known_servers) => state.known_servers = Shared::new(known_servers.clone()),
             Change::Incidents(codes) => state.incidents.clone_from(codes),
-            Change::Approved(removals) => state.approved.clone_from(removals),
+            Change::Approved(removals) => state.approved_removals.clone_from(removals),
             Change::Drained { server, on } => toggle(&mut state.drained, server, *on),
         }
         Ok(())
@@ -252,7 +263,7 @@ impl Engine for Seaweedfs {
         &tier.seaweedfs_records
     }
 
-    fn wrap(change: Box<RecordChange<Self>>, why: Option<String>) -> crate::Change {
+    fn to_log_change(change: Box<RecordChange<Self>>, why: Option<String>) -> crate::Change {
         crate::Change::Seaweedfs { change, why }
     }
 }

@@ -20,7 +20,7 @@ pub enum Step {
         size: u64,
     },
     /// Raises a volume's replication to its bucket's target, and creates the additional copies.
-    Raise {
+    RaiseReplication {
         /// The volume.
         volume: VolumeId,
         /// Its new placement.
@@ -56,7 +56,7 @@ pub enum Step {
         /// The volume.
         volume: VolumeId,
         /// `host:port` of the server with the torn copy.
-        at: String,
+        server_addr: String,
         /// `host:port` of a server with an intact copy.
         from: String,
         /// `host:port` of all servers that have a copy.
@@ -69,7 +69,7 @@ pub enum Step {
         /// The volume.
         volume: VolumeId,
         /// `host:port` of the server with the corrupt objects.
-        at: String,
+        server_addr: String,
         /// The corrupt objects.
         objects: Vec<ObjectId>,
         /// `host:port` of all servers that have the volume.
@@ -79,15 +79,15 @@ pub enum Step {
 
 /// An additional empty volume for a bucket whose writable volumes all have a copy on the same server.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Growth {
+pub struct GrowRequest {
     /// The bucket.
     pub collection: String,
     /// The new volume's placement.
     pub placement: Placement,
     /// `host:port` of the server that all writes depend on.
-    pub without: String,
+    pub critical_server: String,
     /// `host:port` of the server for the first copy. The masters choose the others.
-    pub at: String,
+    pub server_addr: String,
 }
 
 /// An empty volume that Quorate creates directly on these servers, because the masters might choose a hung one.
@@ -133,7 +133,7 @@ pub struct HealthReport {
     /// The number of volumes.
     pub volumes: usize,
     /// The number of volumes with exactly their required copies.
-    pub complete: usize,
+    pub fully_replicated: usize,
     /// The findings, most severe first.
     pub findings: Vec<StorageFinding>,
 }
@@ -144,7 +144,7 @@ impl Step {
     pub const fn volume(&self) -> VolumeId {
         match self {
             Self::Copy { volume, .. }
-            | Self::Raise { volume, .. }
+            | Self::RaiseReplication { volume, .. }
             | Self::Reconcile { volume, .. }
             | Self::Quarantine { volume, .. }
             | Self::Replace { volume, .. }
@@ -157,7 +157,7 @@ impl Step {
     pub const fn bytes(&self) -> u64 {
         match self {
             Self::Copy { size, .. } | Self::Replace { size, .. } => *size,
-            Self::Raise { size, to, .. } => size.saturating_mul(to.len() as u64),
+            Self::RaiseReplication { size, to, .. } => size.saturating_mul(to.len() as u64),
             Self::Reconcile { .. } | Self::Quarantine { .. } | Self::Restore { .. } => 0,
         }
     }
@@ -167,7 +167,7 @@ impl Step {
     pub fn new_copies(&self) -> (&[String], u64) {
         match self {
             Self::Copy { to, size, .. } => (std::slice::from_ref(to), *size),
-            Self::Raise { to, size, .. } => (to, *size),
+            Self::RaiseReplication { to, size, .. } => (to, *size),
             Self::Reconcile { .. } | Self::Quarantine { .. } | Self::Replace { .. } | Self::Restore { .. } => (&[], 0),
         }
     }
@@ -177,7 +177,7 @@ impl Step {
     pub fn servers(&self) -> Vec<&str> {
         match self {
             Self::Copy { from, to, .. } => vec![from, to],
-            Self::Raise { holders, to, .. } => holders.iter().chain(to).map(String::as_str).collect(),
+            Self::RaiseReplication { holders, to, .. } => holders.iter().chain(to).map(String::as_str).collect(),
             Self::Reconcile { holders, .. }
             | Self::Quarantine { holders, .. }
             | Self::Replace { holders, .. }
@@ -192,12 +192,12 @@ impl fmt::Display for Step {
             Self::Copy { volume, from, to, size } => {
                 write!(f, "copy volume {volume} from {from} to {to} ({:.1} MiB)", mib(*size))
             }
-            Self::Raise {
+            Self::RaiseReplication {
                 volume, placement, to, ..
             } if to.is_empty() => {
                 write!(f, "give all copies of volume {volume} the replication {placement}")
             }
-            Self::Raise {
+            Self::RaiseReplication {
                 volume,
                 holders,
                 to,
@@ -233,20 +233,27 @@ impl fmt::Display for Step {
                 )
             }
             Self::Replace {
-                volume, at, from, size, ..
+                volume,
+                server_addr,
+                from,
+                size,
+                ..
             } => {
                 write!(
                     f,
-                    "replace the damaged copy of volume {volume} at {at} with one from {from} ({:.1} MiB)",
+                    "replace the damaged copy of volume {volume} at {server_addr} with one from {from} ({:.1} MiB)",
                     mib(*size)
                 )
             }
             Self::Restore {
-                volume, at, objects, ..
+                volume,
+                server_addr,
+                objects,
+                ..
             } => {
                 write!(
                     f,
-                    "restore {} objects of volume {volume} at {at} from other copies",
+                    "restore {} objects of volume {volume} at {server_addr} from other copies",
                     objects.len()
                 )
             }
@@ -254,21 +261,21 @@ impl fmt::Display for Step {
     }
 }
 
-impl fmt::Display for Growth {
+impl fmt::Display for GrowRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
             "add a volume ({}) to `{}` at {}",
             self.placement,
-            super::label(&self.collection),
-            self.at
+            super::collection_label(&self.collection),
+            self.server_addr
         )
     }
 }
 
 impl fmt::Display for Allocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (bucket, servers) = (super::label(&self.collection), self.servers.join(", "));
+        let (bucket, servers) = (super::collection_label(&self.collection), self.servers.join(", "));
         write!(f, "add a volume ({}) to `{bucket}` at {servers}", self.placement)
     }
 }
@@ -279,7 +286,7 @@ fn mib(bytes: u64) -> f64 {
 
 /// A proposal to stop writes to an unresponsive volume server.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Fence {
+pub struct FenceProposal {
     /// `host:port`.
     pub server: String,
 }

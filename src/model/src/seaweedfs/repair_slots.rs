@@ -17,7 +17,7 @@ enum Queue {
     /// Repairs without a rate limit.
     Repairs,
     /// Additional copies for a policy, without a rate limit.
-    Raises,
+    ReplicationRaises,
     /// All steps that are limited to this many bytes per second.
     RateLimited(u64),
 }
@@ -37,7 +37,7 @@ impl StepCost {
             (Step::Quarantine { .. }, _) => (Queue::Repairs, 1),
             (_, 1..) => (Queue::RateLimited(rate), CAPACITY),
             (Step::Copy { .. }, 0) => (Queue::Repairs, CAPACITY / 2),
-            (Step::Raise { .. }, 0) => (Queue::Raises, CAPACITY),
+            (Step::RaiseReplication { .. }, 0) => (Queue::ReplicationRaises, CAPACITY),
             (Step::Reconcile { .. } | Step::Replace { .. } | Step::Restore { .. }, 0) => (Queue::Repairs, CAPACITY),
         };
         Self { queue, units }
@@ -73,18 +73,18 @@ impl RepairSlots {
     /// A server that is too busy for one step starts no later step of that queue. Otherwise copies could keep it half
     /// busy forever and starve a step that needs its full capacity.
     pub fn begin_all(&mut self, steps: &mut Vec<(Step, u64)>) -> Vec<(Step, u64)> {
-        let mut awaited = BTreeSet::new();
-        let begins = |(step, rate): &mut (Step, u64)| {
+        let mut reserved = BTreeSet::new();
+        let try_begin = |(step, rate): &mut (Step, u64)| {
             let (cost, servers) = (StepCost::of(step, *rate), step.servers());
-            let at = |server: &str| (server.to_owned(), cost.queue);
-            if self.volumes.contains_key(&step.volume()) || servers.iter().any(|it| awaited.contains(&at(it))) {
+            let queue_key = |server: &str| (server.to_owned(), cost.queue);
+            if self.volumes.contains_key(&step.volume()) || servers.iter().any(|it| reserved.contains(&queue_key(it))) {
                 return false;
             }
             let too_busy = servers.into_iter().filter(|server| !self.has_capacity(server, cost));
-            awaited.extend(too_busy.map(at));
+            reserved.extend(too_busy.map(queue_key));
             self.begin(step, *rate)
         };
-        steps.extract_if(.., begins).collect()
+        steps.extract_if(.., try_begin).collect()
     }
 
     fn has_capacity(&self, server: &str, cost: StepCost) -> bool {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ObjectId, Place, Placement, VolumeId, VolumeMap};
+use super::{ObjectId, Placement, ServerLocation, VolumeId, VolumeMap};
 
 /// One copy of a volume, as its server reports it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -18,9 +18,9 @@ pub struct Volume {
     /// Whether its server refuses writes to it.
     pub read_only: bool,
     /// Its object counts and compaction revision.
-    pub written: WriteCounters,
+    pub counters: WriteCounters,
     /// Whether it has a TTL or a disk type. Only data with the same attributes is written to it.
-    pub is_special: bool,
+    pub has_ttl_or_disk_type: bool,
     /// Damage that Quorate has found in its files. The masters do not track this.
     pub damage: Option<Damage>,
 }
@@ -63,7 +63,8 @@ pub struct LastSeen {
     pub holders: BTreeSet<String>,
     /// Earlier holders, for as long as the volume lacks copies.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub absent: BTreeSet<String>,
+    #[serde(rename = "absent")]
+    pub former_holders: BTreeSet<String>,
     /// A running server has dropped its copy, as happens when the bucket is deleted.
     #[serde(rename = "is_dwindling")]
     pub is_partly_deleted: bool,
@@ -104,7 +105,7 @@ impl Disk {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct VolumeServer {
     /// Its data centre and rack.
-    pub place: Place,
+    pub place: ServerLocation,
     /// Port for gRPC.
     pub grpc: u32,
     /// Its free volume slots.
@@ -169,10 +170,10 @@ impl Topology {
     #[must_use]
     pub fn takes_writes(&self, id: VolumeId) -> bool {
         let count = self.copies(id).count();
-        let is_open = |copy: &Volume| {
+        let is_writable = |copy: &Volume| {
             let is_full = self.size_limit > 0 && copy.size >= self.size_limit;
-            copy.placement.copies() == count && !copy.read_only && !copy.is_special && !is_full
+            copy.placement.copies() == count && !copy.read_only && !copy.has_ttl_or_disk_type && !is_full
         };
-        count > 0 && self.copies(id).all(|(_, _, copy)| is_open(copy))
+        count > 0 && self.copies(id).all(|(_, _, copy)| is_writable(copy))
     }
 }

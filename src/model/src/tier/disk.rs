@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// The usage above which operators are warned, early enough for them to react.
-const FILLING_PERCENT: u64 = 80;
+const WARNING_PERCENT: u64 = 80;
 
 /// The space on a file system that is available to an unprivileged user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,7 +26,7 @@ impl DiskSpace {
     /// Whether usage exceeds the warning threshold.
     #[must_use]
     pub fn is_filling(self) -> bool {
-        self.used_percent() > FILLING_PERCENT
+        self.used_percent() > WARNING_PERCENT
     }
 }
 

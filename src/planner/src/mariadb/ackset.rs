@@ -187,7 +187,7 @@ fn remove(view: &View<'_>, primary: &NodeId, next_removal: &Removal<'_>, draft: 
         return;
     };
     let all_members = all_members_lost(view).is_some();
-    if report.ackable.contains(node) || (all_members && !report.ackable.is_empty()) {
+    if report.accepts_acks_from.contains(node) || (all_members && !report.accepts_acks_from.is_empty()) {
         draft.wait_for(what, Wait::MemberDisconnected { primary, node }, None);
         return;
     }

@@ -70,7 +70,7 @@ pub(crate) fn begin(view: &View<'_>, suspicion: Suspicion, draft: &mut Draft) {
 /// The reason and deadline for deferring a failover beyond the flap budget. Each plan evaluates the suspicion again, so
 /// a fault that clears earlier causes no failover.
 fn flap_delay(view: &View<'_>, suspicion: &Suspicion) -> Option<(Wait<'static>, Moment)> {
-    let (recent, budget) = (view.observed.recent_suspicions, view.policy().flap_budget);
+    let (recent, budget) = (view.observed.recent_unproven_failovers, view.policy().flap_budget);
     if recent < budget {
         return None;
     }

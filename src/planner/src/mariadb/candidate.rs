@@ -176,12 +176,13 @@ fn promotion_failing(
     let Progress::Stuck { epoch, why } = &report.progress else {
         return None;
     };
-    let is_applying = facts(report).is_some_and(|facts| !facts.applied.covers(&view.state.required) && facts.applier);
+    let is_applying =
+        facts(report).is_some_and(|facts| !facts.applied.covers(&view.state.required) && facts.applier_running);
     if *epoch != view.epoch() || view.time_in_phase() <= PROMOTION_STUCK_MAX || is_applying {
         return None;
     }
     let failed_with_same_cause = |node: &NodeId| {
-        let failure = view.observed.failures.get(node);
+        let failure = view.observed.promotion_failures.get(node);
         failure.is_some_and(|failure| failure.has_same_cause(why) && failure.epoch < view.epoch())
     };
     let alternative_nodes = alternatives(view);

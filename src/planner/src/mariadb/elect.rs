@@ -225,7 +225,7 @@ fn next_ack_set(view: &View<'_>, best: &Candidate<'_>) -> BTreeMap<NodeId, Incar
 
 fn propose(view: &View<'_>, best: &Candidate<'_>, ack_set: BTreeMap<NodeId, Incarnation>, draft: &mut Draft) {
     let required = best.facts.received.clone();
-    let backlog = best.facts.applied.missing(&required);
+    let backlog = best.facts.applied.missing_count(&required);
     let election = Election {
         required: &required,
         backlog,

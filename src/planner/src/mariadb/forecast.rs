@@ -66,7 +66,7 @@ fn failed_with_same_error<'a>(view: &View<'a>, node: &'a NodeId) -> Option<Forec
         .primary
         .as_ref()
         .filter(|_| view.state.phase == Phase::Elected)?;
-    let failure = view.observed.failures.get(node)?;
+    let failure = view.observed.promotion_failures.get(node)?;
     matches!(&view.fresh_report(elected)?.progress, Progress::Stuck { why, .. } if failure.has_same_cause(why))
         .then_some(ForecastNote::FailedWithSameError(node, &failure.why))
 }
@@ -99,7 +99,7 @@ fn account_for_partitions<'a>(view: &View<'a>, base_forecast: Forecast<'a>) -> F
     };
     Forecast {
         successor: next.map(|(node, _)| node),
-        backlog: next.map_or(0, |(_, facts)| facts.applied.missing(&facts.received)),
+        backlog: next.map_or(0, |(_, facts)| facts.applied.missing_count(&facts.received)),
         applying: next.map_or(Duration::ZERO, |(node, facts)| apply_time(view, node, facts)),
         note,
         ..base_forecast
@@ -121,7 +121,7 @@ pub(crate) fn base_forecast<'a>(view: &View<'a>) -> Forecast<'a> {
     match found {
         Ok(((node, facts), hung)) => Forecast {
             successor: Some(node),
-            backlog: facts.applied.missing(&facts.received),
+            backlog: facts.applied.missing_count(&facts.received),
             applying: apply_time(view, node, facts),
             note: ForecastNote::TakesOver {
                 node,
@@ -162,7 +162,7 @@ fn stopped_acknowledger<'a>(view: &View<'a>, successor: &NodeId) -> Option<(&'a 
     let acknowledgers = others.filter_map(|other| Some((other, available_facts(view, other)?)));
     let errors = acknowledgers.map(|(other, facts)| {
         let error = facts.replication_error.as_ref()?;
-        (facts.io == IoThread::No).then_some((other, error))
+        (facts.io_thread == IoThread::No).then_some((other, error))
     });
     errors
         .collect::<Option<Vec<_>>>()?

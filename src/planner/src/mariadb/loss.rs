@@ -47,7 +47,7 @@ pub fn loss_precheck(state: &State, observed: &Observations, now: Moment, node: 
     Ok(Loss {
         next_primary: next_primary.clone(),
         known_lost: known_lost.map_or(0, |(next_primary_received, lost_received)| {
-            next_primary_received.missing(lost_received)
+            next_primary_received.missing_count(lost_received)
         }),
     })
 }

@@ -119,7 +119,7 @@ fn classify_fault<'a>(
     match (&fault.kind, &report.server) {
         (FaultKind::Replication { error }, ServerState::Running { facts, .. }) => {
             // A retry may be running, and a replica that has all the primary's transactions needs no rebuild.
-            if (facts.applier && facts.io == IoThread::Yes) || !is_behind_primary(view, facts) {
+            if (facts.applier_running && facts.io_thread == IoThread::Yes) || !is_behind_primary(view, facts) {
                 return None;
             }
             let wait = match error.number {

@@ -47,13 +47,9 @@ pub(crate) fn open(view: &View<'_>, draft: &mut Draft) {
     };
     let what = Action::Opening(view.epoch(), primary);
     let progress = view.report(primary).map(|report| &report.progress);
-    let Some(Progress::Ready {
-        epoch,
-        barrier: epoch_row,
-    }) = progress
-    else {
+    let Some(Progress::Ready { epoch, epoch_row }) = progress else {
         let waiting = match progress {
-            Some(Progress::Busy { doing, .. }) => Wait::EpochRowWhileBusy(primary, doing),
+            Some(Progress::Busy { activity, .. }) => Wait::EpochRowWhileBusy(primary, activity),
             Some(Progress::Stuck { why, .. }) => Wait::EpochRowWhileStuck(primary, why),
             _ => Wait::EpochRow(primary),
         };
@@ -75,7 +71,7 @@ pub(crate) fn open(view: &View<'_>, draft: &mut Draft) {
             draft.because(primary, Reason::Opens(*epoch_row, &fence));
             draft.change(Change::Open {
                 epoch: view.epoch(),
-                barrier: *epoch_row,
+                epoch_row: *epoch_row,
                 evidence: vec![row, fence],
             });
         }

@@ -26,7 +26,7 @@ pub(crate) fn rank<'a>(view: &View<'_>, node: &'a NodeId, facts: &ServerFacts) -
         series(view, node),
         failing_router_count(view, node),
         Reverse(max_seq(&facts.received)),
-        facts.applied.missing(&facts.received),
+        facts.applied.missing_count(&facts.received),
         Some(node) == view.state.deposed.as_ref(),
         is_stopping,
         Reverse(priority),

@@ -53,7 +53,11 @@ pub(crate) fn router_connect_error<'a>(view: &View<'a>, node: &NodeId) -> Option
 /// The absence of a failure is no evidence, since a router may not have dialled the node. It counts only for routers too old to probe.
 pub(crate) fn is_reachable_alternative(view: &View<'_>, node: &NodeId) -> bool {
     let reaches = |report: &&RouterReport| {
-        !report.unreachable.contains_key(node) && report.alternatives.as_ref().is_none_or(|nodes| nodes.contains(node))
+        !report.unreachable.contains_key(node)
+            && report
+                .reachable_alternatives
+                .as_ref()
+                .is_none_or(|nodes| nodes.contains(node))
     };
     sampled_reports(view).filter(reaches).count() * 2 >= sampled_reports(view).count()
 }
@@ -74,7 +78,7 @@ pub(crate) fn unreachable_since(view: &View<'_>, node: &NodeId) -> Option<Moment
         Admission::Named(names) => names.iter().all(|name| view.observed.routers.contains_key(name)),
         Admission::Any => true,
     };
-    let since = view.observed.unreachable.get(node)?;
+    let since = view.observed.unreachable_since.get(node)?;
     (all_reported && is_unreachable_for_all_routers(view, node)).then(|| view.observed.phase_since.max(*since))
 }
 

@@ -48,7 +48,7 @@ pub(crate) enum Readiness {
 /// How soon `node` could open.
 pub(crate) fn readiness(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> Readiness {
     if !facts.applied.covers(&facts.received) {
-        if !facts.applier {
+        if !facts.applier_running {
             return if facts.apply_failure.is_some() {
                 Readiness::ApplierFailed
             } else {
@@ -63,7 +63,7 @@ pub(crate) fn readiness(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> 
     if view.report(node).and_then(missing_privilege).is_some() {
         return Readiness::MissingPrivilege;
     }
-    if view.observed.failures.contains_key(node) {
+    if view.observed.promotion_failures.contains_key(node) {
         return Readiness::FailedBefore;
     }
     Readiness::Ready
@@ -86,7 +86,7 @@ pub(crate) fn has_intact_data(facts: &ServerFacts) -> bool {
 
 /// The estimated time to apply the node's backlog.
 pub(crate) fn apply_time(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> Duration {
-    let missing = facts.applied.missing(&facts.received);
+    let missing = facts.applied.missing_count(&facts.received);
     if missing == 0 {
         return Duration::ZERO;
     }
@@ -98,7 +98,7 @@ pub(crate) fn apply_time(view: &View<'_>, node: &NodeId, facts: &ServerFacts) ->
     let ahead = view.spec.nodes.keys().filter(|other| {
         let other_facts = view.fresh_report(other).and_then(super::view::facts);
         other_facts.is_some_and(|other_facts| {
-            other_facts.applier
+            other_facts.applier_running
                 && other_facts.applied.covers(&facts.applied)
                 && !other_facts.applied.covers(&facts.received)
         })
@@ -137,7 +137,7 @@ pub(crate) fn obstacle<'a>(view: &View<'a>, node: &'a NodeId, facts: &'a ServerF
     match readiness(view, node, facts) {
         Readiness::Ready | Readiness::FailedBefore => None,
         Readiness::Applying(estimate) => {
-            let missing = facts.applied.missing(&facts.received);
+            let missing = facts.applied.missing_count(&facts.received);
             Some(match blocking_lock(view, node) {
                 Some(lock) => Obstacle::ApplierLocked { node, missing, lock },
                 None if is_delayed(view, node) => Obstacle::ApplierDelayed { node, missing },

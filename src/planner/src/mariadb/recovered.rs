@@ -15,14 +15,14 @@ pub(crate) fn check_recovered<'a>(view: &View<'a>) -> Result<Vec<Evidence>, NotR
     let Some(primary) = view.state.primary.as_ref() else {
         return Err(NotRecovered::ElectionInProgress);
     };
-    if view.observed.stopped.contains(primary) {
+    if view.observed.deliberately_stopped.contains(primary) {
         return Err(NotRecovered::StoppedOnPurpose(primary));
     }
     let Some(report) = view.fresh_report(primary) else {
         return Err(NotRecovered::Silent(primary, view.silence(primary)));
     };
     let primary_facts = facts(report)
-        .filter(|facts| report.vouch && !facts.semi_sync_armed)
+        .filter(|facts| report.vouch && !facts.semi_sync_primary_on)
         .ok_or(NotRecovered::NotRestarted(primary))?;
     if !view.is_registered(report) {
         return Err(NotRecovered::DirectoryReplaced(primary));

@@ -32,12 +32,12 @@ pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
                 let task = Task::Follow {
                     source: primary.clone(),
                     source_door: address.clone(),
-                    source_local: view
+                    source_local_position: view
                         .report(primary)
                         .and_then(facts)
-                        .map(|facts| facts.local.clone())
+                        .map(|facts| facts.local_position.clone())
                         .unwrap_or_default(),
-                    source_holds: view.state.required.clone(),
+                    source_min_position: view.state.required.clone(),
                 };
                 draft.order(node, task, Reason::Follows(primary, view.epoch()));
             }

@@ -57,7 +57,7 @@ fn readable(view: &View<'_>, node: &NodeId) -> bool {
         // The last facts of a stuck server still appear healthy.
         && view.stall(node).is_none()
         && facts(report).is_some_and(|facts| {
-            facts.io == IoThread::Yes && facts.applier && facts.lag_ms.is_none_or(|lag| lag <= READ_LAG_MAX_MS)
+            facts.io_thread == IoThread::Yes && facts.applier_running && facts.lag_ms.is_none_or(|lag| lag <= READ_LAG_MAX_MS)
         })
 }
 
@@ -84,7 +84,7 @@ fn readable_without_primary(view: &View<'_>, node: &NodeId, primary_lost: bool) 
         Phase::Forming | Phase::Elected => false,
     };
     awaits_primary
-        && report.door == ProxyState::ReadOnly { epoch }
+        && report.proxy_state == ProxyState::ReadOnly { epoch }
         && view.state.ack_set.contains_key(node)
         && view.is_registered(report)
         && view.stall(node).is_none()

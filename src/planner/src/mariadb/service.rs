@@ -67,19 +67,21 @@ fn open<'a>(view: &View<'a>) -> Option<Blocked<'a>> {
         return Some(Blocked::new(blocker, Remedy::FromFinding(finding)));
     }
     let receivers = view.state.ack_set.keys().filter(|node| is_streaming(view, node));
-    Some(match receivers.max_by_key(|node| report.ackable.contains(*node)) {
-        Some(node) if !report.ackable.contains(node) => {
-            Blocked::new(Blocker::OnlyReceiverDisconnected(node), Remedy::AwaitReadmission)
-        }
-        Some(_) => {
-            let paused = view.state.paused.is_some();
-            Blocked::new(
-                Blocker::CommitsStuck(stuck, primary),
-                Remedy::FindBlockingLock { primary, paused },
-            )
-        }
-        None => without_replicas(view, primary, stuck),
-    })
+    Some(
+        match receivers.max_by_key(|node| report.accepts_acks_from.contains(*node)) {
+            Some(node) if !report.accepts_acks_from.contains(node) => {
+                Blocked::new(Blocker::OnlyReceiverDisconnected(node), Remedy::AwaitReadmission)
+            }
+            Some(_) => {
+                let paused = view.state.paused.is_some();
+                Blocked::new(
+                    Blocker::CommitsStuck(stuck, primary),
+                    Remedy::FindBlockingLock { primary, paused },
+                )
+            }
+            None => without_replicas(view, primary, stuck),
+        },
+    )
 }
 
 /// Why a primary whose agent is silent acknowledges no write; none if its replicas show that it still does.

@@ -111,7 +111,7 @@ fn check_source<'a>(view: &View<'a>, node: &'a NodeId, source: &'a NodeId) -> Re
     if let Some(why) = view.server_hang(source) {
         return Err(IneligibleSource::Hangs(source, why));
     }
-    if !is_streaming(view, source) || !facts.applier {
+    if !is_streaming(view, source) || !facts.applier_running {
         return Err(IneligibleSource::NotReplicating(source));
     }
     match facts.lag_ms {

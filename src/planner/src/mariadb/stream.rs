@@ -31,7 +31,7 @@ pub(crate) fn is_receiving_events(view: &View<'_>, node: &NodeId) -> bool {
     // The agent still receives the stream of a server that hangs.
     attached
         && report.source_silence.is_some()
-        && facts(report).is_some_and(|facts| facts.io == IoThread::Yes)
+        && facts(report).is_some_and(|facts| facts.io_thread == IoThread::Yes)
         && view.server_hang(node).is_none()
 }
 

@@ -88,7 +88,9 @@ fn proof_of_death<'a>(view: &View<'a>, report: &'a AgentReport) -> Option<Fact<'
         Progress::Idle => Some(Fact::AgentRestarted),
         Progress::Revoked { epoch } => Some(Fact::RestartedAndRevoked(*epoch)),
         Progress::Following { source, .. } => Some(Fact::Replicates(source)),
-        Progress::Busy { .. } | Progress::Stuck { .. } if facts(report).is_some_and(|facts| !facts.semi_sync_armed) => {
+        Progress::Busy { .. } | Progress::Stuck { .. }
+            if facts(report).is_some_and(|facts| !facts.semi_sync_primary_on) =>
+        {
             Some(Fact::RestartedReadOnly)
         }
         Progress::Busy { .. }
@@ -280,7 +282,7 @@ fn no_stream_evidence<'a>(view: &View<'a>, primary: &'a NodeId, node: &'a NodeId
     if !report.is_stuck()
         && view
             .observed
-            .stuck
+            .last_stuck_at
             .get(node)
             .is_some_and(|at| view.now.since(*at) < REPLICA_RECOVERY_GRACE)
     {

@@ -132,10 +132,10 @@ fn check_target<'a>(
     }
     let is_following = matches!(&report.progress, Progress::Following { epoch, source }
         if *epoch == view.epoch() && source == primary);
-    if is_following && facts.io == IoThread::Yes && !facts.applier {
+    if is_following && facts.io_thread == IoThread::Yes && !facts.applier_running {
         return Err(IneligibleTarget::ApplierStopped(node));
     }
-    if !is_following || facts.io != IoThread::Yes {
+    if !is_following || facts.io_thread != IoThread::Yes {
         return Err(IneligibleTarget::NotReplicating { node, primary });
     }
     if !view.is_registered(report) || !view.errant_gtids(facts).is_empty() {
@@ -160,7 +160,7 @@ fn check_target<'a>(
         });
     }
     let position = view.report(primary).and_then(super::view::facts);
-    let missing = position.map_or(0, |position| facts.applied.missing(&position.binlog_pos));
+    let missing = position.map_or(0, |position| facts.applied.missing_count(&position.binlog_pos));
     if missing > TARGET_MISSING_MAX {
         return Err(IneligibleTarget::TooFarBehind { node, missing, primary });
     }
@@ -180,7 +180,7 @@ fn still_primary<'a>(view: &View<'a>, old: &NodeId) -> Option<&'a AgentReport> {
         Progress::Frozen { epoch, .. } => epoch == view.epoch(),
         // A restarted server is behind the boot gate, where semi-sync is off.
         Progress::Busy { epoch, .. } | Progress::Stuck { epoch, .. } => {
-            epoch >= term.epoch && epoch <= view.epoch() && facts.semi_sync_armed
+            epoch >= term.epoch && epoch <= view.epoch() && facts.semi_sync_primary_on
         }
         Progress::Idle | Progress::Revoked { .. } | Progress::Following { .. } => false,
     };
@@ -222,7 +222,8 @@ fn unfrozen_position(view: &View<'_>, report: &AgentReport) -> Option<GtidSet> {
     let ServerState::Running { facts, age } = &report.server else {
         return None;
     };
-    let clients_disconnected = report.promised >= view.epoch() && !matches!(report.door, ProxyState::Open { .. });
+    let clients_disconnected =
+        report.promised >= view.epoch() && !matches!(report.proxy_state, ProxyState::Open { .. });
     let is_position_recent =
         view.time_in_phase() >= view.policy().freeze_limit && *age <= view.policy().freeze_limit / 2;
     let replicated = view.state.ack_set.keys().any(|member| {

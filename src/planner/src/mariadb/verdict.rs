@@ -161,7 +161,7 @@ fn replica_condition<'a>(
     facts: &'a ServerFacts,
 ) -> (NodeState, NodeNote<'a>) {
     let streams = is_streaming(view, node);
-    if !streams && facts.applier && facts.apply_failure.is_none() && has_no_working_primary(view) {
+    if !streams && facts.applier_running && facts.apply_failure.is_none() && has_no_working_primary(view) {
         return (NodeState::Joining, NodeNote::AwaitsPrimary);
     }
     // The server's own error names the local relay's port, which misleads.
@@ -171,13 +171,13 @@ fn replica_condition<'a>(
     if let Progress::Stuck { why, .. } = &report.progress {
         return (NodeState::Stuck, NodeNote::OrderFails(why));
     }
-    if let Some(error) = persistent_replication_error(view, node).filter(|_| !streams || !facts.applier) {
+    if let Some(error) = persistent_replication_error(view, node).filter(|_| !streams || !facts.applier_running) {
         return (NodeState::Stuck, NodeNote::ReplicationStopped(error));
     }
     if !streams {
-        return (NodeState::Joining, joining(view, report, facts.io));
+        return (NodeState::Joining, joining(view, report, facts.io_thread));
     }
-    if !facts.applier {
+    if !facts.applier_running {
         let error = facts.replication_error.as_ref();
         return (
             NodeState::Lagging,
@@ -206,7 +206,7 @@ fn has_backlog(view: &View<'_>, replica_facts: &ServerFacts) -> bool {
     let written = primary.and_then(facts).map(|primary_facts| &primary_facts.binlog_pos);
     // Tolerate one transaction, which may be in the binlog while its commit is blocked.
     !replica_facts.applied.covers(&replica_facts.received)
-        || written.is_some_and(|written| replica_facts.applied.missing(written) > 1)
+        || written.is_some_and(|written| replica_facts.applied.missing_count(written) > 1)
 }
 
 /// The lag, with its cause if the agent reports one.
@@ -259,7 +259,7 @@ fn primary_condition<'a>(view: &View<'a>, report: &'a AgentReport) -> (NodeState
             )
         }
         Progress::Ready { epoch, .. } if *epoch == view.epoch() => (NodeState::Joining, NodeNote::ReadyToOpen),
-        Progress::Busy { doing, .. } => (NodeState::Joining, NodeNote::Busy(doing)),
+        Progress::Busy { activity, .. } => (NodeState::Joining, NodeNote::Busy(activity)),
         Progress::Stuck { why, .. } => (NodeState::Stuck, NodeNote::OrderFails(why)),
         _ => (NodeState::Joining, NodeNote::Elected),
     }
@@ -271,7 +271,7 @@ fn joining<'a>(view: &View<'a>, report: &'a AgentReport, io: IoThread) -> NodeNo
             NodeNote::AwaitsElection
         }
         Progress::Revoked { .. } | Progress::Idle => NodeNote::ReadOnly,
-        Progress::Busy { doing, .. } => NodeNote::Busy(doing),
+        Progress::Busy { activity, .. } => NodeNote::Busy(activity),
         Progress::Following { source, .. } if io == IoThread::Yes => NodeNote::Receiving(source),
         Progress::Following { source, .. } => NodeNote::Connecting(source),
         _ => NodeNote::ChangingRole,

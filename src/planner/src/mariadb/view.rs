@@ -63,7 +63,7 @@ impl<'a> View<'a> {
 
     /// How long this supervisor has seen the phase, including its time as a follower. For status only.
     pub(crate) const fn phase_age(&self) -> Duration {
-        self.now.since(self.observed.phase_seen)
+        self.now.since(self.observed.phase_first_seen)
     }
 
     /// The node's adaptive silence threshold, within the policy's bounds. An agent that has never reported gets the
@@ -75,7 +75,7 @@ impl<'a> View<'a> {
             return cap;
         }
         self.observed
-            .thresholds
+            .silence_thresholds
             .get(node)
             .copied()
             .unwrap_or(floor)

@@ -53,7 +53,7 @@ pub fn has_enough_votes(finding: &RedisFinding, others: &[RepairVote], needed: u
 
 /// How long a finding must persist before it is repaired.
 fn grace_period(report: &HealthReport, grace: Grace, finding: &RedisFinding) -> Duration {
-    let all_served = report.served == usize::from(SLOTS);
+    let all_served = report.served_slots == usize::from(SLOTS);
     let lacks_replica = report.shards.iter().any(|shard| shard.replicas.is_empty());
     match finding.code {
         // A cluster that is being formed receives its slots one master at a time.

@@ -39,12 +39,15 @@ pub enum Violation {
 pub fn audit(record: &Record<Redis>, observations: &Observations, step: &Step) -> Result<(), Violation> {
     let in_maintenance = |node: &NodeId| record.maintenance.contains_key(node.as_str());
     let is_exempt = match step {
-        Step::Bar { node, barred } => !barred || record.spec.automatic || in_maintenance(node),
+        Step::SetBarred { node, barred } => !barred || record.spec.automatic || in_maintenance(node),
         Step::HandOver { from, .. } => in_maintenance(from),
         _ => false,
     };
     let is_automatic = record.spec.automatic && record.paused.is_none();
-    require(is_automatic || is_exempt || record.fix().is_some(), Violation::Halted)?;
+    require(
+        is_automatic || is_exempt || record.running_fix_policy().is_some(),
+        Violation::Halted,
+    )?;
     require(!step.promoted().is_some_and(in_maintenance), Violation::Maintenance)?;
     match step {
         Step::TakeOver { node, from } => {
@@ -75,12 +78,12 @@ pub fn audit(record: &Record<Redis>, observations: &Observations, step: &Step) -
         ),
         Step::Reset { .. } => Err(Violation::OnlyCopy),
         // These keep every key, and check ownership again at the servers.
-        Step::Bar { .. }
+        Step::SetBarred { .. }
         | Step::Meet { .. }
-        | Step::Withdraw { .. }
+        | Step::WithdrawClaim { .. }
         | Step::SetStable { .. }
-        | Step::Reopen { .. }
-        | Step::Finish { .. }
+        | Step::ReopenMigration { .. }
+        | Step::FinishMigration { .. }
         | Step::ReturnKeys { .. }
         | Step::CopyFunctions { .. }
         | Step::Claim { .. } => Ok(()),

@@ -129,7 +129,7 @@ fn has_foreign_data(cluster: &ClusterView<'_>, replica: &View) -> bool {
     }
     let replication_id = &replica.replication.replication_id;
     let shares_history = |master: &View| {
-        let inherited = master.replication.inherited.as_ref();
+        let inherited = master.replication.previous_history.as_ref();
         master.replication.replication_id == *replication_id
             || inherited.is_some_and(|(former, _)| former == replication_id)
     };

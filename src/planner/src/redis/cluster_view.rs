@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use quorate_model::redis::{
-    Exclusion, Failing, NodeId, NodeLine, Observation, Observations, Role, SLOTS, Shard, SlotSet, View,
+    Exclusion, FailureFlag, NodeId, NodeLine, Observation, Observations, Role, SLOTS, Shard, SlotSet, View,
 };
 
 use super::named_node::NamedNode;
@@ -66,7 +66,7 @@ impl<'a> ClusterView<'a> {
         }
         let mut reports: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (reporter, view) in &views {
-            let is_first_hand = |line: &&NodeLine| !line.handshake && (line.myself || !view.brief);
+            let is_first_hand = |line: &&NodeLine| !line.handshake && (line.myself || !view.is_partial);
             for line in view.nodes.values().filter(is_first_hand) {
                 reports.entry(&line.id).or_default().push((*reporter, line));
             }
@@ -85,7 +85,7 @@ impl<'a> ClusterView<'a> {
 
     /// The views that include a complete `CLUSTER NODES`.
     fn complete_views(&self) -> impl Iterator<Item = &'a View> + '_ {
-        self.views.values().copied().filter(|view| !view.brief)
+        self.views.values().copied().filter(|view| !view.is_partial)
     }
 
     /// Every node that appears in any view.
@@ -138,7 +138,7 @@ impl<'a> ClusterView<'a> {
     }
 
     fn host(&self, node: &NodeId) -> Option<&'a str> {
-        let own = self.views.get(node).and_then(|view| view.own());
+        let own = self.views.get(node).and_then(|view| view.own_line());
         own.or_else(|| self.peer_reports(node).map(|(_, line)| line).next())?
             .host
             .as_deref()
@@ -166,15 +166,15 @@ impl<'a> ClusterView<'a> {
             Some(Observation::Busy { .. } | Observation::Denied { .. }) => false,
             // It is frozen or running one long command, whose writes a takeover would lose. Wait until Redis flags it
             // after the node timeout.
-            Some(Observation::Unresponsive) => self.majority_reports(node, |line| line.failing != Failing::No),
+            Some(Observation::Unresponsive) => self.majority_reports(node, |line| line.failing != FailureFlag::No),
             // It has no address (`noaddr`), or another node answers there.
             None | Some(Observation::Reachable(_)) => true,
             Some(Observation::ConnectionRefused) => {
-                self.majority_reports(node, |line| !line.connected || line.failing != Failing::No)
+                self.majority_reports(node, |line| !line.connected || line.failing != FailureFlag::No)
             }
             // Either its machine is down, or only this observer's route to it.
             Some(Observation::Unreachable { .. }) => {
-                self.majority_reports(node, |line| !line.connected || line.failing != Failing::No)
+                self.majority_reports(node, |line| !line.connected || line.failing != FailureFlag::No)
                     || self.has_no_pong_for(node, NO_PONG_MIN_MS)
                     || (self.has_no_pong_for(node, UNANSWERED_MIN_MS) && self.has_unanswered_ping(node))
             }
@@ -248,7 +248,7 @@ impl<'a> ClusterView<'a> {
                 master: master.clone(),
                 address: self.address(master).map(str::to_owned),
                 reachable: self.views.contains_key(master),
-                serves: self.views.get(master).is_some_and(|view| view.ok),
+                serves: self.views.get(master).is_some_and(|view| view.cluster_ok),
                 slots,
                 replicas: replicas(master),
                 successor: successor(master),
@@ -314,7 +314,7 @@ impl<'a> ClusterView<'a> {
     /// Two nodes count as the same cluster only if one still knows the other. Two clusters that met would merge, and
     /// half of the data would be deleted.
     pub(super) fn disconnected_from(&self, reporter: &NodeId) -> BTreeSet<&'a NodeId> {
-        let Some(view) = self.views.get(reporter).filter(|view| !view.brief) else {
+        let Some(view) = self.views.get(reporter).filter(|view| !view.is_partial) else {
             return BTreeSet::new();
         };
         let reaches = |id: &NodeId| {
@@ -331,7 +331,7 @@ impl<'a> ClusterView<'a> {
 /// The connected components of the graph of which nodes know each other, largest first.
 fn components<'a>(views: &BTreeMap<&'a NodeId, &'a View>) -> Vec<BTreeSet<&'a NodeId>> {
     // A removed node knows no other node and owns no slots, so it is not a cluster.
-    let belongs = |view: &View| view.nodes.len() > 1 || view.own().is_some_and(|own| !own.slots.is_empty());
+    let belongs = |view: &View| view.nodes.len() > 1 || view.own_line().is_some_and(|own| !own.slots.is_empty());
     let mut rest: BTreeSet<&NodeId> = views
         .iter()
         .filter(|(_, view)| belongs(view))

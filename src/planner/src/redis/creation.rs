@@ -41,7 +41,7 @@ pub fn create(addresses: &[String], observations: &Observations, masters: usize)
         let share = shares.next().unwrap_or_default();
         // Accept the assignments and handshakes of an interrupted earlier run.
         let is_named = |line: &NodeLine| line.handshake || views.iter().any(|(_, other)| other.id == line.id);
-        let current_slots = view.own().map(|own| own.slots.clone()).unwrap_or_default();
+        let current_slots = view.own_line().map(|own| own.slots.clone()).unwrap_or_default();
         if !view.nodes.values().all(is_named)
             || view.master().is_some()
             || !(current_slots.is_empty() || current_slots == share)
@@ -95,7 +95,7 @@ pub fn await_creation(report: &mut HealthReport, observations: &Observations, co
 /// Orders the nodes so that the first ones, which get the slots, are on different machines where possible.
 fn spread_over_machines(views: &mut [(&String, &View)]) {
     let machine = |(address, view): &(&String, &View)| {
-        let announced = view.own().and_then(|own| own.host.clone());
+        let announced = view.own_line().and_then(|own| own.host.clone());
         announced.unwrap_or_else(|| address.rsplit_once(':').map_or("", |(host, _)| host).to_owned())
     };
     let mut seen: BTreeMap<String, usize> = BTreeMap::new();
@@ -119,7 +119,7 @@ pub(super) fn require_empty<'a>(address: &str, observation: Option<&'a Observati
 }
 
 fn is_in_cluster(view: &View) -> bool {
-    view.nodes.len() > 1 || view.own().is_some_and(|own| !own.slots.is_empty())
+    view.nodes.len() > 1 || view.own_line().is_some_and(|own| !own.slots.is_empty())
 }
 
 fn require_no_keys<'a>(address: &str, observation: Option<&'a Observation>) -> Result<&'a View, Refusal> {

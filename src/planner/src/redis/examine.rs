@@ -27,7 +27,7 @@ pub fn examine_declared(observations: &Observations, declared: usize, policy: Po
     let blocked_slots = migrations::blocked_slots(&cluster);
     // Other nodes may redirect clients to a master for slots that it refuses.
     let refused = |shard: &&Shard| {
-        let own = cluster.views.get(&shard.master).and_then(|view| view.own());
+        let own = cluster.views.get(&shard.master).and_then(|view| view.own_line());
         own.map_or(0, |own| {
             shard
                 .slots
@@ -36,7 +36,7 @@ pub fn examine_declared(observations: &Observations, declared: usize, policy: Po
                 .count()
         })
     };
-    let served = serving.map(|shard| shard.slots.len() - refused(&shard)).sum();
+    let served_slots = serving.map(|shard| shard.slots.len() - refused(&shard)).sum();
     let mut findings = Vec::new();
     let unreliable = unreliable_view(&cluster);
     let members = unreliable.is_none().then(|| map::members(&cluster)).flatten();
@@ -57,7 +57,7 @@ pub fn examine_declared(observations: &Observations, declared: usize, policy: Po
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     HealthReport {
         shards,
-        served,
+        served_slots,
         findings,
         members,
     }

@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use quorate_model::FindingCode;
-use quorate_model::redis::{NodeId, NodeLine, Nodes, Observation, Observations, Repair, Role, Step};
+use quorate_model::redis::{NodeId, NodeLine, NodeTable, Observation, Observations, Repair, Role, Step};
 
 use super::candidate;
 use super::cluster_view::ClusterView;
@@ -56,7 +56,7 @@ pub enum UnsafeToStart {
     ReplicasMayHaveData(NoCandidate),
 }
 
-/// Whether the server of `own` may start. `has_data` is whether it has any data. `observations` covers the other nodes.
+/// Whether the server of `own_line` may start. `has_data` is whether it has any data. `observations` covers the other nodes.
 #[must_use]
 pub fn decide_start(own: &NodeId, has_data: bool, observations: &Observations) -> StartDecision {
     let cluster = ClusterView::new(observations);
@@ -105,7 +105,7 @@ pub fn decide_start(own: &NodeId, has_data: bool, observations: &Observations) -
     }
 }
 
-/// The steps that clear the `fail` flag of the returned master `own` on nodes that still have it set. `observations` covers
+/// The steps that clear the `fail` flag of the returned master `own_line` on nodes that still have it set. `observations` covers
 /// the whole cluster.
 #[must_use]
 pub fn clear_fail_flag(own: &NodeId, observations: &Observations) -> Vec<Step> {
@@ -149,7 +149,7 @@ pub fn is_replaced(own: &NodeLine, observations: &Observations) -> bool {
 /// Whether all slots of a stopped server's shard have since moved to other shards. Starting it would delete keys that
 /// may have no other copy. `known_nodes` is its `nodes.conf`.
 #[must_use]
-pub fn is_shard_reassigned(known: &Nodes, observations: &Observations) -> bool {
+pub fn is_shard_reassigned(known: &NodeTable, observations: &Observations) -> bool {
     let cluster = ClusterView::new(observations);
     let own = known.values().find(|line| line.myself);
     let Some(master) = own.and_then(|own| known.get(own.master().unwrap_or(&own.id))) else {
@@ -170,7 +170,11 @@ fn newer_claimants<'a>(cluster: &ClusterView<'a>, master: &NodeLine) -> impl Ite
     let second_hand = unreachable
         .flat_map(|id| cluster.peer_reports(id))
         .map(|(_, line)| line);
-    let lines = cluster.views.values().filter_map(|view| view.own()).chain(second_hand);
+    let lines = cluster
+        .views
+        .values()
+        .filter_map(|view| view.own_line())
+        .chain(second_hand);
     lines.filter(|it| it.id != master.id && it.role == Role::Master && it.config_epoch > master.config_epoch)
 }
 
@@ -184,7 +188,7 @@ pub fn is_expendable(own: &NodeLine, observations: &Observations) -> bool {
         own.address.as_ref().and_then(|address| observations.get(address)) == Some(&Observation::ConnectionRefused);
     is_down
         && cluster.slots_of(Some(&own.id)).is_empty()
-        && master.is_some_and(|view| view.ok && view.master().is_none() && view.keys > 0)
+        && master.is_some_and(|view| view.cluster_ok && view.master().is_none() && view.keys > 0)
 }
 
 /// Unreachable masters that own slots and whose last address is `address` or unknown. `observations` covers the whole
@@ -225,7 +229,7 @@ pub enum SafeToKill {
     ShardIsEmpty,
 }
 
-/// Chooses the action for the frozen server of `own`. `observations` covers the other nodes.
+/// Chooses the action for the frozen server of `own_line`. `observations` covers the other nodes.
 #[must_use]
 pub fn frozen_action(own: &NodeId, observations: &Observations) -> FrozenAction {
     let cluster = ClusterView::new(observations);

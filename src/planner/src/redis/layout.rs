@@ -229,7 +229,7 @@ fn check_targets(cluster: &ClusterView<'_>, planned: Vec<SlotMigration>) -> Resu
     if let Some(full) = cluster
         .views
         .values()
-        .find(|view| view.disk_fails && !planned.is_empty())
+        .find(|view| view.aof_write_failed && !planned.is_empty())
     {
         return Err(Refusal::DiskFailing(full.id.clone()));
     }
@@ -287,7 +287,7 @@ pub(super) fn healthy_view(observations: &Observations) -> Result<ClusterView<'_
 /// The reachable masters, including those without slots.
 fn masters<'a>(cluster: &ClusterView<'a>) -> BTreeMap<&'a NodeId, SlotSet> {
     let is_master = |id: &NodeId| {
-        let own = cluster.views.get(id).and_then(|view| view.own());
+        let own = cluster.views.get(id).and_then(|view| view.own_line());
         own.is_some_and(|own| own.role == Role::Master)
     };
     // A node that no other node knows is not a member yet.

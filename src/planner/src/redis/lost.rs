@@ -56,7 +56,7 @@ fn bar_if(cluster: &ClusterView<'_>, shard: &Shard, may_lack: impl Fn(&View) -> 
             .is_some_and(|view| may_lack(view) && !view.replication.barred)
     });
     let steps: Vec<Step> = electable
-        .map(|node| Step::Bar {
+        .map(|node| Step::SetBarred {
             node: node.clone(),
             barred: true,
         })
@@ -84,7 +84,7 @@ pub(super) fn unbar(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Diagnosi
     };
     let node = shard.replicas.iter().map(|(node, _)| node).find(is_readmittable)?;
     let problem = Problem::Replica(cluster.named(node), ReplicaProblem::BarredButInSync);
-    let step = Step::Bar {
+    let step = Step::SetBarred {
         node: node.clone(),
         barred: false,
     };

@@ -77,7 +77,7 @@ fn pending(cluster: &ClusterView<'_>, report: &HealthReport, node: &NodeId) -> O
         }
         None if view.master().is_some() && !view.replication.barred => (
             Problem::Replica(cluster.named(node), ReplicaProblem::ElectableDuringMaintenance),
-            Response::Steps(vec![Step::Bar {
+            Response::Steps(vec![Step::SetBarred {
                 node: node.clone(),
                 barred: true,
             }]),

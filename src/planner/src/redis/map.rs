@@ -15,7 +15,7 @@ pub(super) fn members(cluster: &ClusterView<'_>) -> Option<Members> {
 fn member(cluster: &ClusterView<'_>, id: &NodeId) -> Option<(NodeId, Member)> {
     let slots = cluster.slots_of(Some(id));
     let line = match cluster.views.get(id) {
-        Some(view) => view.own()?,
+        Some(view) => view.own_line()?,
         None => newest(cluster, id)?,
     };
     let member = Member {

@@ -4,7 +4,7 @@
 //! unreachable but not known to be dead is waited for. A reachable master is checked for leftover `fail` flags and
 //! refused writes. Invariant: a takeover is proposed only if `is_dead` holds for the master.
 
-use quorate_model::redis::{Failing, NodeId, Observation, Policy, Shard, Step};
+use quorate_model::redis::{FailureFlag, NodeId, Observation, Policy, Shard, Step};
 
 use super::cluster_view::ClusterView;
 use super::diagnosis::{Awaited, Diagnosis, Remedy, Response};
@@ -52,13 +52,18 @@ fn check_write_refusal(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Diagn
     let problem = Problem::Master(cluster.named(&shard.master), MasterProblem::RefusesWrites { error });
     let can_write = |node: &&NodeId| cluster.views.get(node).is_some_and(|view| view.write_refusal.is_none());
     // Hand over only for a disk failure: if memory is full, the replica's is full too.
-    let response = match shard.successor.as_ref().filter(|_| view.disk_fails).filter(can_write) {
+    let response = match shard
+        .successor
+        .as_ref()
+        .filter(|_| view.aof_write_failed)
+        .filter(can_write)
+    {
         Some(node) => Response::Steps(vec![Step::HandOver {
             node: node.clone(),
             from: shard.master.clone(),
         }]),
         None if view.replication.lacks_replicas => Response::Operator(Remedy::SatisfyMinReplicas),
-        None if view.disk_fails => Response::Operator(Remedy::FreeDiskAndRewriteAof),
+        None if view.aof_write_failed => Response::Operator(Remedy::FreeDiskAndRewriteAof),
         None => Response::Operator(Remedy::AddCapacityOrUnpause),
     };
     Some(Diagnosis::new(problem, response))
@@ -102,7 +107,7 @@ fn check_fail_flag(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Diagnosis
     let follows = |id: &NodeId| cluster.views.get(id).is_some_and(|view| view.master() == Some(master));
     let flagged = cluster
         .peer_reports(master)
-        .filter(|(_, line)| line.failing == Failing::Agreed);
+        .filter(|(_, line)| line.failing == FailureFlag::Confirmed);
     let flagged_by: Vec<&NodeId> = flagged.map(|(id, _)| id).filter(|id| !follows(id)).collect();
     if flagged_by.is_empty() {
         return None;

@@ -90,7 +90,7 @@ fn find_replacement(cluster: &ClusterView<'_>, shards: &[Shard]) -> Option<Diagn
         |node: &&NodeId| is_stale_id(cluster, shards, node) || is_needed && is_gone(cluster, shards, node);
     let gone = cluster.known_nodes().find(needs_replacement)?;
     let empty = |view: &View| {
-        let own = view.own();
+        let own = view.own_line();
         view.keys == 0 && own.is_some_and(|own| own.role == Role::Master && own.slots.is_empty())
     };
     let (new, view) = cluster.views.iter().find(|(_, view)| empty(view))?;
@@ -162,7 +162,7 @@ pub(super) fn idle_masters<'a>(cluster: &ClusterView<'a>) -> Vec<&'a NodeId> {
     let idle = cluster.views.iter().filter(|(_, view)| {
         view.keys == 0
             && view
-                .own()
+                .own_line()
                 .is_some_and(|own| own.role == Role::Master && own.slots.is_empty() && own.importing.is_empty())
     });
     // A node that no other node knows was removed from the cluster.

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::redis::{NodeId, Observations, Role, SlotMigration, SlotSet, Step, Winner};
+use quorate_model::redis::{ConflictWinner, NodeId, Observations, Role, SlotMigration, SlotSet, Step};
 
 use super::cluster_view::ClusterView;
 use super::diagnosis::{Awaited, Diagnosis, Remedy, Response};
@@ -17,12 +17,12 @@ use super::problem::{Problem, SlotProblem};
 pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<Diagnosis>) {
     let torn = torn(cluster);
     findings.extend(repair_torn(cluster, &torn));
-    if cluster.views.values().any(|view| view.moving) {
+    if cluster.views.values().any(|view| view.migration_active) {
         let problem = Problem::Slot(SlotProblem::MigrationRunning);
         findings.push(Diagnosis::new(problem, Response::Wait(Awaited::MigrationEnd)));
         return;
     }
-    let own = cluster.views.values().filter_map(|view| view.own());
+    let own = cluster.views.values().filter_map(|view| view.own_line());
     let open: BTreeSet<u16> = own
         .flat_map(|own| own.migrating.keys().chain(own.importing.keys()).copied())
         .collect();
@@ -43,7 +43,7 @@ pub fn open_migrations(observations: &Observations) -> Vec<SlotMigration> {
     for target in cluster
         .views
         .values()
-        .filter_map(|view| view.own())
+        .filter_map(|view| view.own_line())
         .filter(|own| own.role == Role::Master)
     {
         for (slot, source) in migrating_to(&cluster, &target.id) {
@@ -65,31 +65,34 @@ pub fn open_migrations(observations: &Observations) -> Vec<SlotMigration> {
 pub(super) fn blocked_slots(cluster: &ClusterView<'_>) -> BTreeSet<u16> {
     let unaware = torn(cluster)
         .into_iter()
-        .filter(|(.., winner)| *winner == Winner::Receiver);
+        .filter(|(.., winner)| *winner == ConflictWinner::Target);
     unaware.map(|(slot, ..)| slot).collect()
 }
 
 /// A slot, its source, its target, and the side whose copy of a key is kept.
-type TornSlot<'a> = (u16, &'a NodeId, &'a NodeId, Winner);
+type TornSlot<'a> = (u16, &'a NodeId, &'a NodeId, ConflictWinner);
 
 /// Slots whose source or target was replaced during the migration. The successor may not know of the migration, and
 /// then reports keys that are on the other side as missing. The other side still considers the former master the owner;
 /// soon it knows no owner and refuses the slot.
 fn torn<'a>(cluster: &ClusterView<'a>) -> Vec<TornSlot<'a>> {
     let masters = || {
-        let own = cluster.views.iter().filter_map(|(id, view)| Some((*id, view.own()?)));
+        let own = cluster
+            .views
+            .iter()
+            .filter_map(|(id, view)| Some((*id, view.own_line()?)));
         own.filter(|(_, own)| own.role == Role::Master)
     };
     let mut torn = Vec::new();
     for (to, own) in masters() {
         for (slot, from) in &own.importing {
             let owner = cluster.owner(*slot).filter(|owner| *owner != to && *owner != from);
-            let owner_line = owner.and_then(|owner| cluster.views.get(owner)?.own());
+            let owner_line = owner.and_then(|owner| cluster.views.get(owner)?.own_line());
             let winner = match owner_line {
                 // The successor learnt of the migration when it took over, so it never served keys that had already
                 // moved.
-                Some(own) if own.migrating.contains_key(slot) => Winner::Sender,
-                _ => Winner::Receiver,
+                Some(own) if own.migrating.contains_key(slot) => ConflictWinner::Source,
+                _ => ConflictWinner::Target,
             };
             torn.extend(
                 owner
@@ -108,7 +111,7 @@ fn torn<'a>(cluster: &ClusterView<'a>) -> Vec<TornSlot<'a>> {
             };
             let owns = cluster.owner(*slot) == Some(from);
             let successor = successor.filter(|next| owns && *next != from);
-            torn.extend(successor.map(|successor| (*slot, from, successor, Winner::Sender)));
+            torn.extend(successor.map(|successor| (*slot, from, successor, ConflictWinner::Source)));
         }
     }
     torn
@@ -122,13 +125,13 @@ fn repair_torn(cluster: &ClusterView<'_>, torn: &[TornSlot<'_>]) -> Option<Diagn
         to: cluster.named(to),
         more_slots: torn.len() - 1,
     });
-    let reopens = torn.iter().map(|(slot, from, to, _)| Step::Reopen {
+    let reopens = torn.iter().map(|(slot, from, to, _)| Step::ReopenMigration {
         slot: *slot,
         from: (*from).clone(),
         to: (*to).clone(),
     });
     // Finish immediately: later there is no way to tell which copy of a key is newer.
-    let finishes = torn.iter().map(|(slot, from, to, winner)| Step::Finish {
+    let finishes = torn.iter().map(|(slot, from, to, winner)| Step::FinishMigration {
         slot: *slot,
         from: (*from).clone(),
         to: (*to).clone(),
@@ -143,9 +146,9 @@ fn diagnose_open_slot(cluster: &ClusterView<'_>, slot: u16) -> Option<Diagnosis>
     let target = cluster
         .views
         .get(owner)
-        .and_then(|view| view.own()?.migrating.get(&slot));
+        .and_then(|view| view.own_line()?.migrating.get(&slot));
     let is_importing = |node: &NodeId| {
-        let own = cluster.views.get(node).and_then(|view| view.own());
+        let own = cluster.views.get(node).and_then(|view| view.own_line());
         own.is_some_and(|own| own.importing.contains_key(&slot))
     };
     let problem = Problem::Slot(SlotProblem::PartiallyMigrated {
@@ -156,11 +159,11 @@ fn diagnose_open_slot(cluster: &ClusterView<'_>, slot: u16) -> Option<Diagnosis>
         Some(to) if !cluster.views.contains_key(to) => {
             return Some(diagnose_unreachable_target(cluster, slot, owner, to, problem));
         }
-        Some(to) if is_importing(to) => vec![Step::Finish {
+        Some(to) if is_importing(to) => vec![Step::FinishMigration {
             slot,
             from: owner.clone(),
             to: to.clone(),
-            winner: Winner::Sender,
+            winner: ConflictWinner::Source,
         }],
         // Any other node that is importing the slot may hold keys that belong to the owner.
         _ => {
@@ -205,14 +208,14 @@ fn diagnose_open_slot(cluster: &ClusterView<'_>, slot: u16) -> Option<Diagnosis>
 /// Other masters that have keys of a slot.
 fn key_holders<'a>(cluster: &ClusterView<'a>, slot: u16, owner: &NodeId) -> impl Iterator<Item = &'a NodeId> {
     let others = cluster.views.iter().filter(move |(id, _)| **id != owner);
-    others.filter_map(move |(id, view)| view.orphans.contains(slot).then_some(*id))
+    others.filter_map(move |(id, view)| view.stranded_slots.contains(slot).then_some(*id))
 }
 
 /// The slots that are migrating to a node, each with its owner.
 pub(super) fn migrating_to<'a>(cluster: &ClusterView<'a>, to: &NodeId) -> impl Iterator<Item = (u16, &'a NodeId)> {
     let masters = cluster.views.iter().filter(|(_, view)| view.master().is_none());
     let leaving = masters.flat_map(|(id, view)| {
-        let moves = view.own().into_iter().flat_map(|own| &own.migrating);
+        let moves = view.own_line().into_iter().flat_map(|own| &own.migrating);
         moves.map(move |(slot, receiver)| (*slot, *id, receiver))
     });
     leaving.filter_map(move |(slot, from, receiver)| (receiver == to).then_some((slot, from)))

@@ -55,7 +55,7 @@ impl Offsets {
     /// `new` continues.
     #[must_use]
     pub fn gap(&self, former: &NodeId, new: &View) -> Option<OffsetGap> {
-        let (replication_id, inherited_offset) = new.replication.inherited.as_ref()?;
+        let (replication_id, inherited_offset) = new.replication.previous_history.as_ref()?;
         let last = self.masters.get(former)?.last()?;
         (last.replication_id == *replication_id).then_some(OffsetGap {
             observed_offset: last.offset,

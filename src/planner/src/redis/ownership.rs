@@ -20,7 +20,7 @@ pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<Diagnosis>) 
         findings.push(Diagnosis::new(problem, response));
     }
     // During a migration the source can give up a slot before the target has claimed it.
-    if !cluster.views.values().any(|view| view.moving) {
+    if !cluster.views.values().any(|view| view.migration_active) {
         findings.extend(cluster.views.keys().filter_map(|node| dropped_slots(cluster, node)));
         findings.extend(contested(cluster));
     }
@@ -32,7 +32,7 @@ fn assign_owners(cluster: &ClusterView<'_>, slots: &SlotSet) -> Response {
     if let Some(unreachable) = cluster.known_nodes().find(|node| !cluster.views.contains_key(node)) {
         return Response::Operator(Remedy::StartPossibleKeyHolder(cluster.named(unreachable)));
     }
-    let is_master = |view: &View| view.own().is_some_and(|own| own.role == Role::Master);
+    let is_master = |view: &View| view.own_line().is_some_and(|own| own.role == Role::Master);
     let masters = || cluster.views.iter().filter(|(_, view)| is_master(view));
     let mut shares: BTreeMap<&NodeId, SlotSet> = BTreeMap::new();
     let mut last = cluster.owner(0);
@@ -44,7 +44,7 @@ fn assign_owners(cluster: &ClusterView<'_>, slots: &SlotSet) -> Response {
             continue;
         }
         let mut key_holders = masters()
-            .filter(|(_, view)| view.orphans.contains(slot))
+            .filter(|(_, view)| view.stranded_slots.contains(slot))
             .map(|(id, _)| *id);
         let new_owner = match (key_holders.next(), key_holders.next()) {
             (Some(one), Some(other)) => {
@@ -68,8 +68,8 @@ fn assign_owners(cluster: &ClusterView<'_>, slots: &SlotSet) -> Response {
 
 /// The finding for slots that their owner no longer claims while the other nodes still redirect clients to it.
 fn dropped_slots(cluster: &ClusterView<'_>, node: &NodeId) -> Option<Diagnosis> {
-    let view = cluster.views.get(node).filter(|view| !view.brief)?;
-    let own = view.own()?;
+    let view = cluster.views.get(node).filter(|view| !view.is_partial)?;
+    let own = view.own_line()?;
     // A node that has just become a replica has not dropped any slots.
     if own.role != Role::Master {
         return None;
@@ -91,7 +91,7 @@ fn dropped_slots(cluster: &ClusterView<'_>, node: &NodeId) -> Option<Diagnosis> 
     };
     let is_dropped = |slot: &u16| receiver(*slot).is_none_or(|to| is_declined(to, *slot));
     let slots: SlotSet = attributed_slots.iter().filter(is_dropped).collect();
-    let mut others = cluster.views.values().filter_map(|view| view.own());
+    let mut others = cluster.views.values().filter_map(|view| view.own_line());
     let claimed = others.any(|own| slots.iter().any(|slot| own.slots.contains(slot)));
     if slots.is_empty() || claimed {
         return None;
@@ -123,7 +123,7 @@ fn contested(cluster: &ClusterView<'_>) -> Option<Diagnosis> {
         cluster
             .views
             .values()
-            .filter_map(|view| view.own())
+            .filter_map(|view| view.own_line())
             .filter(|own| own.role == Role::Master)
     };
     let mut inconsistent = masters().filter(|own| own.slots != cluster.slots_of(Some(&own.id)));
@@ -136,7 +136,7 @@ fn contested(cluster: &ClusterView<'_>) -> Option<Diagnosis> {
         owner: cluster.named(&owner.id),
         slots: slots.clone(),
     });
-    let step = Step::Withdraw {
+    let step = Step::WithdrawClaim {
         node: claimant.id.clone(),
         owner: owner.id.clone(),
         slots,

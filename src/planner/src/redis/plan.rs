@@ -50,15 +50,15 @@ impl WaitReason {
     #[must_use]
     pub fn by_record(record: &Record<Redis>, finding: &RedisFinding) -> Option<Self> {
         let all = |is: fn(&Step) -> bool| finding.steps().iter().all(is);
-        let is_requested =
-            finding.code == FindingCode::MaintenancePending || (record.fix().is_some() && all(Step::is_failover));
-        if is_requested || all(|step| matches!(step, Step::Bar { barred: false, .. })) {
+        let is_requested = finding.code == FindingCode::MaintenancePending
+            || (record.running_fix_policy().is_some() && all(Step::is_failover));
+        if is_requested || all(|step| matches!(step, Step::SetBarred { barred: false, .. })) {
             None
         } else if !record.spec.automatic {
             Some(Self::Manual)
         } else {
             // Redis holds its own elections during a pause.
-            (record.paused.is_some() && !all(|step| matches!(step, Step::Bar { .. }))).then_some(Self::Paused)
+            (record.paused.is_some() && !all(|step| matches!(step, Step::SetBarred { .. }))).then_some(Self::Paused)
         }
     }
 }
@@ -68,7 +68,7 @@ impl WaitReason {
 pub fn assess(record: &Record<Redis>, observations: &Observations) -> HealthReport {
     let mut report = examine_declared(observations, record.spec.nodes, record.policy());
     for finding in &mut report.findings {
-        if matches!(finding.steps(), [Step::Bar { node, barred: false }] if record.state.lagging.contains(node)) {
+        if matches!(finding.steps(), [Step::SetBarred { node, barred: false }] if record.state.lagging.contains(node)) {
             finding.repair = Response::Wait(Awaited::ReplicaCatchUp).into();
         }
     }

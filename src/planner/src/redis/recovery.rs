@@ -64,7 +64,7 @@ impl AofExtent {
             .views
             .get(successor)?
             .replication
-            .inherited
+            .previous_history
             .as_ref()?;
         (*replication_id == self.replication_id).then_some(*offset)
     }

@@ -167,7 +167,7 @@ impl AntiEntropyState {
         };
         match step {
             Step::Copy { from, to, .. } => join(from, std::slice::from_ref(to)),
-            Step::Raise { holders, to, .. } => holders.iter().for_each(|from| join(from, to)),
+            Step::RaiseReplication { holders, to, .. } => holders.iter().for_each(|from| join(from, to)),
             Step::Reconcile { holders, .. } => {
                 let servers: BTreeSet<String> = holders.iter().cloned().collect();
                 let known = groups.iter().filter(|group| group.servers == servers);
@@ -205,7 +205,7 @@ impl SyncGroup {
 
 fn counters(copies: &[(&String, &VolumeServer, &Volume)]) -> Vec<Counters> {
     let copies = copies.iter();
-    copies.map(|(_, _, volume)| (volume.size, volume.written)).collect()
+    copies.map(|(_, _, volume)| (volume.size, volume.counters)).collect()
 }
 
 /// Whether the copies have equal counters. Copies that receive no writes do, until one of them is compacted.

@@ -99,7 +99,7 @@ fn check_copies(input: &PlanInput<'_>, step: &Step) -> Result<(), Violation> {
                 Violation::TornSource,
             );
         }
-        Step::Raise { placement, holders, .. } => {
+        Step::RaiseReplication { placement, holders, .. } => {
             require(placement.copies() >= required_copies, Violation::TooFewCopies)?;
             holders
         }
@@ -116,8 +116,13 @@ fn check_copies(input: &PlanInput<'_>, step: &Step) -> Result<(), Violation> {
             }
             holders
         }
-        Step::Replace { at, from, holders, .. } => {
-            require(copy_at(topology, id, at)?.is_torn(), Violation::Overwrite)?;
+        Step::Replace {
+            server_addr,
+            from,
+            holders,
+            ..
+        } => {
+            require(copy_at(topology, id, server_addr)?.is_torn(), Violation::Overwrite)?;
             require(!copy_at(topology, id, from)?.is_torn(), Violation::TornSource)?;
             require(is_verified, Violation::LastIntactCopy)?;
             holders
@@ -125,7 +130,7 @@ fn check_copies(input: &PlanInput<'_>, step: &Step) -> Result<(), Violation> {
         Step::Reconcile { holders, .. } | Step::Restore { holders, .. } => holders,
     };
     require(
-        topology.copies(id).map(|(at, _, _)| at).eq(holders),
+        topology.copies(id).map(|(server_addr, _, _)| server_addr).eq(holders),
         Violation::StaleTopology,
     )
 }
@@ -140,11 +145,11 @@ pub fn audit_rules(policies: &Policies, changes: &RuleChanges) -> Result<(), Vio
         let policy = if is_default {
             policies.default.as_ref()
         } else {
-            policies.own.get(key)
+            policies.by_collection.get(key)
         };
         let is_safe = match (policy, rule) {
             (Some(policy), Some(rule)) => rule.copies() >= policy.minimum,
-            (Some(policy), None) => is_default && policies.configured.copies() >= policy.minimum,
+            (Some(policy), None) => is_default && policies.base_replication.copies() >= policy.minimum,
             (None, rule) => rule.is_none(),
         };
         require(is_safe, Violation::BelowMinimum)

@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::seaweedfs::{
-    Allocation, Growth, Placement, Policies, StorageFinding, Topology, VolumeId, VolumeServer,
+    Allocation, GrowRequest, Placement, Policies, StorageFinding, Topology, VolumeId, VolumeServer,
 };
 
 use super::copies::FreeSlots;
@@ -42,7 +42,7 @@ fn buckets<'a>(topology: &'a Topology, policies: &Policies) -> BTreeMap<&'a str,
     let mut buckets: BTreeMap<&str, Bucket> = BTreeMap::new();
     // Without a policy, the newest volume shows the replication of new data.
     for id in topology.volumes().into_iter().rev() {
-        let Some(volume) = topology.volume(id).filter(|volume| !volume.is_special) else {
+        let Some(volume) = topology.volume(id).filter(|volume| !volume.has_ttl_or_disk_type) else {
             continue;
         };
         let bucket = buckets.entry(&volume.collection).or_insert_with(|| Bucket {
@@ -59,7 +59,7 @@ fn buckets<'a>(topology: &'a Topology, policies: &Policies) -> BTreeMap<&'a str,
 
 /// The next volume to create in advance. The slots that a repair would need stay free.
 #[must_use]
-pub fn plan_growth(topology: &Topology, policies: &Policies) -> Option<Growth> {
+pub fn plan_growth(topology: &Topology, policies: &Policies) -> Option<GrowRequest> {
     let servers = || topology.servers.values();
     let largest = servers()
         .map(|server| server.free + server.volumes.len() as u64)
@@ -82,11 +82,11 @@ pub fn plan_growth(topology: &Topology, policies: &Policies) -> Option<Growth> {
                 .iter()
                 .filter(|(address, server)| address != critical_server && server.free > 0);
             let (at, _) = others.max_by_key(|(address, server)| (!critical_servers.contains(address), server.free))?;
-            Some(Growth {
+            Some(GrowRequest {
                 collection: collection.to_owned(),
                 placement: bucket.placement,
-                without: (*critical_server).clone(),
-                at: at.clone(),
+                critical_server: (*critical_server).clone(),
+                server_addr: at.clone(),
             })
         })
 }
@@ -201,7 +201,7 @@ fn servers_full_finding(topology: &Topology, policies: &Policies) -> Option<Stor
     for volume in topology.servers.values().flat_map(|server| server.volumes.values()) {
         *counts
             .entry((
-                !policies.own.contains_key(&volume.collection),
+                !policies.by_collection.contains_key(&volume.collection),
                 volume.placement.copies(),
             ))
             .or_default() += 1;

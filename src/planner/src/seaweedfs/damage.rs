@@ -68,7 +68,7 @@ fn replace<'a>(
     copy(topology, volume, free_slots).or_else(|| {
         Some(Step::Replace {
             volume,
-            at: torn.first()?.clone(),
+            server_addr: torn.first()?.clone(),
             from: from.clone(),
             holders,
             size: intact.size,
@@ -92,7 +92,7 @@ pub(super) fn corrupt_objects_finding(topology: &Topology) -> Option<StorageFind
         let holders = topology.holders(*volume);
         (holders.len() > 1 && !is_unrepairable(topology, *volume)).then(|| Step::Restore {
             volume: *volume,
-            at: (*at).clone(),
+            server_addr: (*at).clone(),
             objects: (*objects).clone(),
             holders,
         })

@@ -68,7 +68,7 @@ impl Batches {
         for (id, seen) in changes(&state.volumes, known.volumes, |old, new| old == new) {
             let strings = seen
                 .into_iter()
-                .flat_map(|it| it.holders.iter().chain(&it.absent).chain([&it.collection]));
+                .flat_map(|it| it.holders.iter().chain(&it.former_holders).chain([&it.collection]));
             let bytes = OBJECT_BYTES + strings.map(|text| text.len() + 3).sum::<usize>();
             self.batch_with_space(bytes)?.volumes.push((id, seen.cloned()));
         }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::seaweedfs::{Place, Step, StorageFinding, Topology, VolumeId};
+use quorate_model::seaweedfs::{ServerLocation, Step, StorageFinding, Topology, VolumeId};
 
 use super::copies::{FreeSlots, reserve_slot, source};
 use super::problems::{VolumeProblem, finding_with_steps};
@@ -65,7 +65,7 @@ fn relocate<'a>(
     free_slots: &mut FreeSlots<'a>,
 ) -> Option<Step> {
     let (from, volume) = source(topology, id)?;
-    let fits = |new: &Place| {
+    let fits = |new: &ServerLocation| {
         let staying = topology
             .copies(id)
             .filter(|(address, _, _)| *address != draining_server);

@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 
 use quorate_model::Finding;
 use quorate_model::seaweedfs::{
-    DefaultPolicy, FilerConfig, PLACEHOLDER, PathRule, Placement, Policies, PolicyEdit, PolicyFile, RuleChanges,
-    Topology, collection_of, label,
+    DefaultPolicy, FilerConfig, PLACEHOLDER_COLLECTION, PathRule, Placement, Policies, PolicyEdit, PolicyFile,
+    RuleChanges, Topology, collection_label, collection_of,
 };
 
 use super::policy::{default_rule, rules};
@@ -28,7 +28,7 @@ fn overrides<'a>(config: &'a FilerConfig, policies: &Policies) -> Vec<Override<'
     let classify = |(prefix, rule): (&'a String, &PathRule)| {
         let copies = rule.replication?.copies();
         let Some(inside) = prefix.strip_prefix(&config.buckets_dir) else {
-            let has_policy = collection_of(prefix).is_some_and(|it| policies.own.contains_key(&it));
+            let has_policy = collection_of(prefix).is_some_and(|it| policies.by_collection.contains_key(&it));
             let collection =
                 (!config.buckets_dir.starts_with(prefix)).then(|| rule.collection.clone().unwrap_or_default());
             return (!has_policy).then_some(Override {
@@ -38,7 +38,7 @@ fn overrides<'a>(config: &'a FilerConfig, policies: &Policies) -> Vec<Override<'
             });
         };
         let (bucket, key) = inside.split_once('/').unwrap_or((inside, ""));
-        if key.is_empty() && policies.own.contains_key(bucket) {
+        if key.is_empty() && policies.by_collection.contains_key(bucket) {
             return None;
         }
         // A lifecycle rule for a whole bucket is merged into an operator's rule, whose extra copies must stay.
@@ -61,7 +61,7 @@ pub fn effective_policies(
     topology: &Topology,
 ) -> Policies {
     let mut policies = Policies {
-        own: file.buckets.clone(),
+        by_collection: file.buckets.clone(),
         ..Policies::default()
     };
     let Some(config) = config else { return policies };
@@ -69,9 +69,9 @@ pub fn effective_policies(
         enabled: is_default_enabled,
         ..DefaultPolicy::default()
     };
-    policies.default = file.default.unwrap_or(implicit).resolve(config.configured);
-    policies.configured = config.configured;
-    policies.exempt.insert(PLACEHOLDER.to_owned());
+    policies.default = file.default.unwrap_or(implicit).resolve(config.base_replication);
+    policies.base_replication = config.base_replication;
+    policies.exempt.insert(PLACEHOLDER_COLLECTION.to_owned());
     for rule in overrides(config, &policies)
         .into_iter()
         .filter(|rule| !rule.is_lifecycle)
@@ -115,22 +115,25 @@ pub fn rule_changes(
     let mut changes = RuleChanges::default();
     for (collection, wanted) in rules(topology, policies) {
         let present = config.rule(&collection);
-        if policies.own.contains_key(&collection) && present != Some(wanted) && is_due(&collection, present, wanted) {
+        if policies.by_collection.contains_key(&collection)
+            && present != Some(wanted)
+            && is_due(&collection, present, wanted)
+        {
             changes.set.insert(collection, Some(wanted));
         }
     }
     let removed = edited
         .iter()
-        .filter(|key| !policies.own.contains_key(*key) && config.rule(key).is_some());
+        .filter(|key| !policies.by_collection.contains_key(*key) && config.rule(key).is_some());
     changes.set.extend(removed.map(|key| (key.clone(), None)));
 
     // A healthy cluster has no rule for `/`, so it follows a change of the masters' setting.
     let (key, wanted) = (
         PolicyEdit::DEFAULT_KEY,
-        default_rule(topology, policies).unwrap_or(config.configured),
+        default_rule(topology, policies).unwrap_or(config.base_replication),
     );
-    let root = (wanted != config.configured).then_some(wanted);
-    if root != config.default_rule && is_due(key, config.default_rule.or(Some(config.configured)), wanted) {
+    let root = (wanted != config.base_replication).then_some(wanted);
+    if root != config.default_rule && is_due(key, config.default_rule.or(Some(config.base_replication)), wanted) {
         changes.set.insert(key.to_owned(), root);
     }
 
@@ -150,7 +153,10 @@ pub fn rule_changes(
 pub fn policy_gaps(policies: &Policies, config: &FilerConfig) -> Vec<Finding> {
     let mut findings = Vec::new();
     let is_covered = |rule: &Override<'_>| {
-        let has_policy = rule.collection.as_ref().is_some_and(|it| policies.own.contains_key(it));
+        let has_policy = rule
+            .collection
+            .as_ref()
+            .is_some_and(|it| policies.by_collection.contains_key(it));
         let is_in_buckets = rule.collection.is_none() || rule.prefix.starts_with(&config.buckets_dir);
         !rule.is_lifecycle && (has_policy || policies.default.is_some() && is_in_buckets)
     };
@@ -160,16 +166,16 @@ pub fn policy_gaps(policies: &Policies, config: &FilerConfig) -> Vec<Finding> {
         findings.push(PolicyProblem::Overridden(prefixes).into());
     }
     if policies.default.is_none() {
-        let configured = config.configured;
+        let configured = config.base_replication;
         findings.push(PolicyProblem::NoDefault { configured }.into());
     }
     // Gateways assign these writes by the request's URL, which matches only the rule for `/`.
-    let fixed = config.configured.copies();
+    let fixed = config.base_replication.copies();
     let (copies, minimum) = policies.default.map_or((fixed, fixed), |it| (it.copies, it.minimum));
     let differing = policies
-        .own
+        .by_collection
         .iter()
-        .filter(|(name, it)| label(name) == **name && (it.copies > copies || it.minimum != minimum));
+        .filter(|(name, it)| collection_label(name) == **name && (it.copies > copies || it.minimum != minimum));
     let buckets: Vec<&str> = differing.map(|(name, _)| name.as_str()).collect();
     if !buckets.is_empty() {
         findings.push(

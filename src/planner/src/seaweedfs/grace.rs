@@ -135,7 +135,7 @@ fn needs_grace_period(step: &Step) -> bool {
     match step {
         Step::Copy { .. } | Step::Replace { .. } => true,
         // Copies that disagree on their replication may be a change in progress that not every server has reported yet.
-        Step::Raise { to, .. } => to.is_empty(),
+        Step::RaiseReplication { to, .. } => to.is_empty(),
         Step::Reconcile { .. } | Step::Quarantine { .. } | Step::Restore { .. } => false,
     }
 }

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_model::seaweedfs::{
-    Allocation, Fence, LastSeen, Placement, Policies, State, Step, Topology, VolumeId, VolumeMap,
+    Allocation, FenceProposal, LastSeen, Placement, Policies, State, Step, Topology, VolumeId, VolumeMap,
 };
 use quorate_model::{Moment, RepairVote, UnixMillis};
 
@@ -94,7 +94,10 @@ impl HangDetector {
     pub fn fence_replaced(&mut self, state: &State, topology: &Topology, now: Moment) {
         let has_lost = |id: VolumeId, server: &String| topology.copies(id).all(|(at, _, _)| at != server);
         self.fence_moved(state, topology, now, |id, seen| {
-            seen.holders.iter().chain(&seen.absent).any(|it| has_lost(id, it))
+            seen.holders
+                .iter()
+                .chain(&seen.former_holders)
+                .any(|it| has_lost(id, it))
         });
     }
 
@@ -108,7 +111,7 @@ impl HangDetector {
         for (id, seen) in state.volumes.iter() {
             if topology
                 .copies(*id)
-                .any(|(at, _, _)| !seen.holders.contains(at) && !seen.absent.contains(at))
+                .any(|(at, _, _)| !seen.holders.contains(at) && !seen.former_holders.contains(at))
                 && should_fence(*id, seen)
             {
                 self.stale.add(*id, now);
@@ -133,14 +136,19 @@ impl HangDetector {
 
     /// This supervisor's vote, which is sent to the others.
     #[must_use]
-    pub fn vote(&self) -> Vec<Fence> {
-        self.missed.iter().cloned().map(|server| Fence { server }).collect()
+    pub fn vote(&self) -> Vec<FenceProposal> {
+        self.missed
+            .iter()
+            .cloned()
+            .map(|server| FenceProposal { server })
+            .collect()
     }
 
     /// Counts the other supervisors' votes, of which `needed` must agree. Returns the newly fenced servers, which stay
     /// fenced until they answer.
-    pub fn count_votes(&mut self, others: &[RepairVote<Fence>], needed: usize) -> Vec<String> {
-        let votes_for = |other: &RepairVote<Fence>, server: &String| other.steps.iter().any(|it| it.server == *server);
+    pub fn count_votes(&mut self, others: &[RepairVote<FenceProposal>], needed: usize) -> Vec<String> {
+        let votes_for =
+            |other: &RepairVote<FenceProposal>, server: &String| other.steps.iter().any(|it| it.server == *server);
         let is_agreed = |server: &&String| others.iter().filter(|other| votes_for(other, server)).count() >= needed;
         let agreed = self.silent.keys().filter(is_agreed).cloned();
         agreed.filter(|server| self.fenced.insert(server.clone())).collect()
@@ -172,7 +180,7 @@ impl HangDetector {
     /// Records an attempted step, after which the volume's copies may be on different servers.
     pub fn step_attempted(&mut self, step: &Step, now: Moment) {
         match step {
-            Step::Copy { volume, .. } | Step::Raise { volume, .. } => self.stale.add(*volume, now),
+            Step::Copy { volume, .. } | Step::RaiseReplication { volume, .. } => self.stale.add(*volume, now),
             Step::Reconcile { .. } | Step::Quarantine { .. } | Step::Replace { .. } | Step::Restore { .. } => {}
         }
     }

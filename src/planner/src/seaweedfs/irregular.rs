@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::seaweedfs::{Place, Step, StorageFinding, Topology, VolumeId};
+use quorate_model::seaweedfs::{ServerLocation, Step, StorageFinding, Topology, VolumeId};
 
 use super::copies::{FreeSlots, reserve_slot, source};
 use super::problems::{Irregular, VolumeProblem, finding_with_steps};
@@ -15,7 +15,7 @@ impl Irregular {
     pub(super) fn of(topology: &Topology, id: VolumeId) -> Option<Self> {
         let copies: Vec<_> = topology.copies(id).collect();
         let (_, _, first) = copies.first()?;
-        let places: Vec<&Place> = copies.iter().map(|(_, server, _)| &server.place).collect();
+        let places: Vec<&ServerLocation> = copies.iter().map(|(_, server, _)| &server.place).collect();
         let (centers, racks, _) = first.placement.digits();
         let in_centers: BTreeSet<_> = places.iter().map(|place| &place.center).collect();
         let in_racks: BTreeSet<_> = places.iter().map(|place| (&place.center, &place.rack)).collect();
@@ -64,7 +64,7 @@ impl Irregular {
 fn unify_replication(topology: &Topology, id: VolumeId) -> Option<Step> {
     let placements = topology.copies(id).map(|(_, _, copy)| copy.placement);
     let placement = placements.max_by_key(|it| (it.copies(), it.digits()))?;
-    super::policy::can_place_volume(topology, placement, |_| true).then(|| Step::Raise {
+    super::policy::can_place_volume(topology, placement, |_| true).then(|| Step::RaiseReplication {
         volume: id,
         placement,
         holders: topology.holders(id),
@@ -76,10 +76,10 @@ fn unify_replication(topology: &Topology, id: VolumeId) -> Option<Step> {
 /// Plans an additional copy that makes a misplaced one surplus. The next poll quarantines that one.
 fn spread<'a>(topology: &'a Topology, id: VolumeId, free: &mut FreeSlots<'a>) -> Option<Step> {
     let (from, volume) = source(topology, id)?;
-    let fixes_placement = |new: &Place| {
+    let fixes_placement = |new: &ServerLocation| {
         topology.copies(id).any(|(without, _, _)| {
             let others = topology.copies(id).filter(|(address, _, _)| *address != without);
-            let places: Vec<&Place> = others.map(|(_, server, _)| &server.place).chain([new]).collect();
+            let places: Vec<&ServerLocation> = others.map(|(_, server, _)| &server.place).chain([new]).collect();
             volume.placement.allows(&places)
         })
     };

@@ -62,7 +62,7 @@ impl VolumeInventory {
     pub(super) fn has_held(&self, id: VolumeId, server: &str) -> bool {
         self.last
             .get(&id)
-            .is_some_and(|last| last.holders.contains(server) || last.absent.contains(server))
+            .is_some_and(|last| last.holders.contains(server) || last.former_holders.contains(server))
     }
 
     /// The servers whose copies are missing.
@@ -70,7 +70,11 @@ impl VolumeInventory {
     pub fn servers_with_missing_copies(&self) -> BTreeSet<&String> {
         let mut servers = BTreeSet::new();
         for last in self.last.values() {
-            servers.extend(last.absent.iter().chain(last.holders.iter().filter(|_| last.is_lost)));
+            servers.extend(
+                last.former_holders
+                    .iter()
+                    .chain(last.holders.iter().filter(|_| last.is_lost)),
+            );
         }
         servers
     }
@@ -102,7 +106,8 @@ impl VolumeInventory {
                 let is_up = |holder: &String| topology.servers.contains_key(holder);
                 if !last.is_lost && last.holders.iter().any(is_up) {
                     last.is_partly_deleted = true;
-                    last.absent.extend(last.holders.iter().filter(|it| is_up(it)).cloned());
+                    last.former_holders
+                        .extend(last.holders.iter().filter(|it| is_up(it)).cloned());
                     last.holders.retain(|it| !is_up(it));
                 }
                 last.is_lost = true;
@@ -128,8 +133,8 @@ impl VolumeInventory {
         let lacking = last.filter(|_| holders.len() < volume.placement.copies());
         let seen = LastSeen {
             collection: volume.collection.clone(),
-            absent: lacking
-                .map(|last| &(&last.holders | &last.absent) - &holders)
+            former_holders: lacking
+                .map(|last| &(&last.holders | &last.former_holders) - &holders)
                 .unwrap_or_default(),
             holders,
             is_partly_deleted,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_model::seaweedfs::{
     COPIES_MAX, DefaultPolicy, FailureDomain, FilerConfig, Placement, Policies, Policy, PolicyEdit, Step, Topology,
-    collection_of, label, path_of,
+    collection_label, collection_of, path_of,
 };
 
 use super::forecast::Forecast;
@@ -51,7 +51,7 @@ fn check_numbers(policy: &Policy) -> Result<(), Rejection> {
     let Policy {
         copies,
         minimum,
-        apart: failure_domain,
+        failure_domain,
         ..
     } = *policy;
     if policy.is_valid() {
@@ -88,9 +88,9 @@ pub fn forecast(
     let (name, policy, rule) = if is_default {
         (DEFAULT_NAME.to_owned(), after.default, default_rule(topology, after))
     } else {
-        let policy = after.own.get(key).copied();
+        let policy = after.by_collection.get(key).copied();
         (
-            label(key),
+            collection_label(key),
             policy,
             policy.and_then(|_| rules(topology, after).remove(key)),
         )
@@ -98,7 +98,7 @@ pub fn forecast(
     policy.as_ref().map(check_numbers).transpose()?;
     if let Some((policy, rule)) = policy.zip(rule) {
         check_placement(key, &name, &policy, rule, config, topology)?;
-    } else if !is_default && !before.own.contains_key(key) && config.rule(key).is_none() {
+    } else if !is_default && !before.by_collection.contains_key(key) && config.rule(key).is_none() {
         // An interrupted removal leaves the rule, and can be repeated.
         return Err(Refusal::NoPolicyToRemove { name: &name }.into());
     }
@@ -111,7 +111,7 @@ pub fn forecast(
     };
     let report = examine(topology, after, &AntiEntropyState::default());
     let is_raise = |step: &&Step| {
-        matches!(step, Step::Raise { .. })
+        matches!(step, Step::RaiseReplication { .. })
             && topology
                 .volume(step.volume())
                 .is_some_and(|it| is_affected(&it.collection))
@@ -128,7 +128,7 @@ pub fn forecast(
         .map(|it| it.placement.copies())
         .collect();
     let below = |target: usize| copies.iter().filter(|copies| **copies < target).count();
-    let configured = config.configured.copies();
+    let configured = config.base_replication.copies();
     let mut caveats = policy.map(|policy| caveats(&policy, configured)).unwrap_or_default();
     if policy.is_some() && path_of(key).is_some() {
         caveats.push(Caveat::ExistingFilesUnchanged);
@@ -160,11 +160,11 @@ fn check_placement(
     topology: &Topology,
 ) -> Result<(), Rejection> {
     check_path(key, config)?;
-    let is_unchanged = key == PolicyEdit::DEFAULT_KEY && rule == config.configured;
+    let is_unchanged = key == PolicyEdit::DEFAULT_KEY && rule == config.base_replication;
     if !is_unchanged && !WritableLayouts::of(topology).accepts(key, rule) {
         let Policy {
             minimum,
-            apart: failure_domain,
+            failure_domain,
             ..
         } = *policy;
         return Err(Refusal::WouldStopWrites {
@@ -228,7 +228,7 @@ pub fn compliance(topology: &Topology, policies: &Policies, config: &FilerConfig
         };
         copies.entry(key).or_default().push(topology.copies(id).count());
     }
-    let rule = config.default_rule.unwrap_or(config.configured);
+    let rule = config.default_rule.unwrap_or(config.base_replication);
     let default = policies.default.map(|policy| Compliance {
         name: DEFAULT_NAME.to_owned(),
         is_default: true,
@@ -237,8 +237,8 @@ pub fn compliance(topology: &Topology, policies: &Policies, config: &FilerConfig
         is_writable: can_place_volume(topology, rule, |_| true),
         copies: copies.remove(PolicyEdit::DEFAULT_KEY).unwrap_or_default(),
     });
-    let own = policies.own.iter().map(|(collection, policy)| Compliance {
-        name: label(collection),
+    let own = policies.by_collection.iter().map(|(collection, policy)| Compliance {
+        name: collection_label(collection),
         is_default: false,
         policy: *policy,
         rule: config.rule(collection),

@@ -224,7 +224,7 @@ impl PlannerState {
         if !left.is_zero() {
             return Some((WaitReason::Grace, Some(left)));
         }
-        (matches!(step, Step::Raise { .. }) && !input.is_stable).then_some((WaitReason::Stability, None))
+        (matches!(step, Step::RaiseReplication { .. }) && !input.is_stable).then_some((WaitReason::Stability, None))
     }
 }
 

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::seaweedfs::{
-    Place, Placement, Policies, Policy, Step, StorageFinding, Topology, VolumeId, VolumeServer,
+    Placement, Policies, Policy, ServerLocation, Step, StorageFinding, Topology, VolumeId, VolumeServer,
 };
 
 use super::copies::{FreeSlots, reserve_slot};
@@ -43,7 +43,7 @@ impl<'a> WritableLayouts<'a> {
 
     fn rules(&self, policies: &Policies) -> BTreeMap<String, Placement> {
         let own = policies
-            .own
+            .by_collection
             .iter()
             .map(|(bucket, policy)| (bucket.clone(), rule(self, bucket, policy)));
         let default = self.default_rule(policies);
@@ -58,7 +58,7 @@ impl<'a> WritableLayouts<'a> {
         let mut candidates: Vec<Placement> = (policy.minimum..=policy.copies)
             .flat_map(|copies| policy.placements(copies))
             .collect();
-        candidates.sort_by_key(|it| (Reverse(it.copies()), *it != policies.configured));
+        candidates.sort_by_key(|it| (Reverse(it.copies()), *it != policies.base_replication));
         let inheriting: Vec<_> = self
             .collections
             .iter()
@@ -79,7 +79,7 @@ impl<'a> WritableLayouts<'a> {
             return Some(best);
         }
         // Nothing can be written. With the minimum, writes resume as soon as enough servers are back.
-        let (centers, racks, _) = policies.configured.digits();
+        let (centers, racks, _) = policies.base_replication.digits();
         candidates
             .into_iter()
             .min_by_key(|it| (it.copies(), it.digits().0 > centers || it.digits().1 > racks))
@@ -124,7 +124,7 @@ pub(super) fn can_place_volume(
         .iter()
         .filter(|(address, server)| server.free > 0 && is_available(address))
     {
-        let Place { center, rack } = &server.place;
+        let ServerLocation { center, rack } = &server.place;
         *free.entry(center).or_default().entry(rack).or_default() += 1;
     }
     let can_be_main_center = |of: &BTreeMap<&str, usize>| of.len() > racks && of.values().any(|count| *count > servers);
@@ -209,12 +209,12 @@ fn below_policy<'a>(
 fn raise<'a>(topology: &'a Topology, id: VolumeId, placement: Placement, free: &mut FreeSlots<'a>) -> Option<Step> {
     let holders: Vec<_> = topology.copies(id).collect();
     let size = holders.iter().map(|(_, _, volume)| volume.size).max()?;
-    let mut places: Vec<&Place> = holders.iter().map(|(_, server, _)| &server.place).collect();
+    let mut places: Vec<&ServerLocation> = holders.iter().map(|(_, server, _)| &server.place).collect();
     let mut taken: BTreeSet<&String> = holders.iter().map(|(address, _, _)| *address).collect();
     let (mut to, mut left) = (Vec::new(), free.clone());
     while places.len() < placement.copies() {
         let fits = |(address, server): &(&String, &VolumeServer)| {
-            let with: Vec<&Place> = places.iter().copied().chain([&server.place]).collect();
+            let with: Vec<&ServerLocation> = places.iter().copied().chain([&server.place]).collect();
             !taken.contains(*address) && placement.allows(&with)
         };
         let address = reserve_slot(
@@ -226,7 +226,7 @@ fn raise<'a>(topology: &'a Topology, id: VolumeId, placement: Placement, free: &
         to.push(address.clone());
     }
     *free = left;
-    Some(Step::Raise {
+    Some(Step::RaiseReplication {
         volume: id,
         placement,
         holders: holders.iter().map(|(address, _, _)| (*address).clone()).collect(),

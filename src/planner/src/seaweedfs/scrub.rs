@@ -172,9 +172,15 @@ impl ScrubState {
     /// since only their indexes were compared. Reading their objects beforehand would block writes to the volume for
     /// that long.
     pub fn record_repair(&mut self, step: &Step) {
-        if let Step::Restore { volume, at, .. } | Step::Replace { volume, at, .. } = step {
+        if let Step::Restore {
+            volume, server_addr, ..
+        }
+        | Step::Replace {
+            volume, server_addr, ..
+        } = step
+        {
             for depth in [CheckDepth::Tail, CheckDepth::Objects] {
-                self.checked.remove(&(*volume, at.clone(), depth));
+                self.checked.remove(&(*volume, server_addr.clone(), depth));
             }
         }
         if let Step::Quarantine {
@@ -185,11 +191,14 @@ impl ScrubState {
         } = step
             && !quarantined.is_empty()
         {
-            for at in holders.iter().filter(|at| !quarantined.contains(at)) {
-                if let Some(checked) = self.checked.get_mut(&(*volume, at.clone(), CheckDepth::Objects)) {
+            for server_addr in holders.iter().filter(|server_addr| !quarantined.contains(server_addr)) {
+                if let Some(checked) = self
+                    .checked
+                    .get_mut(&(*volume, server_addr.clone(), CheckDepth::Objects))
+                {
                     checked.next_due = Moment::default();
                 }
-                self.urgent.insert((*volume, at.clone()));
+                self.urgent.insert((*volume, server_addr.clone()));
             }
         }
     }

@@ -1,12 +1,12 @@
 //! Which addresses in the `nodes.conf` of node 1 are replaced before its start.
 
-use quorate_model::redis::{NodeId, Nodes, Observation};
+use quorate_model::redis::{NodeId, NodeTable, Observation};
 use quorate_planner::redis::relocated;
 
 use crate::scene::{Scene, address, id};
 
 fn moved(scene: &Scene) -> Vec<NodeId> {
-    let mut known = Nodes::new();
+    let mut known = NodeTable::new();
     Scene::whole().view(1, |view| known.clone_from(&view.nodes));
     let lines = relocated(&known, &scene.observations).into_iter();
     lines.map(|line| line.id.clone()).collect()

@@ -165,7 +165,7 @@ fn an_empty_server_is_invited_and_follows_who_needs_it_most() {
         Observation::Reachable(view) => view.clone(),
         observation => panic!("{observation}"),
     };
-    let mut own = view.own().unwrap().clone();
+    let mut own = view.own_line().unwrap().clone();
     (view.id, own.id, own.role, view.keys) = (id(7), id(7), Role::Master, 0);
     view.nodes = [(id(7), own)].into();
     scene
@@ -271,7 +271,7 @@ fn a_replica_is_on_another_machine_than_its_master() {
 #[test]
 fn no_slot_moves_while_a_disk_takes_no_writes() {
     let mut scene = with_an_empty_master();
-    scene.view(1, |view| view.disk_fails = true);
+    scene.view(1, |view| view.aof_write_failed = true);
     assert!(
         rebalance(&scene.observations, &BTreeMap::new())
             .unwrap_err()

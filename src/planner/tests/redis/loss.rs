@@ -1,6 +1,6 @@
 //! Where data could be lost: the policies, rival claims, and the write fence.
 
-use quorate_model::redis::{Failing, Nodes, Observation, Policy, Role, SlotSet};
+use quorate_model::redis::{FailureFlag, NodeTable, Observation, Policy, Role, SlotSet};
 use quorate_planner::redis::{examine_declared, is_shard_reassigned, may_write_alone, successor_of};
 
 use super::scene::{Scene, address, id};
@@ -74,7 +74,7 @@ fn a_master_writes_alone_only_if_most_are_there_and_nobody_has_replaced_it() {
     assert!(!may(|scene| claims(scene, 4, "0-5460")));
     assert!(!may(|scene| (3..=6).for_each(|nth| scene.dies(nth))));
     assert!(!may(
-        |scene| scene.others_report(1, |line| line.failing = Failing::Suspected)
+        |scene| scene.others_report(1, |line| line.failing = FailureFlag::Suspected)
     ));
     assert!(!may(
         |scene| scene.others_report(1, |line| line.slots = SlotSet::default())
@@ -84,7 +84,7 @@ fn a_master_writes_alone_only_if_most_are_there_and_nobody_has_replaced_it() {
 /// The fence was lifted while the successor wrote its `nodes.conf`.
 #[test]
 fn a_silent_replica_that_has_ended_its_stream_may_be_taking_over() {
-    let may = |has_stream: bool, failing: Failing| {
+    let may = |has_stream: bool, failing: FailureFlag| {
         let mut scene = Scene::whole();
         scene.observations.insert(address(4), Observation::Unresponsive);
         scene.others_report(4, |line| line.failing = failing);
@@ -93,13 +93,13 @@ fn a_silent_replica_that_has_ended_its_stream_may_be_taking_over() {
         });
         may_write_alone(&id(1), &scene.observations)
     };
-    assert!(!may(false, Failing::No));
-    assert!(may(true, Failing::No) && may(false, Failing::Suspected));
+    assert!(!may(false, FailureFlag::No));
+    assert!(may(true, FailureFlag::No) && may(false, FailureFlag::Suspected));
 }
 
 /// The `nodes.conf` of a node of a whole cluster.
-fn known(nth: usize) -> Nodes {
-    let mut nodes = Nodes::new();
+fn known(nth: usize) -> NodeTable {
+    let mut nodes = NodeTable::new();
     Scene::whole().view(nth, |view| nodes = view.nodes.clone());
     nodes
 }
@@ -154,7 +154,7 @@ fn data_is_put_aside_only_if_another_shard_has_all_its_slots() {
 fn a_master_that_is_cut_off_on_the_bus_is_not_taken_for_one_that_is_back() {
     let mut scene = Scene::whole();
     scene.others_report(1, |line| {
-        (line.failing, line.pong_unix_ms) = (Failing::Agreed, line.pong_unix_ms - 5000);
+        (line.failing, line.pong_unix_ms) = (FailureFlag::Confirmed, line.pong_unix_ms - 5000);
     });
     assert_eq!(
         (codes(&scene), steps(&scene)),
@@ -233,7 +233,7 @@ fn a_barred_replica_is_not_promoted_by_whoever_has_not_seen_its_master() {
 fn a_former_replica_that_leads_another_shard_does_not_make_the_present_one_foreign() {
     let mut scene = Scene::whole();
     scene.view(2, |view| {
-        view.replication.inherited = Some(("history 0".to_owned(), 500));
+        view.replication.previous_history = Some(("history 0".to_owned(), 500));
     });
     scene.dies(1);
     let takes_over = |scene: &Scene| steps(scene).iter().any(|step| step.contains("takes over"));

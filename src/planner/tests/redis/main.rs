@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 
 use quorate_model::Moment;
 use quorate_model::redis::{
-    Failing, Observation, PendingRepairs, Policy, Repair, RepairVote, Role, SlotSet, Step, Winner,
+    ConflictWinner, FailureFlag, Observation, PendingRepairs, Policy, Repair, RepairVote, Role, SlotSet, Step,
 };
 use quorate_planner::redis::{
     FrozenAction, Grace, StartDecision, decide_start, frozen_action, successor, vanished_masters,
@@ -45,7 +45,7 @@ fn a_whole_cluster_has_no_trouble() {
     let scene = Scene::whole();
     let found = quorate_planner::redis::examine(&scene.observations);
     assert_eq!(found.findings, []);
-    assert_eq!((found.served, found.shards.len()), (16_384, 3));
+    assert_eq!((found.served_slots, found.shards.len()), (16_384, 3));
     assert!(found.shards.iter().all(|shard| shard.replicas.len() == 1));
 }
 
@@ -61,11 +61,11 @@ fn the_replica_of_a_dead_master_takes_over() {
 #[test]
 fn a_master_that_takes_the_cluster_for_down_serves_nothing() {
     let mut scene = Scene::whole();
-    scene.view(1, |view| view.ok = false);
+    scene.view(1, |view| view.cluster_ok = false);
     assert_eq!(codes(&scene), ["master.hesitates"]);
     assert!(steps(&scene).is_empty());
     let found = quorate_planner::redis::examine(&scene.observations);
-    assert_eq!(found.served, 16_384 - 5461);
+    assert_eq!(found.served_slots, 16_384 - 5461);
 }
 
 /// Redis has no majority that could agree on anything then, and never heals it.
@@ -173,7 +173,10 @@ fn a_replica_without_the_data_never_takes_over() {
         scene.dies(1);
         scene.view(4, change);
         let found = quorate_planner::redis::examine(&scene.observations);
-        assert!(found.steps().all(|step| matches!(step, Step::Bar { .. })), "{found:#?}");
+        assert!(
+            found.steps().all(|step| matches!(step, Step::SetBarred { .. })),
+            "{found:#?}"
+        );
         let Repair::Operator { remedy } = &found.findings[0].repair else {
             panic!("{found:#?}");
         };
@@ -207,7 +210,7 @@ fn of_two_replicas_the_one_with_more_takes_over() {
 #[test]
 fn a_master_that_is_back_is_introduced_again() {
     let mut scene = Scene::whole();
-    scene.others_report(1, |line| line.failing = Failing::Agreed);
+    scene.others_report(1, |line| line.failing = FailureFlag::Confirmed);
     assert_eq!(codes(&scene), ["master.back"]);
     let steps = steps(&scene);
     assert_eq!(steps.len(), 8, "all but its replica forget it, and then meet it");
@@ -624,7 +627,7 @@ fn a_move_that_goes_on_is_left_alone() {
         own.migrating.insert(7, id(2));
     });
     assert_eq!(codes(&scene), ["slot.open"]);
-    scene.view(1, |view| view.moving = true);
+    scene.view(1, |view| view.migration_active = true);
     assert_eq!(codes(&scene), ["slot.moving"]);
     assert!(steps(&scene).is_empty());
     let refused = quorate_planner::redis::rebalance(&scene.observations, &std::collections::BTreeMap::new())
@@ -753,16 +756,16 @@ fn slots_without_an_owner_go_to_whoever_has_their_keys() {
     });
     assert_eq!(codes(&scene), ["slots.unowned"]);
     assert_eq!(steps(&scene), [format!("{} claims slots 100-199", id(1))]);
-    scene.view(2, |view| view.orphans = "150".parse().unwrap());
+    scene.view(2, |view| view.stranded_slots = "150".parse().unwrap());
     let expected = [
         format!("{} claims slots 100-149 151-199", id(1)),
         format!("{} claims slots 150", id(2)),
     ];
     assert_eq!(steps(&scene), expected);
     // Two that have keys, and one that may have some.
-    scene.view(1, |view| view.orphans = lost.clone());
+    scene.view(1, |view| view.stranded_slots = lost.clone());
     assert!(steps(&scene).is_empty());
-    scene.view(1, |view| view.orphans = SlotSet::default());
+    scene.view(1, |view| view.stranded_slots = SlotSet::default());
     scene.dies(6);
     assert!(steps(&scene).is_empty());
 }
@@ -804,22 +807,25 @@ fn who_takes_over_amid_a_move_learns_of_it() {
         let findings = quorate_planner::redis::examine(&scene.observations).findings;
         let mut steps = findings.iter().flat_map(|finding| finding.steps()).cloned();
         steps.find_map(|step| match step {
-            Step::Finish { winner, .. } => Some(winner),
+            Step::FinishMigration { winner, .. } => Some(winner),
             _ => None,
         })
     };
     assert_eq!(
         winner(&scene),
-        Some(Winner::Receiver),
+        Some(ConflictWinner::Target),
         "keys that had left may have begun anew"
     );
-    assert_eq!(quorate_planner::redis::examine(&scene.observations).served, 16_383);
+    assert_eq!(
+        quorate_planner::redis::examine(&scene.observations).served_slots,
+        16_383
+    );
     // As a supervisor has it take over.
     scene.view(4, |view| {
         let own = view.nodes.get_mut(&view.id).unwrap();
         own.migrating.insert(7, id(2));
     });
-    assert_eq!(winner(&scene), Some(Winner::Sender));
+    assert_eq!(winner(&scene), Some(ConflictWinner::Source));
     assert!(
         steps(&scene).contains(&learns),
         "the other one still takes the old master for the owner"

@@ -67,7 +67,7 @@ fn a_dead_receiver_without_slots_is_given_up_only_by_a_person() {
     let removal = quorate_planner::redis::plan_removal(&scene.observations, &id(5)).unwrap();
     assert_eq!(removal[0].to_string(), ends);
     // It had a successor after all.
-    scene.view(2, |view| view.orphans = "8".parse().unwrap());
+    scene.view(2, |view| view.stranded_slots = "8".parse().unwrap());
     let back = format!("keys of slot 8 go back from {} to {}", id(2), id(1));
     assert!(steps(&scene).contains(&ends) && steps(&scene).contains(&back));
 }
@@ -79,7 +79,7 @@ fn keys_that_their_owner_knows_nothing_of_go_back_at_once() {
         view.nodes.get_mut(&id(2)).unwrap().importing.insert(7, id(1));
     });
     assert_eq!(codes(&scene), ["slot.open"], "somebody may be about to begin a move");
-    scene.view(2, |view| view.orphans = "7".parse().unwrap());
+    scene.view(2, |view| view.stranded_slots = "7".parse().unwrap());
     assert_eq!(crate::due_after(&scene, 1000), ["slot.stranded"]);
 }
 

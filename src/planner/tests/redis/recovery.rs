@@ -41,7 +41,7 @@ fn an_aof_is_expendable_only_on_proof() {
     let mut scene = Scene::whole();
     assert_eq!(extent(1, 1).is_ahead_of(&id(4), &scene.observations), None);
     scene.view(4, |view| {
-        view.replication.inherited = Some(("history 0".to_owned(), 1000));
+        view.replication.previous_history = Some(("history 0".to_owned(), 1000));
     });
     for (seen, covered, ahead) in [
         (1000, 1000, Some(false)),

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::redis::{Failing, NodeId, NodeLine, Observation, Observations, Replication, Role, SlotSet, View};
+use quorate_model::redis::{
+    FailureFlag, NodeId, NodeLine, Observation, Observations, Replication, Role, SlotSet, View,
+};
 
 /// The time of every node's report.
 const NOW_MS: u64 = 1_800_000_000_000;
@@ -33,7 +35,7 @@ fn line(nth: usize, myself: bool) -> NodeLine {
         } else {
             Role::Replica { of: id(nth - 3) }
         },
-        failing: Failing::No,
+        failing: FailureFlag::No,
         handshake: false,
         pinged_unix_ms: 0,
         pong_unix_ms: if myself { 0 } else { NOW_MS - 500 },
@@ -55,7 +57,7 @@ impl Scene {
             id: id(nth),
             run_id: format!("process {nth}"),
             nodes: (1..=6).map(|other| (id(other), line(other, other == nth))).collect(),
-            ok: true,
+            cluster_ok: true,
             current_epoch: 6,
             replication: Replication {
                 source: (nth > 3).then(|| address(nth - 3)),
@@ -69,16 +71,16 @@ impl Scene {
             keys: 100,
             version: "7.0.15".to_owned(),
             valkey: false,
-            moving: false,
+            migration_active: false,
             write_refusal: None,
-            brief: false,
-            disk_fails: false,
+            is_partial: false,
+            aof_write_failed: false,
             without_agent: false,
             requires_coverage: false,
             users: None,
             disk_percent: None,
             commands: 0,
-            orphans: SlotSet::default(),
+            stranded_slots: SlotSet::default(),
             at_unix_ms: NOW_MS,
         };
         let observations = (1..=6).map(|nth| (address(nth), Observation::Reachable(Box::new(view(nth)))));
@@ -169,7 +171,7 @@ impl Scene {
             let own = view.id.clone();
             for line in view.nodes.values_mut().filter(|line| line.id != own) {
                 line.connected = false;
-                line.failing = Failing::Suspected;
+                line.failing = FailureFlag::Suspected;
             }
         });
     }

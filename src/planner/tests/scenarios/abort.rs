@@ -44,7 +44,7 @@ fn nobody_caught_up_in_time() {
 fn stuck(scene: &mut Scene) {
     scene.again("m1", |report| {
         report.promised = Epoch(2);
-        report.door = ProxyState::Replicas { epoch: Epoch(1) };
+        report.proxy_state = ProxyState::Replicas { epoch: Epoch(1) };
         report.progress = Progress::Stuck {
             epoch: Epoch(2),
             why: "a long transaction".into(),

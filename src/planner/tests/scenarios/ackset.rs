@@ -136,7 +136,7 @@ fn what_was_written_without_protection_is_on_a_replica_before_it_joins() {
         let mut report = serving("m1", 1, position, &[]);
         report.order_index = scene.state.index;
         if let ServerState::Running { facts, .. } = &mut report.server {
-            facts.semi_sync_armed = armed;
+            facts.semi_sync_primary_on = armed;
         }
         report
     };

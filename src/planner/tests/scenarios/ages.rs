@@ -102,7 +102,7 @@ fn a_replica_that_stopped_with_an_error_is_stuck_and_names_it() {
     let error = "Got fatal error 1236 from master: the binlog was purged";
     let stop = |scene: &mut Scene| {
         scene.facts("m3", |facts| {
-            facts.io = IoThread::No;
+            facts.io_thread = IoThread::No;
             facts.replication_error = Some(replication_error(error));
         });
     };

@@ -157,7 +157,7 @@ fn an_opening_before_the_epoch_row_or_before_the_readers_are_gone() {
     let mut scene = Scene::elected();
     let open = Change::Open {
         epoch: Epoch(2),
-        barrier: "0-2-101".parse().unwrap(),
+        epoch_row: "0-2-101".parse().unwrap(),
         evidence: vec![quorate_model::mariadb::Evidence::new("m2", "ready")],
     };
     assert!(with(&scene, open.clone()).contains(&"I15".into()));
@@ -187,7 +187,7 @@ fn a_member_removed_while_it_can_acknowledge_or_without_a_barrier() {
     };
     assert!(with_its_order(&scene).contains(&"I3".into()));
     scene.again("m1", |report| {
-        report.ackable.remove(&node("m3"));
+        report.accepts_acks_from.remove(&node("m3"));
     });
     assert!(with_its_order(&scene).is_empty());
     assert_eq!(with(&scene, removal(&scene)), ["I3"], "the order lets it in again");
@@ -226,8 +226,8 @@ fn roles_that_nobody_was_elected_for() {
     let follow = Task::Follow {
         source: node("m3"),
         source_door: "m3:4000".to_owned(),
-        source_local: GtidSet::new(),
-        source_holds: GtidSet::new(),
+        source_local_position: GtidSet::new(),
+        source_min_position: GtidSet::new(),
     };
     assert!(ordered(&scene, "m2", follow).contains(&"I8".into()));
 }
@@ -239,8 +239,8 @@ fn a_diverged_or_unseen_node_told_to_follow() {
     let follow = || Task::Follow {
         source: node("m2"),
         source_door: "m2:4000".to_owned(),
-        source_local: GtidSet::new(),
-        source_holds: GtidSet::new(),
+        source_local_position: GtidSet::new(),
+        source_min_position: GtidSet::new(),
     };
     assert!(ordered(&scene, "m1", follow()).contains(&"I12".into()));
     scene.crash("m1");

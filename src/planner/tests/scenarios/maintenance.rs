@@ -52,7 +52,7 @@ fn freeze(scene: &mut Scene, position: &str) {
 fn reopen(scene: &mut Scene, primary: &str, barrier: &str, replicas: [&str; 2]) {
     scene.commit(Change::Open {
         epoch: Epoch(2),
-        barrier: barrier.parse().unwrap(),
+        epoch_row: barrier.parse().unwrap(),
         evidence: Vec::new(),
     });
     scene.receive(serving(primary, 2, barrier, &replicas));
@@ -63,7 +63,7 @@ fn reopen(scene: &mut Scene, primary: &str, barrier: &str, replicas: [&str; 2]) 
 
 fn break_replication(scene: &mut Scene) {
     scene.facts("m2", |facts| {
-        facts.applier = false;
+        facts.applier_running = false;
         facts.replication_error = Some(ReplicationError::new(1146, "Table 'app.t' doesn't exist"));
         facts.applied = set("0-1-90");
     });

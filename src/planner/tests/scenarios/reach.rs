@@ -72,7 +72,7 @@ fn a_primary_that_no_router_reaches_hands_over() {
 
 fn routers_probed(scene: &mut Scene, reached: &[&str]) {
     for router in scene.seen.routers.values_mut() {
-        router.value.alternatives = Some(reached.iter().map(|name| node(name)).collect());
+        router.value.reachable_alternatives = Some(reached.iter().map(|name| node(name)).collect());
     }
 }
 
@@ -162,8 +162,8 @@ fn a_primary_that_neither_supervisors_nor_routers_reach_is_replaced() {
 /// The candidate waits for an acknowledgement of its epoch row, and the replica gets no stream from it.
 fn unreached(scene: &mut Scene, candidate: &str, replica: &str, millis: u64) {
     let epoch = scene.state.epoch;
-    let doing = "waits for the acknowledgement".to_owned();
-    scene.again(candidate, |report| report.progress = Progress::Busy { epoch, doing });
+    let activity = "waits for the acknowledgement".to_owned();
+    scene.again(candidate, |report| report.progress = Progress::Busy { epoch, activity });
     scene.facts(candidate, |facts| facts.waiting_commits = 1);
     scene.receive(following(replica, epoch.0, candidate, "0-1-100"));
     scene.streams_end(&[replica]);

@@ -147,7 +147,7 @@ fn an_applier_that_stopped_by_an_error_never_gets_ready() {
         scene.receive(revoked(name, 2, "0-1-100"));
         scene.facts(name, |facts| {
             facts.applied = set("0-1-99");
-            facts.applier = false;
+            facts.applier_running = false;
             facts.apply_failure = Some(ReplicationError::new(1146, "Table 'a.b' doesn't exist"));
         });
     }
@@ -303,7 +303,7 @@ fn the_forecast_names_nobody_whose_applier_cannot_go_on() {
     for name in ["m2", "m3"] {
         scene.facts(name, |facts| {
             facts.applied = set("0-1-99");
-            facts.applier = false;
+            facts.applier_running = false;
             facts.apply_failure = Some(ReplicationError::new(1032, "Can't find record in 't'"));
         });
     }

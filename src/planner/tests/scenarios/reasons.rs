@@ -55,7 +55,7 @@ fn the_error_number_decides_whether_the_replication_account_is_refused() {
         let mut scene = Scene::open();
         let refuse = |scene: &mut Scene| {
             scene.facts("m2", |facts| {
-                (facts.io, facts.applier) = (IoThread::Connecting, false);
+                (facts.io_thread, facts.applier_running) = (IoThread::Connecting, false);
                 facts.replication_error = Some(ReplicationError::new(number, text));
             });
         };

@@ -17,7 +17,7 @@ const PURGED: &str = "Got fatal error 1236 from master: the binlog was purged (e
 /// The applier of a replica has stopped at 0-1-90; it still receives and acknowledges.
 fn stops(scene: &mut Scene, name: &str, error: &str) {
     scene.facts(name, |facts| {
-        facts.applier = false;
+        facts.applier_running = false;
         facts.replication_error = Some(replication_error(error));
         facts.applied = "0-1-90".parse().unwrap();
     });
@@ -51,7 +51,7 @@ fn copying(scene: &mut Scene, name: &str, source: &str) {
         report.vouch = false;
         report.progress = Progress::Busy {
             epoch: report.promised,
-            doing: "copying".to_owned(),
+            activity: "copying".to_owned(),
         };
         report.rebuild = Some(RebuildProgress {
             operation,
@@ -147,7 +147,9 @@ fn a_retry_under_way_does_not_begin_the_wait_anew_and_progress_ends_it() {
     for _ in 0..5 {
         stops(&mut scene, "m2", MISSING_TABLE);
         scene.pass(2_000);
-        scene.facts("m2", |facts| (facts.applier, facts.replication_error) = (true, None));
+        scene.facts("m2", |facts| {
+            (facts.applier_running, facts.replication_error) = (true, None)
+        });
         scene.pass(400);
         scene.refresh();
     }
@@ -155,11 +157,11 @@ fn a_retry_under_way_does_not_begin_the_wait_anew_and_progress_ends_it() {
     stops(&mut scene, "m2", MISSING_TABLE);
     assert_eq!(scene.plan().rebuilds(), Some("m2"));
     scene.facts("m2", |facts| {
-        (facts.applier, facts.replication_error) = (true, None);
+        (facts.applier_running, facts.replication_error) = (true, None);
         facts.applied = "0-1-95".parse().unwrap();
     });
     scene.facts("m2", |facts| {
-        (facts.applier, facts.replication_error) = (false, Some(replication_error(MISSING_TABLE)));
+        (facts.applier_running, facts.replication_error) = (false, Some(replication_error(MISSING_TABLE)));
     });
     assert_eq!(scene.plan().rebuilds(), None, "it moved on: another trouble");
 }
@@ -628,7 +630,7 @@ fn nobody_acknowledges() -> Scene {
     scene.again("m2", |report| {
         report.progress = Progress::Busy {
             epoch: Epoch(2),
-            doing: "waiting for the epoch row to be acknowledged".to_owned(),
+            activity: "waiting for the epoch row to be acknowledged".to_owned(),
         };
     });
     scene.pass(12_000);

@@ -32,7 +32,7 @@ fn a_dead_server_boots_behind_the_gate_then_follows() {
 fn an_old_primary_that_thaws_is_gated_before_its_tail_is_judged() {
     let mut scene = opened();
     let mut old = serving("m1", 1, "0-1-104", &["m2", "m3"]);
-    old.door = ProxyState::Closed;
+    old.proxy_state = ProxyState::Closed;
     scene.receive(old);
     let plan = scene.plan();
     assert_eq!(

@@ -55,8 +55,8 @@ fn lack_of_room_does_not_keep_an_operator_from_ending_an_outage() {
 #[test]
 fn a_candidate_whose_disk_fills_before_it_opens_is_given_up() {
     let mut scene = Scene::elected();
-    let (epoch, doing) = (scene.state.epoch, "waits for the acknowledgement".to_owned());
-    scene.again("m2", |report| report.progress = Progress::Busy { epoch, doing });
+    let (epoch, activity) = (scene.state.epoch, "waits for the acknowledgement".to_owned());
+    scene.again("m2", |report| report.progress = Progress::Busy { epoch, activity });
     scene.pass(10_000);
     for name in ["m1", "m3"] {
         scene.receive(following(name, epoch.0, "m2", "0-1-100"));

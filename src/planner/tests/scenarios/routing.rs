@@ -96,7 +96,7 @@ fn the_table_names_a_primary_only_while_its_epoch_is_open() {
 fn a_lagging_replica_serves_no_reads() {
     let mut scene = Scene::open();
     scene.facts("m2", |facts| facts.lag_ms = Some(60_000));
-    scene.facts("m3", |facts| facts.applier = false);
+    scene.facts("m3", |facts| facts.applier_running = false);
     assert!(scene.plan().routes.unwrap().readable.is_empty());
 }
 
@@ -129,7 +129,9 @@ fn replicas_without_a_source_are_read_only_while_the_failover_is_held() {
         until: None,
     });
     for name in ["m2", "m3"] {
-        scene.again(name, |report| report.door = ProxyState::ReadOnly { epoch: Epoch(1) });
+        scene.again(name, |report| {
+            report.proxy_state = ProxyState::ReadOnly { epoch: Epoch(1) }
+        });
     }
     scene.streams_end(&["m2", "m3"]);
     assert_eq!(names(&scene.plan().routes.unwrap().standby), ["m2", "m3"]);
@@ -151,7 +153,9 @@ fn revoked_replicas_are_read_unless_deposed_or_diverged() {
     }
     assert_eq!(scene.plan().routes.unwrap().readable, [], "older agents stay closed");
     for name in ["m1", "m2", "m3"] {
-        scene.again(name, |report| report.door = ProxyState::ReadOnly { epoch: Epoch(2) });
+        scene.again(name, |report| {
+            report.proxy_state = ProxyState::ReadOnly { epoch: Epoch(2) }
+        });
     }
     assert_eq!(names(&scene.plan().routes.unwrap().readable), ["m2"]);
 }

@@ -73,7 +73,7 @@ impl Scene {
         });
         scene.commit(Change::Open {
             epoch: Epoch(1),
-            barrier: "0-1-1".parse().unwrap(),
+            epoch_row: "0-1-1".parse().unwrap(),
             evidence: Vec::new(),
         });
         scene.receive(serving("m1", 1, "0-1-100", &["m2", "m3"]));
@@ -175,9 +175,9 @@ impl Scene {
     /// Delivers a report now. If it is from a ready primary, the replicas that acknowledged its epoch row hold that
     /// row.
     pub(crate) fn receive(&mut self, report: AgentReport) {
-        if let Progress::Ready { barrier, .. } = &report.progress {
-            let row: GtidSet = [*barrier].into_iter().collect();
-            for member in &report.ackable {
+        if let Progress::Ready { epoch_row, .. } = &report.progress {
+            let row: GtidSet = [*epoch_row].into_iter().collect();
+            for member in &report.accepts_acks_from {
                 if let Some(ServerState::Running { facts, .. }) =
                     self.seen.agents.get_mut(member).map(|seen| &mut seen.value.server)
                     && !facts.received.covers(&row)
@@ -232,9 +232,9 @@ impl Scene {
             report.server = ServerState::Down {
                 exit: Some("killed by signal 9".into()),
             };
-            report.door = ProxyState::Closed;
+            report.proxy_state = ProxyState::Closed;
             report.progress = Progress::Idle;
-            report.ackable.clear();
+            report.accepts_acks_from.clear();
             report.admitted = Admission::default();
             report.source_silence = None;
             report.vouch = false;
@@ -245,7 +245,7 @@ impl Scene {
     pub(crate) fn streams_end(&mut self, names: &[&str]) {
         for name in names {
             self.again(name, |report| report.source_silence = None);
-            self.facts(name, |facts| facts.io = IoThread::Connecting);
+            self.facts(name, |facts| facts.io_thread = IoThread::Connecting);
         }
     }
 
@@ -259,11 +259,11 @@ impl Scene {
                     confirmed: Epoch(confirmed),
                     index: self.state.index,
                     connections: 0,
-                    held: 0,
+                    held_connections: 0,
                     unreachable: [].into(),
                     disk_fault: None,
                     login_fault: None,
-                    alternatives: None,
+                    reachable_alternatives: None,
                 },
             },
         );
@@ -325,8 +325,8 @@ impl Scene {
                 failover_blocker: None,
                 has_quorum: false,
                 lacks_vote: false,
-                stragglers: Vec::new(),
-                outdated: None,
+                lagging_voters: Vec::new(),
+                undecodable_from: None,
                 max_format: 0,
                 spec_digest: None,
                 cluster: "lab".into(),

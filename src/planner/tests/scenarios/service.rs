@@ -167,7 +167,7 @@ fn replicas_that_stop_at_a_transaction_may_pass_over_it_once_the_primary_is_lost
         scene.facts(node, |facts| {
             facts.received = set("0-1-120");
             facts.applied = set("0-1-110");
-            facts.applier = false;
+            facts.applier_running = false;
             facts.apply_failure = Some(ReplicationError::new(1032, "Can't find record in 't'"));
         });
     };
@@ -229,7 +229,7 @@ fn a_member_that_is_shut_out_is_named() {
     scene.refresh();
     scene.streams_end(&["m3"]);
     hangs(&mut scene, 3_000);
-    scene.again("m1", |report| report.ackable = ["m3".into()].into());
+    scene.again("m1", |report| report.accepts_acks_from = ["m3".into()].into());
     assert!(scene.plan().blocked.unwrap().why.contains("only m2 receives"));
 }
 

@@ -11,7 +11,7 @@ const STATEMENT: &str = "carried out 1000000000-12-7: ALTER TABLE app.t DROP COL
 
 fn strays(scene: &mut Scene, name: &str) {
     scene.facts(name, |facts| {
-        facts.local = set("1000000000-12-7");
+        facts.local_position = set("1000000000-12-7");
         facts.local_change = Some(STATEMENT.to_owned());
     });
 }
@@ -95,7 +95,7 @@ fn a_replica_that_can_never_go_on_is_judged_so_and_not_elected() {
         scene.facts(name, |facts| {
             facts.applied = set("0-1-100");
             facts.received = set("0-1-101");
-            facts.applier = false;
+            facts.applier_running = false;
             facts.apply_failure = Some(replication_error(error));
         });
     };
@@ -124,9 +124,9 @@ fn a_replica_that_can_never_go_on_is_judged_so_and_not_elected() {
 #[test]
 fn a_replica_begins_after_what_its_new_primary_logged_for_itself() {
     let mut scene = Scene::elected();
-    scene.facts("m2", |facts| facts.local = set("1000000000-12-3"));
+    scene.facts("m2", |facts| facts.local_position = set("1000000000-12-3"));
     assert!(
-        matches!(scene.plan().task("m3"), Some(Task::Follow { source_local, .. }) if *source_local == set("1000000000-12-3"))
+        matches!(scene.plan().task("m3"), Some(Task::Follow { source_local_position, .. }) if *source_local_position == set("1000000000-12-3"))
     );
 }
 
@@ -187,7 +187,7 @@ fn one_with_a_difference_takes_over_if_the_others_can_never_go_on() {
     strays(&mut scene, "m2");
     scene.facts("m3", |facts| {
         facts.applied = set("0-1-90");
-        facts.applier = false;
+        facts.applier_running = false;
         facts.apply_failure = Some(ReplicationError::new(1032, "Can't find record in 't'"));
     });
     scene.streams_end(&["m2", "m3"]);
@@ -200,7 +200,7 @@ fn one_with_a_difference_takes_over_if_the_others_can_never_go_on() {
     strays(&mut scene, "m2");
     scene.facts("m3", |facts| {
         facts.applied = set("0-1-90");
-        facts.applier = false;
+        facts.applier_running = false;
         facts.apply_failure = Some(ReplicationError::new(1032, "Can't find record in 't'"));
     });
     scene.pass(30_000);

@@ -49,7 +49,7 @@ fn a_restarted_server_does_not_lead_on() {
         let mut scene = Scene::open();
         scene.again("m1", |report| {
             report.progress = progress;
-            report.door = ProxyState::Closed;
+            report.proxy_state = ProxyState::Closed;
         });
         assert_eq!(scene.plan().begins(), Some(&Cause::PrimaryDown));
     }
@@ -67,7 +67,7 @@ fn a_restart_that_nobody_saw_shows_in_semi_sync() {
     };
     scene.again("m1", |report| report.progress = stuck);
     assert_eq!(scene.plan().begins(), None, "stuck, but in its role");
-    scene.facts("m1", |facts| facts.semi_sync_armed = false);
+    scene.facts("m1", |facts| facts.semi_sync_primary_on = false);
     assert_eq!(scene.plan().begins(), Some(&Cause::PrimaryDown));
 }
 
@@ -104,7 +104,7 @@ fn appliers_that_somebody_stopped_do_not_keep_a_silent_primary() {
         for name in ["m2", "m3"] {
             scene.facts(name, |facts| {
                 facts.applied = set("0-1-99");
-                facts.applier = false;
+                facts.applier_running = false;
                 facts.apply_failure = why.map(replication_error);
             });
         }
@@ -138,9 +138,15 @@ fn a_slow_node_has_a_longer_threshold_within_the_cap() {
     let mut scene = silent();
     stale_streams(&mut scene);
     scene.witness("m1", 1_000);
-    scene.seen.thresholds.insert(node("m1"), Duration::from_millis(1_500));
+    scene
+        .seen
+        .silence_thresholds
+        .insert(node("m1"), Duration::from_millis(1_500));
     assert_eq!(scene.plan().begins(), None);
-    scene.seen.thresholds.insert(node("m1"), Duration::from_millis(1));
+    scene
+        .seen
+        .silence_thresholds
+        .insert(node("m1"), Duration::from_millis(1));
     assert_eq!(
         scene.plan().begins(),
         Some(&Cause::PrimarySilent),
@@ -207,7 +213,7 @@ fn a_replica_that_is_damaged_itself_is_no_witness_against_its_primary() {
     scene.streams_end(&["m2", "m3"]);
     for name in ["m2", "m3"] {
         scene.facts(name, |facts| {
-            facts.applier = false;
+            facts.applier_running = false;
             facts.apply_failure = Some(ReplicationError::new(1594, "Relay log read failure"));
         });
     }
@@ -350,7 +356,7 @@ fn flapping_is_bounded_but_proven_deaths_are_not() {
     let mut scene = silent();
     scene.witness("m1", 900);
     stale_streams(&mut scene);
-    scene.seen.recent_suspicions = 10;
+    scene.seen.recent_unproven_failovers = 10;
     let plan = scene.plan();
     assert_eq!(plan.begins(), None);
     assert!(plan.waits_for("flap budget"));
@@ -364,7 +370,7 @@ fn over_the_flap_budget_an_outage_that_lasts_is_answered_within_seconds() {
     let mut scene = silent();
     scene.witness("m1", 900);
     stale_streams(&mut scene);
-    scene.seen.recent_suspicions = 50;
+    scene.seen.recent_unproven_failovers = 50;
     let plan = scene.plan();
     assert_eq!(plan.begins(), None);
     let held = plan
@@ -386,7 +392,7 @@ fn over_the_flap_budget_an_outage_that_lasts_is_answered_within_seconds() {
 #[test]
 fn over_the_flap_budget_a_disk_that_stays_stalled_is_answered_too() {
     let mut scene = Scene::open();
-    scene.seen.recent_suspicions = 10;
+    scene.seen.recent_unproven_failovers = 10;
     scene.again("m1", |report| report.probes.disk_stalled = Duration::from_millis(1_500));
     assert_eq!(scene.plan().begins(), None);
     scene.again("m1", |report| report.probes.disk_stalled = Duration::from_secs(3));

@@ -10,7 +10,9 @@ use super::scene::{Ask as _, Scene, incarnation, node};
 fn cannot_be_attached(scene: &mut Scene, name: &str, silent: &[&str]) {
     let (epoch, why) = (scene.state.epoch, "the server refused (1201)".into());
     scene.streams_end(&[name]);
-    scene.facts(name, |facts| (facts.io, facts.applier) = (IoThread::No, false));
+    scene.facts(name, |facts| {
+        (facts.io_thread, facts.applier_running) = (IoThread::No, false)
+    });
     scene.again(name, |report| report.progress = Progress::Stuck { epoch, why });
     scene.pass(12_000);
     scene.refresh_except(silent);
@@ -31,11 +33,11 @@ fn it_would_not_acknowledge_a_successor() {
 #[test]
 fn an_elected_primary_that_waits_for_it_has_a_way_out() {
     let mut scene = Scene::elected();
-    let (epoch, doing) = (
+    let (epoch, activity) = (
         scene.state.epoch,
         "waiting for the epoch row to be acknowledged".to_owned(),
     );
-    scene.again("m2", |report| report.progress = Progress::Busy { epoch, doing });
+    scene.again("m2", |report| report.progress = Progress::Busy { epoch, activity });
     cannot_be_attached(&mut scene, "m3", &["m1"]);
     let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
     assert!(remedy.contains("`quorate rebuild m3 --unprotected`"), "{remedy}");

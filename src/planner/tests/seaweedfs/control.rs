@@ -79,7 +79,7 @@ fn the_audit_refuses_each_kind_of_unsafe_step() {
     };
     let replace = Step::Replace {
         volume: 1,
-        at: "1".to_owned(),
+        server_addr: "1".to_owned(),
         from: "2".to_owned(),
         holders: holders(1),
         size: 1000,

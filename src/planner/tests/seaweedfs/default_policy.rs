@@ -17,7 +17,7 @@ fn config(replication: u32, rules: &[(&str, u32, Option<&str>)]) -> FilerConfig 
     };
     FilerConfig {
         buckets_dir: "/buckets/".to_owned(),
-        configured: Placement::from_number(replication),
+        base_replication: Placement::from_number(replication),
         rules: rules.iter().map(rule).collect(),
         ..FilerConfig::default()
     }
@@ -124,7 +124,7 @@ fn lifecycle_rules_inherit_and_other_overrides_are_findings() {
     ];
     let config = config(2, &rules);
     let policies = Policies {
-        own: policy(4, 2).own,
+        by_collection: policy(4, 2).by_collection,
         ..default_policy(&config, None)
     };
     let inherit = changes(&servers(&[1; 4], 5), &policies, &config, RuleAdjustment::AllowLowering).inherit;

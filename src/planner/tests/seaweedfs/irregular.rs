@@ -173,7 +173,7 @@ fn a_bucket_gets_a_volume_for_each_loss_while_slots_for_repairs_stay_free() {
     put(&mut topology, 3, 10, &["2", "3"]);
     assert_eq!(plan_growth(&topology, &Policies::new()), None);
     copy(&mut topology, 3, "2").size = topology.size_limit;
-    assert_eq!(plan_growth(&topology, &Policies::new()).unwrap().without, "1");
+    assert_eq!(plan_growth(&topology, &Policies::new()).unwrap().critical_server, "1");
     topology.servers.values_mut().for_each(|server| server.free = 1);
     assert_eq!(plan_growth(&topology, &Policies::new()), None);
 }

@@ -14,8 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::{Strategy, any, proptest};
 use proptest::{prop_assert, prop_assert_eq};
 use quorate_model::seaweedfs::{
-    FailureDomain, HealthReport, Place, Placement, Policies, Policy, RepairSlots, Step, Topology, Volume, VolumeId,
-    VolumeMap, VolumeServer,
+    FailureDomain, HealthReport, Placement, Policies, Policy, RepairSlots, ServerLocation, Step, Topology, Volume,
+    VolumeId, VolumeMap, VolumeServer,
 };
 use quorate_model::{Moment, Severity};
 use quorate_planner::seaweedfs::{
@@ -26,7 +26,7 @@ use quorate_planner::seaweedfs::{
 fn servers(racks: &[u8], free: u64) -> Topology {
     let server = |(nth, rack): (usize, &u8)| {
         let server = VolumeServer {
-            place: Place {
+            place: ServerLocation {
                 center: "dc".to_owned(),
                 rack: rack.to_string(),
             },
@@ -78,7 +78,7 @@ fn a_whole_cluster_has_no_trouble() {
     put(&mut topology, 1, 10, &["1", "2"]);
     put(&mut topology, 2, 10, &["2", "3"]);
     let found = look(&topology, &Policies::new());
-    assert_eq!((found.volumes, found.complete, found.findings.len()), (2, 2, 0));
+    assert_eq!((found.volumes, found.fully_replicated, found.findings.len()), (2, 2, 0));
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn policy(copies: usize, minimum: usize) -> Policies {
     let policy = Policy {
         copies,
         minimum,
-        apart: FailureDomain::Servers,
+        failure_domain: FailureDomain::Servers,
         grace_s: None,
         rate_mib: None,
     };
@@ -346,7 +346,7 @@ proptest! {
                         target.free -= 1;
                         prop_assert!(target.volumes.insert(volume, copy).is_none());
                     }
-                    Step::Raise { .. } | Step::Reconcile { .. } | Step::Replace { .. } | Step::Restore { .. } => prop_assert!(false, "{step:?}"),
+                    Step::RaiseReplication { .. } | Step::Reconcile { .. } | Step::Replace { .. } | Step::Restore { .. } => prop_assert!(false, "{step:?}"),
                     Step::Quarantine { volume, holders, candidate_servers, .. } => {
                         let server = topology.servers.get_mut(&candidate_servers[0]).unwrap();
                         let taken = server.volumes.remove(&volume).unwrap();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::RepairVote;
-use quorate_model::seaweedfs::{Disk, Fence};
+use quorate_model::seaweedfs::{Disk, FenceProposal};
 use quorate_planner::seaweedfs::{HangDetector, mark_full_disks, out_of_space, volumes_to_unfence};
 
 use super::*;
@@ -19,12 +19,12 @@ fn cluster() -> Topology {
     topology
 }
 
-fn misses(server: &str) -> [RepairVote<Fence>; 1] {
+fn misses(server: &str) -> [RepairVote<FenceProposal>; 1] {
     let server = server.to_owned();
     [RepairVote {
         voter: "s2".into(),
         cluster: "store".to_owned(),
-        steps: vec![Fence { server }],
+        steps: vec![FenceProposal { server }],
     }]
 }
 

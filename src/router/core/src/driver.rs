@@ -120,7 +120,7 @@ impl Driver {
                     self.reports.send_replace(Some(RouterReport {
                         disk_fault: self.disk_fault.borrow().clone(),
                         login_fault: self.login_fault.borrow().clone(),
-                        alternatives: Some(self.reachable_alternatives.borrow().clone()),
+                        reachable_alternatives: Some(self.reachable_alternatives.borrow().clone()),
                         ..report
                     }));
                 }

@@ -169,7 +169,7 @@ impl EpochMachine {
         let newer = self
             .table
             .as_ref()
-            .is_none_or(|current| table.cmp_issue(current).is_gt());
+            .is_none_or(|current| table.cmp_version(current).is_gt());
         if !newer || table.cluster != self.cluster {
             return Vec::new();
         }
@@ -189,12 +189,12 @@ impl EpochMachine {
             confirmed: self.confirmed(),
             index: self.table.as_ref().map_or(0, |table| table.index),
             connections: self.load.connections,
-            held: self.load.held_connections,
+            held_connections: self.load.held_connections,
             // Filled in by the links and the driver: no decision here depends on them.
             unreachable: [].into(),
             disk_fault: None,
             login_fault: None,
-            alternatives: None,
+            reachable_alternatives: None,
         };
         // Confirm at once only if a failover waits for it: ten thousand simultaneous reports would delay the
         // supervisor's next table.

@@ -151,7 +151,7 @@ fn reports_at_once_on_change_and_then_at_the_interval() {
     let [Effect::Report(report)] = effects.as_slice() else {
         panic!("{effects:?}")
     };
-    assert_eq!((report.connections, report.held), (3, 1));
+    assert_eq!((report.connections, report.held_connections), (3, 1));
     let effects = machine.handle(at(1001), Event::Table(table(1, 2, None)));
     assert!(matches!(effects.last(), Some(Effect::Report(report)) if report.index == 2));
 }

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use quorate_model::redis::{Failing, SlotSet};
+use quorate_model::redis::{FailureFlag, SlotSet};
 
 use super::*;
 
@@ -16,7 +16,7 @@ pub(super) fn line(id: &str, epoch: u64, slots: RangeInclusive<u16>) -> NodeLine
         bus_port: 16379,
         myself: false,
         role: Role::Master,
-        failing: Failing::No,
+        failing: FailureFlag::No,
         handshake: false,
         pinged_unix_ms: 0,
         pong_unix_ms: 0,

@@ -27,7 +27,7 @@ async fn connections_are_cut_with_their_epoch_and_new_ones_wait_for_the_next() {
     supervisor.push(table(2, 6, None, &[]));
     assert_eq!(rest(&mut client).await, b"");
     let mut held = connect(router.rw).await;
-    let report = supervisor.report(|report| report.held == 1).await;
+    let report = supervisor.report(|report| report.held_connections == 1).await;
     assert_eq!((report.confirmed, report.index), (Epoch(2), 6));
 
     supervisor.push(table(2, 8, Some(&m2), &[]));

@@ -47,7 +47,7 @@ async fn too_many_connections_and_too_many_waiting_are_told_apart() {
     let router = Running::start(config).await;
 
     let mut held = connect(router.rw).await;
-    supervisor.report(|report| report.held == 1).await;
+    supervisor.report(|report| report.held_connections == 1).await;
     let (code, text) = refusal(&mut connect(router.rw).await).await;
     assert!(code == 1040 && text.contains("`hold_max`"), "{code} {text}");
 
@@ -65,9 +65,9 @@ async fn a_client_that_gives_up_waiting_frees_its_place() {
     let supervisor = Supervisor::start(&world, "s1").await;
     let router = world.router(&[&supervisor]).await;
     let held = connect(router.rw).await;
-    supervisor.report(|report| report.held == 1).await;
+    supervisor.report(|report| report.held_connections == 1).await;
     drop(held);
-    supervisor.report(|report| report.held == 0).await;
+    supervisor.report(|report| report.held_connections == 0).await;
 }
 
 #[tokio::test]
@@ -76,7 +76,7 @@ async fn those_who_wait_are_told_when_the_router_stops() {
     let supervisor = Supervisor::start(&world, "s1").await;
     let router = world.router(&[&supervisor]).await;
     let mut held = connect(router.rw).await;
-    supervisor.report(|report| report.held == 1).await;
+    supervisor.report(|report| report.held_connections == 1).await;
     router.ask_to_stop();
     let (code, text) = refusal(&mut held).await;
     assert!(code == 1053 && text.contains("being stopped"), "{code} {text}");

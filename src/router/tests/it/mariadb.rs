@@ -91,7 +91,7 @@ async fn the_client_works_is_cut_held_released_and_told_why() {
 
     // One that still waits when the next epoch opens notices nothing.
     let release = async {
-        supervisor.report(|report| report.held == 1).await;
+        supervisor.report(|report| report.held_connections == 1).await;
         server.restart().unwrap();
         m1.admit(Admits::Everyone(2));
         supervisor.push(table(2, 8, Some(&m1), &[]));

@@ -129,7 +129,7 @@ pub(super) fn missing_policy(tier: &Tier, job: &JobReport) -> Option<Effect> {
             event: Some(Note::new("policy_changed", edit.to_string())),
             change: seaweedfs::Change::Policy(edit),
         };
-        let change = Seaweedfs::wrap(Box::new(change), Some(format!("restored by job {}", job.id)));
+        let change = Seaweedfs::to_log_change(Box::new(change), Some(format!("restored by job {}", job.id)));
         Some(Effect::CommitTo { cluster, change })
     })
 }

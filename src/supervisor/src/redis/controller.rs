@@ -239,7 +239,7 @@ impl RedisController {
         let mut known = recorded | &self.unrecorded;
         // Another supervisor may reach a master that the leader does not.
         for step in cx.votes.iter().filter(|_| cx.leads).flat_map(|vote| &vote.steps) {
-            if let Step::Bar { node, barred: true } = step
+            if let Step::SetBarred { node, barred: true } = step
                 && !cx.record.maintenance.contains_key(node.as_str())
             {
                 known.insert(node.clone());

@@ -238,7 +238,7 @@ fn a_restart_does_not_make_a_stale_replica_eligible() {
         it.run(10);
         assert_eq!(
             it.steps(),
-            [Step::Bar {
+            [Step::SetBarred {
                 node: id(4),
                 barred: true
             }]
@@ -357,7 +357,7 @@ fn a_master_in_maintenance_hands_over_and_is_barred_until_the_end() {
     it.swap_roles();
     for barred in [true, false] {
         it.run(2);
-        assert_eq!(it.steps(), [Step::Bar { node: id(1), barred }]);
+        assert_eq!(it.steps(), [Step::SetBarred { node: id(1), barred }]);
         it.finish_repair(None);
         it.scene.view(1, |view| view.replication.barred = barred);
         it.run(5);
@@ -390,7 +390,7 @@ fn a_failover_interrupts_a_long_repair() {
         view.nodes.get_mut(&id(3)).unwrap().importing = [(6000, id(2))].into();
     });
     it.run(5);
-    assert!(matches!(it.steps()[..], [Step::Finish { .. }]) && it.cancelled.is_empty());
+    assert!(matches!(it.steps()[..], [Step::FinishMigration { .. }]) && it.cancelled.is_empty());
     it.scene.dies(1);
     it.run(1);
     assert_eq!(it.cancelled, [it.actions[0].0]);
@@ -422,7 +422,7 @@ fn the_next_leader_resumes_a_job_and_can_cancel_it() {
     let mut it = Supervisor::new(Policy::Store);
     let job = it.start_job(Task::Reshard {
         migrations: Vec::new(),
-        anchor: None,
+        anchor_slot: None,
     });
     assert!(matches!(it.actions[..], [(_, Action::Job { resumed: false, .. })]));
     it.restart();

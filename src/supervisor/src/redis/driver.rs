@@ -13,7 +13,7 @@ use quorate_api::log_limit::LogLimit;
 use quorate_api::rest::RedisStatus;
 use quorate_model::Moment;
 use quorate_model::cluster::JobId;
-use quorate_model::redis::{NodeId, Observation, Observations, Published, Spec, Step};
+use quorate_model::redis::{NodeId, Observation, Observations, PublishedMap, Spec, Step};
 use quorate_planner::redis::{is_at_address, reachable_views};
 use quorate_redis::{Account, Client, Tls};
 use tokio::sync::{mpsc, watch};
@@ -178,7 +178,7 @@ impl RedisDriver {
 
     /// The seed addresses of the next poll. The committed addresses are the fallback when all configured nodes have
     /// been replaced.
-    async fn seeds(&self, client: &Client, polled: &Observations, known: Option<Published>) -> Vec<String> {
+    async fn seeds(&self, client: &Client, polled: &Observations, known: Option<PublishedMap>) -> Vec<String> {
         let reachable = polled
             .iter()
             .filter(|(_, observation)| matches!(observation, Observation::Reachable(_)))
@@ -195,7 +195,7 @@ impl RedisDriver {
     }
 
     async fn bar(&self, client: &Client, node: NodeId, polled: &Observations) -> bool {
-        let step = Step::Bar { node, barred: true };
+        let step = Step::SetBarred { node, barred: true };
         let Err(error) = Box::pin(client.execute(&step, polled)).await else {
             info!(cluster = self.name, %step, "barred a lagging Redis replica");
             return true;

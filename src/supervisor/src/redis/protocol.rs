@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_model::cluster::JobId;
-use quorate_model::redis::{Eligibility, NodeId, Observations, Published, RedisFinding, Shard, Step, Task, Winner};
+use quorate_model::redis::{
+    ConflictWinner, Eligibility, NodeId, Observations, PublishedMap, RedisFinding, Shard, Step, Task,
+};
 
 use super::operation::{OperationError, Preview};
 
@@ -20,7 +22,7 @@ pub struct Poll {
     /// The shards that get test writes; none unless this supervisor leads.
     pub probed_shards: Option<Vec<Shard>>,
     /// The committed addresses, in case no configured one leads to the cluster.
-    pub committed_map: Option<Published>,
+    pub committed_map: Option<PublishedMap>,
 }
 
 impl Poll {
@@ -145,7 +147,7 @@ pub struct Request {
 
 /// Whether a step moves keys, which can take minutes.
 pub(super) const fn moves_keys(step: &Step) -> bool {
-    matches!(step, Step::Finish { .. } | Step::ReturnKeys { .. })
+    matches!(step, Step::FinishMigration { .. } | Step::ReturnKeys { .. })
 }
 
 /// The repair of a torn slot must not be interrupted: afterwards nothing shows which side has the newer keys.
@@ -153,8 +155,8 @@ pub(super) fn is_uninterruptible(finding: &RedisFinding) -> bool {
     finding.next_steps().iter().any(|step| {
         matches!(
             step,
-            Step::Finish {
-                winner: Winner::Receiver,
+            Step::FinishMigration {
+                winner: ConflictWinner::Target,
                 ..
             }
         )

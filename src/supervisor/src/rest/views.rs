@@ -37,7 +37,7 @@ pub(super) fn epoch(record: &EpochRecord) -> EpochView {
         by: record.by.clone(),
         deposed: record.deposed.as_ref().map(ToString::to_string),
         primary: record.primary.as_ref().map(ToString::to_string),
-        token: record.token,
+        token: record.fencing_token,
         required: record.required.to_string(),
         positions: record
             .positions
@@ -157,7 +157,7 @@ fn change(change: &Change) -> String {
             required,
             ..
         } => format!("elect {candidate} for epoch {epoch} at {required}"),
-        Change::Open { epoch, barrier, .. } => format!("open epoch {epoch} from {barrier}"),
+        Change::Open { epoch, epoch_row, .. } => format!("open epoch {epoch} from {epoch_row}"),
         Change::AckSetChanged { ack_set, .. } => {
             let names: Vec<&str> = ack_set.keys().map(quorate_model::NodeId::as_str).collect();
             format!("change the ack set to {{{}}}", names.join(", "))

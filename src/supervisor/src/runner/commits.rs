@@ -164,7 +164,7 @@ impl<C: Controller> Commits<C> {
             key: author.key,
             cluster: self.name.clone(),
             by: author.by,
-            change: C::Engine::wrap(Box::new(change.clone()), author.why),
+            change: C::Engine::to_log_change(Box::new(change.clone()), author.why),
         };
         let proposal = PendingChange {
             change: Some(change),

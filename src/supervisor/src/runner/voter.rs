@@ -121,7 +121,7 @@ pub(crate) trait Voter {
         let others = self
             .peers()
             .iter()
-            .filter_map(|(voter, peer)| Some((voter, peer.value.outdated.as_deref()?)));
+            .filter_map(|(voter, peer)| Some((voter, peer.value.undecodable_from.as_deref()?)));
         others.chain(self.health().outdated.as_deref().map(|why| (self.me(), why)))
     }
 
@@ -145,11 +145,11 @@ pub(crate) trait Voter {
             routers: None,
             disk: health.disk,
             disk_hangs: health.disk_hangs,
-            outdated: health.outdated.clone(),
+            undecodable_from: health.outdated.clone(),
             max_format: FORMAT,
             spec_digest: None,
             failover_blocker: self.failover_blocker(now),
-            stragglers: health.raft_status.lagging_voters.clone(),
+            lagging_voters: health.raft_status.lagging_voters.clone(),
             has_quorum: health.raft_status.has_quorum,
             lacks_vote: !health.raft_status.has_vote,
         }

@@ -5,7 +5,7 @@
 //! the cluster, it merges the record before it plans, and it starts repairs only from a current view.
 
 use quorate_api::rest::SeaweedfsStatus;
-use quorate_model::seaweedfs::{AgentOrder, AgentReport, Change, Fence, Seaweedfs};
+use quorate_model::seaweedfs::{AgentOrder, AgentReport, Change, FenceProposal, Seaweedfs};
 use quorate_planner::seaweedfs::{PlanInput, PlannerState, RepairLimits, effective_policies, gone_servers_finding};
 
 use super::effects::{Effects, Purpose, is_pending};
@@ -72,7 +72,7 @@ impl SeaweedfsController {
         }
         self.has_merged = true;
         self.planner_state.inventory.merge(&state.volumes);
-        self.members.merge(&state.roster);
+        self.members.merge(&state.known_servers);
         if cx.term.is_some() {
             self.scrubber.unverified.extend(&state.corrupt);
             self.journal.resume(cx);
@@ -222,8 +222,8 @@ impl SeaweedfsController {
         let fences = self.fencing.detector.fences(cx.now, cx.unix);
         self.inventory
             .plan_deltas(cx, inventory, &fences, &self.scrubber.corrupt());
-        if *roster != *cx.record.state.roster && !is_pending(cx, |it| matches!(it, Change::Roster(_))) {
-            self.effects.propose(Change::Roster(roster.clone()), None);
+        if *roster != *cx.record.state.known_servers && !is_pending(cx, |it| matches!(it, Change::KnownServers(_))) {
+            self.effects.propose(Change::KnownServers(roster.clone()), None);
         }
         // A new server may get the address of one that was drained and forgotten.
         for server in cx
@@ -368,7 +368,7 @@ impl Controller for SeaweedfsController {
     type Poll = PollTargets;
     type Action = Action;
     type Outcome = Outcome;
-    type Vote = Fence;
+    type Vote = FenceProposal;
     type Request = Request;
     type Report = AgentReport;
     type Order = AgentOrder;

@@ -406,8 +406,8 @@ fn policies_unread(why: &str) -> Finding {
 /// A step without the parts that change between checks.
 fn identity(step: &Step) -> (VolumeId, Vec<String>, Discriminant<Step>) {
     let mut servers: Vec<String> = step.servers().into_iter().map(str::to_owned).collect();
-    if let Step::Restore { at, .. } = step {
-        servers.push(at.clone());
+    if let Step::Restore { server_addr, .. } = step {
+        servers.push(server_addr.clone());
     }
     (step.volume(), servers, discriminant(step))
 }

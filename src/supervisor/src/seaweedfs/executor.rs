@@ -8,7 +8,7 @@ use std::convert::Infallible;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::rest::SeaweedfsStatus;
-use quorate_model::seaweedfs::{Allocation, FilerUpdate, Spec, Step, Topology, VolumeId, label};
+use quorate_model::seaweedfs::{Allocation, FilerUpdate, Spec, Step, Topology, VolumeId, collection_label};
 use quorate_planner::seaweedfs::{describe_rules, direct_allocation_id, resume_id};
 use quorate_seaweedfs::{Client, Error};
 use tokio::sync::{mpsc, watch};
@@ -128,8 +128,8 @@ impl SeaweedfsDriver {
                 let result = as_leader(execution, Box::pin(client.grow(&growth, &topology))).await?;
                 let problem = format!(
                     "all writable volumes of `{}` had a copy at {}",
-                    label(&growth.collection),
-                    growth.without
+                    collection_label(&growth.collection),
+                    growth.critical_server
                 );
                 vec![self.report(problem, growth.to_string(), result)]
             }
@@ -198,7 +198,7 @@ impl SeaweedfsDriver {
             let has_failed = result.is_err();
             let problem = format!(
                 "a volume server hung, and no other volume of `{}` took writes",
-                label(&allocation.collection)
+                collection_label(&allocation.collection)
             );
             reports.push(self.report(problem, allocation.to_string(), result));
             if has_failed {

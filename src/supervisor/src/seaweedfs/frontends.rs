@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_model::UnixMillis;
-use quorate_model::seaweedfs::{Roster, StorageFinding};
+use quorate_model::seaweedfs::{KnownServers, StorageFinding};
 use quorate_planner::seaweedfs::{
     FilerReadError, FrontendKind, filers_finding, gateways_finding, masters_finding, scripts_finding,
     single_frontend_finding,
@@ -80,7 +80,7 @@ pub(super) struct FrontendHealth {
 }
 
 impl FrontendHealth {
-    pub(super) fn observe(&mut self, seen: Frontends, known_servers: &mut Roster, now: UnixMillis) {
+    pub(super) fn observe(&mut self, seen: Frontends, known_servers: &mut KnownServers, now: UnixMillis) {
         self.masters.last.get_or_insert_default();
         self.masters.observe(Some(seen.masters));
         self.filers.observe(seen.filers);
@@ -95,7 +95,7 @@ impl FrontendHealth {
         self.gateway_version = seen.gateway_version.or(self.gateway_version);
     }
 
-    pub(super) fn known_gateways(&self, known_servers: &Roster) -> BTreeSet<String> {
+    pub(super) fn known_gateways(&self, known_servers: &KnownServers) -> BTreeSet<String> {
         self.reached
             .iter()
             .chain(known_servers.gateways.keys())
@@ -105,7 +105,7 @@ impl FrontendHealth {
 
     pub(super) fn findings(
         &self,
-        known_servers: &Roster,
+        known_servers: &KnownServers,
         read_error: Option<&FilerReadError>,
         view: &ClusterView,
     ) -> Vec<StorageFinding> {

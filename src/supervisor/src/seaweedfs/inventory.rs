@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{Change, InventoryDelta, Roster, Topology, VolumeId, VolumeMap};
+use quorate_model::seaweedfs::{Change, InventoryDelta, KnownServers, Topology, VolumeId, VolumeMap};
 use quorate_model::{Moment, UnixMillis};
 use quorate_planner::seaweedfs::{VolumeFacts, VolumeInventory, deltas, plan_growth};
 
@@ -52,7 +52,7 @@ impl Inventory {
         cx: &Context<'_>,
         view: &ClusterView,
         inventory: &VolumeInventory,
-        known_servers: &Roster,
+        known_servers: &KnownServers,
         effects: &mut Effects,
     ) {
         self.highest_id = self

@@ -320,7 +320,7 @@ fn repair_progress(view: &ClusterView, repairs: &Repairs, scrubber: &Scrubber) -
             JobState::Succeeded,
             format!(
                 "{} of {} volumes have all their copies",
-                plan.report.complete, plan.report.volumes
+                plan.report.fully_replicated, plan.report.volumes
             ),
         ),
     }

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{Disk, KnownAgent, KnownServer, Roster, ServerRole};
+use quorate_model::seaweedfs::{Disk, KnownAgent, KnownServer, KnownServers, ServerRole};
 use quorate_model::{Moment, UnixMillis};
 
 use super::{Context, Survey};
@@ -33,7 +33,7 @@ pub(super) const fn age(last_seen: UnixMillis, now: UnixMillis) -> Duration {
 
 #[derive(Debug, Default)]
 pub(super) struct Members {
-    pub(super) known_servers: Roster,
+    pub(super) known_servers: KnownServers,
     /// The last measurement of each listed server: free and total bytes.
     disks: BTreeMap<String, (u64, u64)>,
     listed: BTreeSet<String>,
@@ -53,7 +53,7 @@ pub(super) struct UnlistedServers {
 }
 
 impl Members {
-    pub(super) fn merge(&mut self, committed: &Roster) {
+    pub(super) fn merge(&mut self, committed: &KnownServers) {
         let known_servers = &mut self.known_servers;
         for (address, server) in &committed.volume_servers {
             let own = known_servers.volume_servers.entry(address.clone()).or_insert(*server);

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{
-    Allocation, BrokenObjects, Damage, FilerConfig, FilerUpdate, Growth, KnownServer, LastSeen, PolicyEdit, Step, Task,
-    Topology, VolumeId, VolumeMap,
+    Allocation, BrokenObjects, Damage, FilerConfig, FilerUpdate, GrowRequest, KnownServer, LastSeen, PolicyEdit, Step,
+    Task, Topology, VolumeId, VolumeMap,
 };
 use quorate_planner::seaweedfs::{Check, FilerReadError};
 
@@ -94,7 +94,7 @@ pub enum Action {
     /// Creates volumes without the masters, with ids well above this one and the masters' highest.
     Allocate(Vec<Allocation>, VolumeId, Arc<Topology>),
     /// Makes the masters create a volume.
-    Grow(Growth, Arc<Topology>),
+    Grow(GrowRequest, Arc<Topology>),
     /// If the masters' highest id is below this one, makes them skip past it with a placeholder volume on this server.
     SkipIds(VolumeId, String, Arc<Topology>),
     /// Looks up the buckets or directories of collections. Returns [`Outcome::Deleted`].

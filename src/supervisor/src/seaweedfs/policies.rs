@@ -101,7 +101,7 @@ impl PolicySync {
     }
 
     pub(super) fn record_changed(&mut self, cx: &Context<'_>) {
-        self.is_due |= self.failures == 0 && !cx.record.state.pending.is_empty();
+        self.is_due |= self.failures == 0 && !cx.record.state.pending_edits.is_empty();
     }
 
     /// Whether record and file agree. Until they do, a bucket's own policy may be missing from the record.
@@ -111,13 +111,13 @@ impl PolicySync {
 
     /// Whether copies may be added. A policy that cannot be read may have been removed.
     pub(super) fn is_stable(&self, policies: &Policies, now: Moment) -> bool {
-        now.since(self.servers_changed) >= STABLE_AFTER && (self.failures == 0 || policies.own.is_empty())
+        now.since(self.servers_changed) >= STABLE_AFTER && (self.failures == 0 || policies.by_collection.is_empty())
     }
 
     pub(super) fn act(&mut self, cx: &Context<'_>, view: &ClusterView, effects: &mut Effects) {
         if !self.is_due
             || effects.is_running(Purpose::Configure)
-            || is_pending(cx, |it| matches!(it, Change::Projected { .. }))
+            || is_pending(cx, |it| matches!(it, Change::PoliciesWritten { .. }))
         {
             return;
         }
@@ -134,8 +134,8 @@ impl PolicySync {
         let (config, state, known) = (self.config()?, &cx.record.state, self.file(cx));
         let mut merged = config.file.as_ref().unwrap_or(known).clone();
         merged.default = merged.default.or(known.default);
-        state.pending.values().for_each(|(_, edit)| merged.apply(edit));
-        let mut edited: BTreeSet<String> = state.pending.keys().cloned().collect();
+        state.pending_edits.values().for_each(|(_, edit)| merged.apply(edit));
+        let mut edited: BTreeSet<String> = state.pending_edits.keys().cloned().collect();
         let (mut commit, mut file) = (None, None);
         if cx.is_replicated && config.file_error.is_none() {
             let mut imported = state.policies.edits_to(&merged);
@@ -152,13 +152,13 @@ impl PolicySync {
             );
             let event = (!imported.is_empty()).then(|| Note::new("policy_imported", what));
             let index = state
-                .pending
+                .pending_edits
                 .values()
                 .map(|(index, _)| *index)
                 .max()
                 .unwrap_or_default();
-            commit =
-                (!edited.is_empty() || !state.is_imported).then_some((Change::Projected { index, imported }, event));
+            commit = (!edited.is_empty() || !state.is_imported)
+                .then_some((Change::PoliciesWritten { index, imported }, event));
             file = (merged != self.file).then(|| merged.clone());
         }
         let policies = effective_policies(&merged, cx.record.spec.default_policy, Some(config), &view.usable);
@@ -172,7 +172,7 @@ impl PolicySync {
         let rules = rule_changes(&view.usable, &policies, config, &edited, adjustment);
         audit_rules(&policies, &rules).ok()?;
         let mut steps = summarize_steps(&describe_rules(&rules), STEPS_MAX);
-        if config.file.is_none() && file.is_some() && state.pending.is_empty() {
+        if config.file.is_none() && file.is_some() && state.pending_edits.is_empty() {
             steps.push("restore the missing storage-policy.json".to_owned());
         }
         let problem = "the filers' settings did not match the policies and the available servers".to_owned();

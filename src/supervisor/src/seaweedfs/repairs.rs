@@ -145,7 +145,9 @@ impl Repairs {
             .filter(|(step, _)| !self.started.contains_key(&step.volume()) && is_permitted(step));
         let mut due: Vec<(Step, u64)> = due.cloned().collect();
         self.approve(cx, &due, effects);
-        due.retain(|(step, _)| Removal::of(step).is_none_or(|removal| cx.record.state.approved.contains(&removal)));
+        due.retain(|(step, _)| {
+            Removal::of(step).is_none_or(|removal| cx.record.state.approved_removals.contains(&removal))
+        });
         for (step, rate) in self.slots.begin_all(&mut due) {
             let finding = view
                 .plan
@@ -176,7 +178,7 @@ impl Repairs {
 
     /// Commits the next removals once the previous ones have started, and withdraws approvals that are used up.
     fn approve(&self, cx: &Context<'_>, due: &[(Step, u64)], effects: &mut Effects) {
-        let approved = &cx.record.state.approved;
+        let approved = &cx.record.state.approved_removals;
         let removals = due.iter().filter_map(|(step, _)| Some((step, Removal::of(step)?)));
         let (steps, mut next): (Vec<&Step>, BTreeSet<Removal>) = removals.take(APPROVALS_MAX).unzip();
         let has_new = !next.is_subset(approved) && (next.len() < APPROVALS_MAX || next.is_disjoint(approved));

@@ -5,7 +5,9 @@ use std::time::Duration;
 use quorate_api::rest::{PolicyView, StoragePolicyRequest};
 use quorate_model::Bytes;
 use quorate_model::cluster::{Note, RecordChange};
-use quorate_model::seaweedfs::{Change, DefaultPolicy, FailureDomain, Goal, PolicyEdit, Roster, Seaweedfs, Step, Task};
+use quorate_model::seaweedfs::{
+    Change, DefaultPolicy, FailureDomain, Goal, KnownServers, PolicyEdit, Seaweedfs, Step, Task,
+};
 use quorate_planner::seaweedfs::{
     Compliance, Rejection, RepairLimits, WaitReason, drain_steps, effective_policies, estimate, forecast, policy_edit,
 };
@@ -38,7 +40,7 @@ pub(super) fn prepare(
     request: &Request,
     view: Option<&ClusterView>,
     sync: &PolicySync,
-    known_servers: &Roster,
+    known_servers: &KnownServers,
 ) -> Result<Prepared<Seaweedfs>, Denied> {
     let address = |name: &String| {
         known_servers
@@ -107,7 +109,7 @@ fn policy(
     let (mut file, is_default_enabled) = (sync.file(cx).clone(), cx.record.spec.default_policy);
     let before = effective_policies(&file, is_default_enabled, Some(config), &view.usable);
     file.apply(edit);
-    if file.buckets.len() > POLICIES_MAX.max(before.own.len()) {
+    if file.buckets.len() > POLICIES_MAX.max(before.by_collection.len()) {
         return Err(precondition_failed(
             format!("the limit of {POLICIES_MAX} policies is reached"),
             "use the default policy for most buckets",
@@ -218,7 +220,7 @@ pub fn requested_edit(request: &StoragePolicyRequest) -> Result<PolicyEdit, Reje
         remove,
         ..
     } = *request;
-    let apart = match request.apart.as_deref() {
+    let failure_domain = match request.apart.as_deref() {
         None | Some("servers") => FailureDomain::Servers,
         Some("racks") => FailureDomain::Racks,
         Some("centers") => FailureDomain::Centers,
@@ -228,7 +230,7 @@ pub fn requested_edit(request: &StoragePolicyRequest) -> Result<PolicyEdit, Reje
         enabled: !remove,
         copies,
         minimum,
-        apart,
+        failure_domain,
         grace_s,
         rate_mib,
     };
@@ -253,7 +255,7 @@ pub fn policy_view(found: &Compliance) -> PolicyView {
         is_default: found.is_default,
         copies: found.policy.copies,
         minimum: found.policy.minimum,
-        apart: found.policy.apart.to_string(),
+        apart: found.policy.failure_domain.to_string(),
         grace_s: found.policy.grace_s,
         rate_mib: found.policy.rate_mib,
         replication: found.rule.map(|rule| rule.to_string()),

@@ -113,7 +113,7 @@ impl Scrubber {
         let later = cx.now.after(SEARCH_DELAY);
         let not_before = self.search_not_before.get_or_insert(later);
         let unclean_start = cx.agents.values().filter_map(|agent| agent.report.unclean_start).max();
-        let is_unchecked = unclean_start > cx.record.state.searched_at;
+        let is_unchecked = unclean_start > cx.record.state.broken_checked_at;
         if is_unchecked && unclean_start > self.unclean_start {
             (self.unclean_start, *not_before) = (unclean_start, cx.now.after(RESTART_DELAY));
         }
@@ -121,7 +121,7 @@ impl Scrubber {
             || cx
                 .record
                 .state
-                .searched_at
+                .broken_checked_at
                 .is_none_or(|at| age(at, cx.unix) >= SEARCH_EVERY);
         if cx.record.paused.is_some() || rate(cx) == 0 {
             effects.cancel(Purpose::FindBroken);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_api::rest::{NodeStateView, ServerRole, ServerView};
-use quorate_model::seaweedfs::{KnownAgent, Roster};
+use quorate_model::seaweedfs::{KnownAgent, KnownServers};
 use quorate_planner::seaweedfs::VolumeInventory;
 use quorate_seaweedfs::{grpc_address, http_address};
 
@@ -13,7 +13,7 @@ use super::survey::ClusterView;
 /// Lists all known servers. `view` is none while no master answers.
 pub(super) fn list(
     view: Option<&ClusterView>,
-    known_servers: &Roster,
+    known_servers: &KnownServers,
     health: &FrontendHealth,
     inventory: &VolumeInventory,
 ) -> Vec<ServerView> {
@@ -55,7 +55,7 @@ pub(super) fn list(
                 listed.volumes.len(),
                 usable.map_or(0, |it| it.free)
             );
-            entry.requests = Some(listed.volumes.values().map(|copy| copy.written.objects).sum());
+            entry.requests = Some(listed.volumes.values().map(|copy| copy.counters.objects).sum());
         }
         servers.push(entry);
     }
@@ -99,7 +99,7 @@ fn states<'a>(
     states
 }
 
-fn server(known_servers: &Roster, role: ServerRole, address: &str, state: NodeStateView) -> ServerView {
+fn server(known_servers: &KnownServers, role: ServerRole, address: &str, state: NodeStateView) -> ServerView {
     let agent = agent_of(known_servers, role, address);
     let host = agent
         .map(|(_, agent)| agent.host.as_str())
@@ -124,7 +124,11 @@ fn server(known_servers: &Roster, role: ServerRole, address: &str, state: NodeSt
     }
 }
 
-fn agent_of<'a>(known_servers: &'a Roster, role: ServerRole, address: &str) -> Option<(&'a String, &'a KnownAgent)> {
+fn agent_of<'a>(
+    known_servers: &'a KnownServers,
+    role: ServerRole,
+    address: &str,
+) -> Option<(&'a String, &'a KnownAgent)> {
     if role != ServerRole::Gateway {
         return known_servers.agents.iter().find(|(_, agent)| agent.address == address);
     }
@@ -146,7 +150,7 @@ fn host_and_port(address: &str) -> (&str, u16) {
 }
 
 /// A server's key in the record's maintenance list: the address by which its agent knows it.
-pub(super) fn maintenance_key<'a>(known_servers: &'a Roster, server: &'a ServerView) -> &'a str {
+pub(super) fn maintenance_key<'a>(known_servers: &'a KnownServers, server: &'a ServerView) -> &'a str {
     known_servers
         .agents
         .get(&server.name)

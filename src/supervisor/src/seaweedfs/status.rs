@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_api::rest::{HeldBackView, SeaweedfsStatus, ServerView, SeverityView, TroubleView, VolumeServerView};
-use quorate_model::seaweedfs::{FilerConfig, Roster, Step, StorageFinding};
+use quorate_model::seaweedfs::{FilerConfig, KnownServers, Step, StorageFinding};
 use quorate_model::{Finding, FindingCode};
 use quorate_model::{Moment, Severity};
 use quorate_planner::seaweedfs::{WaitReason, compliance, policy_gaps};
@@ -46,7 +46,7 @@ impl StatusCache {
         self.status.as_ref().map_or(&[], |status| &status.troubles)
     }
 
-    pub(super) fn maintenance_key<'a>(&'a self, address: &str, known_servers: &'a Roster) -> Option<&'a str> {
+    pub(super) fn maintenance_key<'a>(&'a self, address: &str, known_servers: &'a KnownServers) -> Option<&'a str> {
         let server = self.status.as_ref()?.members.iter().find(|it| it.address == address)?;
         Some(maintenance_key(known_servers, server))
     }
@@ -56,7 +56,7 @@ impl StatusCache {
         cx: &Context<'_>,
         repairs: &Repairs,
         journal: &Journal,
-        known_servers: &Roster,
+        known_servers: &KnownServers,
     ) -> Option<SeaweedfsStatus> {
         let mut status = self.status.clone()?;
         status.automatic = !cx.record.spec.manual;
@@ -122,13 +122,13 @@ impl StatusCache {
         let empty_config = FilerConfig::default();
         let policies = compliance(&view.usable, &view.policies, sync.config().unwrap_or(&empty_config));
         let is_complete = cx.record.state.is_imported && sync.config().is_some();
-        let first_pending = cx.record.state.pending.values().map(|(index, _)| *index).min();
+        let first_pending = cx.record.state.pending_edits.values().map(|(index, _)| *index).min();
         let applied = first_pending.map_or(cx.record.index, |index| index.saturating_sub(1));
         let status = SeaweedfsStatus {
             servers: saturating_u32(view.usable.servers.len()),
             volumes: Some([
                 saturating_u32(plan.report.volumes),
-                saturating_u32(plan.report.complete),
+                saturating_u32(plan.report.fully_replicated),
             ]),
             volume_servers: servers(view),
             troubles: findings

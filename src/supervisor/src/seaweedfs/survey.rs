@@ -85,7 +85,7 @@ impl ClusterView {
         let remedy = "wait: this is checked again once all volume servers have registered";
         let critical = before.findings.iter().filter(|it| it.severity == Severity::Critical);
         let found = &mut self.plan.report;
-        (found.volumes, found.complete) = (before.volumes, before.complete);
+        (found.volumes, found.fully_replicated) = (before.volumes, before.fully_replicated);
         found.findings = critical
             .map(|it| Finding::new(it.code.clone(), it.severity, it.problem.clone(), remedy.to_owned()).into())
             .collect();

@@ -99,7 +99,7 @@ mod tests {
             by: "planner".to_owned(),
             deposed: None,
             primary: None,
-            token: None,
+            fencing_token: None,
             required: GtidSet::default(),
             positions: BTreeMap::new(),
             began_at: UnixMillis(number * 100),

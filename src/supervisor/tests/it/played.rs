@@ -83,8 +83,8 @@ impl Agents {
         report.progress = Progress::Idle;
         report.boot_nonce += 1;
         report.source_silence = None;
-        report.ackable.clear();
-        report.door = ProxyState::Closed;
+        report.accepts_acks_from.clear();
+        report.proxy_state = ProxyState::Closed;
         self.changed.notify_waiters();
     }
 
@@ -102,8 +102,8 @@ fn pristine(node: &str, server_id: u32) -> AgentReport {
         seq: 0,
         promised: Epoch::ZERO,
         fenced: Epoch::ZERO,
-        door: ProxyState::Closed,
-        ackable: [].into(),
+        proxy_state: ProxyState::Closed,
+        accepts_acks_from: [].into(),
         admitted: Admission::default(),
         server: ServerState::Running {
             facts: ServerFacts {
@@ -223,7 +223,7 @@ impl Agent {
             }
             Task::Freeze { .. } => {
                 let position = facts(report).unwrap().binlog_pos.clone();
-                report.door = ProxyState::Replicas { epoch };
+                report.proxy_state = ProxyState::Replicas { epoch };
                 report.fenced = epoch;
                 report.progress = Progress::Frozen { epoch, position };
             }
@@ -233,7 +233,7 @@ impl Agent {
                 report.pristine = false;
                 report.source_silence = Some(Duration::ZERO);
                 let facts = facts(report).unwrap();
-                (facts.io, facts.applier) = (IoThread::Yes, true);
+                (facts.io_thread, facts.applier_running) = (IoThread::Yes, true);
                 report.progress = Progress::Following {
                     epoch,
                     source: source.clone(),
@@ -241,9 +241,9 @@ impl Agent {
             }
             Task::Promote { ack_set, required, .. } => promote(report, epoch, ack_set.clone(), required),
             Task::Serve { ack_set, routers } => {
-                (report.ackable, report.admitted) = (ack_set.clone(), routers.clone());
+                (report.accepts_acks_from, report.admitted) = (ack_set.clone(), routers.clone());
                 facts(report).unwrap().read_only = false;
-                report.door = ProxyState::Open { epoch };
+                report.proxy_state = ProxyState::Open { epoch };
                 report.progress = Progress::Serving { epoch };
             }
         }
@@ -254,12 +254,12 @@ impl Agent {
 /// A server takes a while to boot: until the order was repeated a few times.
 fn boots(report: &mut AgentReport, epoch: Epoch) -> bool {
     let asked = match &report.progress {
-        Progress::Busy { doing, .. } => doing.parse().unwrap_or(0),
+        Progress::Busy { activity, .. } => activity.parse().unwrap_or(0),
         _ => 0,
     };
     if asked < 3 {
-        let doing = (asked + 1).to_string();
-        report.progress = Progress::Busy { epoch, doing };
+        let activity = (asked + 1).to_string();
+        report.progress = Progress::Busy { epoch, activity };
         return false;
     }
     let position = report.final_binlog.clone().unwrap_or_default();
@@ -278,11 +278,11 @@ fn boots(report: &mut AgentReport, epoch: Epoch) -> bool {
 
 fn cut(report: &mut AgentReport) {
     report.source_silence = None;
-    report.ackable.clear();
+    report.accepts_acks_from.clear();
     report.admitted = Admission::default();
-    report.door = ProxyState::Closed;
+    report.proxy_state = ProxyState::Closed;
     if let Some(facts) = facts(report) {
-        (facts.io, facts.semi_sync_armed, facts.read_only) = (IoThread::No, false, true);
+        (facts.io_thread, facts.semi_sync_primary_on, facts.read_only) = (IoThread::No, false, true);
     }
 }
 
@@ -292,24 +292,24 @@ fn promote(report: &mut AgentReport, epoch: Epoch, ack_set: std::collections::BT
     {
         return;
     }
-    let barrier = Gtid {
+    let epoch_row = Gtid {
         domain: 0,
         server: report.server_id,
         seq: required.seq(0).unwrap_or_default() + 1,
     };
     cut(report);
-    report.ackable = ack_set;
-    report.door = ProxyState::Replicas { epoch };
+    report.accepts_acks_from = ack_set;
+    report.proxy_state = ProxyState::Replicas { epoch };
     report.fenced = epoch;
     report.pristine = false;
     let facts = facts(report).unwrap();
-    let position: GtidSet = [barrier].into_iter().collect();
-    facts.semi_sync_armed = true;
-    facts.binlog_state.insert(barrier);
+    let position: GtidSet = [epoch_row].into_iter().collect();
+    facts.semi_sync_primary_on = true;
+    facts.binlog_state.insert(epoch_row);
     facts.binlog_pos = position.clone();
     facts.applied = position.clone();
     facts.received = position;
-    report.progress = Progress::Ready { epoch, barrier };
+    report.progress = Progress::Ready { epoch, epoch_row };
 }
 
 /// Connects to a supervisor and sends a hello.
@@ -362,11 +362,11 @@ pub(crate) async fn route(
                 confirmed,
                 index,
                 connections: 1,
-                held: 0,
+                held_connections: 0,
                 unreachable: [].into(),
                 disk_fault: None,
                 login_fault: None,
-                alternatives: None,
+                reachable_alternatives: None,
             };
             if send(&mut to, &ToSupervisor::Router(report)).await.is_err() {
                 return;

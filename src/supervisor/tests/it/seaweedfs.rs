@@ -31,7 +31,7 @@ fn edit(bucket: &str, copies: usize) -> PolicyEdit {
     let policy = Some(Policy {
         copies,
         minimum: 2,
-        apart: FailureDomain::Servers,
+        failure_domain: FailureDomain::Servers,
         grace_s: None,
         rate_mib: None,
     });
@@ -119,7 +119,7 @@ fn a_copy_is_unmounted_only_after_the_commit() {
     it.quorum.is_stalled = false;
     it.run(5);
     assert!(matches!(it.cluster.steps[..], [Step::Quarantine { .. }]));
-    assert!(it.events("repair_approved") == 1 && it.quorum.record.state.approved.is_empty());
+    assert!(it.events("repair_approved") == 1 && it.quorum.record.state.approved_removals.is_empty());
 }
 
 #[test]

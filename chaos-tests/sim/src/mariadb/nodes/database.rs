@@ -264,13 +264,13 @@ impl Server {
                 .map_or_else(|| applied.clone(), |seq| disk.position(seq)),
             applied,
             read_only: self.read_only,
-            semi_sync_armed: self.armed,
+            semi_sync_primary_on: self.armed,
             unprotected_commits: self.unprotected,
             waiting_commits: self.waiting.len() as u64,
             // No simulated replica bypasses the agent's proxy.
-            acknowledgers: 0,
-            io: self.io,
-            applier: self.applier,
+            semi_sync_clients: 0,
+            io_thread: self.io,
+            applier_running: self.applier,
             replication_error: self.error.clone(),
             local_change: disk
                 .has_unlogged_commit

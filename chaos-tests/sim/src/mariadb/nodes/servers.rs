@@ -296,7 +296,7 @@ impl World {
         if self.sabotage == Some(Sabotage::RevokeSkipped) {
             let Some(server) = &self.nodes[at].server else { return };
             let mut facts = server.facts(&self.nodes[at].disk);
-            facts.io = IoThread::No;
+            facts.io_thread = IoThread::No;
             self.step_result(at, id, StepResult::Done(facts));
             return;
         }

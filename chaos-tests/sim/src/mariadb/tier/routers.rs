@@ -151,7 +151,7 @@ impl World {
         let newer = self.routers[at]
             .disk
             .as_ref()
-            .is_none_or(|old| old.cmp_issue(&table).is_lt());
+            .is_none_or(|old| old.cmp_version(&table).is_lt());
         if newer {
             self.routers[at].disk = Some(table);
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::redis::Failing;
+use quorate_model::redis::FailureFlag;
 
 use super::{Model, PeerRecord, Server};
 
@@ -83,13 +83,13 @@ impl Model {
         votes.count() * 2 > masters.len()
     }
 
-    pub(in crate::redis) fn failing(&self, observer: usize, node: usize) -> Failing {
+    pub(in crate::redis) fn failing(&self, observer: usize, node: usize) -> FailureFlag {
         if !self.suspects(observer, node) {
-            Failing::No
+            FailureFlag::No
         } else if self.has_majority(observer, |master| self.suspects(master, node)) {
-            Failing::Agreed
+            FailureFlag::Confirmed
         } else {
-            Failing::Suspected
+            FailureFlag::Suspected
         }
     }
 

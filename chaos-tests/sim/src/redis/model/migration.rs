@@ -1,6 +1,6 @@
 //! Slot migrations, one command at a time.
 
-use quorate_model::redis::Winner;
+use quorate_model::redis::ConflictWinner;
 
 use super::{Model, Server, WRITE_BYTES};
 
@@ -65,7 +65,7 @@ impl Model {
             Stage::Import => self.set_importing(to, piece, from).then_some(Stage::Migrate),
             Stage::Migrate => self.set_migrating(from, piece, to).then_some(Stage::Key),
             Stage::Key => (self.is_running_master(from) && self.is_running_master(to)).then(|| {
-                self.move_key(piece, from, to, Winner::Sender);
+                self.move_key(piece, from, to, ConflictWinner::Source);
                 Stage::AssignAtTarget
             }),
             Stage::AssignAtTarget => self.is_running_master(to).then(|| {
@@ -100,7 +100,7 @@ impl Model {
     }
 
     /// `MIGRATE`. The connected replicas of both masters apply it immediately.
-    pub(super) fn move_key(&mut self, piece: usize, from: usize, to: usize, winner: Winner) {
+    pub(super) fn move_key(&mut self, piece: usize, from: usize, to: usize, winner: ConflictWinner) {
         let key = std::mem::take(&mut self.servers[from].keys[piece]);
         if key.is_empty() {
             return;
@@ -108,7 +108,7 @@ impl Model {
         self.servers[from].offset += WRITE_BYTES;
         let target = &mut self.servers[to];
         target.offset += WRITE_BYTES;
-        if winner == Winner::Sender || target.keys[piece].is_empty() {
+        if winner == ConflictWinner::Source || target.keys[piece].is_empty() {
             target.keys[piece] = key;
         }
         self.flush(from);

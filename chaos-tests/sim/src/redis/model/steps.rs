@@ -1,6 +1,6 @@
 //! The effect of each repair step, with the checks that `quorate-redis` makes at the servers.
 
-use quorate_model::redis::{Nodes, Observations, SlotSet, Step, Winner, inherit};
+use quorate_model::redis::{ConflictWinner, NodeTable, Observations, SlotSet, Step, inherit};
 use quorate_planner::redis::replicas_of;
 
 use super::{Model, PIECES, ProcessState, first_slot, id, node as index, piece};
@@ -21,17 +21,17 @@ impl Model {
             Step::TakeOver { node, .. }
             | Step::TakeOverLossy { node, .. }
             | Step::Reassign { node, .. }
-            | Step::Bar { node, .. }
+            | Step::SetBarred { node, .. }
             | Step::Replicate { node, .. }
             | Step::SetStable { node, .. }
             | Step::Claim { node, .. }
             | Step::Forget { on: node, .. }
             | Step::Meet { on: node, .. } => (index(node), index(node)),
             Step::HandOver { node: to, from }
-            | Step::Reopen { from, to, .. }
-            | Step::Finish { from, to, .. }
+            | Step::ReopenMigration { from, to, .. }
+            | Step::FinishMigration { from, to, .. }
             | Step::ReturnKeys { from, to, .. } => (index(to), index(from)),
-            Step::Withdraw { .. } | Step::Reset { .. } | Step::CopyFunctions { .. } => return None,
+            Step::WithdrawClaim { .. } | Step::Reset { .. } | Step::CopyFunctions { .. } => return None,
         };
         if !answering.contains(&node) || !answering.contains(&other) {
             return Some(false);
@@ -43,14 +43,14 @@ impl Model {
                 return Some(is_fit && is_unchanged && self.promote(node, index(from), &answering));
             }
             Step::HandOver { .. } => return Some(self.replicate(node) && self.promote(node, other, &answering)),
-            Step::Reopen { .. } | Step::Finish { .. } | Step::ReturnKeys { .. } => {
+            Step::ReopenMigration { .. } | Step::FinishMigration { .. } | Step::ReturnKeys { .. } => {
                 return Some(self.repair_migration(step, other, node));
             }
             Step::Reassign { slots, .. } | Step::Claim { slots, .. } if self.is_running_master(node) => {
                 self.servers[node].bump_epoch();
                 pieces(slots).for_each(|piece| self.servers[node].owners[piece] = Some(node));
             }
-            Step::Bar { barred, .. } => self.servers[node].bar = barred.then_some(0),
+            Step::SetBarred { barred, .. } => self.servers[node].bar = barred.then_some(0),
             Step::Replicate { master, .. } if self.servers[node].pieces_of(node).is_empty() => {
                 self.servers[node].follow(index(master), self.now_ms);
             }
@@ -84,23 +84,23 @@ impl Model {
             return false;
         }
         self.migration = None;
-        let masters: Vec<Nodes> = answering
+        let masters: Vec<NodeTable> = answering
             .iter()
             .filter(|it| self.is_running_master(**it))
             .map(|it| self.view(*it).nodes)
             .collect();
         let inheritance = inherit(&self.view(node).nodes, &masters, &id(from));
         let server = &mut self.servers[node];
-        let epochs = masters.iter().flat_map(Nodes::values).map(|line| line.config_epoch);
+        let epochs = masters.iter().flat_map(NodeTable::values).map(|line| line.config_epoch);
         server.current_epoch = epochs.fold(server.current_epoch, u64::max);
-        for (owner, slots) in &inheritance.elsewhere {
+        for (owner, slots) in &inheritance.owned_elsewhere {
             pieces(slots).for_each(|piece| server.owners[piece] = Some(index(owner)));
         }
         self.take_over(node, from);
         let server = &mut self.servers[node];
         pieces(&inheritance.slots).for_each(|piece| server.owners[piece] = Some(node));
         server.migrating = inheritance
-            .open
+            .migrating
             .iter()
             .map(|(slot, to)| (piece(*slot), index(to)))
             .collect();
@@ -110,10 +110,10 @@ impl Model {
     fn repair_migration(&mut self, step: &Step, from: usize, to: usize) -> bool {
         let both_lead = self.is_running_master(from) && self.is_running_master(to);
         match *step {
-            Step::Reopen { slot, .. } => {
+            Step::ReopenMigration { slot, .. } => {
                 return self.set_importing(to, piece(slot), from) && self.set_migrating(from, piece(slot), to);
             }
-            Step::Finish { slot, winner, .. }
+            Step::FinishMigration { slot, winner, .. }
                 if self.migration.is_none() && both_lead && self.set_importing(to, piece(slot), from) =>
             {
                 self.move_key(piece(slot), from, to, winner);
@@ -121,7 +121,7 @@ impl Model {
                 self.assign_at_others(piece(slot), to);
             }
             Step::ReturnKeys { slot, .. } if both_lead && self.set_importing(from, piece(slot), to) => {
-                self.move_key(piece(slot), from, to, Winner::Receiver);
+                self.move_key(piece(slot), from, to, ConflictWinner::Target);
                 self.servers[from].importing.remove(&piece(slot));
             }
             _ => return false,

@@ -87,7 +87,7 @@ impl Model {
                 .collect(),
             barred: bar.is_some(),
             awaited_bytes: bar.map_or(0, |until| until.saturating_sub(server.offset)),
-            inherited: server.inherited.map(|(history, end)| (history.to_string(), end)),
+            previous_history: server.inherited.map(|(history, end)| (history.to_string(), end)),
             ..Replication::default()
         }
     }
@@ -98,22 +98,22 @@ impl Model {
             id: id(node),
             run_id: node.to_string(),
             nodes: self.nodes().map(|other| (id(other), self.line(node, other))).collect(),
-            ok: true,
+            cluster_ok: true,
             current_epoch: server.current_epoch,
             replication: self.replication(node),
             keys: server.keys.iter().filter(|key| !key.is_empty()).count() as u64,
             commands: 0,
             version: "7.0.15".to_owned(),
             valkey: false,
-            moving: self.migration.is_some() && server.has_open_slot(),
+            migration_active: self.migration.is_some() && server.has_open_slot(),
             write_refusal: None,
-            brief: false,
-            disk_fails: false,
+            is_partial: false,
+            aof_write_failed: false,
             without_agent: false,
             requires_coverage: false,
             users: None,
             disk_percent: None,
-            orphans: SlotSet::default(),
+            stranded_slots: SlotSet::default(),
             at_unix_ms: self.now_ms,
         }
     }

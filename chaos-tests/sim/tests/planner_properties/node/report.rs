@@ -24,12 +24,12 @@ impl Node {
             seq: self.seq,
             promised: self.promised,
             fenced: primary.map_or(self.promised, |primary| self.promised.min(primary.epoch)),
-            door: match primary {
+            proxy_state: match primary {
                 Some(primary) if self.proxy_open() => ProxyState::Open { epoch: primary.epoch },
                 Some(primary) => ProxyState::Replicas { epoch: primary.epoch },
                 None => ProxyState::Closed,
             },
-            ackable: primary.map(|primary| primary.ackable.clone()).unwrap_or_default(),
+            accepts_acks_from: primary.map(|primary| primary.ackable.clone()).unwrap_or_default(),
             admitted: primary.map(|primary| primary.admitted.clone()).unwrap_or_default(),
             server: match self.server {
                 Server::Down => ServerState::Down { exit: None },
@@ -77,9 +77,9 @@ impl Node {
             applied: position(&self.binlog),
             received: position_of(self.held().copied(), self.len()),
             read_only: !self.writable(),
-            semi_sync_armed: self.primary().is_some(),
-            io: if is_replicating { IoThread::Yes } else { IoThread::No },
-            applier: matches!(self.server, Server::Replica { .. } | Server::Quiet) && !self.applier_stopped,
+            semi_sync_primary_on: self.primary().is_some(),
+            io_thread: if is_replicating { IoThread::Yes } else { IoThread::No },
+            applier_running: matches!(self.server, Server::Replica { .. } | Server::Quiet) && !self.applier_stopped,
             ..ServerFacts::default()
         }
     }
@@ -91,7 +91,7 @@ impl Node {
         let epoch = order.epoch;
         let busy = Progress::Busy {
             epoch,
-            doing: "working".to_owned(),
+            activity: "working".to_owned(),
         };
         match (&order.task, &self.server) {
             (Task::Revoke, Server::Quiet) => Progress::Revoked { epoch },
@@ -124,7 +124,7 @@ impl Node {
                 match primary.row.filter(|row| primary.acked > *row) {
                     Some(row) => Progress::Ready {
                         epoch,
-                        barrier: Gtid {
+                        epoch_row: Gtid {
                             domain: 0,
                             server: self.server_id,
                             seq: row as u64 + 1,

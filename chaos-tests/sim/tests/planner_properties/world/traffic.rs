@@ -201,11 +201,11 @@ impl World {
             confirmed: self.state.epoch,
             index: self.state.index,
             connections: 0,
-            held: 0,
+            held_connections: 0,
             unreachable: [].into(),
             disk_fault: None,
             login_fault: None,
-            alternatives: None,
+            reachable_alternatives: None,
         };
         let at = self.now;
         for leader in &mut self.leaders {

@@ -241,7 +241,7 @@ impl Machine {
             if let Role::Primary(primary) = &mut up.role
                 && primary.writes_allowed
                 && primary.protected
-                && !facts.semi_sync_armed
+                && !facts.semi_sync_primary_on
             {
                 primary.protected = false;
                 self.retry_at = now.after(self.settings.retry_after);
@@ -278,7 +278,7 @@ impl Machine {
                 }
                 return;
             }
-            (Step::StopReceiving, StepResult::Done(facts)) if facts.io != IoThread::No => {
+            (Step::StopReceiving, StepResult::Done(facts)) if facts.io_thread != IoThread::No => {
                 self.stuck_reason = Some("the replica I/O thread does not stop".into());
                 self.retry_at = now.after(self.settings.retry_after);
                 return;
@@ -294,7 +294,7 @@ impl Machine {
                 self.edit_primary(|primary| {
                     primary.semi_sync_armed = true;
                     primary.protected = true;
-                    primary.local_domain_position = facts.local;
+                    primary.local_domain_position = facts.local_position;
                 });
             }
             (Step::SetProtection { on }, StepResult::Done(_)) => self.edit_primary(|primary| primary.protected = on),
@@ -328,7 +328,7 @@ fn merge(up: &mut Up, mut facts: ServerFacts, now: Moment) {
         (&mut facts.received, &up.facts.received),
         (&mut facts.applied, &up.facts.applied),
         (&mut facts.binlog_pos, &up.facts.binlog_pos),
-        (&mut facts.local, &up.facts.local),
+        (&mut facts.local_position, &up.facts.local_position),
     ] {
         if !new.covers(old) {
             new.clone_from(old);

@@ -24,7 +24,7 @@ pub(super) struct UnknownSemiSyncClients {
 
 impl UnknownSemiSyncClients {
     pub(super) fn count(&mut self, facts: &ServerFacts, now: Moment) {
-        let has_unknown_clients = facts.semi_sync_armed && facts.acknowledgers > self.proxied_replicas;
+        let has_unknown_clients = facts.semi_sync_primary_on && facts.semi_sync_clients > self.proxied_replicas;
         self.since = has_unknown_clients.then(|| self.since.unwrap_or(now));
     }
 

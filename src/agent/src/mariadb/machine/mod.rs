@@ -279,10 +279,10 @@ impl Machine {
             }),
             Task::Follow {
                 source,
-                source_local,
-                source_holds: source_position,
+                source_local_position,
+                source_min_position: source_position,
                 ..
-            } => self.follow(order.epoch, source, source_local, source_position),
+            } => self.follow(order.epoch, source, source_local_position, source_position),
             Task::Freeze { limit } => self.freeze(limit),
             Task::Promote {
                 operation, required, ..

@@ -110,12 +110,12 @@ impl Machine {
         let Some((up, primary)) = self.up().zip(self.primary()) else {
             return;
         };
-        if !primary.semi_sync_armed || primary.local_domain_position.covers(&up.facts.local) {
+        if !primary.semi_sync_armed || primary.local_domain_position.covers(&up.facts.local_position) {
             return;
         }
         let problem = format!(
             "as primary of epoch {} this server logged up to {} for itself; its term was ended",
-            primary.epoch, up.facts.local
+            primary.epoch, up.facts.local_position
         );
         self.self_fence_finding = Some(Finding {
             code: FindingCode::PrimaryLocalWrite,

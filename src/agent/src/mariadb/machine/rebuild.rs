@@ -125,6 +125,6 @@ impl Machine {
             (RebuildStep::Preparing, _) => "making the copied data consistent".to_owned(),
             (RebuildStep::Placing, _) => "checking the copied data and putting it in place".to_owned(),
         };
-        Some(Progress::Busy { epoch, doing: activity })
+        Some(Progress::Busy { epoch, activity })
     }
 }

@@ -64,7 +64,9 @@ impl Machine {
                 // Give up a relay log that cannot be applied if the source has all of it. Otherwise, if every replica
                 // were in this state, none could acknowledge the epoch row.
                 let discard_relay_log = self.up().is_some_and(|up| {
-                    up.facts.apply_failure.is_some() && !up.facts.applier && source_position.covers(&up.facts.received)
+                    up.facts.apply_failure.is_some()
+                        && !up.facts.applier_running
+                        && source_position.covers(&up.facts.received)
                 });
                 let discardable = if discard_relay_log {
                     source_position
@@ -106,7 +108,7 @@ impl Machine {
     /// log, so this node can acknowledge its new primary even while one transaction takes minutes to apply.
     fn applier_has_backlog(&self) -> bool {
         self.up()
-            .is_some_and(|up| up.facts.applier && !up.facts.applied.covers(&up.facts.received))
+            .is_some_and(|up| up.facts.applier_running && !up.facts.applied.covers(&up.facts.received))
     }
 
     /// Starts applying the relay log, because attaching would discard unapplied events (I12 in docs/protocol.md).
@@ -127,7 +129,7 @@ impl Machine {
     /// node may have the only copy of the rest, and restarting replication in GTID mode would delete them. Returns
     /// whether a replay started.
     fn replay_relay_log(&mut self) -> bool {
-        let stopped = |up: &Up| !up.facts.applier && !up.facts.applied.covers(&up.facts.received);
+        let stopped = |up: &Up| !up.facts.applier_running && !up.facts.applied.covers(&up.facts.received);
         if self.step.is_some() || self.now < self.replay_at.max(self.retry_at) || !self.up().is_some_and(stopped) {
             return false;
         }
@@ -148,8 +150,8 @@ impl Machine {
     fn keep_replicating(&mut self, since: Moment) {
         let Some(up) = self.up() else { return };
         let facts = &up.facts;
-        if up.observed_at < since.after(ATTACH_GRACE) || (facts.applier && facts.io != IoThread::No) {
-            let healthy = facts.applier && facts.io == IoThread::Yes;
+        if up.observed_at < since.after(ATTACH_GRACE) || (facts.applier_running && facts.io_thread != IoThread::No) {
+            let healthy = facts.applier_running && facts.io_thread == IoThread::Yes;
             let not_acknowledging =
                 healthy && facts.semi_sync_replica_off && up.observed_at >= since.after(REATTACH_AFTER);
             if healthy {
@@ -162,7 +164,7 @@ impl Machine {
             return;
         }
         let error = facts.replication_error.as_ref();
-        if error.is_none() && !facts.applier && !facts.applied.covers(&facts.received) {
+        if error.is_none() && !facts.applier_running && !facts.applied.covers(&facts.received) {
             self.wait_for_the_applier();
             return;
         }

@@ -79,8 +79,8 @@ impl Machine {
             seq: 0,
             promised: self.durable.promised,
             fenced: self.fenced(),
-            door: policy.state,
-            ackable: self.reported_ack_set(),
+            proxy_state: policy.state,
+            accepts_acks_from: self.reported_ack_set(),
             admitted: policy.admitted.clone(),
             server: self.server_state(),
             order_index: self.order.as_ref().map_or(0, |order| order.index),
@@ -127,7 +127,7 @@ impl Machine {
             Server::Up(up) => {
                 let mut facts = up.facts.clone();
                 // The observation may predate an attempt to disable protection.
-                facts.semi_sync_armed &= self
+                facts.semi_sync_primary_on &= self
                     .primary()
                     .is_none_or(|primary| !primary.semi_sync_armed || primary.protected);
                 ServerState::Running {
@@ -145,7 +145,7 @@ impl Machine {
         let epoch = order.epoch;
         if self.durable.promised < epoch {
             let activity = "persisting the promised epoch".to_owned();
-            return Progress::Busy { epoch, doing: activity };
+            return Progress::Busy { epoch, activity };
         }
         match (&order.task, self.role()) {
             (Task::Revoke, Some(Role::Detached)) if !self.has_unexpired_failsafe_grant() => {
@@ -174,10 +174,7 @@ impl Machine {
             }
             (Task::Promote { .. } | Task::Serve { .. }, Some(Role::Primary(primary))) if primary.epoch == epoch => {
                 if let Some(epoch_row) = primary.epoch_row {
-                    return Progress::Ready {
-                        epoch,
-                        barrier: epoch_row,
-                    };
+                    return Progress::Ready { epoch, epoch_row };
                 }
             }
             (Task::Rebuild { .. }, _) => {
@@ -194,7 +191,7 @@ impl Machine {
             },
             None => Progress::Busy {
                 epoch,
-                doing: self.activity().to_owned(),
+                activity: self.activity().to_owned(),
             },
         }
     }
@@ -236,10 +233,10 @@ fn stable_fields(report: &AgentReport) -> AgentReport {
             ServerState::Running { facts, .. } => ServerState::Running {
                 facts: ServerFacts {
                     read_only: facts.read_only,
-                    semi_sync_armed: facts.semi_sync_armed,
+                    semi_sync_primary_on: facts.semi_sync_primary_on,
                     unprotected_commits: facts.unprotected_commits,
-                    io: facts.io,
-                    applier: facts.applier,
+                    io_thread: facts.io_thread,
+                    applier_running: facts.applier_running,
                     replication_error: facts.replication_error.clone(),
                     local_change: facts.local_change.clone(),
                     apply_failure: facts.apply_failure.clone(),

@@ -7,7 +7,7 @@
 //! have more data.
 
 use quorate_model::UnixMillis;
-use quorate_model::agent::Hold;
+use quorate_model::agent::AutomationBlocker;
 use quorate_model::redis::{AgentOrder, Eligibility, NodeId, NodeLine, Observations, Policy, Role, Step, View};
 use quorate_planner::redis::{
     AofExtent, FrozenAction, Offsets, StartDecision, decide_start, frozen_action, has_stalled_replica, is_replaced,
@@ -191,16 +191,16 @@ impl Rules<'_> {
 
     /// The reason that `replica` may not be promoted automatically, if any.
     #[must_use]
-    pub fn promotion_hold(self, replica: &NodeId) -> Option<Hold> {
+    pub fn promotion_hold(self, replica: &NodeId) -> Option<AutomationBlocker> {
         let maintenance = self
             .order
             .is_in_maintenance(replica, self.now)
-            .then_some(Hold::Maintenance);
+            .then_some(AutomationBlocker::Maintenance);
         self.hold().or(maintenance)
     }
 
-    fn hold(self) -> Option<Hold> {
-        self.order.hold(self.now)
+    fn hold(self) -> Option<AutomationBlocker> {
+        self.order.automation_hold(self.now)
     }
 
     fn restart(self, takeover: &Step, files: &DataDirState, observations: &Observations) -> Option<Restart> {

@@ -1,9 +1,10 @@
 //! Decisions for the master `m`, whose replica is `r`.
 
-use quorate_model::agent::Hold;
+use quorate_model::agent::AutomationBlocker;
 use quorate_model::mariadb::Pause;
 use quorate_model::redis::{
-    AgentOrder, Failing, NodeId, NodeLine, Observation, Observations, Policy, Replication, Role, SlotSet, Step, View,
+    AgentOrder, FailureFlag, NodeId, NodeLine, Observation, Observations, Policy, Replication, Role, SlotSet, Step,
+    View,
 };
 use quorate_model::{Moment, UnixMillis};
 use quorate_planner::redis::{AofExtent, Offsets};
@@ -32,7 +33,7 @@ fn line(name: &str, speaker: &str) -> NodeLine {
         } else {
             Role::Replica { of: id("m") }
         },
-        failing: Failing::No,
+        failing: FailureFlag::No,
         handshake: false,
         pong_unix_ms: 0,
         pinged_unix_ms: 0,
@@ -161,7 +162,7 @@ fn a_pause_forbids_every_takeover_until_it_expires() {
             None,
         )
     };
-    assert_eq!(all(&scene), held(Hold::Paused));
+    assert_eq!(all(&scene), held(AutomationBlocker::Paused));
     scene.now = EXPIRY;
     assert_eq!(
         all(&scene),
@@ -173,7 +174,7 @@ fn a_pause_forbids_every_takeover_until_it_expires() {
         )
     );
     scene.order.manual = true;
-    assert_eq!(all(&scene), held(Hold::Manual));
+    assert_eq!(all(&scene), held(AutomationBlocker::Manual));
 }
 
 #[test]
@@ -236,7 +237,7 @@ fn a_start_never_overwrites_a_replica_that_is_ahead_of_the_aof() {
     scene.order.ineligible.insert(id("r"));
     assert_eq!(scene.start(), Start::AfterTakeover(takeover()));
     scene.order.maintenance.insert(id("r"), pause());
-    assert_eq!(scene.start(), Start::Forbidden(Hold::Maintenance));
+    assert_eq!(scene.start(), Start::Forbidden(AutomationBlocker::Maintenance));
     scene.observations = Scene::new(OFFSET - 1).observations;
     assert!(matches!(scene.start(), Start::Now { .. }));
 }

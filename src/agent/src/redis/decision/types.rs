@@ -1,6 +1,6 @@
 //! The inputs and results of decisions.
 
-use quorate_model::agent::Hold;
+use quorate_model::agent::AutomationBlocker;
 use quorate_model::redis::{NodeId, Step};
 use quorate_planner::redis::AofExtent;
 
@@ -51,7 +51,7 @@ pub enum AfterExit {
     /// Restart at once.
     Restart(Restart),
     /// The order forbids the promotion.
-    Forbidden(Hold),
+    Forbidden(AutomationBlocker),
     /// Record that the server is to start as the master again.
     KeepRole {
         /// The reason, for the log.
@@ -67,7 +67,7 @@ pub enum WhileFrozen {
     /// Promote a replica, and decide again.
     TakeOver(Step),
     /// The order forbids any action.
-    Forbidden(Hold),
+    Forbidden(AutomationBlocker),
     /// Kill it.
     Kill {
         /// The reason, for the log.
@@ -88,7 +88,7 @@ pub enum Start {
     /// Promote a replica, and decide again.
     AfterTakeover(Step),
     /// No: a replica may have more, and the order forbids its promotion.
-    Forbidden(Hold),
+    Forbidden(AutomationBlocker),
     /// No: it has lost data, and no replica can be promoted.
     Blocked {
         /// The reason, for the log.

@@ -187,8 +187,8 @@ impl Cluster {
                 Task::Follow {
                     source: source.into(),
                     source_door,
-                    source_local: GtidSet::new(),
-                    source_holds: GtidSet::new(),
+                    source_local_position: GtidSet::new(),
+                    source_min_position: GtidSet::new(),
                 },
             )
             .await;
@@ -235,7 +235,8 @@ impl Cluster {
         self.serve(node, epoch, ack_set).await;
         self.supervisor.lease(node, epoch);
         let open = |report: &AgentReport| {
-            matches!(report.door, quorate_model::mariadb::ProxyState::Open { epoch: of } if of.0 == epoch).then_some(())
+            matches!(report.proxy_state, quorate_model::mariadb::ProxyState::Open { epoch: of } if of.0 == epoch)
+                .then_some(())
         };
         let what = format!("{node}: Serve ordered → door open, epoch {epoch}");
         timed(&what, self.supervisor.until(node, "open", open)).await;
@@ -250,7 +251,9 @@ impl Cluster {
     }
 
     pub(crate) async fn attached(&self, node: &str) {
-        let streaming = |report: &AgentReport| facts(report).filter(|facts| facts.io == IoThread::Yes && facts.applier);
+        let streaming = |report: &AgentReport| {
+            facts(report).filter(|facts| facts.io_thread == IoThread::Yes && facts.applier_running)
+        };
         self.supervisor.until(node, "streams", streaming).await;
     }
 

@@ -7,7 +7,7 @@ use quorate_output::{Console, Exit, Tone, table};
 pub(super) fn exit(found: &HealthReport) -> Exit {
     let worst = found.findings.iter().map(|finding| finding.severity).max();
     match worst {
-        None | Some(Severity::Notice) if found.served < SLOTS.into() => Exit::Degraded,
+        None | Some(Severity::Notice) if found.served_slots < SLOTS.into() => Exit::Degraded,
         None | Some(Severity::Notice) => Exit::Ok,
         Some(Severity::Warning | Severity::Critical) => Exit::Degraded,
     }
@@ -54,17 +54,17 @@ pub(super) fn show(console: Console, found: &HealthReport) -> anyhow::Result<()>
         &["master", "state", "slots", "replicas"],
         shards.collect(),
     ));
-    if found.findings.is_empty() && found.served < SLOTS.into() {
+    if found.findings.is_empty() && found.served_slots < SLOTS.into() {
         console.line(format_args!(
             "all nodes agree, but only {} of {SLOTS} slots are served: check again in a few seconds",
-            found.served
+            found.served_slots
         ));
         return Ok(());
     }
     if found.findings.is_empty() {
         console.line(format_args!(
             "nothing was found: all nodes agree, and {} slots are served",
-            found.served
+            found.served_slots
         ));
         return Ok(());
     }

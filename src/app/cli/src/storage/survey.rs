@@ -84,7 +84,7 @@ pub(super) fn report(console: Console, seen: &Inspection) -> anyhow::Result<Exit
         console.document(&json!({
             "servers": servers,
             "volumes": found.volumes,
-            "complete": found.complete,
+            "complete": found.fully_replicated,
             "troubles": found.findings.iter().map(finding).collect::<Vec<_>>(),
             "repair_s": seen.estimate.seconds,
         }))?;
@@ -92,7 +92,7 @@ pub(super) fn report(console: Console, seen: &Inspection) -> anyhow::Result<Exit
     }
     console.line(format_args!(
         "{servers} volume servers; {} of {} volumes have all their copies",
-        found.complete, found.volumes
+        found.fully_replicated, found.volumes
     ));
     for finding in &found.findings {
         console.line(format_args!("{} ({})", finding.problem, finding.code));

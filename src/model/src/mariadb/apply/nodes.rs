@@ -81,8 +81,9 @@ impl State {
                 self.rebuilds.remove(node);
             }
         }
-        self.cancelled_rebuilds
-            .retain(|spared, of| spared != node || of == incarnation);
+        self.cancelled_rebuilds.retain(|cancelled_node, cancelled_incarnation| {
+            cancelled_node != node || cancelled_incarnation == incarnation
+        });
         Ok((
             EventKind::NodeRegistered,
             format!("{node} has data directory {incarnation}"),
@@ -113,7 +114,7 @@ impl State {
         if self
             .rebuilds
             .get(node)
-            .is_some_and(|present| (&present.source, present.unprotected, present.accept_loss) == requested)
+            .is_some_and(|existing| (&existing.source, existing.unprotected, existing.accept_loss) == requested)
         {
             return Err(Refusal::NoChange);
         }

@@ -63,7 +63,7 @@ pub(crate) fn check_join<'a>(
     }
     let primary_facts = view.report(primary).and_then(facts);
     let missing = primary_facts.map_or(0, |primary_facts| {
-        replica_facts.received.missing(&primary_facts.binlog_pos)
+        replica_facts.received.missing_count(&primary_facts.binlog_pos)
     });
     if missing > JOIN_MISSING_MAX {
         return Err(JoinWait::CatchUp(missing));

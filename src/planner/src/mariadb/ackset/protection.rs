@@ -34,9 +34,9 @@ pub(super) fn restore(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
     }
     let semi_sync_primary = view
         .fresh_report(primary)
-        .filter(|report| report.order_index >= view.state.protected_from)
+        .filter(|report| report.order_index >= view.state.protection_index)
         .and_then(facts)
-        .filter(|facts| facts.semi_sync_armed);
+        .filter(|facts| facts.semi_sync_primary_on);
     match semi_sync_primary {
         Some(primary_facts)
             if facts(replica).is_some_and(|replica_facts| replica_facts.received.covers(&primary_facts.binlog_pos)) =>

@@ -123,7 +123,7 @@ fn primary_recovered(input: &AuditInput<'_>, cause: &Cause) -> bool {
     let running_facts = |node: &NodeId, incarnation: Option<&Incarnation>| {
         let report = report(input, node).filter(|report| Some(&report.incarnation) == incarnation && report.vouch)?;
         match &report.server {
-            ServerState::Running { facts, .. } if !facts.semi_sync_armed => Some(&facts.received),
+            ServerState::Running { facts, .. } if !facts.semi_sync_primary_on => Some(&facts.received),
             ServerState::Running { .. } | ServerState::Down { .. } | ServerState::Starting => None,
         }
     };
@@ -132,7 +132,7 @@ fn primary_recovered(input: &AuditInput<'_>, cause: &Cause) -> bool {
     };
     let registered = state.nodes.get(primary).map(|record| &record.incarnation);
     matches!(cause, Cause::PrimaryDown | Cause::CandidateLost)
-        && !input.observed.stopped.contains(primary)
+        && !input.observed.deliberately_stopped.contains(primary)
         && running_facts(primary, registered).is_some_and(|primary_received| {
             let mut members = state.ack_set.iter();
             members.all(|(node, incarnation)| {
@@ -168,7 +168,7 @@ fn is_epoch_row_replicated(input: &AuditInput<'_>) -> bool {
         .as_ref()
         .and_then(|node| report(input, node))
         .and_then(|report| {
-            if let Progress::Ready { barrier: epoch_row, .. } = &report.progress {
+            if let Progress::Ready { epoch_row, .. } = &report.progress {
                 Some(epoch_row.seq)
             } else {
                 None
@@ -270,9 +270,11 @@ fn first_member(input: &AuditInput<'_>, node: &NodeId, violations: &mut Violatio
         ServerState::Starting | ServerState::Down { .. } => None,
     };
     let primary = input.state.primary.as_ref().filter(|primary| {
-        report(input, primary).is_some_and(|report| report.order_index >= input.state.protected_from)
+        report(input, primary).is_some_and(|report| report.order_index >= input.state.protection_index)
     });
-    let primary_facts = primary.and_then(running_facts).filter(|facts| facts.semi_sync_armed);
+    let primary_facts = primary
+        .and_then(running_facts)
+        .filter(|facts| facts.semi_sync_primary_on);
     let has_received = primary_facts
         .zip(running_facts(node))
         .is_some_and(|(primary_facts, member_facts)| member_facts.received.covers(&primary_facts.binlog_pos));
@@ -318,9 +320,11 @@ fn removal(
         return;
     };
     let serving = matches!(primary.progress, Progress::Serving { epoch } if epoch == input.state.epoch);
-    violations.require(serving && !primary.ackable.contains(node), Invariant::I3, || {
-        Defect::LeavesWhileAcknowledging(node.clone())
-    });
+    violations.require(
+        serving && !primary.accepts_acks_from.contains(node),
+        Invariant::I3,
+        || Defect::LeavesWhileAcknowledging(node.clone()),
+    );
     let ServerState::Running {
         facts: primary_facts, ..
     } = &primary.server

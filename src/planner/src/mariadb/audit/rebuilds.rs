@@ -90,7 +90,12 @@ fn is_healthy_replica(input: &AuditInput<'_>, report: &AgentReport) -> bool {
     let errant = input.state.timeline.errant(&facts.binlog_state);
     let received = input.state.timeline.errant(&facts.received);
     let same_data = facts.local_change.is_none() && facts.apply_failure.is_none();
-    is_following && same_data && facts.io == IoThread::Yes && facts.applier && errant.is_empty() && received.is_empty()
+    is_following
+        && same_data
+        && facts.io_thread == IoThread::Yes
+        && facts.applier_running
+        && errant.is_empty()
+        && received.is_empty()
 }
 
 /// The planner may cancel a rebuild only if the node has become the primary or is no longer declared.

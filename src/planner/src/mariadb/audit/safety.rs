@@ -208,13 +208,13 @@ fn aborted_switchover_bound<'a>(
     match &report.progress {
         Progress::Frozen { epoch, position } if *epoch == input.state.epoch => Some(position),
         Progress::Stuck { epoch, .. } if *epoch == input.state.epoch => {
-            let is_closed_to_clients = !matches!(report.door, ProxyState::Open { .. });
+            let is_closed_to_clients = !matches!(report.proxy_state, ProxyState::Open { .. });
             let is_replicated = input.state.ack_set.keys().any(|member| {
                 self::report(input, member)
                     .and_then(running_facts)
                     .is_some_and(|other_facts| other_facts.received.covers(&facts.binlog_pos))
             });
-            (facts.semi_sync_armed && is_closed_to_clients && is_replicated).then_some(&facts.binlog_pos)
+            (facts.semi_sync_primary_on && is_closed_to_clients && is_replicated).then_some(&facts.binlog_pos)
         }
         _ => None,
     }

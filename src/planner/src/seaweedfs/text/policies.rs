@@ -1,7 +1,7 @@
 //! The text of findings about policies, and of changes to `filer.conf`.
 
 use quorate_model::Finding;
-use quorate_model::seaweedfs::{PolicyEdit, RuleChanges, label};
+use quorate_model::seaweedfs::{PolicyEdit, RuleChanges, collection_label};
 
 use super::joined;
 use crate::seaweedfs::problems::{PolicyProblem, Shortfall};
@@ -20,10 +20,17 @@ fn problem(found: &PolicyProblem<'_>) -> String {
     match found {
         PolicyProblem::Unwritable(collections) => format!(
             "nothing can be written to {}: too few volume servers have free slots for the minimum number of copies",
-            listed(collections.iter().map(|it| label(it)))
+            listed(collections.iter().map(|it| collection_label(it)))
         ),
         PolicyProblem::NewDataBelowTarget(shortfalls) => {
-            let named = |it: &Shortfall<'_>| format!("{} {} instead of {}", label(it.collection), it.copies, it.target);
+            let named = |it: &Shortfall<'_>| {
+                format!(
+                    "{} {} instead of {}",
+                    collection_label(it.collection),
+                    it.copies,
+                    it.target
+                )
+            };
             format!(
                 "new data gets fewer copies than wanted: {}",
                 listed(shortfalls.iter().map(named))
@@ -85,7 +92,7 @@ pub fn describe_rules(changes: &RuleChanges) -> Vec<String> {
         let name = if key == PolicyEdit::DEFAULT_KEY {
             "buckets without their own policy".to_owned()
         } else {
-            label(key)
+            collection_label(key)
         };
         match rule {
             Some(rule) => format!("new data of {name} gets {} copies ({rule})", rule.copies()),

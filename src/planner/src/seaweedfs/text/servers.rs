@@ -1,6 +1,6 @@
 //! The text of findings about volume servers and their capacity.
 
-use quorate_model::seaweedfs::label;
+use quorate_model::seaweedfs::collection_label;
 use quorate_model::{Bytes, Finding};
 
 use super::joined;
@@ -48,7 +48,7 @@ fn problem(found: &ServerProblem<'_>) -> String {
         } => format!(
             "if one more server were lost, {buckets} of the buckets could not be written to: {}, for example, without \
              {server}",
-            label(collection)
+            collection_label(collection)
         ),
         ServerProblem::NoSlotsForRepair { server, volumes } => {
             format!("if {server} were lost, the other servers would lack the slots to repair {volumes} of its volumes")

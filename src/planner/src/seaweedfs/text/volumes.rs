@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_model::Finding;
-use quorate_model::seaweedfs::label;
+use quorate_model::seaweedfs::collection_label;
 
 use super::joined;
 use crate::seaweedfs::problems::{Irregular, VolumeProblem};
@@ -35,7 +35,7 @@ fn problem(found: &VolumeProblem<'_>) -> String {
             "{} no copy left, for example {}: objects in {} cannot be read",
             volumes_have(volumes.len()),
             first_few(volumes),
-            first_few(BTreeSet::from_iter(collections.iter().map(|it| label(it))))
+            first_few(BTreeSet::from_iter(collections.iter().map(|it| collection_label(it))))
         ),
         VolumeProblem::CopiesDiffer {
             volumes,

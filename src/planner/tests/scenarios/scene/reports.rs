@@ -28,8 +28,8 @@ fn report(name: &str, epoch: u64, progress: Progress, position: &str) -> AgentRe
         seq: 1,
         promised: Epoch(epoch),
         fenced: Epoch(epoch),
-        door: ProxyState::Closed,
-        ackable: BTreeSet::new(),
+        proxy_state: ProxyState::Closed,
+        accepts_acks_from: BTreeSet::new(),
         admitted: Admission::default(),
         server: ServerState::Running {
             facts: ServerFacts {
@@ -38,7 +38,7 @@ fn report(name: &str, epoch: u64, progress: Progress, position: &str) -> AgentRe
                 applied: position.clone(),
                 received: position,
                 read_only: true,
-                applier: true,
+                applier_running: true,
                 ..ServerFacts::default()
             },
             age: Duration::ZERO,
@@ -81,19 +81,19 @@ pub(crate) fn following(name: &str, epoch: u64, source: &str, position: &str) ->
     let mut report = report(name, epoch, progress, position);
     report.source_silence = Some(Duration::ZERO);
     if let ServerState::Running { facts, .. } = &mut report.server {
-        facts.io = IoThread::Yes;
+        facts.io_thread = IoThread::Yes;
     }
     report
 }
 
 pub(crate) fn serving(name: &str, epoch: u64, position: &str, ackable: &[&str]) -> AgentReport {
     let mut report = report(name, epoch, Progress::Serving { epoch: Epoch(epoch) }, position);
-    report.door = ProxyState::Open { epoch: Epoch(epoch) };
-    report.ackable = ackable.iter().map(|name| node(name)).collect();
+    report.proxy_state = ProxyState::Open { epoch: Epoch(epoch) };
+    report.accepts_acks_from = ackable.iter().map(|name| node(name)).collect();
     report.admitted = Admission::Named([RouterId::new("r1")].into());
     report.lease = LeaseKind::Supervisors;
     if let ServerState::Running { facts, .. } = &mut report.server {
-        facts.semi_sync_armed = true;
+        facts.semi_sync_primary_on = true;
         facts.read_only = false;
     }
     report
@@ -103,9 +103,9 @@ pub(crate) fn ready(name: &str, epoch: u64, barrier: &str, ackable: &[&str]) -> 
     let mut report = serving(name, epoch, barrier, ackable);
     report.progress = Progress::Ready {
         epoch: Epoch(epoch),
-        barrier: barrier.parse().unwrap(),
+        epoch_row: barrier.parse().unwrap(),
     };
-    report.door = ProxyState::Replicas { epoch: Epoch(epoch) };
+    report.proxy_state = ProxyState::Replicas { epoch: Epoch(epoch) };
     report.lease = LeaseKind::None;
     report
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate_api::clock::Clock;
 use quorate_model::Moment;
-use quorate_model::redis::{Failing, NodeLine, Nodes, Replication};
+use quorate_model::redis::{FailureFlag, NodeLine, NodeTable, Replication};
 use quorate_redis::NodeQueryError;
 use quorate_router_core::config::Durability;
 use tokio::time::{sleep, timeout};
@@ -53,7 +53,7 @@ struct ListedReplica {
 
 /// One poll of the master, over one connection.
 struct Sample {
-    nodes: Option<Nodes>,
+    nodes: Option<NodeTable>,
     replication: Replication,
     /// Empty while the replication ID proves that it is the same process.
     run: String,
@@ -179,7 +179,7 @@ impl<'a> Monitor<'a> {
                 // A successor grants a partial resynchronization only if it has the whole stream, as after a switchover.
                 if replication.is_in_sync()
                     && replication
-                        .inherited
+                        .previous_history
                         .is_some_and(|(former, _)| former == self.replication_id)
                 {
                     self.barrier.confirm(end);
@@ -271,7 +271,7 @@ fn is_refused(error: &NodeQueryError) -> bool {
 
 /// The replicas in a master's `CLUSTER NODES`. Only an agreed `fail` counts as down, not the master's own suspicion: a
 /// partitioned master suspects its successor.
-fn replica_list(nodes: &Nodes) -> Vec<ListedReplica> {
+fn replica_list(nodes: &NodeTable) -> Vec<ListedReplica> {
     let Some(own) = nodes.values().find(|line| line.myself) else {
         return Vec::new();
     };
@@ -279,7 +279,7 @@ fn replica_list(nodes: &Nodes) -> Vec<ListedReplica> {
     let has_other_hosts = addressable.any(|line| !share_host(line, own));
     let replicas = nodes.values().filter(|line| line.master() == Some(&own.id));
     let members = replicas.map(|line| ListedReplica {
-        address: line.address.clone().filter(|_| line.failing != Failing::Agreed),
+        address: line.address.clone().filter(|_| line.failing != FailureFlag::Confirmed),
         shares_host: has_other_hosts && share_host(line, own),
     });
     members.collect()

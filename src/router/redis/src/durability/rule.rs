@@ -81,7 +81,7 @@ fn promoted_at(replication_id: &str, replica: &Replica) -> Option<u64> {
     let ReplicaState::Responding(replication) = &replica.state else {
         return None;
     };
-    let (former, end) = replication.inherited.as_ref()?;
+    let (former, end) = replication.previous_history.as_ref()?;
     (replication.source.is_none() && former == replication_id).then_some(*end)
 }
 
@@ -131,7 +131,7 @@ mod tests {
             shares_host: true,
             ..at(5, |_| {})
         };
-        let promoted = cut_off(|it| (it.source, it.inherited) = (None, Some(("h".to_owned(), 4))));
+        let promoted = cut_off(|it| (it.source, it.previous_history) = (None, Some(("h".to_owned(), 4))));
         for (replica, alone, beside) in [
             (at(5, |_| {}), ReplicatedUpTo(5), ReplicatedUpTo(5)),
             (at(5, |it| it.barred = true), none, ReplicatedUpTo(5)),

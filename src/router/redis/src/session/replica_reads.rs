@@ -38,7 +38,7 @@ impl Session {
                 || command
                     .keys
                     .iter()
-                    .any(|spec| matches!(spec.find, FindKeys::Counted { .. }))
+                    .any(|spec| matches!(spec.find, FindKeys::KeyNum { .. }))
             {
                 return Destination::Slot(slot);
             }

@@ -1,7 +1,7 @@
 //! An incremental parser for client requests.
 
 use bytes::{Bytes, BytesMut};
-use quorate_model::redis::Words;
+use quorate_model::redis::Arguments;
 
 use super::compose::command;
 use super::{Extent, Malformed, inline_line, line, number};
@@ -76,7 +76,7 @@ impl Request {
     }
 }
 
-impl Words for Request {
+impl Arguments for Request {
     fn count(&self) -> usize {
         self.len()
     }

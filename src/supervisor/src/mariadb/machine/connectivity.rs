@@ -164,7 +164,7 @@ impl Machine {
             .silence
             .values()
             .filter(|silence| silence.saturating_add(now.since(view.at)) < CONNECTED_WITHIN);
-        (view.value.outdated.is_none() && self.disk_fault(voter).is_none()).then(|| received.count())
+        (view.value.undecodable_from.is_none() && self.disk_fault(voter).is_none()).then(|| received.count())
     }
 
     /// How many routers have reported here within this time.

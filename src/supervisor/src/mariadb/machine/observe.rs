@@ -31,7 +31,7 @@ impl Machine {
             self.observed.phase_changed(before.phase, self.state.phase, now);
         }
         if self.state.phase == Phase::Open {
-            self.observed.failures.clear();
+            self.observed.promotion_failures.clear();
         }
         self.policy_changed(now, &before);
         // Epochs in the first state loaded after a start are old, and do not count against the flap budget.
@@ -91,7 +91,9 @@ impl Machine {
             .map_or(&self.settings.spec.policy, |spec| &spec.policy);
         let stats = self.heartbeats.entry(node.clone()).or_default();
         stats.record(now, policy);
-        self.observed.thresholds.insert(node.clone(), stats.threshold(policy));
+        self.observed
+            .silence_thresholds
+            .insert(node.clone(), stats.threshold(policy));
         let link = self.observed.links.get(&node);
         if link.is_none_or(|link| !link.connected) {
             self.observed.links.insert(
@@ -242,7 +244,7 @@ impl Machine {
         {
             self.unproven_failovers.pop_front();
         }
-        self.observed.recent_suspicions = u32::try_from(self.unproven_failovers.len()).unwrap_or(u32::MAX);
+        self.observed.recent_unproven_failovers = u32::try_from(self.unproven_failovers.len()).unwrap_or(u32::MAX);
     }
 
     fn is_declared(&self, node: &NodeId) -> bool {
@@ -262,8 +264,8 @@ fn is_significant(before: Option<&AgentReport>, after: &AgentReport) -> bool {
             || server_kind(&before.server) != server_kind(&after.server)
             || before.boot_nonce != after.boot_nonce
             || before.incarnation != after.incarnation
-            || (before.promised, before.fenced, before.door) != (after.promised, after.fenced, after.door)
-            || before.ackable != after.ackable
+            || (before.promised, before.fenced, before.proxy_state) != (after.promised, after.fenced, after.proxy_state)
+            || before.accepts_acks_from != after.accepts_acks_from
             || before.admitted != after.admitted
             || (before.vouch, before.pristine, before.wants_handover)
                 != (after.vouch, after.pristine, after.wants_handover)

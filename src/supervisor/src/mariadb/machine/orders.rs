@@ -160,9 +160,10 @@ fn is_done(order: &Order, report: &AgentReport) -> bool {
             .as_ref()
             .is_some_and(|rebuild| rebuild.operation == *operation && rebuild.source == *source),
         (Task::Serve { ack_set, routers }, Progress::Serving { epoch: at }) => {
-            let semi_sync_on = matches!(&report.server, ServerState::Running { facts, .. } if facts.semi_sync_armed);
+            let semi_sync_on =
+                matches!(&report.server, ServerState::Running { facts, .. } if facts.semi_sync_primary_on);
             at == epoch
-                && report.ackable == *ack_set
+                && report.accepts_acks_from == *ack_set
                 && report.admitted == *routers
                 && semi_sync_on != order.unprotected
         }

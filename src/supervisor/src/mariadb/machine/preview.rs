@@ -173,7 +173,7 @@ impl Machine {
 
     fn backlog(&self, node: &NodeId) -> u64 {
         match self.observed.report(node).map(|report| &report.server) {
-            Some(ServerState::Running { facts, .. }) => facts.applied.missing(&facts.received),
+            Some(ServerState::Running { facts, .. }) => facts.applied.missing_count(&facts.received),
             _ => 0,
         }
     }

@@ -105,7 +105,7 @@ impl Jobs {
         let reachable = latest
             .observations
             .iter()
-            .filter(|(_, observation)| matches!(observation, Observation::Reachable(view) if view.brief || view.nodes.len() > 1));
+            .filter(|(_, observation)| matches!(observation, Observation::Reachable(view) if view.is_partial || view.nodes.len() > 1));
         let eligibility = cx.record.eligibility();
         let maintenance = eligibility.maintenance.clone();
         let action = out.execute(Action::Job {

@@ -226,7 +226,7 @@ pub(super) fn report_outage(cx: &Cx<'_>, polled: &AssessedPoll, availability: &A
                 .map(|it| it.problem.clone());
             let summary = format!(
                 "writes are blocked, and {} of {SLOTS} slots are served",
-                polled.health.served
+                polled.health.served_slots
             );
             let what: Vec<String> = std::iter::once(summary).chain(causes.take(3)).collect();
             out.record(

@@ -107,7 +107,7 @@ impl Repairs {
     pub(super) fn vote(&self, cx: &Cx<'_>, polled: &AssessedPoll, lagging: &BTreeSet<NodeId>) -> Vec<Step> {
         let repairs =
             due(&polled.health, &self.pending, cx.record.spec.grace, cx.now).flat_map(RedisFinding::next_steps);
-        let bars = lagging.iter().map(|node| Step::Bar {
+        let bars = lagging.iter().map(|node| Step::SetBarred {
             node: node.clone(),
             barred: true,
         });
@@ -193,8 +193,8 @@ impl Repairs {
     fn scan_for_stranded_keys(&mut self, cx: &Cx<'_>, polled: &AssessedPoll, out: &mut Effects) {
         let shards = &polled.health.shards;
         let may_act = cx.leads && cx.record.spec.automatic && cx.record.paused.is_none();
-        let is_stable =
-            shards.iter().all(|shard| shard.serves) && reachable_views(&polled.observations).all(|view| !view.moving);
+        let is_stable = shards.iter().all(|shard| shard.serves)
+            && reachable_views(&polled.observations).all(|view| !view.migration_active);
         let is_idle = self.running.is_none() && self.running_scan.is_none() && polled.generation == self.generation;
         if may_act
             && is_stable
@@ -248,5 +248,5 @@ fn promotes(finding: &RedisFinding) -> bool {
 }
 
 const fn is_urgent(step: &Step) -> bool {
-    step.promoted().is_some() || matches!(step, Step::Bar { barred: true, .. })
+    step.promoted().is_some() || matches!(step, Step::SetBarred { barred: true, .. })
 }

@@ -39,7 +39,7 @@ impl Availability {
 }
 
 fn is_blocked(health: &HealthReport) -> bool {
-    health.served < usize::from(SLOTS) || health.findings.iter().any(|it| it.code == FindingCode::MasterRefuses)
+    health.served_slots < usize::from(SLOTS) || health.findings.iter().any(|it| it.code == FindingCode::MasterRefuses)
 }
 
 pub(super) fn status(
@@ -84,7 +84,7 @@ pub(super) fn status(
     });
     RedisStatus {
         name: cx.name.to_owned(),
-        served: u32::try_from(health.served).unwrap_or(u32::MAX),
+        served: u32::try_from(health.served_slots).unwrap_or(u32::MAX),
         shards: health.shards.iter().map(shard).collect(),
         members,
         vitals: VitalsView {
@@ -156,7 +156,7 @@ fn lag_bytes(replica: &View, views: &Views<'_>) -> Option<u64> {
 fn server(cx: &Cx<'_>, polled: &AssessedPoll, views: &Views<'_>, id: &NodeId, member: &Member) -> ServerView {
     let (view, address) = (views.get(id).copied(), member.address.clone().unwrap_or_default());
     let state = match (view, polled.observations.get(&address)) {
-        (Some(view), _) if view.master().is_none() && (!view.ok || view.write_refusal.is_some()) => {
+        (Some(view), _) if view.master().is_none() && (!view.cluster_ok || view.write_refusal.is_some()) => {
             NodeStateView::Stuck
         }
         (Some(view), _) if view.replication.syncing => NodeStateView::Joining,

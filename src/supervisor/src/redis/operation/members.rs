@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::redis::{Admission, HealthReport, NodeId, Observation, Observations, Policy, Step, View};
+use quorate_model::redis::{HealthReport, JoinRequest, NodeId, Observation, Observations, Policy, Step, View};
 use quorate_planner::redis::{
     is_at_address, non_member_keys, plan_join, plan_removal, plan_replication, reachable_views, rebalance, replaced_by,
     vacate,
@@ -30,7 +30,7 @@ pub(super) fn server_at<'a>(observations: &'a Observations, address: &str) -> Re
     }
 }
 
-pub(super) async fn add(session: &mut Session<'_>, new: &Admission) -> Result<HealthReport, OperationError> {
+pub(super) async fn add(session: &mut Session<'_>, new: &JoinRequest) -> Result<HealthReport, OperationError> {
     let address = &new.address;
     session.seeds.insert(address.clone());
     let (mut observations, _) = session.check(Policy::Store).await?;
@@ -124,7 +124,7 @@ async fn finish(session: &mut Session<'_>) -> Result<HealthReport, OperationErro
 /// Gives a new server the ACL users of a master, before any client is sent there. An account without `ACL` may still add servers.
 async fn copy_users(session: &Session<'_>, new: &str, observations: &Observations) {
     let client = session.client;
-    let has_slots = |observation: &Observation| matches!(observation, Observation::Reachable(view) if view.own().is_some_and(|own| !own.slots.is_empty()));
+    let has_slots = |observation: &Observation| matches!(observation, Observation::Reachable(view) if view.own_line().is_some_and(|own| !own.slots.is_empty()));
     let Some((master, _)) = observations.iter().find(|(_, observation)| has_slots(observation)) else {
         return;
     };
@@ -176,7 +176,7 @@ fn is_known(observations: &Observations, node: &NodeId) -> bool {
         })
     };
     let knows = |view: &View, id: &NodeId| view.nodes.get(id).is_some_and(|line| !line.handshake);
-    let new = members().find(|view| view.id == *node && view.ok);
+    let new = members().find(|view| view.id == *node && view.cluster_ok);
     new.is_some_and(|new| members().all(|member| knows(member, node) && knows(new, &member.id)))
 }
 

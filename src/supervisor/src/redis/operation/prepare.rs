@@ -9,7 +9,7 @@ use quorate_api::rest::{
 };
 use quorate_dns::Freshness;
 use quorate_model::redis::{
-    Admission, HealthReport, Members, NodeId, Observations, Policy, SlotMigration, SlotSet, Step, Task, name_of,
+    HealthReport, JoinRequest, Members, NodeId, Observations, Policy, SlotMigration, SlotSet, Step, Task, name_of,
 };
 use quorate_planner::redis::{self as planner, SlotSelection, reachable_views};
 use serde::Serialize;
@@ -179,7 +179,7 @@ impl Snapshot<'_> {
         };
         let to = self.node(&request.to).await?;
         let migrations = planner::reshard(&self.observations, &to, &wanted).map_err(OperationError::refused)?;
-        let anchor = self
+        let anchor_slot = self
             .report
             .shards
             .iter()
@@ -188,7 +188,7 @@ impl Snapshot<'_> {
         self.migrations(
             Task::Reshard {
                 migrations: migrations.clone(),
-                anchor,
+                anchor_slot,
             },
             &migrations,
         )
@@ -235,7 +235,7 @@ impl Snapshot<'_> {
         }
         let erase = request.delete_its_data.then(|| node.clone());
         let mut preview = self.steps(
-            Task::Add(Admission {
+            Task::Add(JoinRequest {
                 address,
                 master: request.master,
                 replica_of,

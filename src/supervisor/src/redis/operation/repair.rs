@@ -107,7 +107,9 @@ fn open_slots(report: &HealthReport) -> BTreeSet<u16> {
         .filter(|it| it.code == FindingCode::SlotOpen)
         .flat_map(RedisFinding::steps);
     let slot = |step: &Step| match step {
-        Step::Finish { slot, .. } | Step::ReturnKeys { slot, .. } | Step::SetStable { slot, .. } => Some(*slot),
+        Step::FinishMigration { slot, .. } | Step::ReturnKeys { slot, .. } | Step::SetStable { slot, .. } => {
+            Some(*slot)
+        }
         _ => None,
     };
     steps.filter_map(slot).collect()

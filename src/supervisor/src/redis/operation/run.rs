@@ -28,9 +28,12 @@ pub async fn run(session: &mut Session<'_>, task: &Task) -> Result<HealthReport,
             let repaired = Box::pin(repair(session, *policy)).await;
             repaired.and_then(|(report, is_done)| is_done.then_some(report).ok_or_else(not_converging))
         }
-        Task::Reshard { migrations, anchor } => {
+        Task::Reshard {
+            migrations,
+            anchor_slot,
+        } => {
             migrate(session, &|observations| {
-                resume_reshard(observations, *anchor, migrations)
+                resume_reshard(observations, *anchor_slot, migrations)
             })
             .await
         }

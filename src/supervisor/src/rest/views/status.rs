@@ -90,7 +90,7 @@ fn effective_ack_set(machine: &Machine, group: &Group) -> Vec<String> {
     let members = state
         .ack_set
         .keys()
-        .filter(|node| primary_report.is_none_or(|it| it.ackable.contains(node)));
+        .filter(|node| primary_report.is_none_or(|it| it.accepts_acks_from.contains(node)));
     members.map(ToString::to_string).collect()
 }
 
@@ -207,7 +207,7 @@ fn routers(machine: &Machine, now: Moment) -> Vec<RouterStatus> {
                 id: router.to_string(),
                 confirmed: report.map(|report| report.value.confirmed.0),
                 connections: report.map(|report| report.value.connections),
-                held: report.map(|report| report.value.held),
+                held: report.map(|report| report.value.held_connections),
                 silent_ms: report.map(|report| millis(now.since(report.at))),
                 build: None,
             }

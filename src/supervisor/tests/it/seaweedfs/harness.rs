@@ -203,7 +203,7 @@ impl Harness {
                 Effect::Execute { id, action } | Effect::ExecuteLocal { id, action } => {
                     if let Action::Repair(step, ..) = &action {
                         assert!(
-                            Removal::of(step).is_none_or(|it| self.quorum.record.state.approved.contains(&it)),
+                            Removal::of(step).is_none_or(|it| self.quorum.record.state.approved_removals.contains(&it)),
                             "{step}"
                         );
                     }

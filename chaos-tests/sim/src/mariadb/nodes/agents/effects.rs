@@ -83,11 +83,11 @@ impl World {
                 at + 1,
                 report.seq,
                 report.promised,
-                report.door,
+                report.proxy_state,
                 report.progress,
                 describe_server(report),
                 report.vouch,
-                report.ackable,
+                report.accepts_acks_from,
                 report.source_silence,
             )
         });
@@ -179,7 +179,12 @@ fn describe_server(report: &AgentReport) -> String {
     match &report.server {
         ServerState::Running { facts, .. } => format!(
             "up(bin {} recv {} ro {} armed {} io {:?} waiting {})",
-            facts.binlog_pos, facts.received, facts.read_only, facts.semi_sync_armed, facts.io, facts.waiting_commits
+            facts.binlog_pos,
+            facts.received,
+            facts.read_only,
+            facts.semi_sync_primary_on,
+            facts.io_thread,
+            facts.waiting_commits
         ),
         other => format!("{other:?}"),
     }

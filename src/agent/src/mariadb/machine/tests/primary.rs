@@ -51,8 +51,8 @@ fn a_primary_is_never_demoted_by_sql() {
         Task::Follow {
             source: "m2".into(),
             source_door: "m2:1".into(),
-            source_local: set(""),
-            source_holds: set(""),
+            source_local_position: set(""),
+            source_min_position: set(""),
         },
     ] {
         let mut rig = Rig::serving(1);
@@ -250,12 +250,12 @@ fn a_freeze_that_does_not_come_is_given_up_and_said() {
 fn semi_sync_that_somebody_switched_off_is_switched_on_again() {
     let mut rig = Rig::serving(1);
     rig.log.clear();
-    rig.facts.semi_sync_armed = false;
+    rig.facts.semi_sync_primary_on = false;
     rig.event(Event::Facts {
         boot: 1,
         facts: rig.facts.clone(),
     });
-    rig.facts.semi_sync_armed = true;
+    rig.facts.semi_sync_primary_on = true;
     rig.tick(2000);
     assert_eq!(rig.steps(), ["Protect"]);
 }
@@ -269,7 +269,7 @@ fn a_primary_that_somebody_made_read_only_is_unlocked_again() {
         boot: 1,
         facts: ServerFacts {
             read_only,
-            semi_sync_armed: true,
+            semi_sync_primary_on: true,
             ..rig.facts.clone()
         },
     };
@@ -331,14 +331,14 @@ fn a_member_that_leaves_is_reported_until_the_server_was_observed_after_the_cut(
     let mut rig = Rig::serving(1);
     rig.serve(1, &["m2"]);
     assert!(!rig.door.ack_set.contains(&"m3".into()));
-    assert!(rig.report.ackable.contains(&"m3".into()));
+    assert!(rig.report.accepts_acks_from.contains(&"m3".into()));
     for still in [true, false] {
         rig.event(Event::Facts {
             boot: 1,
             facts: rig.facts.clone(),
         });
         rig.tick(100);
-        assert_eq!(rig.report.ackable.contains(&"m3".into()), still);
+        assert_eq!(rig.report.accepts_acks_from.contains(&"m3".into()), still);
     }
 }
 
@@ -393,7 +393,7 @@ fn a_commit_that_hangs_alone_is_followed_by_another_row() {
 #[test]
 fn a_primary_that_logs_for_itself_is_killed_and_says_why() {
     let mut rig = Rig::booted();
-    rig.facts.local = set("1000000000-1-3");
+    rig.facts.local_position = set("1000000000-1-3");
     rig.event(Event::Facts {
         boot: 1,
         facts: rig.facts.clone(),
@@ -402,7 +402,7 @@ fn a_primary_that_logs_for_itself_is_killed_and_says_why() {
     rig.serve(1, &["m2", "m3"]);
     rig.log.clear();
     let mut look = |local: &str| {
-        rig.facts.local = set(local);
+        rig.facts.local_position = set(local);
         let facts = rig.facts.clone();
         rig.event(Event::Facts { boot: 1, facts });
         (rig.steps(), rig.report.findings.clone())
@@ -471,7 +471,7 @@ fn a_primary_that_waits_for_its_epoch_row_opens_alone_once_that_is_agreed() {
 #[test]
 fn a_deposed_primary_that_still_runs_raises_no_false_alarm() {
     let mut rig = Rig::serving(1);
-    (rig.facts.semi_sync_armed, rig.facts.acknowledgers) = (true, 2);
+    (rig.facts.semi_sync_primary_on, rig.facts.semi_sync_clients) = (true, 2);
     rig.event(Event::Facts {
         boot: 1,
         facts: rig.facts.clone(),

@@ -52,7 +52,7 @@ fn a_receiving_thread_that_only_retries_is_not_stopped() {
     rig.hold_steps.push("StopReceiving");
     rig.order(2, Task::Revoke);
     let mut facts = rig.facts.clone();
-    facts.io = IoThread::Connecting;
+    facts.io_thread = IoThread::Connecting;
     let id = rig.log.iter().rev().find_map(|effect| match effect {
         Effect::Step { id, .. } => Some(*id),
         _ => None,
@@ -128,7 +128,7 @@ fn stopped_replication_is_taken_up_again_but_never_over_a_backlog() {
     rig.follow(1, "m2");
     rig.log.clear();
     rig.tick(1000);
-    rig.facts.io = IoThread::No;
+    rig.facts.io_thread = IoThread::No;
     rig.facts.replication_error = Some(replication_error("lost"));
     rig.facts.received = set("0-2-9");
     rig.event(Event::Facts {
@@ -155,7 +155,7 @@ fn a_replica_that_gets_a_transaction_twice_is_salvaged_once() {
     rig.log.clear();
     for (boot, restarts) in [(1, true), (2, false)] {
         rig.tick(1000);
-        rig.facts.applier = false;
+        rig.facts.applier_running = false;
         rig.facts.replication_error = Some(ReplicationError::new(1950, "An attempt was made to binlog GTID 0-2-4"));
         (rig.facts.applied, rig.facts.received) = (set("0-2-4"), set("0-2-9"));
         let facts = rig.facts.clone();
@@ -173,7 +173,7 @@ fn a_replica_that_can_never_apply_what_the_primary_holds_receives_it_again() {
         let mut rig = Rig::booted();
         rig.facts.received = set(received);
         rig.facts.applied = set("0-1-40");
-        rig.facts.applier = false;
+        rig.facts.applier_running = false;
         rig.facts.apply_failure = Some(ReplicationError::new(1146, "Table 'a.b' doesn't exist"));
         rig.hold_steps = vec!["Salvage", "Drain"];
         rig.event(Event::Facts {
@@ -199,7 +199,7 @@ fn an_applier_that_somebody_forgot_goes_on_by_itself() {
     rig.log.clear();
     let stopped = |rig: &mut Rig| {
         rig.tick(1000);
-        rig.facts.applier = false;
+        rig.facts.applier_running = false;
         (rig.facts.applied, rig.facts.received) = (set("0-2-4"), set("0-2-9"));
         let facts = rig.facts.clone();
         rig.event(Event::Facts { boot: 1, facts });
@@ -219,7 +219,7 @@ fn an_applier_that_somebody_forgot_goes_on_by_itself() {
 #[test]
 fn an_applier_that_somebody_stopped_goes_on_when_the_primary_is_gone() {
     let stopped_at = |rig: &mut Rig, received: &str| {
-        rig.facts.applier = false;
+        rig.facts.applier_running = false;
         (rig.facts.applied, rig.facts.received) = (set("0-2-4"), set(received));
         let facts = rig.facts.clone();
         rig.event(Event::Facts { boot: 1, facts });

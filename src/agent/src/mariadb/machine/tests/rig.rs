@@ -115,8 +115,8 @@ impl Rig {
             match effect {
                 Effect::Persist(durable) if !self.hold_persist => self.pending.push_back(Event::Persisted(durable)),
                 Effect::Start { boot, .. } if !self.hold_start => {
-                    self.facts.io = IoThread::No;
-                    self.facts.applier = false;
+                    self.facts.io_thread = IoThread::No;
+                    self.facts.applier_running = false;
                     self.pending.push_back(Event::ServerUp {
                         boot,
                         facts: self.facts.clone(),
@@ -153,12 +153,12 @@ impl Rig {
         }
         let result = match step {
             Step::StopReceiving => {
-                self.facts.io = IoThread::No;
+                self.facts.io_thread = IoThread::No;
                 StepResult::Done(self.facts.clone())
             }
             Step::Attach { .. } => {
-                self.facts.io = IoThread::Yes;
-                self.facts.applier = true;
+                self.facts.io_thread = IoThread::Yes;
+                self.facts.applier_running = true;
                 StepResult::Done(self.facts.clone())
             }
             Step::Salvage => {
@@ -207,8 +207,8 @@ impl Rig {
             Task::Follow {
                 source: source.into(),
                 source_door: format!("{source}:1"),
-                source_local: set(""),
-                source_holds: set("0-1-50"),
+                source_local_position: set(""),
+                source_min_position: set("0-1-50"),
             },
         );
     }

@@ -70,12 +70,12 @@ fn while_replicas_are_fed_the_primary_lives() {
 #[test]
 fn an_unsteady_agent_is_given_more_time() {
     let mut rig = Rig::leading();
-    let floor = rig.machine.observations().thresholds[&"m1".into()];
+    let floor = rig.machine.observations().silence_thresholds[&"m1".into()];
     for _ in 0..20 {
         rig.run(Duration::from_millis(800), &["m2", "m3"]);
         rig.run(Duration::from_millis(100), &["m1", "m2", "m3"]);
     }
-    assert!(rig.machine.observations().thresholds[&"m1".into()] > floor);
+    assert!(rig.machine.observations().silence_thresholds[&"m1".into()] > floor);
 }
 
 #[test]
@@ -144,10 +144,10 @@ fn suspicions_are_counted_and_forgotten() {
     };
     rig.commit(&command);
     rig.run(Duration::from_millis(100), &[]);
-    assert_eq!(rig.machine.observations().recent_suspicions, 1);
+    assert_eq!(rig.machine.observations().recent_unproven_failovers, 1);
     rig.wait(Duration::from_secs(601));
     rig.run(Duration::from_millis(100), &[]);
-    assert_eq!(rig.machine.observations().recent_suspicions, 0);
+    assert_eq!(rig.machine.observations().recent_unproven_failovers, 0);
 }
 
 #[test]
@@ -176,11 +176,11 @@ fn the_silence_of_the_last_router_is_remembered() {
         confirmed: rig.state.epoch,
         index: 0,
         connections: 0,
-        held: 0,
+        held_connections: 0,
         unreachable: [].into(),
         disk_fault: None,
         login_fault: None,
-        alternatives: None,
+        reachable_alternatives: None,
     }));
     rig.wait(Duration::from_secs(600));
     rig.run(Duration::from_secs(1), &["m1", "m2", "m3"]);
@@ -201,11 +201,11 @@ fn the_door_of_a_silent_primary_counts_while_it_feeds_a_replica() {
             confirmed: rig.state.epoch,
             index: 0,
             connections: 0,
-            held: 0,
+            held_connections: 0,
             unreachable: [("m1".into(), "timed out".to_owned())].into(),
             disk_fault: None,
             login_fault: None,
-            alternatives: None,
+            reachable_alternatives: None,
         }));
         assert_eq!(rig.machine.unreachable_proxies(rig.now).len(), told);
     }
@@ -220,11 +220,11 @@ fn routers_with_a_full_disk_are_named_for_as_long_as_they_say_so() {
             confirmed: rig.state.epoch,
             index: 0,
             connections: 0,
-            held: 0,
+            held_connections: 0,
             unreachable: [].into(),
             disk_fault: fault.map(str::to_owned),
             login_fault: None,
-            alternatives: None,
+            reachable_alternatives: None,
         }));
     }
     let said = rig.machine.router_disk_faults(rig.now).unwrap();

@@ -41,7 +41,7 @@ fn an_order_that_is_not_carried_out_is_repeated_ever_more_slowly() {
         if report.node.as_str() == "m2" {
             report.progress = Progress::Busy {
                 epoch: quorate_model::Epoch(1),
-                doing: "salvage".to_owned(),
+                activity: "salvage".to_owned(),
             };
         }
     };
@@ -99,7 +99,7 @@ fn tables_of_a_later_leader_come_later() {
     assert!(tables(&effects).is_empty(), "nothing changed: {effects:?}");
     rig.feed(Event::Leadership { leading: true, term: 6 });
     let effects = rig.quorum();
-    assert!(tables(&effects)[0].cmp_issue(&first).is_gt());
+    assert!(tables(&effects)[0].cmp_version(&first).is_gt());
 }
 
 fn publish(rig: &mut Rig, table: RouteTable) -> Option<RouteTable> {
@@ -130,7 +130,7 @@ fn a_changed_table_has_a_higher_revision() {
     };
     assert_eq!(publish(&mut rig, later), None, "it leads to the same places");
     let second = publish(&mut rig, reading_from("m9", &first)).unwrap();
-    assert!(second.cmp_issue(&first).is_gt());
+    assert!(second.cmp_version(&first).is_gt());
 }
 
 /// Each failover made seven tables, and ten thousand routers got every one.
@@ -156,7 +156,7 @@ fn for_very_many_routers_only_a_new_primary_is_urgent() {
     assert!(publish(&mut rig, closed).is_some());
     let open = publish(&mut rig, first).unwrap();
     rig.wait(Duration::from_millis(500));
-    assert!(publish(&mut rig, other).unwrap().cmp_issue(&open).is_gt());
+    assert!(publish(&mut rig, other).unwrap().cmp_version(&open).is_gt());
 }
 
 /// Seed 20811 of the simulation: the order that let a replica in was still on its way when its removal was committed.
@@ -167,7 +167,7 @@ fn nobody_leaves_the_ack_set_while_an_order_may_still_let_it_in() {
     let without_m2 = |taken: u64| {
         move |_: Duration, report: &mut quorate_model::mariadb::AgentReport| {
             if report.node.as_str() == "m1" {
-                report.ackable = ["m3".into()].into();
+                report.accepts_acks_from = ["m3".into()].into();
                 report.order_index = taken;
             }
         }
@@ -192,11 +192,11 @@ fn routers_that_are_gone_are_forgotten() {
             confirmed: rig.state.epoch,
             index: 0,
             connections: 0,
-            held: 0,
+            held_connections: 0,
             unreachable: [].into(),
             disk_fault: None,
             login_fault: None,
-            alternatives: None,
+            reachable_alternatives: None,
         }));
     }
     assert_eq!(rig.machine.observations().routers.len(), 1000);

@@ -43,8 +43,8 @@ fn a_declaration_counts_once_most_supervisors_have_it() {
             failover_blocker: None,
             has_quorum: false,
             lacks_vote: false,
-            stragglers: Vec::new(),
-            outdated: None,
+            lagging_voters: Vec::new(),
+            undecodable_from: None,
             max_format: 0,
             spec_digest: Some(others.to_owned()),
         };
@@ -95,7 +95,7 @@ fn the_next_change_is_planned_as_soon_as_the_state_holds_the_last() {
         report.progress = quorate_model::mariadb::Progress::Revoked { epoch: rig.state.epoch };
         report.source_silence = None;
         if let quorate_model::mariadb::ServerState::Running { facts, .. } = &mut report.server {
-            facts.io = quorate_model::mariadb::IoThread::No;
+            facts.io_thread = quorate_model::mariadb::IoThread::No;
         }
         let effects = rig.report(report);
         if name == "m3" {

@@ -249,11 +249,11 @@ fn a_cluster_whose_agents_are_silent_is_not_removed_while_it_has_clients() {
             confirmed: rig.state.epoch,
             index: 0,
             connections,
-            held: 0,
+            held_connections: 0,
             unreachable: [].into(),
             disk_fault: None,
             login_fault: None,
-            alternatives: None,
+            reachable_alternatives: None,
         }));
         let effects = ask(&mut rig, Request::Remove { why: "test".to_owned() });
         assert_eq!(

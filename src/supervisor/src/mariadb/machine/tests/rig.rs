@@ -67,7 +67,7 @@ fn open_state() -> State {
     });
     changes.push(Change::Open {
         epoch,
-        barrier: Gtid {
+        epoch_row: Gtid {
             domain: 0,
             server: 1,
             seq: 1,
@@ -200,8 +200,8 @@ impl Rig {
             failover_blocker: None,
             has_quorum: false,
             lacks_vote: false,
-            stragglers: Vec::new(),
-            outdated: None,
+            lagging_voters: Vec::new(),
+            undecodable_from: None,
             max_format: 0,
             spec_digest: None,
             cluster: "lab".into(),
@@ -224,9 +224,9 @@ impl Rig {
             applied: position.clone(),
             received: position,
             read_only: !leads,
-            semi_sync_armed: leads,
-            io: if leads { IoThread::No } else { IoThread::Yes },
-            applier: !leads,
+            semi_sync_primary_on: leads,
+            io_thread: if leads { IoThread::No } else { IoThread::Yes },
+            applier_running: !leads,
             ..ServerFacts::default()
         };
         AgentReport {
@@ -237,12 +237,12 @@ impl Rig {
             seq: self.seq,
             promised: epoch,
             fenced: epoch,
-            door: if leads {
+            proxy_state: if leads {
                 ProxyState::Open { epoch }
             } else {
                 ProxyState::ReadOnly { epoch }
             },
-            ackable: if leads { members.into() } else { [].into() },
+            accepts_acks_from: if leads { members.into() } else { [].into() },
             admitted: Admission::default(),
             server: ServerState::Running {
                 facts,
@@ -280,7 +280,7 @@ impl Rig {
             exit: Some("killed by signal 9".into()),
         };
         report.progress = Progress::Idle;
-        report.door = ProxyState::Closed;
+        report.proxy_state = ProxyState::Closed;
         report
     }
 }
