@@ -34,7 +34,7 @@ pub fn length_without_zeros(file: &File) -> io::Result<u64> {
 ///
 /// # Errors
 /// The copy or the truncation fails. The file is not truncated without a copy.
-pub fn cut_tail(path: &Path, length: u64, home: &Path) -> io::Result<PathBuf> {
+pub fn truncate_saving_tail(path: &Path, length: u64, home: &Path) -> io::Result<PathBuf> {
     let directory = home.join(SAVED_TAILS_DIR);
     fs::create_dir_all(&directory)?;
     remove_oldest(&directory)?;
@@ -74,7 +74,7 @@ mod tests {
         let (path, content) = (dir.path().join("log"), [&b"a\0bc"[..], &vec![0; 200_000]].concat());
         fs::write(&path, &content).unwrap();
         assert_eq!(length_without_zeros(&File::open(&path).unwrap()).unwrap(), 4);
-        let kept = cut_tail(&path, 3, dir.path()).unwrap();
+        let kept = truncate_saving_tail(&path, 3, dir.path()).unwrap();
         assert_eq!(fs::read(path).unwrap(), content[..3]);
         assert_eq!(fs::read(kept).unwrap(), content[3..]);
     }

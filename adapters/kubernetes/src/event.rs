@@ -14,7 +14,7 @@ use crate::pod::Object;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
     /// The object that the event concerns.
-    pub about: Object,
+    pub involved_object: Object,
     /// Distinguishes events of the same millisecond.
     pub index: u64,
     /// The time of the event, in Unix milliseconds.
@@ -38,15 +38,18 @@ impl Kubernetes {
             .map(Time);
         let event = v1::Event {
             metadata: ObjectMeta {
-                name: Some(format!("{}.{:x}.{}", event.about.name, event.at_unix_ms, event.index)),
+                name: Some(format!(
+                    "{}.{:x}.{}",
+                    event.involved_object.name, event.at_unix_ms, event.index
+                )),
                 ..ObjectMeta::default()
             },
             involved_object: ObjectReference {
-                api_version: Some(event.about.api_version),
-                kind: Some(event.about.kind),
+                api_version: Some(event.involved_object.api_version),
+                kind: Some(event.involved_object.kind),
                 namespace: Some(self.namespace.clone()),
-                name: Some(event.about.name),
-                uid: Some(event.about.uid),
+                name: Some(event.involved_object.name),
+                uid: Some(event.involved_object.uid),
                 ..ObjectReference::default()
             },
             source: Some(EventSource {

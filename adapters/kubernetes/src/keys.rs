@@ -55,8 +55,8 @@ impl TokenKeys {
     pub fn verify(&self, token: &str, audience: &str) -> Result<PodIdentity, KubernetesError> {
         let rejected = |why: &str| KubernetesError::Token(why.to_owned());
         let invalid = |error: jsonwebtoken::errors::Error| rejected(&error.to_string());
-        let named = decode_header(token).map_err(invalid)?.kid;
-        let key = named.and_then(|name| self.0.find(&name));
+        let key_id = decode_header(token).map_err(invalid)?.kid;
+        let key = key_id.and_then(|name| self.0.find(&name));
         let key = key.ok_or_else(|| rejected("no key of this cluster has signed it"))?;
         let key = DecodingKey::from_jwk(key).map_err(invalid)?;
         // The key determines the allowed algorithms; the token's header is not trusted.

@@ -22,7 +22,7 @@ pub struct Machine {
     /// The pods with a volume on the node.
     pub bound: Vec<BoundPod>,
     /// For each `StatefulSet` of those pods, the number of its other pods: `(ready, total)`.
-    pub others: BTreeMap<String, (usize, usize)>,
+    pub sibling_pods: BTreeMap<String, (usize, usize)>,
 }
 
 /// A pod that a local volume ties to the node.
@@ -31,7 +31,7 @@ pub struct BoundPod {
     /// The pod's name.
     pub pod: String,
     /// The `StatefulSet` that recreates the pod.
-    pub set: String,
+    pub stateful_set: String,
     /// The pod's claims that are bound to volumes on the node.
     pub claims: Vec<String>,
     /// The volumes of those claims.
@@ -68,7 +68,7 @@ impl Kubernetes {
         let volumes = with_timeout("list volumes", volumes.list(&all)).await?.items;
         let local_volumes: BTreeMap<String, String> = volumes
             .iter()
-            .filter(|volume| is_on(volume, host))
+            .filter(|volume| is_local_to(volume, host))
             .filter_map(|volume| {
                 let claim = volume.spec.as_ref()?.claim_ref.as_ref()?;
                 let is_ours = claim.namespace.as_ref() == Some(&self.namespace);
@@ -79,20 +79,20 @@ impl Kubernetes {
             .await?
             .items;
         let bound: Vec<BoundPod> = pods.iter().filter_map(|pod| bound(pod, &local_volumes)).collect();
-        let mut others = BTreeMap::new();
+        let mut sibling_pods = BTreeMap::new();
         for pod in &pods {
-            let (Some(set), Some(name)) = (set(pod), &pod.metadata.name) else {
+            let (Some(set), Some(name)) = (stateful_set(pod), &pod.metadata.name) else {
                 continue;
             };
-            if bound.iter().any(|bound| bound.set == set) && bound.iter().all(|bound| bound.pod != *name) {
-                let count: &mut (usize, usize) = others.entry(set).or_default();
+            if bound.iter().any(|bound| bound.stateful_set == set) && bound.iter().all(|bound| bound.pod != *name) {
+                let count: &mut (usize, usize) = sibling_pods.entry(set).or_default();
                 *count = (count.0 + usize::from(is_ready(pod)), count.1 + 1);
             }
         }
         Ok(Machine {
             ready: node.as_ref().map(is_node_ready),
             bound,
-            others,
+            sibling_pods,
         })
     }
 
@@ -101,7 +101,7 @@ impl Kubernetes {
     ///
     /// # Errors
     /// If the permission to delete claims or pods is missing, or the API server does not respond.
-    pub async fn free(&self, bound: &BoundPod) -> Result<(), KubernetesError> {
+    pub async fn delete_pod_and_claims(&self, bound: &BoundPod) -> Result<(), KubernetesError> {
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.client.clone(), &self.namespace);
         for claim in &bound.claims {
             ignore_status(
@@ -136,7 +136,7 @@ impl Kubernetes {
 }
 
 /// Whether a volume's node affinity names only this node.
-fn is_on(volume: &PersistentVolume, host: &str) -> bool {
+fn is_local_to(volume: &PersistentVolume, host: &str) -> bool {
     let terms = || {
         let required = volume.spec.as_ref()?.node_affinity.as_ref()?.required.as_ref()?;
         Some(&required.node_selector_terms)
@@ -150,10 +150,10 @@ fn is_on(volume: &PersistentVolume, host: &str) -> bool {
         .any(|values| values.len() == 1 && values.iter().any(|value| value == host))
 }
 
-fn set(pod: &Pod) -> Option<String> {
+fn stateful_set(pod: &Pod) -> Option<String> {
     let mut owners = pod.metadata.owner_references.iter().flatten();
-    let set = owners.find(|owner| owner.kind == "StatefulSet")?;
-    Some(set.name.clone())
+    let stateful_set = owners.find(|owner| owner.kind == "StatefulSet")?;
+    Some(stateful_set.name.clone())
 }
 
 fn bound(pod: &Pod, local_volumes: &BTreeMap<String, String>) -> Option<BoundPod> {
@@ -165,7 +165,7 @@ fn bound(pod: &Pod, local_volumes: &BTreeMap<String, String>) -> Option<BoundPod
     (!claims.is_empty()).then_some(())?;
     Some(BoundPod {
         pod: pod.metadata.name.clone()?,
-        set: set(pod)?,
+        stateful_set: stateful_set(pod)?,
         claims,
         volumes,
     })

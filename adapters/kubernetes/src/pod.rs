@@ -45,7 +45,7 @@ impl Kubernetes {
     ///
     /// # Errors
     /// If the permission to list pods is missing, or the API server does not respond.
-    pub async fn discover(&self, label: &str) -> Result<Vec<PodView>, KubernetesError> {
+    pub async fn list_pods(&self, label: &str) -> Result<Vec<PodView>, KubernetesError> {
         let wanted = ListParams::default().labels(label).match_any();
         let pods = with_timeout("list pods", self.pods().list(&wanted)).await?;
         Ok(pods.into_iter().map(view).collect())

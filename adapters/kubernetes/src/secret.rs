@@ -48,7 +48,7 @@ impl Kubernetes {
     ///
     /// # Errors
     /// If it was created or changed since it was read, a permission is missing, or the API server does not respond.
-    pub async fn store(&self, read: Secret, files: BTreeMap<String, Vec<u8>>) -> Result<(), KubernetesError> {
+    pub async fn write_secret(&self, read: Secret, files: BTreeMap<String, Vec<u8>>) -> Result<(), KubernetesError> {
         let secret = v1::Secret {
             metadata: read.metadata,
             type_: read.type_,

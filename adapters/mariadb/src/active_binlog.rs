@@ -63,17 +63,17 @@ pub async fn committed(session: &mut Session, limit: Duration) -> Result<Positio
 #[derive(Debug)]
 pub struct ActiveBinlog {
     index: PathBuf,
-    open: RwLock<Option<Open>>,
+    open: RwLock<Option<OpenFile>>,
 }
 
 #[derive(Debug)]
-struct Open {
+struct OpenFile {
     number: u32,
     file: File,
     successor: PathBuf,
 }
 
-impl Open {
+impl OpenFile {
     /// `None` if the file has been rotated or purged.
     fn end(&self) -> Option<Position> {
         // In this order, because a purge deletes this file before its successor.
@@ -105,10 +105,10 @@ impl ActiveBinlog {
 
     /// The end of the binlog. `None` if it cannot be read, or during a rotation.
     pub fn end(&self) -> Option<Position> {
-        self.with_file(Open::end).or_else(|| {
+        self.with_file(OpenFile::end).or_else(|| {
             let path = log_files(&self.index).ok()?.pop()?;
             let number = path.extension()?.to_str()?.parse::<u32>().ok()?;
-            let open = Open {
+            let open = OpenFile {
                 number,
                 file: File::open(path).ok()?,
                 successor: self.path(number.checked_add(1)?),
@@ -123,7 +123,7 @@ impl ActiveBinlog {
 
     /// Whether a transaction that is later than `gtid` starts at `position`, which must be an event boundary.
     pub fn precedes(&self, gtid: Gtid, position: Position) -> bool {
-        let proven = self.with_file(|open| {
+        let is_later = self.with_file(|open| {
             // The 19-byte event header, the sequence number and the domain.
             let mut event = [0; 31];
             open.file.read_exact_at(&mut event, position.offset).ok()?;
@@ -132,7 +132,7 @@ impl ActiveBinlog {
             let is_gtid = open.number == position.file && header.get(4) == Some(&GTID_EVENT);
             Some(is_gtid && u32::from_le_bytes(*domain) == gtid.domain && gtid.seq < u64::from_le_bytes(*seq))
         });
-        proven == Some(true)
+        is_later == Some(true)
     }
 
     /// Skips the events after `position`, the end of a transaction, that belong to no transaction. Stops at a read error.
@@ -161,7 +161,7 @@ impl ActiveBinlog {
         }
     }
 
-    fn with_file<T>(&self, read: impl FnOnce(&Open) -> Option<T>) -> Option<T> {
+    fn with_file<T>(&self, read: impl FnOnce(&OpenFile) -> Option<T>) -> Option<T> {
         read(self.open.read().unwrap_or_else(PoisonError::into_inner).as_ref()?)
     }
 

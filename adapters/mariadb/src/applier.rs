@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use crate::error::SqlError;
-use crate::locks::{Culprit, culprit};
+use crate::locks::{BlockingSession, blocking_session};
 use crate::metadata_locks::{self, Lock, holder};
 use crate::row_locks;
 use crate::session::{Session, cell};
@@ -24,18 +24,18 @@ pub struct ApplierWork {
     /// The statement being applied. `None` if the source did not log its text.
     pub statement: Option<String>,
     /// How long it has been running.
-    pub busy: Duration,
+    pub running_for: Duration,
     /// The cause of the delay, if known.
-    pub obstacle: Option<Obstacle>,
+    pub delay_cause: Option<DelayCause>,
 }
 
 /// The cause of an applier's delay.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Obstacle {
+pub enum DelayCause {
     /// A lock held by another session.
-    Lock(Culprit),
+    Lock(BlockingSession),
     /// A row lock held by at least one of these sessions, oldest first. The server does not report which.
-    Suspects(Vec<Culprit>),
+    PossibleLockHolders(Vec<BlockingSession>),
     /// This `schema.table` has no unique key, so each changed row requires a scan.
     NoKey(String),
     /// `MASTER_DELAY` is set.
@@ -49,49 +49,49 @@ pub enum Obstacle {
 /// If a query exceeds `limit`, or the server cannot list metadata locks.
 pub async fn current_work(session: &mut Session, own: &str, limit: Duration) -> Result<Option<ApplierWork>, SqlError> {
     let locks = metadata_locks::list(session, limit).await?;
-    if let Some(waits) = locks
+    if let Some(delayed) = locks
         .iter()
         .find(|lock| lock.state.starts_with("Waiting until MASTER_DELAY"))
     {
         return Ok(Some(ApplierWork {
-            thread: waits.thread,
+            thread: delayed.thread,
             statement: None,
-            busy: waits.held,
-            obstacle: Some(Obstacle::Delay),
+            running_for: delayed.held_for,
+            delay_cause: Some(DelayCause::Delay),
         }));
     }
     let Some(first) = oldest(&locks) else {
         // An applier that waits for a global lock holds no lock itself.
-        let found = culprit(session, own, limit).await?;
+        let found = blocking_session(session, own, limit).await?;
         return Ok(found.map(|culprit| ApplierWork {
             thread: 0,
             statement: None,
-            busy: culprit.held,
-            obstacle: Some(Obstacle::Lock(culprit)),
+            running_for: culprit.held_for,
+            delay_cause: Some(DelayCause::Lock(culprit)),
         }));
     };
     let table = table(&locks, first);
-    let obstacle = if first.state.starts_with("Waiting for") && first.state.ends_with("lock") {
+    let delay_cause = if first.state.starts_with("Waiting for") && first.state.ends_with("lock") {
         match holder(&locks, first, own) {
             Some(found) => Some(found),
-            None => culprit(session, own, limit).await?,
+            None => blocking_session(session, own, limit).await?,
         }
-        .map(Obstacle::Lock)
+        .map(DelayCause::Lock)
     } else if let Some(found) = row_lock(session, own, limit).await? {
         Some(found)
     } else if first.state.contains("find_row")
         && let Some((schema, name)) = table
         && !has_unique_key(session, schema, name, limit).await?
     {
-        Some(Obstacle::NoKey(format!("{schema}.{name}")))
+        Some(DelayCause::NoKey(format!("{schema}.{name}")))
     } else {
         None
     };
     Ok(Some(ApplierWork {
         thread: first.thread,
         statement: first.statement.as_deref().map(display_statement),
-        busy: first.held,
-        obstacle,
+        running_for: first.held_for,
+        delay_cause,
     }))
 }
 
@@ -100,7 +100,7 @@ fn oldest(locks: &[Lock]) -> Option<&Lock> {
     let applying = locks
         .iter()
         .filter(|lock| lock.is_applier && !lock.state.starts_with("Waiting for prior"));
-    applying.max_by_key(|lock| lock.held)
+    applying.max_by_key(|lock| lock.held_for)
 }
 
 /// The table that a thread works on.
@@ -110,12 +110,12 @@ fn table<'a>(locks: &'a [Lock], of: &Lock) -> Option<&'a (String, String)> {
 }
 
 /// The row lock that the applier waits for, if it does.
-async fn row_lock(session: &mut Session, own: &str, limit: Duration) -> Result<Option<Obstacle>, SqlError> {
+async fn row_lock(session: &mut Session, own: &str, limit: Duration) -> Result<Option<DelayCause>, SqlError> {
     let mut holders = row_locks::holders(session, own, limit).await?;
     Ok(if holders.len() > 1 {
-        Some(Obstacle::Suspects(holders))
+        Some(DelayCause::PossibleLockHolders(holders))
     } else {
-        holders.pop().map(Obstacle::Lock)
+        holders.pop().map(DelayCause::Lock)
     })
 }
 

@@ -113,7 +113,7 @@ impl Binaries {
         })?;
         match support(found) {
             Support::Verified => Ok(found),
-            Support::Untried => {
+            Support::Untested => {
                 tracing::warn!(%found, "this MariaDB is newer than any that Quorate was tested with; supported are {}", supported());
                 Ok(found)
             }
@@ -142,11 +142,11 @@ pub(crate) fn find(program: &'static str, package: &'static str) -> Result<PathB
     env::split_paths(&path)
         .chain(SYSTEM_DIRS.iter().map(PathBuf::from))
         .map(|dir| dir.join(program))
-        .find(|candidate| is_program(candidate))
+        .find(|candidate| is_executable(candidate))
         .ok_or(BinaryError::Missing { program, package })
 }
 
-fn is_program(path: &Path) -> bool {
+fn is_executable(path: &Path) -> bool {
     use std::os::unix::fs::PermissionsExt;
     path.metadata()
         .is_ok_and(|meta| meta.is_file() && meta.permissions().mode() & 0o111 != 0)

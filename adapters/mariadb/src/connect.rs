@@ -59,8 +59,8 @@ impl Connector {
 
     /// Clears the cached log state. Call it after the data directory was replaced.
     pub async fn reset_log_state(&self) {
-        self.relay_logs.forget().await;
-        self.local_log.forget().await;
+        self.relay_logs.clear_cache().await;
+        self.local_log.clear_cache().await;
     }
 
     /// The tracker of this server's transactions in the local GTID domain.

@@ -30,28 +30,28 @@ const DISK_SPACE_WAITERS: &str =
 const BLOCKING: [&str; 3] = ["MDL_BACKUP_WAIT_COMMIT", "MDL_BACKUP_FTWRL1", "MDL_BACKUP_FTWRL2"];
 
 /// Routers read Quorate's tables constantly, so a table lock younger than this is not treated as the cause.
-const HELD_MIN: Duration = Duration::from_millis(200);
+const LOCK_AGE_MIN: Duration = Duration::from_millis(200);
 
 /// A connection that blocks other sessions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Culprit {
+pub struct BlockingSession {
     /// Its connection ID.
     pub connection: u64,
     /// `user@host`.
-    pub who: String,
+    pub account: String,
     /// A description of the lock that it holds or waits for.
-    pub what: String,
+    pub description: String,
     /// How long it has held or waited for the lock.
-    pub held: Duration,
+    pub held_for: Duration,
 }
 
 /// A row of [`LOCKS`].
 struct Lock {
     connection: u64,
     mode: String,
-    held: Duration,
+    held_for: Duration,
     table: Option<String>,
-    who: String,
+    account: String,
 }
 
 impl Lock {
@@ -60,9 +60,9 @@ impl Lock {
         Some(Self {
             connection: cell(row, 0)?,
             mode: cell(row, 1)?,
-            held: millis(cell(row, 2)),
+            held_for: millis(cell(row, 2)),
             table: schema.map(|schema| format!("{schema}.{}", cell::<String>(row, 4).unwrap_or_default())),
-            who: who(row, 5),
+            account: account(row, 5),
         })
     }
 }
@@ -71,22 +71,26 @@ pub(crate) fn millis(value: Option<f64>) -> Duration {
     Duration::try_from_secs_f64(value.unwrap_or_default() / 1e3).unwrap_or_default()
 }
 
-fn who(row: &Row, at: usize) -> String {
+fn account(row: &Row, at: usize) -> String {
     let text = |at| cell::<String>(row, at).unwrap_or_default();
     format!("{}@{}", text(at), text(at + 1))
 }
 
-/// The connection whose lock blocks commits, if any. `own` is the agent's user, whose probe locks are ignored.
+/// The connection whose lock blocks commits, if any. `agent_user` is the agent's user, whose probe locks are ignored.
 ///
 /// # Errors
 /// If a query exceeds `limit`, or the server cannot list metadata locks.
-pub async fn culprit(session: &mut Session, own: &str, limit: Duration) -> Result<Option<Culprit>, SqlError> {
+pub async fn blocking_session(
+    session: &mut Session,
+    agent_user: &str,
+    limit: Duration,
+) -> Result<Option<BlockingSession>, SqlError> {
     let rows = session.rows(OPERATION, LOCKS, limit).await?;
-    let own = format!("{own}@");
+    let agent_user = format!("{agent_user}@");
     let locks = rows
         .iter()
         .filter_map(Lock::from)
-        .filter(|lock| !lock.who.starts_with(&own));
+        .filter(|lock| !lock.account.starts_with(&agent_user));
     let locks: Vec<Lock> = locks.collect();
     if let Some(found) = holder(&locks) {
         return Ok(Some(found));
@@ -94,11 +98,11 @@ pub async fn culprit(session: &mut Session, own: &str, limit: Duration) -> Resul
     let waiting = session.rows(OPERATION, WAITERS, limit).await?;
     Ok(waiting.first().and_then(|row| {
         let connection = cell(row, 0)?;
-        Some(Culprit {
+        Some(BlockingSession {
             connection,
-            who: who(row, 2),
-            what: waits(&locks, connection),
-            held: millis(cell(row, 1)),
+            account: account(row, 2),
+            description: describe_wait(&locks, connection),
+            held_for: millis(cell(row, 1)),
         })
     }))
 }
@@ -107,8 +111,8 @@ pub async fn culprit(session: &mut Session, own: &str, limit: Duration) -> Resul
 ///
 /// # Errors
 /// If `limit` expires, or the connection no longer exists.
-pub async fn kill(session: &mut Session, culprit: &Culprit, limit: Duration) -> Result<(), SqlError> {
-    let kill = format!("KILL CONNECTION {}", culprit.connection);
+pub async fn kill(session: &mut Session, blocking_session: &BlockingSession, limit: Duration) -> Result<(), SqlError> {
+    let kill = format!("KILL CONNECTION {}", blocking_session.connection);
     session
         .execute("end the connection that holds up the applier", &kill, limit)
         .await
@@ -126,27 +130,27 @@ pub async fn waits_for_disk_space(session: &mut Session, limit: Duration) -> Res
 }
 
 /// The connection that has held a blocking lock longest.
-fn holder(locks: &[Lock]) -> Option<Culprit> {
-    let blocking = locks
-        .iter()
-        .filter(|lock| (lock.table.is_some() && lock.held >= HELD_MIN) || BLOCKING.contains(&lock.mode.as_str()));
-    blocking.max_by_key(|lock| lock.held).map(|lock| Culprit {
+fn holder(locks: &[Lock]) -> Option<BlockingSession> {
+    let blocking = locks.iter().filter(|lock| {
+        (lock.table.is_some() && lock.held_for >= LOCK_AGE_MIN) || BLOCKING.contains(&lock.mode.as_str())
+    });
+    blocking.max_by_key(|lock| lock.held_for).map(|lock| BlockingSession {
         connection: lock.connection,
-        who: lock.who.clone(),
-        what: match &lock.table {
+        account: lock.account.clone(),
+        description: match &lock.table {
             Some(table) => format!("has locked {table}"),
             None => "has locked every commit (a backup, or FLUSH TABLES WITH READ LOCK)".to_owned(),
         },
-        held: lock.held,
+        held_for: lock.held_for,
     })
 }
 
-fn waits(locks: &[Lock], waiter: u64) -> String {
+fn describe_wait(locks: &[Lock], waiter: u64) -> String {
     let others = locks.iter().filter(|lock| lock.connection != waiter);
-    match others.max_by_key(|lock| lock.held) {
+    match others.max_by_key(|lock| lock.held_for) {
         Some(first) => format!(
             "waits to lock every commit, behind a statement of connection {} ({})",
-            first.connection, first.who
+            first.connection, first.account
         ),
         None => "waits to lock every commit".to_owned(),
     }

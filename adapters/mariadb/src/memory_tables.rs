@@ -19,7 +19,7 @@ use quorate_model::mariadb::{GtidSet, HISTORY_DOMAIN};
 use quorate_sql::quote::{identifier, qualified};
 
 use crate::connect::Connector;
-use crate::doctor::{InMemory, in_memory, named};
+use crate::doctor::{MemoryTable, abbreviated_list, in_memory};
 use crate::error::SqlError;
 use crate::layout::Layout;
 use crate::session::{Deadline, Session, cell};
@@ -31,20 +31,20 @@ const BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The size at which an INSERT is split, far below the message limit between agents.
 const STATEMENT_MAX: usize = 256 * 1024;
 /// The session settings for reading and writing rows: timestamps use UTC, and existing values are not validated again.
-const MODES: &str = "SET SESSION time_zone='+00:00', sql_mode='NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', \
+const SESSION_SETTINGS: &str = "SET SESSION time_zone='+00:00', sql_mode='NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', \
                      check_constraint_checks=0, lock_wait_timeout=1";
 
 /// Names the first few MEMORY tables of a data directory for a message. `None` if there are none. Reads only files.
 ///
 /// # Errors
 /// If the directory cannot be read.
-pub async fn listed(layout: &Layout) -> io::Result<Option<String>> {
-    let found = found(layout.datadir()).await?;
+pub async fn table_names(layout: &Layout) -> io::Result<Option<String>> {
+    let found = memory_tables(layout.datadir()).await?;
     let names: Vec<String> = found.iter().map(ToString::to_string).collect();
-    Ok((!names.is_empty()).then(|| named(&names)))
+    Ok((!names.is_empty()).then(|| abbreviated_list(&names)))
 }
 
-async fn found(datadir: PathBuf) -> io::Result<Vec<InMemory>> {
+async fn memory_tables(datadir: PathBuf) -> io::Result<Vec<MemoryTable>> {
     tokio::task::spawn_blocking(move || in_memory(&datadir))
         .await
         .map_err(io::Error::other)?
@@ -82,7 +82,10 @@ pub async fn empty_everywhere(session: &mut Session, layout: &Layout, limit: Dur
     session
         .execute(OPERATION, "SET SESSION binlog_format=STATEMENT", deadline.left())
         .await?;
-    for table in found(layout.datadir()).await.map_err(|error| unreadable(&error))? {
+    for table in memory_tables(layout.datadir())
+        .await
+        .map_err(|error| unreadable(&error))?
+    {
         let [schema, table] = name(session, &table, deadline).await?;
         let sql = format!("DELETE FROM {}", qualified(&schema, &table));
         session.execute(OPERATION, &sql, deadline.left()).await?;
@@ -111,8 +114,8 @@ pub async fn fill(session: &mut Session, statement: &str, limit: Duration) -> Re
 ///
 /// # Errors
 /// If the statement fails or exceeds `limit`.
-pub async fn begin_to_fill(session: &mut Session, limit: Duration) -> Result<(), SqlError> {
-    session.execute(OPERATION, MODES, limit).await
+pub async fn prepare_fill_session(session: &mut Session, limit: Duration) -> Result<(), SqlError> {
+    session.execute(OPERATION, SESSION_SETTINGS, limit).await
 }
 
 /// A table that is locked on the primary.
@@ -133,7 +136,7 @@ pub struct LockedTables {
     /// The binlog position, which covers every write to these tables.
     pub position: GtidSet,
     /// The tables that cannot be copied, with the reason.
-    pub left_out: Vec<String>,
+    pub skipped: Vec<String>,
 }
 
 impl LockedTables {
@@ -144,15 +147,18 @@ impl LockedTables {
     pub async fn on(connector: &Connector, layout: &Layout, limit: Duration) -> Result<Self, SqlError> {
         let deadline = Deadline::after(limit);
         let mut session = connector.connect(deadline.left()).await?;
-        session.execute(OPERATION, MODES, deadline.left()).await?;
-        let (mut tables, mut left_out, mut bytes) = (Vec::new(), Vec::new(), 0);
-        for file in found(layout.datadir()).await.map_err(|error| unreadable(&error))? {
+        session.execute(OPERATION, SESSION_SETTINGS, deadline.left()).await?;
+        let (mut tables, mut skipped, mut bytes) = (Vec::new(), Vec::new(), 0);
+        for file in memory_tables(layout.datadir())
+            .await
+            .map_err(|error| unreadable(&error))?
+        {
             let names = name(&mut session, &file, deadline).await?;
             let (table, size) = describe(&mut session, &names, deadline).await?;
             if file.has_triggers {
-                left_out.push(format!("{}: it has triggers", table.name));
+                skipped.push(format!("{}: it has triggers", table.name));
             } else if bytes + size > BYTES_MAX {
-                left_out.push(format!("{}: it is too large", table.name));
+                skipped.push(format!("{}: it is too large", table.name));
             } else {
                 bytes += size;
                 tables.push(table);
@@ -175,7 +181,7 @@ impl LockedTables {
             session,
             tables,
             position: position.iter().filter(|gtid| gtid.domain == HISTORY_DOMAIN).collect(),
-            left_out,
+            skipped,
         })
     }
 
@@ -213,7 +219,7 @@ impl LockedTables {
 }
 
 /// Decodes the table's schema and name from file name encoding.
-async fn name(session: &mut Session, file: &InMemory, deadline: Deadline) -> Result<[String; 2], SqlError> {
+async fn name(session: &mut Session, file: &MemoryTable, deadline: Deadline) -> Result<[String; 2], SqlError> {
     let decoded = |file: &str| format!("CONVERT(_filename{} USING utf8mb4)", literal(file));
     let sql = format!("SELECT {}, {}", decoded(&file.schema), decoded(&file.name));
     let row = session.row(OPERATION, &sql, deadline.left()).await?;
@@ -223,11 +229,12 @@ async fn name(session: &mut Session, file: &InMemory, deadline: Deadline) -> Res
 /// Builds the query for a table's rows, and returns the table's size in bytes.
 async fn describe(session: &mut Session, names: &[String; 2], deadline: Deadline) -> Result<(Table, u64), SqlError> {
     let [schema, table] = names;
-    let of = format!("TABLE_SCHEMA={} AND TABLE_NAME={}", literal(schema), literal(table));
-    let sql = format!("SELECT DATA_LENGTH FROM information_schema.TABLES WHERE {of}");
+    let condition = format!("TABLE_SCHEMA={} AND TABLE_NAME={}", literal(schema), literal(table));
+    let sql = format!("SELECT DATA_LENGTH FROM information_schema.TABLES WHERE {condition}");
     let size = session.row(OPERATION, &sql, deadline.left()).await?;
-    let sql =
-        format!("SELECT COLUMN_NAME, DATA_TYPE FROM information_schema.COLUMNS WHERE {of} ORDER BY ORDINAL_POSITION");
+    let sql = format!(
+        "SELECT COLUMN_NAME, DATA_TYPE FROM information_schema.COLUMNS WHERE {condition} ORDER BY ORDINAL_POSITION"
+    );
     let rows = session.rows(OPERATION, &sql, deadline.left()).await?;
     let columns = rows
         .iter()

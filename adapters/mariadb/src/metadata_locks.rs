@@ -9,7 +9,7 @@ use std::time::Duration;
 use mysql_async::Row;
 
 use crate::error::SqlError;
-use crate::locks::{Culprit, millis};
+use crate::locks::{BlockingSession, millis};
 use crate::session::{Session, cell};
 
 /// Lists every granted lock with its connection, and every waiting thread that holds no lock. Needs the plugin that
@@ -20,20 +20,20 @@ const LOCKS: &str = "SELECT p.ID, COALESCE(l.LOCK_TIME_MS, p.TIME_MS), l.TABLE_S
 
 /// The modes that block writers: those of `LOCK TABLES … READ`, `FLUSH TABLES … FOR EXPORT`, `LOCK TABLES … WRITE`, and
 /// DDL.
-const BAR_WRITERS: [&str; 4] = [
+const WRITE_BLOCKING_MODES: [&str; 4] = [
     "MDL_SHARED_READ_ONLY",
     "MDL_SHARED_NO_WRITE",
     "MDL_SHARED_NO_READ_WRITE",
     "MDL_EXCLUSIVE",
 ];
 /// The modes held by writers.
-const WRITE: [&str; 3] = ["MDL_SHARED_WRITE", "MDL_SHARED_NO_READ_WRITE", "MDL_EXCLUSIVE"];
+const WRITER_MODES: [&str; 3] = ["MDL_SHARED_WRITE", "MDL_SHARED_NO_READ_WRITE", "MDL_EXCLUSIVE"];
 
 /// A row of [`LOCKS`].
 #[derive(Debug, Clone)]
 pub(crate) struct Lock {
     pub(crate) thread: u64,
-    pub(crate) held: Duration,
+    pub(crate) held_for: Duration,
     pub(crate) is_applier: bool,
     pub(crate) state: String,
     pub(crate) statement: Option<String>,
@@ -43,7 +43,7 @@ pub(crate) struct Lock {
     schema: Option<String>,
     /// Empty for a thread that has no lock.
     mode: String,
-    who: String,
+    account: String,
 }
 
 impl Lock {
@@ -51,14 +51,14 @@ impl Lock {
         let text = |at| cell::<String>(row, at).filter(|text| !text.is_empty());
         Some(Self {
             thread: cell(row, 0)?,
-            held: millis(cell(row, 1)),
+            held_for: millis(cell(row, 1)),
             is_applier: text(6).is_some_and(|command| command.starts_with("Slave_")),
             state: text(7).unwrap_or_default(),
             statement: text(8),
             table: text(2).zip(text(3)),
             schema: text(2).filter(|_| text(3).is_none()),
             mode: text(9).unwrap_or_default(),
-            who: format!("{}@{}", text(4).unwrap_or_default(), text(5).unwrap_or_default()),
+            account: format!("{}@{}", text(4).unwrap_or_default(), text(5).unwrap_or_default()),
         })
     }
 
@@ -72,7 +72,7 @@ impl Lock {
     }
 
     /// Whether this thread's statement contains the name of `other`'s table as a whole word.
-    fn names(&self, other: &Self) -> bool {
+    fn mentions_table_of(&self, other: &Self) -> bool {
         let (Some(text), Some((_, name))) = (&self.statement, other.user_table()) else {
             return false;
         };
@@ -99,25 +99,25 @@ pub async fn blocker(
     own: &str,
     min_wait: Duration,
     limit: Duration,
-) -> Result<Option<Culprit>, SqlError> {
-    Ok(blocks(&list(session, limit).await?, own, min_wait))
+) -> Result<Option<BlockingSession>, SqlError> {
+    Ok(find_blocker(&list(session, limit).await?, own, min_wait))
 }
 
-fn blocks(locks: &[Lock], own: &str, min_wait: Duration) -> Option<Culprit> {
+fn find_blocker(locks: &[Lock], own: &str, min_wait: Duration) -> Option<BlockingSession> {
     let waiters = locks
         .iter()
-        .filter(|lock| !lock.is_applier && lock.held >= min_wait && lock.waits_for_table());
-    holder(locks, waiters.max_by_key(|lock| lock.held)?, own)
+        .filter(|lock| !lock.is_applier && lock.held_for >= min_wait && lock.waits_for_table());
+    holder(locks, waiters.max_by_key(|lock| lock.held_for)?, own)
 }
 
 /// The session that blocks `waiter` on a table. `None` if it waits for something else. `own` is the agent's user.
-pub(crate) fn holder(locks: &[Lock], waiter: &Lock, own: &str) -> Option<Culprit> {
+pub(crate) fn holder(locks: &[Lock], waiter: &Lock, own: &str) -> Option<BlockingSession> {
     if !waiter.waits_for_table() {
         return None;
     }
     let agent = format!("{own}@");
     let is_client_lock =
-        |lock: &&Lock| !lock.is_applier && !lock.who.starts_with(&agent) && lock.thread != waiter.thread;
+        |lock: &&Lock| !lock.is_applier && !lock.account.starts_with(&agent) && lock.thread != waiter.thread;
     // A pending request for an exclusive lock blocks all later requests, so its blockers count too.
     let queued: Vec<&Lock> = locks
         .iter()
@@ -127,13 +127,13 @@ pub(crate) fn holder(locks: &[Lock], waiter: &Lock, own: &str) -> Option<Culprit
         |lock: &&Lock| conflicts(locks, waiter, lock) || queued.iter().any(|ahead| conflicts(locks, ahead, lock));
     let others = locks.iter().filter(is_client_lock).filter(is_blocking);
     // Prefer a table that the statement names. Any other may belong to a trigger or a view.
-    let first = others.max_by_key(|lock| (waiter.names(lock), !lock.waits_for_table(), lock.held))?;
+    let first = others.max_by_key(|lock| (waiter.mentions_table_of(lock), !lock.waits_for_table(), lock.held_for))?;
     let (schema, name) = first.user_table()?;
-    Some(Culprit {
+    Some(BlockingSession {
         connection: first.thread,
-        who: first.who.clone(),
-        what: format!("has locked {schema}.{name}"),
-        held: first.held,
+        account: first.account.clone(),
+        description: format!("has locked {schema}.{name}"),
+        held_for: first.held_for,
     })
 }
 
@@ -142,17 +142,17 @@ fn conflicts(locks: &[Lock], waiter: &Lock, lock: &Lock) -> bool {
     let Some((schema, _)) = lock.user_table().filter(|_| lock.thread != waiter.thread) else {
         return false;
     };
-    let has = || locks.iter().filter(|own| own.thread == waiter.thread);
-    let has_table = has().any(|own| own.table == lock.table);
-    let is_target = waiter.statement.is_none() || waiter.names(lock);
+    let waiter_locks = || locks.iter().filter(|own| own.thread == waiter.thread);
+    let has_table = waiter_locks().any(|own| own.table == lock.table);
+    let is_target = waiter.statement.is_none() || waiter.mentions_table_of(lock);
     // MyISAM and Aria lock tables themselves, after the metadata lock was granted.
     if waiter.state != "Waiting for table metadata lock" {
         return has_table && is_target;
     }
     // DDL and `LOCK TABLES … WRITE` lock the schema first, then need their tables exclusively. `DROP DATABASE` needs
     // all tables.
-    if has().any(|own| own.schema.is_some()) {
-        let mut schema_locks = has().filter(|own| own.schema.as_ref() == Some(schema));
+    if waiter_locks().any(|own| own.schema.is_some()) {
+        let mut schema_locks = waiter_locks().filter(|own| own.schema.as_ref() == Some(schema));
         return schema_locks.any(|own| is_target || has_table || own.mode == "MDL_EXCLUSIVE");
     }
     let mode = lock.mode.as_str();
@@ -161,9 +161,9 @@ fn conflicts(locks: &[Lock], waiter: &Lock, lock: &Lock) -> bool {
         .as_ref()
         .and_then(|text| text.split_whitespace().next());
     if first_word.is_some_and(|word| ["lock", "flush"].contains(&word.to_ascii_lowercase().as_str())) {
-        return is_target && WRITE.contains(&mode);
+        return is_target && WRITER_MODES.contains(&mode);
     }
-    BAR_WRITERS.contains(&mode)
+    WRITE_BLOCKING_MODES.contains(&mode)
 }
 
 #[cfg(test)]

@@ -54,7 +54,7 @@ pub struct Facts {
     /// The local part of `gtid_slave_pos`: where the server starts reading its source's local domain.
     pub source_local: GtidSet,
     /// Why this server's data has diverged, as a phrase that begins with a verb.
-    pub strayed: Option<String>,
+    pub divergence: Option<String>,
     /// `read_only`.
     pub read_only: bool,
     /// Whether the applier ignores conflicting row changes: `slave_exec_mode` is not `STRICT`.
@@ -191,14 +191,14 @@ impl Facts {
                 .map(ThreadError::report),
             lag_ms: lag.map(|lag| u64::try_from(lag.as_millis()).unwrap_or(u64::MAX)),
             local_position: self.local.clone(),
-            local_change: self.strayed.clone(),
-            apply_failure: self.unappliable().map(ThreadError::report),
+            local_change: self.divergence.clone(),
+            apply_failure: self.permanent_apply_error().map(ThreadError::report),
         }
     }
 
     /// The permanent error that stopped the applier, if any.
     #[must_use]
-    pub fn unappliable(&self) -> Option<&ThreadError> {
+    pub fn permanent_apply_error(&self) -> Option<&ThreadError> {
         let replication = self.replication.as_ref().filter(|replication| !replication.applier)?;
         replication.applier_error.as_ref().filter(|error| error.is_permanent())
     }
@@ -239,9 +239,9 @@ pub async fn observe(session: &mut Session, limit: Duration) -> Result<Facts, Sq
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
             .map_err(SqlError::NotDurable)?;
     }
-    facts.strayed = check_local_domain(session, &facts, limit).await?;
-    if facts.strayed.is_none() {
-        facts.strayed = check_filter(session, &facts).await?;
+    facts.divergence = check_local_domain(session, &facts, limit).await?;
+    if facts.divergence.is_none() {
+        facts.divergence = check_filter(session, &facts).await?;
     }
     Ok(facts)
 }
@@ -252,19 +252,19 @@ async fn check_filter(session: &Session, facts: &Facts) -> Result<Option<String>
     let Some(filter) = replication.and_then(|replication| replication.filter.as_ref()) else {
         return Ok(None);
     };
-    let strayed = format!("skipped transactions of the primary: an administrator set {filter}");
+    let divergence = format!("skipped transactions of the primary: an administrator set {filter}");
     session
         .local_log()
-        .mark_diverged(&strayed)
+        .mark_diverged(&divergence)
         .await
         .map_err(SqlError::LocalLog)?;
-    Ok(Some(strayed))
+    Ok(Some(divergence))
 }
 
 async fn check_local_domain(session: &Session, facts: &Facts, limit: Duration) -> Result<Option<String>, SqlError> {
     match timeout(limit, session.local_log().check(facts.server_id, &facts.local)).await {
         Ok(Err(error @ (LogError::Damaged { .. } | LogError::NotALog { .. }))) => Ok(Some(error.to_string())),
-        Ok(judged) => judged.map_err(SqlError::LocalLog),
+        Ok(checked) => checked.map_err(SqlError::LocalLog),
         Err(_) => Err(SqlError::Timeout {
             operation: "read what the server logged for itself",
             after: limit,

@@ -78,10 +78,10 @@ pub(crate) async fn altered(session: &mut Session, deadline: Deadline) -> Result
         let (name, found, datadir): (String, String, String) = (cell(row, 0)?, cell(row, 1)?, cell(row, 2)?);
         let (_, columns) = TABLES.iter().find(|(own, _)| *own == name)?;
         let mut columns = columns.split(", ").filter_map(|column| column.split(' ').next());
-        let is_whole = columns.all(|column| found.split(',').any(|other| other == column));
+        let has_all_columns = columns.all(|column| found.split(',').any(|other| other == column));
         // `information_schema` shows triggers only to accounts with the TRIGGER privilege.
         let has_trigger = Path::new(&datadir).join(format!("{SCHEMA}/{name}.TRG")).exists();
-        (!is_whole || has_trigger || constrained.contains(&name)).then(|| format!("{SCHEMA}.{name}"))
+        (!has_all_columns || has_trigger || constrained.contains(&name)).then(|| format!("{SCHEMA}.{name}"))
     });
     Ok(altered.collect())
 }

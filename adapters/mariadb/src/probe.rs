@@ -23,7 +23,7 @@ pub enum Target {
     /// An extra transaction on a separate row, to release waiting commits. A replica that reconnects does not
     /// acknowledge what it had already received, but the acknowledgement of a later transaction covers the earlier
     /// ones.
-    Nudge {
+    ReleaseWaitingCommits {
         /// The primary's epoch.
         epoch: u64,
         /// The row's ID. Not 1, which is the heartbeat's.
@@ -33,7 +33,7 @@ pub enum Target {
 
 /// A probe's outcome.
 #[derive(Debug)]
-pub enum Beat {
+pub enum ProbeResult {
     /// The write is durable (and acknowledged, on the commit path).
     Written,
     /// The write is still in progress.
@@ -65,7 +65,7 @@ impl WriteProbe {
     }
 
     /// Writes `beat` (the caller's clock, in any unit), or keeps waiting for the previous write.
-    pub async fn beat(&mut self, beat: u64, limit: Duration) -> Beat {
+    pub async fn beat(&mut self, beat: u64, limit: Duration) -> ProbeResult {
         let mut pending = match self.pending.take() {
             Some(pending) => pending,
             None => Box::pin(write(self.connector.clone(), self.session.take(), self.target, beat)),
@@ -73,12 +73,12 @@ impl WriteProbe {
         match timeout(limit, &mut pending).await {
             Ok(Ok(session)) => {
                 self.session = Some(session);
-                Beat::Written
+                ProbeResult::Written
             }
-            Ok(Err(error)) => Beat::Failed(error),
+            Ok(Err(error)) => ProbeResult::Failed(error),
             Err(_) => {
                 self.pending = Some(pending);
-                Beat::Hanging
+                ProbeResult::Hanging
             }
         }
     }
@@ -109,7 +109,7 @@ async fn write(connector: Connector, session: Option<Session>, target: Target, b
                 "{WITHOUT_STRICT_MODE} REPLACE INTO quorate.heartbeat (id, epoch, beat) VALUES (1, {epoch}, {beat})"
             )
         }
-        Target::Nudge { epoch, row } => {
+        Target::ReleaseWaitingCommits { epoch, row } => {
             format!(
                 "{WITHOUT_STRICT_MODE} REPLACE INTO quorate.heartbeat (id, epoch, beat) VALUES ({row}, {epoch}, {beat})"
             )

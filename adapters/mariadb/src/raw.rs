@@ -30,7 +30,7 @@ impl RawConnection {
     /// # Errors
     /// If the server is not listening or refuses the login.
     pub async fn log_in(socket: &Path, account: &Account) -> io::Result<Self> {
-        Self::over(
+        Self::log_in_on(
             UnixStream::connect(socket).await?,
             &account.user,
             account.password.reveal(),
@@ -44,14 +44,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> RawConnection<S> {
     ///
     /// # Errors
     /// The server refuses, or the connection breaks.
-    pub async fn over(mut stream: S, user: &str, password: &str) -> io::Result<Self> {
+    pub async fn log_in_on(mut stream: S, user: &str, password: &str) -> io::Result<Self> {
         let greeting = read(&mut stream).await?;
         let scramble = greeting_scramble(&greeting.payload).ok_or_else(|| unexpected(&greeting.payload))?;
         write(&mut stream, greeting.next, &login(user, password, &scramble)).await?;
         let mut answer = read(&mut stream).await?;
         // An authentication switch request: the server's default plugin differs, so it asks again with a new scramble.
         if let Some(scramble) = auth_switch_scramble(&answer.payload) {
-            let proof = proof(password, &scramble);
+            let proof = auth_response(password, &scramble);
             write(&mut stream, answer.next, &proof).await?;
             answer = read(&mut stream).await?;
         }
@@ -124,23 +124,23 @@ fn login(user: &str, password: &str, scramble: &[u8; 20]) -> Vec<u8> {
     login.extend([0; 23]);
     login.extend(user.as_bytes());
     login.extend([0, 20]);
-    login.extend(proof(password, scramble));
+    login.extend(auth_response(password, scramble));
     login.extend(METHOD);
     login
 }
 
 /// The `mysql_native_password` response: SHA1(password) XOR SHA1(scramble + SHA1(SHA1(password))).
-fn proof(password: &str, scramble: &[u8; 20]) -> [u8; 20] {
+fn auth_response(password: &str, scramble: &[u8; 20]) -> [u8; 20] {
     let hash = Sha1::digest(password);
     let mask = Sha1::new()
         .chain_update(scramble)
         .chain_update(Sha1::digest(hash))
         .finalize();
-    let mut proof = [0; 20];
-    for (byte, (hash, mask)) in proof.iter_mut().zip(hash.iter().zip(mask)) {
+    let mut auth_response = [0; 20];
+    for (byte, (hash, mask)) in auth_response.iter_mut().zip(hash.iter().zip(mask)) {
         *byte = hash ^ mask;
     }
-    proof
+    auth_response
 }
 
 fn expect_ok(answer: &[u8]) -> io::Result<()> {

@@ -37,7 +37,7 @@ struct State {
 
 #[derive(Debug)]
 struct Log {
-    listed: Listed,
+    listed: LogEntry,
     file: File,
     /// Whether the file has a successor and was synced since, so that it needs no further sync.
     complete: bool,
@@ -45,7 +45,7 @@ struct Log {
 
 /// A relay log's directory entry. Names are reused after replication is reset, so the inode is part of the identity.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Listed {
+struct LogEntry {
     number: u64,
     name: OsString,
     inode: u64,
@@ -65,7 +65,7 @@ impl RelayLogs {
     }
 
     /// Clears the open files and any sync failure, after the data directory was replaced.
-    pub async fn forget(&self) {
+    pub async fn clear_cache(&self) {
         let mut state = self.state.lock().await;
         state.open.clear();
         state.failed = None;
@@ -126,7 +126,7 @@ impl State {
             };
             let inode = file.metadata()?.ino();
             self.open.push(Log {
-                listed: Listed { inode, ..found },
+                listed: LogEntry { inode, ..found },
                 file,
                 complete: false,
             });
@@ -158,13 +158,13 @@ fn sync_master_info(datadir: &Path) -> io::Result<()> {
     }
 }
 
-fn list(datadir: &Path) -> io::Result<Vec<Listed>> {
+fn list(datadir: &Path) -> io::Result<Vec<LogEntry>> {
     let mut listed = Vec::new();
     for entry in datadir.read_dir()? {
         let entry = entry?;
         let name = entry.file_name();
         if let Some(number) = number(&name) {
-            listed.push(Listed {
+            listed.push(LogEntry {
                 number,
                 inode: entry.ino(),
                 name,

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use crate::error::SqlError;
-use crate::locks::{Culprit, millis};
+use crate::locks::{BlockingSession, millis};
 use crate::session::{Session, cell};
 
 /// Every session that may hold a row lock that an applying thread waits for: those with a transaction id first, then the oldest.
@@ -24,20 +24,24 @@ const HOLDERS: &str = "SELECT h.ID, h.USER, h.HOST, CONCAT(m.TABLE_SCHEMA, '.', 
     GROUP BY 1, 2, 3, 4, 6 ORDER BY b.trx_id = 0, held DESC";
 
 /// The holder if it is certain, otherwise all candidates, oldest first. Empty if the applier waits for no row lock.
-/// `own` is the agent's user.
-pub(crate) async fn holders(session: &mut Session, own: &str, limit: Duration) -> Result<Vec<Culprit>, SqlError> {
+/// `agent_user` is the agent's user.
+pub(crate) async fn holders(
+    session: &mut Session,
+    agent_user: &str,
+    limit: Duration,
+) -> Result<Vec<BlockingSession>, SqlError> {
     let rows = session.rows("list the row locks", HOLDERS, limit).await?;
-    let mut found: Vec<Culprit> = Vec::new();
+    let mut found: Vec<BlockingSession> = Vec::new();
     for row in &rows {
         let text = |at| cell::<String>(row, at).unwrap_or_default();
-        let Some(connection) = cell(row, 0).filter(|_| text(1) != own) else {
+        let Some(connection) = cell(row, 0).filter(|_| text(1) != agent_user) else {
             continue;
         };
-        let holder = Culprit {
+        let holder = BlockingSession {
             connection,
-            who: format!("{}@{}", text(1), text(2)),
-            what: format!("has locked rows of {}", text(3)),
-            held: millis(cell(row, 4)),
+            account: format!("{}@{}", text(1), text(2)),
+            description: format!("has locked rows of {}", text(3)),
+            held_for: millis(cell(row, 4)),
         };
         if cell::<u64>(row, 5).is_some_and(|transaction| transaction != 0) {
             return Ok(vec![holder]);

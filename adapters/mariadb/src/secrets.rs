@@ -23,10 +23,10 @@ pub enum SecretError {
         source: std::io::Error,
     },
     /// The password is too short or too long, or contains control characters.
-    #[error("the password of {whose} must be 8 to 128 printable characters on one line")]
+    #[error("the password of {owner} must be 8 to 128 printable characters on one line")]
     Unusable {
         /// The account or the file it belongs to.
-        whose: String,
+        owner: String,
     },
 }
 
@@ -35,12 +35,12 @@ impl Password {
     ///
     /// # Errors
     /// [`SecretError::Unusable`] unless it is 8 to 128 printable characters.
-    pub fn new(text: impl Into<String>, whose: &str) -> Result<Self, SecretError> {
+    pub fn new(text: impl Into<String>, owner: &str) -> Result<Self, SecretError> {
         let text = text.into();
         let length = text.chars().count();
         if !(8..=128).contains(&length) || text.chars().any(char::is_control) {
             return Err(SecretError::Unusable {
-                whose: whose.to_owned(),
+                owner: owner.to_owned(),
             });
         }
         Ok(Self(text))

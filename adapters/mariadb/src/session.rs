@@ -188,7 +188,7 @@ impl Deadline {
     }
 
     /// Whether the deadline has expired.
-    pub(crate) fn passed(self) -> bool {
+    pub(crate) fn has_expired(self) -> bool {
         self.left().is_zero()
     }
 }

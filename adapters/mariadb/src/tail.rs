@@ -7,7 +7,7 @@
 //! rest.
 //!
 //! A waiting commit whose session was killed is in the engine without an acknowledgement. Truncation cannot undo it,
-//! and no position would reveal it. InnoDB logs its last committed binlog offset at each start, which [`engine_end`]
+//! and no position would reveal it. InnoDB logs its last committed binlog offset at each start, which [`last_engine_commit`]
 //! reads. The removed transactions are saved until then, and the committed ones are kept for the quarantine note.
 
 use std::fs::{self, File, OpenOptions};
@@ -30,9 +30,9 @@ pub(crate) const SAVED_TAIL: &str = "quorate-binlog-tail";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Tail {
     /// The binlog has nothing after the position to keep.
-    Whole,
+    NothingToTruncate,
     /// The file was truncated at this offset.
-    Cut(LogOffset),
+    Truncated(LogOffset),
     /// The tail contains DDL or something else that the engine cannot roll back. The file is unchanged.
     NonTransactional,
     /// The tail begins in an earlier file, or is interleaved with transactions that must stay. The file is unchanged.
@@ -45,16 +45,16 @@ pub enum Tail {
 /// If a file cannot be read or written, or is damaged.
 pub fn cut(index: &Path, kept: &GtidSet) -> Result<Tail, LogError> {
     let Some(file) = log_files(index)?.pop() else {
-        return Ok(Tail::Whole);
+        return Ok(Tail::NothingToTruncate);
     };
-    let tail = end_of(&file, kept.seq(HISTORY_DOMAIN).unwrap_or_default())?;
-    if let Tail::Cut(place) = &tail {
+    let tail = find_truncation_point(&file, kept.seq(HISTORY_DOMAIN).unwrap_or_default())?;
+    if let Tail::Truncated(location) = &tail {
         // A full disk must not prevent the start. Without the copy, the quarantine note reports an unknown count.
-        if let Err(error) = save(place) {
+        if let Err(error) = save(location) {
             tracing::warn!(%error, "cannot save the end of the binlog before truncating it");
-            let _may_not_exist = fs::remove_file(place.file.with_file_name(SAVED_TAIL));
+            let _may_not_exist = fs::remove_file(location.file.with_file_name(SAVED_TAIL));
         }
-        truncate(place)?;
+        truncate(location)?;
     }
     Ok(tail)
 }
@@ -87,7 +87,7 @@ fn header_len(file: &Path) -> io::Result<u64> {
     Ok(reader.offset())
 }
 
-/// Drops the saved transactions that crash recovery has rolled back. `engine` is the result of [`engine_end`].
+/// Drops the saved transactions that crash recovery has rolled back. `engine` is the result of [`last_engine_commit`].
 ///
 /// # Errors
 /// If the saved file cannot be read or changed.
@@ -111,34 +111,34 @@ pub fn discard_rolled_back(cut: &LogOffset, engine: &LogOffset) -> io::Result<()
 ///
 /// # Errors
 /// If a file cannot be read or written, or is damaged.
-pub fn trim(index: &Path) -> Result<Option<LogOffset>, LogError> {
+pub fn truncate_torn_transaction(index: &Path) -> Result<Option<LogOffset>, LogError> {
     let Some(file) = log_files(index)?.pop() else {
         return Ok(None);
     };
-    let place = torn_at(&file)?.map(|offset| LogOffset { file, offset });
-    place.as_ref().map(truncate).transpose()?;
-    Ok(place)
+    let location = torn_at(&file)?.map(|offset| LogOffset { file, offset });
+    location.as_ref().map(truncate).transpose()?;
+    Ok(location)
 }
 
-fn truncate(place: &LogOffset) -> Result<(), LogError> {
-    let written = OpenOptions::new().write(true).open(&place.file).and_then(|opened| {
-        opened.set_len(place.offset)?;
+fn truncate(location: &LogOffset) -> Result<(), LogError> {
+    let written = OpenOptions::new().write(true).open(&location.file).and_then(|opened| {
+        opened.set_len(location.offset)?;
         opened.sync_all()
     });
     written.map_err(|source| LogError::Write {
-        path: place.file.clone(),
+        path: location.file.clone(),
         source,
     })
 }
 
 /// Where the last file must end so that it holds no transaction after `last`.
-fn end_of(file: &Path, last: u64) -> Result<Tail, LogError> {
+fn find_truncation_point(file: &Path, last: u64) -> Result<Tail, LogError> {
     let mut reader = EventReader::open(file)?;
     let mut end = None;
     while let Some(event) = reader.next_event()? {
         match event.kind {
             // The tail begins in an earlier file.
-            Kind::List(gtids)
+            Kind::GtidList(gtids)
                 if gtids
                     .iter()
                     .any(|gtid| gtid.domain == HISTORY_DOMAIN && gtid.seq > last) =>
@@ -158,11 +158,11 @@ fn end_of(file: &Path, last: u64) -> Result<Tail, LogError> {
                     _ => {}
                 }
             }
-            Kind::List(_) | Kind::End | Kind::Context | Kind::Work | Kind::Artificial => {}
+            Kind::GtidList(_) | Kind::End | Kind::Context | Kind::Change | Kind::FileMetadata => {}
         }
     }
-    Ok(end.map_or(Tail::Whole, |offset| {
-        Tail::Cut(LogOffset {
+    Ok(end.map_or(Tail::NothingToTruncate, |offset| {
+        Tail::Truncated(LogOffset {
             file: file.to_owned(),
             offset,
         })
@@ -174,13 +174,15 @@ fn end_of(file: &Path, last: u64) -> Result<Tail, LogError> {
 ///
 /// # Errors
 /// If the log cannot be read.
-pub fn engine_end(error_log: &Path, from: u64) -> io::Result<Option<LogOffset>> {
+pub fn last_engine_commit(error_log: &Path, from: u64) -> io::Result<Option<LogOffset>> {
     let log = fs::read(error_log)?;
     let since = usize::try_from(from).ok().and_then(|from| log.get(from..));
-    Ok(parse_engine_end(&String::from_utf8_lossy(since.unwrap_or_default())))
+    Ok(parse_last_engine_commit(&String::from_utf8_lossy(
+        since.unwrap_or_default(),
+    )))
 }
 
-fn parse_engine_end(log: &str) -> Option<LogOffset> {
+fn parse_last_engine_commit(log: &str) -> Option<LogOffset> {
     let (_, rest) = log.rsplit_once("InnoDB: Last binlog file '")?;
     let (file, rest) = rest.split_once("', position ")?;
     let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
@@ -193,7 +195,7 @@ fn parse_engine_end(log: &str) -> Option<LogOffset> {
 /// Whether the engine had committed nothing after `end`, the offset at which the binlog was truncated.
 #[must_use]
 pub fn is_within(engine: &LogOffset, end: &LogOffset) -> bool {
-    let number = |place: &LogOffset| -> Option<u64> { place.file.extension()?.to_str()?.parse().ok() };
+    let number = |location: &LogOffset| -> Option<u64> { location.file.extension()?.to_str()?.parse().ok() };
     match (number(engine), number(end)) {
         (Some(engine_file), Some(end_file)) => (engine_file, engine.offset) <= (end_file, end.offset),
         _ => false,
@@ -204,7 +206,7 @@ pub fn is_within(engine: &LogOffset, end: &LogOffset) -> bool {
 mod tests {
     use super::*;
 
-    fn place(file: &str, offset: u64) -> LogOffset {
+    fn location(file: &str, offset: u64) -> LogOffset {
         LogOffset {
             file: file.into(),
             offset,
@@ -215,22 +217,25 @@ mod tests {
     fn the_engine_tells_how_far_it_had_committed() {
         let log = "2026-12-21  4:47:39 0 [Note] InnoDB: Last binlog file './binlog.000002', position 249685\n\
                    2026-12-21  4:47:47 0 [Note] InnoDB: Last binlog file './binlog.000003', position 538000\n2026-12-21 …";
-        assert_eq!(parse_engine_end(log), Some(place("./binlog.000003", 538_000)));
         assert_eq!(
-            parse_engine_end("2026-12-21  4:47:39 0 [Note] Recovering after a crash using binlog"),
+            parse_last_engine_commit(log),
+            Some(location("./binlog.000003", 538_000))
+        );
+        assert_eq!(
+            parse_last_engine_commit("2026-12-21  4:47:39 0 [Note] Recovering after a crash using binlog"),
             None
         );
     }
 
     #[test]
     fn a_commit_after_the_cut_is_seen_in_the_same_file_and_in_a_later_one() {
-        let end = place("/data/binlog.000009", 500);
-        assert!(is_within(&place("./binlog.000009", 500), &end));
-        assert!(is_within(&place("./binlog.000008", 9_000), &end));
-        assert!(!is_within(&place("./binlog.000009", 501), &end));
-        assert!(!is_within(&place("./binlog.000010", 4), &end));
+        let end = location("/data/binlog.000009", 500);
+        assert!(is_within(&location("./binlog.000009", 500), &end));
+        assert!(is_within(&location("./binlog.000008", 9_000), &end));
+        assert!(!is_within(&location("./binlog.000009", 501), &end));
+        assert!(!is_within(&location("./binlog.000010", 4), &end));
         assert!(
-            !is_within(&place("unnamed", 4), &end),
+            !is_within(&location("unnamed", 4), &end),
             "what cannot be compared proves nothing"
         );
     }

@@ -32,7 +32,7 @@ pub async fn await_commits(session: &mut Session, limit: Duration) -> Result<u64
     let logged = logged.ok_or_else(|| no_position(operation))?;
     let mut pause = Duration::ZERO;
     while committed(session, deadline.left()).await? < logged {
-        if deadline.passed() {
+        if deadline.has_expired() {
             return Err(SqlError::Timeout {
                 operation,
                 after: limit,

@@ -9,7 +9,7 @@ use quorate_model::redis::{ConflictWinner, NodeId, Observations, Step};
 use redis::cmd;
 use tokio::time::sleep;
 
-use crate::bar::Bar;
+use crate::bar::PromotionBar;
 use crate::node_connection::{NodeConnection, find};
 use crate::parse::{Info, replication};
 use crate::timeouts::{PAUSE_MAX, POLL_EVERY, POLLS_MAX, REPLY_TIMEOUT, STEP_MAX};
@@ -53,7 +53,7 @@ impl Client {
             }
             Step::SetStable { node, slot } => self.set_stable(node, *slot, observations).await,
             Step::FinishMigration { slot, from, to, winner } => {
-                let mut mover = self.mover(from, to, observations).await?;
+                let mut mover = self.slot_migrator(from, to, observations).await?;
                 // After a failover either side may have lost its migration flag. The source would then accept writes
                 // that the end of the migration deletes.
                 self.reopen(*slot, from, to, observations).await?;
@@ -63,7 +63,7 @@ impl Client {
             Step::ReturnKeys { slot, from, to } => {
                 // The node may still list a former master as the owner, and would then refuse.
                 self.set_importing(from, *slot, to, observations).await?;
-                self.mover(from, to, observations)
+                self.slot_migrator(from, to, observations)
                     .await?
                     .keys(*slot, ConflictWinner::Target)
                     .await?;
@@ -129,7 +129,11 @@ impl Client {
     }
 
     async fn bar(&self, node: &NodeId, barred: bool, observations: &Observations) -> Result<(), StepError> {
-        let bar = if barred { Bar::Set } else { Bar::Lifted };
+        let bar = if barred {
+            PromotionBar::Set
+        } else {
+            PromotionBar::Lifted
+        };
         bar.apply(&mut self.connection(node, observations, REPLY_TIMEOUT).await?)
             .await
     }
@@ -264,15 +268,15 @@ async fn check_candidate(
 ) -> Result<(), StepError> {
     let text = connection.replication().await?;
     let info = Info::of(&text);
-    let now = replication(&info);
+    let current = replication(&info);
     let (_, planned) = find(node, observations)?;
-    if now.link_up && !planned.replication.link_up {
+    if current.link_up && !planned.replication.link_up {
         return Err(StepError::Changed(format!(
             "{node} is replicating again: {from} is back"
         )));
     }
-    let lacks = now.syncing || (!now.link_up && now.down_ms.is_none());
-    if info.text("role") != Some("slave") || (lacks && incomplete_copy == IncompleteCopy::Refused) {
+    let is_incomplete = current.syncing || (!current.link_up && current.down_ms.is_none());
+    if info.text("role") != Some("slave") || (is_incomplete && incomplete_copy == IncompleteCopy::Refused) {
         return Err(StepError::Changed(format!(
             "{node} is no longer a fully synced replica of {from}"
         )));

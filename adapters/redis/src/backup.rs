@@ -78,20 +78,20 @@ impl NodeConnection {
 impl Client {
     /// For each key, whether the owner of its slot has it; `None` if the owner does not reply or redirects to another
     /// master.
-    pub async fn exist(&self, backups: &[Backup], observations: &Observations) -> Vec<Option<bool>> {
+    pub async fn keys_exist(&self, backups: &[Backup], observations: &Observations) -> Vec<Option<bool>> {
         let mut found = vec![None; backups.len()];
         for owner in views(observations).filter_map(|view| view.own_line()) {
             let all = backups.iter().zip(&mut found);
             let owned = all.filter(|(backup, _)| owner.slots.contains(key_slot(&backup.key)));
-            let (keys, places): (Vec<_>, Vec<_>) = owned.map(|(backup, place)| (backup.key.clone(), place)).unzip();
+            let (keys, results): (Vec<_>, Vec<_>) = owned.map(|(backup, result)| (backup.key.clone(), result)).unzip();
             if !keys.is_empty()
                 && let Ok(mut connection) = self.connection(&owner.id, observations, STEP_MAX).await
-                && let Ok(answers) = connection.query_each(&cmd("EXISTS"), &keys, "EXISTS").await
+                && let Ok(replies) = connection.query_each(&cmd("EXISTS"), &keys, "EXISTS").await
             {
-                places
+                results
                     .into_iter()
-                    .zip(answers)
-                    .for_each(|(place, exists)| *place = exists);
+                    .zip(replies)
+                    .for_each(|(result, exists)| *result = exists);
             }
         }
         found

@@ -19,7 +19,7 @@ const WITH_OFFSET: u64 = 1 << 30;
 
 /// Whether a replica may take over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Bar {
+pub(crate) enum PromotionBar {
     Lifted,
     Set,
     /// It lacks writes or migrated keys until it has reached this offset.
@@ -37,17 +37,17 @@ impl Client {
         offset: Option<u64>,
         observations: &Observations,
     ) -> Result<(), StepError> {
-        let bar = offset.map_or(Bar::Lifted, Bar::Until);
+        let bar = offset.map_or(PromotionBar::Lifted, PromotionBar::Until);
         bar.apply(&mut self.connection(replica, observations, STEP_MAX).await?)
             .await
     }
 }
 
-impl Bar {
+impl PromotionBar {
     pub(crate) async fn apply(self, replica: &mut NodeConnection) -> Result<(), StepError> {
-        let refrains = if self == Self::Lifted { "no" } else { "yes" };
+        let no_failover = if self == Self::Lifted { "no" } else { "yes" };
         let mut set = cmd("CONFIG");
-        set.arg(&["SET", "cluster-replica-no-failover", refrains, "replica-priority"]);
+        set.arg(&["SET", "cluster-replica-no-failover", no_failover, "replica-priority"]);
         replica.execute(set.arg(self.priority()), "CONFIG SET").await.map(drop)
     }
 
@@ -61,7 +61,7 @@ impl Bar {
 }
 
 /// The bytes that a replica at `offset` is known to lack; none if it is not barred.
-pub(crate) fn awaited(priority: u64, offset: u64) -> Option<u64> {
+pub(crate) fn awaited_bytes(priority: u64, offset: u64) -> Option<u64> {
     if priority < WITH_OFFSET {
         return (priority == BARRED).then_some(0);
     }
@@ -76,15 +76,15 @@ mod tests {
     #[test]
     fn what_is_awaited_is_read_back_across_the_wrap() {
         for mark in [500, 7 * WITH_OFFSET - 1, 7 * WITH_OFFSET + 1] {
-            let priority = Bar::Until(mark).priority();
+            let priority = PromotionBar::Until(mark).priority();
             assert!(i32::try_from(priority).is_ok());
             assert_eq!(
-                [mark - 9, mark, mark + 9].map(|at| awaited(priority, at)),
+                [mark - 9, mark, mark + 9].map(|at| awaited_bytes(priority, at)),
                 [9, 0, 0].map(Some)
             );
         }
         assert_eq!(
-            [Bar::Lifted, Bar::Set].map(|bar| awaited(bar.priority(), 5)),
+            [PromotionBar::Lifted, PromotionBar::Set].map(|bar| awaited_bytes(bar.priority(), 5)),
             [None, Some(0)]
         );
     }

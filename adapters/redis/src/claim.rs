@@ -17,9 +17,9 @@ impl Client {
         slots: &SlotSet,
         observations: &Observations,
     ) -> Result<(), StepError> {
-        let mut line = self.connection(node, observations, STEP_MAX).await?;
-        let known = line.nodes().await?;
-        let Some(dead) = known.get(from).filter(|dead| dead.slots == *slots) else {
+        let mut peer = self.connection(node, observations, STEP_MAX).await?;
+        let node_table = peer.nodes().await?;
+        let Some(dead) = node_table.get(from).filter(|dead| dead.slots == *slots) else {
             return Err(StepError::Changed(format!("the slots of {from} have changed")));
         };
         if let Some(address) = &dead.address
@@ -29,14 +29,14 @@ impl Client {
         }
         // Use one transaction: between the commands, a message from a node that still lists the dead master could undo
         // the change.
-        let mut all = redis::pipe();
-        all.atomic();
-        all.cmd("CLUSTER").arg("DELSLOTSRANGE").arg(bounds(slots));
-        all.cmd("CLUSTER").arg("ADDSLOTSRANGE").arg(bounds(slots));
-        all.cmd("CLUSTER").arg("BUMPEPOCH");
-        line.execute_pipeline(&all, "CLUSTER ADDSLOTSRANGE").await?;
+        let mut transaction = redis::pipe();
+        transaction.atomic();
+        transaction.cmd("CLUSTER").arg("DELSLOTSRANGE").arg(bounds(slots));
+        transaction.cmd("CLUSTER").arg("ADDSLOTSRANGE").arg(bounds(slots));
+        transaction.cmd("CLUSTER").arg("BUMPEPOCH");
+        peer.execute_pipeline(&transaction, "CLUSTER ADDSLOTSRANGE").await?;
         // `CLUSTER MEET` announces the claim immediately, whereas the next ping may be seconds away.
-        for other in views(observations).filter(|other| other.id != *node && known.contains_key(&other.id)) {
+        for other in views(observations).filter(|other| other.id != *node && node_table.contains_key(&other.id)) {
             self.meet(node, &other.id, find(&other.id, observations)?.0, observations)
                 .await?;
         }
@@ -65,16 +65,16 @@ impl Client {
         let others = views(observations).filter(|view| view.master().is_none() && view.nodes.contains_key(owner));
         let others = others.filter(|view| ![node, owner].contains(&&view.id));
         for other in others {
-            let mut line = self.connection(&other.id, observations, STEP_MAX).await?;
-            line.set_slots(&slots, "NODE", owner).await?;
+            let mut peer = self.connection(&other.id, observations, STEP_MAX).await?;
+            peer.set_slots(&slots, "NODE", owner).await?;
         }
         holder.cluster(&["BUMPEPOCH"]).await.map(drop)
     }
 
     /// The slots that a node currently reports as its own.
     pub(crate) async fn claimed_by(&self, node: &NodeId, observations: &Observations) -> Result<SlotSet, StepError> {
-        let mut known = self.connection(node, observations, STEP_MAX).await?.nodes().await?;
-        Ok(known.remove(node).map(|own| own.slots).unwrap_or_default())
+        let mut node_table = self.connection(node, observations, STEP_MAX).await?.nodes().await?;
+        Ok(node_table.remove(node).map(|own| own.slots).unwrap_or_default())
     }
 
     /// Fails if another node now owns one of the slots. A poll is not atomic: it may have seen a migration's target
@@ -86,9 +86,9 @@ impl Client {
         observations: &Observations,
     ) -> Result<(), StepError> {
         let overlaps = |other: &SlotSet| slots.iter().any(|slot| other.contains(slot));
-        let known = self.connection(node, observations, STEP_MAX).await?.nodes().await?;
-        let receivers = known.values().filter(|line| !line.myself && overlaps(&line.slots));
-        for receiver in receivers.filter(|line| find(&line.id, observations).is_ok()) {
+        let node_table = self.connection(node, observations, STEP_MAX).await?.nodes().await?;
+        let receivers = node_table.values().filter(|peer| !peer.myself && overlaps(&peer.slots));
+        for receiver in receivers.filter(|peer| find(&peer.id, observations).is_ok()) {
             if overlaps(&self.claimed_by(&receiver.id, observations).await?) {
                 return Err(StepError::Changed(format!(
                     "{} now owns some of these slots",
@@ -118,21 +118,21 @@ impl Client {
                 .unassign(slots)
                 .await?;
         }
-        let mut line = self.connection(node, observations, STEP_MAX).await?;
+        let mut peer = self.connection(node, observations, STEP_MAX).await?;
         // A node that finishes importing a slot broadcasts its slots immediately, so claim the last one that way.
         let is_peer = |view: &&View| view.id != *node && view.nodes.contains_key(node);
         let other = views().filter(is_peer).find(|view| view.master().is_none());
         if let Some((other, last)) = other.zip(slots.iter().last()) {
-            line.add_slots(&slots.iter().filter(|slot| *slot != last).collect(), node)
+            peer.add_slots(&slots.iter().filter(|slot| *slot != last).collect(), node)
                 .await?;
-            let imported = line.set_slots(&[last], "IMPORTING", &other.id).await;
+            let imported = peer.set_slots(&[last], "IMPORTING", &other.id).await;
             if imported.is_ok() {
-                return line.set_slots(&[last], "NODE", node).await;
+                return peer.set_slots(&[last], "NODE", node).await;
             }
         }
-        line.add_slots(slots, node).await?;
+        peer.add_slots(slots, node).await?;
         // The claim wins only with a config epoch above all others.
-        line.cluster(&["BUMPEPOCH"]).await.map(drop)
+        peer.cluster(&["BUMPEPOCH"]).await.map(drop)
     }
 }
 

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::stalled::{Origin, WatchedConnection};
+use crate::stalled::{PoolKey, WatchedConnection};
 use crate::timeouts::{CONNECT_MAX, RECONNECT_MAX, timed_out};
 use crate::{Account, Conflicts, Tls};
 
@@ -30,7 +30,7 @@ pub struct Client {
     drivers: TaskTracker,
     /// The connections of the last polls, by address; `None` unless the client is [persistent](Self::persistent) or
     /// [polling](Self::polling).
-    kept: Option<Arc<Mutex<BTreeMap<String, WatchedConnection>>>>,
+    cached_connections: Option<Arc<Mutex<BTreeMap<String, WatchedConnection>>>>,
     /// Addresses at which the last poll of a persistent client timed out.
     unreachable: Arc<Mutex<BTreeSet<String>>>,
     is_persistent: bool,
@@ -58,7 +58,7 @@ impl Client {
     #[must_use]
     pub fn persistent(self) -> Self {
         Self {
-            kept: Some(Arc::default()),
+            cached_connections: Some(Arc::default()),
             is_persistent: true,
             ..self
         }
@@ -68,7 +68,7 @@ impl Client {
     #[must_use]
     pub fn polling(&self) -> Self {
         Self {
-            kept: Some(Arc::default()),
+            cached_connections: Some(Arc::default()),
             ..self.clone()
         }
     }
@@ -79,23 +79,30 @@ impl Client {
         self.tls.is_some()
     }
 
-    pub(crate) fn kept(&self) -> Option<MutexGuard<'_, BTreeMap<String, WatchedConnection>>> {
-        Some(self.kept.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner))
+    pub(crate) fn cached_connections(&self) -> Option<MutexGuard<'_, BTreeMap<String, WatchedConnection>>> {
+        Some(
+            self.cached_connections
+                .as_ref()?
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner),
+        )
     }
 
     /// Returns when a server closes a connection kept from a poll, as a killed server does immediately. Each close is
     /// reported once.
     pub async fn connection_closed(&self) {
-        let ends: Vec<_> = self.kept().map_or_else(Vec::new, |kept| {
-            let ends = kept.values().map(|it| it.closed.clone().cancelled_owned());
-            ends.map(Box::pin).collect()
+        let close_signals: Vec<_> = self.cached_connections().map_or_else(Vec::new, |cached_connections| {
+            let close_signals = cached_connections
+                .values()
+                .map(|it| it.closed.clone().cancelled_owned());
+            close_signals.map(Box::pin).collect()
         });
-        if ends.is_empty() {
+        if close_signals.is_empty() {
             return pending().await;
         }
-        select_all(ends).await;
-        if let Some(mut kept) = self.kept() {
-            kept.retain(|_, it| !it.closed.is_cancelled());
+        select_all(close_signals).await;
+        if let Some(mut cached_connections) = self.cached_connections() {
+            cached_connections.retain(|_, it| !it.closed.is_cancelled());
         }
     }
 
@@ -149,7 +156,7 @@ impl Client {
         let Some(tls) = &self.tls else {
             return self.log_in(stream, reply_timeout).await;
         };
-        let origin = Origin::new(tls.stalled(), address, &stream, &self.account);
+        let origin = PoolKey::new(tls.stalled(), address, &stream, &self.account);
         let handshake = || tls.handshake(address, stream);
         let login = |stream| self.begin_login(stream, reply_timeout);
         Box::pin(origin.open(handshake, login, reply_timeout)).await
@@ -184,7 +191,7 @@ impl Client {
             drivers.spawn(driver.map(move |()| on_close.cancel()));
             Ok(WatchedConnection {
                 connection,
-                took: Duration::ZERO,
+                last_poll_duration: Duration::ZERO,
                 origin: None,
                 closed,
             })

@@ -22,12 +22,12 @@ impl Client {
     /// The conflicts that this client's steps, including failed ones, have found since the last call.
     #[must_use]
     pub fn take_conflicts(&self) -> Option<Conflicts> {
-        Some(std::mem::take(&mut *self.conflicts())).filter(|met| *met != Conflicts::default())
+        Some(std::mem::take(&mut *self.conflicts())).filter(|conflicts| *conflicts != Conflicts::default())
     }
 
     /// Copies the losing value of `key` to the target under another name, if the two values differ. `masters` holds the
     /// source and the target.
-    pub(crate) async fn keep_conflict(
+    pub(crate) async fn save_losing_value(
         &self,
         masters: [&mut NodeConnection; 2],
         key: &[u8],

@@ -15,7 +15,7 @@ use std::{fs, io};
 use quorate_model::UnixMillis;
 use quorate_model::redis::{NodeId, NodeLine, NodeTable};
 
-use crate::parse::{following, readdressed, stored};
+use crate::parse::{parse_nodes_conf, rewrite_addresses, rewrite_as_replica};
 
 pub use aof::AofEnd;
 pub use checkpoint::{Checkpoint, Checkpoints};
@@ -34,7 +34,7 @@ pub struct DataDir {
     /// The name of `nodes.conf` in `dir`. The next two fields name the snapshot and the AOF directory.
     nodes_conf: String,
     snapshot: String,
-    log: String,
+    aof_dirname: String,
     /// The base name of the AOF, if `appendonly` is on.
     aof_name: Option<String>,
     clustered: bool,
@@ -104,7 +104,7 @@ impl DataDir {
             dir: PathBuf::from(text("dir", ".")),
             nodes_conf: text("cluster-config-file", "nodes.conf"),
             snapshot: text("dbfilename", "dump.rdb"),
-            log: text("appenddirname", "appendonlydir"),
+            aof_dirname: text("appenddirname", "appendonlydir"),
             aof_name: is_on("appendonly").then(|| text("appendfilename", "appendonly.aof")),
             clustered: is_on("cluster-enabled"),
             full_sync_settings: FULL_SYNC_SETTINGS.map(|(name, default, _)| text(name, default)),
@@ -119,15 +119,15 @@ impl DataDir {
 
     /// Whether it is in cluster mode and knows no other node, because it is new or has lost its disk.
     #[must_use]
-    pub fn is_newcomer(&self) -> bool {
-        self.clustered && self.cluster().is_none_or(|(_, others)| others.is_empty())
+    pub fn is_unjoined(&self) -> bool {
+        self.clustered && self.membership().is_none_or(|(_, others)| others.is_empty())
     }
 
     /// Additional start arguments that withhold full synchronizations, which would delete the replicas' data.
     pub fn withhold_full_sync_args() -> impl Iterator<Item = String> {
         let words = FULL_SYNC_SETTINGS
             .into_iter()
-            .map(|(name, _, held)| [format!("--{name}"), held.to_owned()]);
+            .map(|(name, _, withholding_value)| [format!("--{name}"), withholding_value.to_owned()]);
         words.flatten()
     }
 
@@ -148,7 +148,7 @@ impl DataDir {
 
     /// Its own line and the other nodes' addresses from `nodes.conf`. `None` if that file is missing or unreadable.
     #[must_use]
-    pub fn cluster(&self) -> Option<(NodeLine, Vec<String>)> {
+    pub fn membership(&self) -> Option<(NodeLine, Vec<String>)> {
         let nodes = self.nodes()?;
         let own = nodes.values().find(|line| line.myself)?.clone();
         let others = nodes.into_values().filter(|line| !line.myself);
@@ -159,7 +159,7 @@ impl DataDir {
     #[must_use]
     pub fn nodes(&self) -> Option<NodeTable> {
         let text = fs::read_to_string(self.dir.join(&self.nodes_conf)).ok()?;
-        stored(&text, &self.address, self.encrypted).ok()
+        parse_nodes_conf(&text, &self.address, self.encrypted).ok()
     }
 
     /// Rewrites `nodes.conf` so that the server starts as a replica of the master that replaced it. As a master it
@@ -167,10 +167,10 @@ impl DataDir {
     ///
     /// # Errors
     /// The file cannot be read or replaced.
-    pub fn follow(&self, leader: &NodeId) -> io::Result<()> {
+    pub fn rewrite_as_replica_of(&self, master: &NodeId) -> io::Result<()> {
         let file = self.dir.join(&self.nodes_conf);
         let text = fs::read_to_string(&file)?;
-        let Some(text) = following(&text, leader) else {
+        let Some(text) = rewrite_as_replica(&text, master) else {
             return Ok(());
         };
         self.replace(&self.nodes_conf, &text)
@@ -180,9 +180,9 @@ impl DataDir {
     ///
     /// # Errors
     /// The file cannot be read or replaced.
-    pub fn readdress(&self, moved: &[&NodeLine]) -> io::Result<()> {
+    pub fn update_addresses(&self, moved: &[&NodeLine]) -> io::Result<()> {
         let text = fs::read_to_string(self.dir.join(&self.nodes_conf))?;
-        self.replace(&self.nodes_conf, &readdressed(&text, moved, self.encrypted))
+        self.replace(&self.nodes_conf, &rewrite_addresses(&text, moved, self.encrypted))
     }
 
     /// Replaces a file atomically.
@@ -196,24 +196,27 @@ impl DataDir {
     /// # Errors
     /// The marker file cannot be written.
     pub fn mark_ahead(&self, is_complete: bool) -> io::Result<()> {
-        fs::write(self.dir.join(AHEAD), if is_complete { COMPLETE } else { "" })
+        fs::write(
+            self.dir.join(AHEAD_MARKER_FILE),
+            if is_complete { COMPLETE } else { "" },
+        )
     }
 
     /// Whether the marker of `mark_ahead` was written with `is_complete`.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        fs::read_to_string(self.dir.join(AHEAD)).is_ok_and(|text| text == COMPLETE)
+        fs::read_to_string(self.dir.join(AHEAD_MARKER_FILE)).is_ok_and(|text| text == COMPLETE)
     }
 
     /// Whether the marker of `mark_ahead` exists.
     #[must_use]
     pub fn is_ahead(&self) -> bool {
-        self.dir.join(AHEAD).exists()
+        self.dir.join(AHEAD_MARKER_FILE).exists()
     }
 
     /// Removes that marker, once the server is running again.
     pub fn clear_ahead(&self) {
-        let _there_is_rarely_one = fs::remove_file(self.dir.join(AHEAD));
+        let _there_is_rarely_one = fs::remove_file(self.dir.join(AHEAD_MARKER_FILE));
     }
 
     /// Whether a server that has shut down cleanly by `now` saved all of its data: it has an AOF, or has just written
@@ -240,7 +243,7 @@ impl DataDir {
 /// Setting this, even to its current value, makes a server reload all its TLS files.
 const CERTIFICATE: &str = "tls-cert-file";
 /// The marker file of `mark_ahead`, in the data directory.
-const AHEAD: &str = "quorate-ahead";
+const AHEAD_MARKER_FILE: &str = "quorate-ahead";
 const COMPLETE: &str = "complete";
 /// The longest time from the last write to a shutdown snapshot, through its sync, to the process's exit.
 const SAVED_WITHIN: Duration = Duration::from_secs(10);
@@ -298,12 +301,12 @@ mod tests {
             home.allow_full_sync_settings()[1],
             ("repl-diskless-sync-delay", "7".to_owned())
         );
-        assert_eq!(home.cluster(), None);
+        assert_eq!(home.membership(), None);
         assert!(
-            !home.is_newcomer(),
+            !home.is_unjoined(),
             "a server without a cluster has replicas like any other"
         );
-        assert!(DataDir::of(&words("redis-server --cluster-enabled yes --dir /none")).is_newcomer());
+        assert!(DataDir::of(&words("redis-server --cluster-enabled yes --dir /none")).is_unjoined());
         assert!(!home.has_data());
         fs::remove_dir_all(&folder).unwrap();
     }

@@ -22,21 +22,21 @@ const RESEND_TIMEOUT_MAX: Duration = Duration::from_millis(500);
 const COMPARISON_MAX: Duration = Duration::from_secs(2);
 /// The reply timeout for the other side of a migration during a takeover. Without its reply keys would appear to be
 /// missing, which justifies some delay.
-pub(crate) const PARTNER_MAX: Duration = Duration::from_secs(2);
+pub(crate) const MIGRATION_PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Client {
-    /// Makes the sources of the `arriving` slots resend the keys that `receiver`, which has just taken over, also has.
+    /// Makes the sources of the `importing` slots resend the keys that `receiver`, which has just taken over, also has.
     pub(crate) async fn resend_to(
         &self,
         receiver: &NodeId,
-        arriving: &BTreeMap<u16, NodeId>,
+        importing: &BTreeMap<u16, NodeId>,
         observations: &Observations,
     ) -> Result<(), StepError> {
-        for from in arriving.values().collect::<BTreeSet<_>>() {
-            let slots = arriving.iter().filter(|(_, other)| *other == from);
-            let open = slots.map(|(slot, _)| (*slot, receiver.clone())).collect();
-            let mut sender = self.connection(from, observations, PARTNER_MAX).await?;
-            for resend in self.resends(&mut sender, &open, observations).await? {
+        for from in importing.values().collect::<BTreeSet<_>>() {
+            let slots = importing.iter().filter(|(_, other)| *other == from);
+            let migrating = slots.map(|(slot, _)| (*slot, receiver.clone())).collect();
+            let mut sender = self.connection(from, observations, MIGRATION_PEER_TIMEOUT).await?;
+            for resend in self.resend_commands(&mut sender, &migrating, observations).await? {
                 sender.execute(&resend, "MIGRATE").await?;
             }
         }
@@ -44,31 +44,33 @@ impl Client {
     }
 
     /// The `MIGRATE` commands with which `sender`, once it is the master, resends the keys that both it and the targets
-    /// of its `open` slots have.
+    /// of its `migrating` slots have.
     ///
     /// They move keys and delete none, so they are safe however late they run. A different value that they would
     /// overwrite is saved now.
-    pub(crate) async fn resends(
+    pub(crate) async fn resend_commands(
         &self,
         sender: &mut NodeConnection,
-        open: &BTreeMap<u16, NodeId>,
+        migrating: &BTreeMap<u16, NodeId>,
         observations: &Observations,
     ) -> Result<Vec<Cmd>, StepError> {
         let (mut commands, deadline) = (Vec::new(), Instant::now() + COMPARISON_MAX);
-        for to in open.values().collect::<BTreeSet<_>>() {
-            let slots = open.iter().filter_map(|(slot, other)| (other == to).then_some(*slot));
+        for to in migrating.values().collect::<BTreeSet<_>>() {
+            let slots = migrating
+                .iter()
+                .filter_map(|(slot, other)| (other == to).then_some(*slot));
             let left: Vec<u16> = sender
                 .non_empty_slots(&slots.collect::<Vec<_>>())
                 .await?
                 .iter()
                 .collect();
-            let mut receiver = self.connection(to, observations, PARTNER_MAX).await?;
+            let mut receiver = self.connection(to, observations, MIGRATION_PEER_TIMEOUT).await?;
             for slot in receiver.non_empty_slots(&left).await?.iter().take(SLOTS_MAX) {
                 let arrived: BTreeSet<Vec<u8>> = receiver.keys(slot, LISTED_MAX).await?.into_iter().collect();
                 let mut both = sender.keys(slot, LISTED_MAX).await?;
                 both.retain(|key| arrived.contains(key));
                 both.truncate(UNREPLICATED_KEYS_MAX);
-                both.truncate(self.keep_conflicts([sender, &mut receiver], &both, deadline).await);
+                both.truncate(self.save_losing_values([sender, &mut receiver], &both, deadline).await);
                 if !both.is_empty() {
                     let migrate_timeout = sender.migrate_timeout().await.min(RESEND_TIMEOUT_MAX);
                     commands.push(self.migrate(
@@ -85,7 +87,7 @@ impl Client {
 
     /// Saves the target's value of each of `keys` that differs from the source's. Returns how many leading keys were
     /// processed; the rest are compared when the migration is finished.
-    async fn keep_conflicts(
+    async fn save_losing_values(
         &self,
         [sender, receiver]: [&mut NodeConnection; 2],
         keys: &[Vec<u8>],
@@ -95,7 +97,7 @@ impl Client {
             let _only_a_replica_needs_it = sender.execute(&cmd("READONLY"), "READONLY").await;
         }
         for (done, key) in keys.iter().enumerate() {
-            let kept = self.keep_conflict([sender, receiver], key, ConflictWinner::Source);
+            let kept = self.save_losing_value([sender, receiver], key, ConflictWinner::Source);
             if !matches!(timeout_at(deadline, kept).await, Ok(Ok(()))) {
                 return done;
             }

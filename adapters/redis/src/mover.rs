@@ -25,8 +25,8 @@ use tokio::time::sleep;
 
 use crate::act::catch_up_timed_out;
 use crate::backup::{Backup, VALUE_MAX};
-use crate::bar::Bar;
-use crate::node_connection::{MOVER_PREFIX, NodeConnection, find, views};
+use crate::bar::PromotionBar;
+use crate::node_connection::{MIGRATOR_PREFIX, NodeConnection, find, views};
 use crate::parse::{Info, replication};
 use crate::timeouts::{POLL_EVERY, POLLS_MAX, STEP_MAX};
 use crate::uncoded::UncodedError;
@@ -48,7 +48,7 @@ const POLLS_BEFORE_BAR: u32 = 10;
 
 /// Migrates slots between two masters.
 #[derive(Debug)]
-pub struct Mover<'a> {
+pub struct SlotMigrator<'a> {
     client: &'a Client,
     source: NodeConnection,
     target: NodeConnection,
@@ -56,7 +56,7 @@ pub struct Mover<'a> {
     /// up.
     replica: Option<NodeConnection>,
     unreplicated_keys: usize,
-    /// Backups of those keys. Only [`Mover::slots`] makes them, because a repair has no operator to give them to.
+    /// Backups of those keys. Only [`SlotMigrator::slots`] makes them, because a repair has no operator to give them to.
     backups: Option<Vec<Backup>>,
     /// The address of a replica of the source that was in sync, for a rollback.
     source_replica: Option<String>,
@@ -76,12 +76,12 @@ impl Client {
     ///
     /// # Errors
     /// A master is no longer reachable.
-    pub async fn disconnect_movers(&self, observations: &Observations) -> Result<(), StepError> {
+    pub async fn disconnect_migrators(&self, observations: &Observations) -> Result<(), StepError> {
         let masters: Vec<_> = views(observations).filter(|view| view.master().is_none()).collect();
         for master in masters {
             self.connection(&master.id, observations, STEP_MAX)
                 .await?
-                .stop_movers()
+                .kill_migrators()
                 .await?;
         }
         Ok(())
@@ -92,12 +92,12 @@ impl Client {
     ///
     /// # Errors
     /// A master is no longer reachable, or another migration is running.
-    pub async fn mover<'a>(
+    pub async fn slot_migrator<'a>(
         &'a self,
         from: &'a NodeId,
         to: &'a NodeId,
         observations: &Observations,
-    ) -> Result<Mover<'a>, StepError> {
+    ) -> Result<SlotMigrator<'a>, StepError> {
         // A removed server may still be reachable, but knows no other node.
         let masters = views(observations)
             .filter(|view| view.master().is_none() && (view.is_partial || view.nodes.contains_key(to)));
@@ -114,7 +114,7 @@ impl Client {
             Some(view) => Some(self.connection(&view.id, observations, STEP_MAX).await?),
             None => None,
         };
-        let mut mover = Mover {
+        let mut slot_migrator = SlotMigrator {
             client: self,
             replica,
             unreplicated_keys: 0,
@@ -129,24 +129,24 @@ impl Client {
             databases,
             migrate_timeout,
         };
-        mover.acquire_lock().await?;
-        Ok(mover)
+        slot_migrator.acquire_lock().await?;
+        Ok(slot_migrator)
     }
 }
 
-impl Mover<'_> {
+impl SlotMigrator<'_> {
     /// Takes the migration lock. Two migrators that sent one slot to different masters would delete each other's keys.
     /// Each names its connections first and then checks for other names, so at least one of two concurrent migrators
     /// sees the other.
     async fn acquire_lock(&mut self) -> Result<(), StepError> {
-        let name = format!("{MOVER_PREFIX}{:016x}", RandomState::new().build_hasher().finish());
+        let name = format!("{MIGRATOR_PREFIX}{:016x}", RandomState::new().build_hasher().finish());
         for connection in [&mut self.source, &mut self.target].into_iter().chain(&mut self.others) {
             connection
                 .execute(cmd("CLIENT").arg(&["SETNAME", &name]), "CLIENT SETNAME")
                 .await?;
         }
         for connection in [&mut self.source, &mut self.target].into_iter().chain(&mut self.others) {
-            if connection.movers().await?.iter().any(|other| *other != name) {
+            if connection.migrator_names().await?.iter().any(|other| *other != name) {
                 let why = "another command or a supervisor is already migrating slots";
                 return Err(StepError::Busy(why));
             }
@@ -185,7 +185,7 @@ impl Mover<'_> {
         self.databases.extend(databases);
         self.target.sync_slots().await?;
         self.source.sync_slots().await?;
-        let keys = self.keys_durably(slots, winner).await?;
+        let keys = self.move_keys_durably(slots, winner).await?;
         // While the slots are open, a replica that lacks their keys is not promoted.
         if self.unreplicated_keys > 0 {
             self.await_replication().await?;
@@ -205,14 +205,14 @@ impl Mover<'_> {
 
     /// Moves the keys of a slot without changing its owner.
     pub(crate) async fn keys(&mut self, slot: u16, winner: ConflictWinner) -> Result<usize, StepError> {
-        self.keys_durably(&[slot], winner).await
+        self.move_keys_durably(&[slot], winner).await
     }
 
     /// Moves the keys with `appendfsync always` on the target. If the migration is killed or loses a server, the target
     /// keeps that setting until it restarts.
-    async fn keys_durably(&mut self, slots: &[u16], winner: ConflictWinner) -> Result<usize, StepError> {
+    async fn move_keys_durably(&mut self, slots: &[u16], winner: ConflictWinner) -> Result<usize, StepError> {
         let former = self.target.sync_always().await?;
-        let moved = Box::pin(self.all_keys(slots, winner)).await;
+        let moved = Box::pin(self.move_all_keys(slots, winner)).await;
         let has_replied = match &moved {
             Err(StepError::Refused { source, .. }) => source.code().is_some_and(|code| code != "IOERR"),
             _ => true,
@@ -226,17 +226,17 @@ impl Mover<'_> {
         }
     }
 
-    async fn all_keys(&mut self, slots: &[u16], winner: ConflictWinner) -> Result<usize, StepError> {
+    async fn move_all_keys(&mut self, slots: &[u16], winner: ConflictWinner) -> Result<usize, StepError> {
         let mut moved = 0;
         for slot in slots {
             for database in self.databases.clone() {
-                moved += self.keys_of(*slot, database, winner).await?;
+                moved += self.move_slot_keys(*slot, database, winner).await?;
             }
         }
         Ok(moved)
     }
 
-    async fn keys_of(&mut self, slot: u16, database: u32, winner: ConflictWinner) -> Result<usize, StepError> {
+    async fn move_slot_keys(&mut self, slot: u16, database: u32, winner: ConflictWinner) -> Result<usize, StepError> {
         if self.databases.len() > 1 {
             for connection in [&mut self.source, &mut self.target] {
                 connection.execute(cmd("SELECT").arg(database), "SELECT").await?;
@@ -265,13 +265,13 @@ impl Mover<'_> {
                 .await
             {
                 Err(error) if error.is(UncodedError::TargetHasKey) => {
-                    self.one_by_one(database, &keys, winner).await?;
+                    self.migrate_individually(database, &keys, winner).await?;
                 }
                 outcome => drop(outcome?),
             }
             moved += keys.len();
-            let held: usize = self.backups.iter().flatten().map(Backup::size).sum();
-            if self.unreplicated_keys >= UNREPLICATED_KEYS_MAX || held >= VALUE_MAX {
+            let backup_bytes: usize = self.backups.iter().flatten().map(Backup::size).sum();
+            if self.unreplicated_keys >= UNREPLICATED_KEYS_MAX || backup_bytes >= VALUE_MAX {
                 self.await_replication().await?;
             }
             before = keys;
@@ -294,7 +294,12 @@ impl Mover<'_> {
     }
 
     /// Migrates a batch key by key and resolves conflicts, after the target has reported that some keys already exist.
-    async fn one_by_one(&mut self, database: u32, keys: &[Vec<u8>], winner: ConflictWinner) -> Result<(), StepError> {
+    async fn migrate_individually(
+        &mut self,
+        database: u32,
+        keys: &[Vec<u8>],
+        winner: ConflictWinner,
+    ) -> Result<(), StepError> {
         for key in keys {
             let one = std::slice::from_ref(key);
             let migrate = self.migrate(database, one, ConflictWinner::Target);
@@ -306,7 +311,7 @@ impl Mover<'_> {
                 }
             }
             self.client
-                .keep_conflict([&mut self.source, &mut self.target], key, winner)
+                .save_losing_value([&mut self.source, &mut self.target], key, winner)
                 .await?;
             if winner == ConflictWinner::Source {
                 self.source
@@ -356,22 +361,23 @@ impl Client {
 /// Waits until a replica has reached its master's current offset, while the master continues to accept writes. A slow
 /// replica is barred until then, because no other component knows yet that it lacks old keys.
 async fn catch_up(master: &mut NodeConnection, replica: &mut NodeConnection) -> Result<(), StepError> {
-    let written = replication(&Info::of(&master.replication().await?));
+    let master_state = replication(&Info::of(&master.replication().await?));
     for attempt in 0..POLLS_MAX {
-        let stream = replication(&Info::of(&replica.replication().await?));
-        let has_all =
-            !stream.syncing && stream.replication_id == written.replication_id && stream.offset >= written.offset;
-        let is_late = stream.barred || !stream.link_up || attempt >= POLLS_BEFORE_BAR;
-        let barred = stream.source.is_some() && !has_all && is_late;
-        if barred || stream.barred {
+        let replica_state = replication(&Info::of(&replica.replication().await?));
+        let has_all = !replica_state.syncing
+            && replica_state.replication_id == master_state.replication_id
+            && replica_state.offset >= master_state.offset;
+        let is_late = replica_state.barred || !replica_state.link_up || attempt >= POLLS_BEFORE_BAR;
+        let barred = replica_state.source.is_some() && !has_all && is_late;
+        if barred || replica_state.barred {
             let bar = if barred {
-                Bar::Until(written.offset)
+                PromotionBar::Until(master_state.offset)
             } else {
-                Bar::Lifted
+                PromotionBar::Lifted
             };
             let _the_account_may_lack_the_right = bar.apply(replica).await;
         }
-        if has_all && stream.link_up {
+        if has_all && replica_state.link_up {
             return Ok(());
         }
         sleep(POLL_EVERY).await;
@@ -380,9 +386,9 @@ async fn catch_up(master: &mut NodeConnection, replica: &mut NodeConnection) -> 
 }
 
 impl NodeConnection {
-    pub(crate) async fn keys(&mut self, slot: u16, most: usize) -> Result<Vec<Vec<u8>>, StepError> {
+    pub(crate) async fn keys(&mut self, slot: u16, limit: usize) -> Result<Vec<Vec<u8>>, StepError> {
         let mut listed = cmd("CLUSTER");
-        listed.arg(&["GETKEYSINSLOT", &slot.to_string(), &most.to_string()]);
+        listed.arg(&["GETKEYSINSLOT", &slot.to_string(), &limit.to_string()]);
         self.query(&listed, "CLUSTER GETKEYSINSLOT").await
     }
 

@@ -11,7 +11,7 @@ use crate::{Client, StepError};
 
 /// The name prefix of connections that migrate slots. Redis Cluster has no lock, but a connection's name is visible to
 /// other clients and disappears when its owner dies.
-pub(crate) const MOVER_PREFIX: &str = "quorate-mover-";
+pub(crate) const MIGRATOR_PREFIX: &str = "quorate-mover-";
 
 /// A connection to one node. Its errors name the address and the command.
 #[derive(Debug)]
@@ -44,11 +44,11 @@ impl NodeConnection {
         if keys.is_empty() {
             return Ok(Vec::new());
         }
-        let mut all = redis::pipe();
+        let mut pipeline = redis::pipe();
         for key in keys {
-            all.add_command(command.clone()).arg(key);
+            pipeline.add_command(command.clone()).arg(key);
         }
-        let replies = all.ignore_errors().query_async(&mut self.connection).await;
+        let replies = pipeline.ignore_errors().query_async(&mut self.connection).await;
         let replies: Vec<RedisResult<Option<T>>> = replies.map_err(|source| self.refused(label, source))?;
         Ok(replies.into_iter().map(|reply| reply.ok().flatten()).collect())
     }
@@ -67,15 +67,16 @@ impl NodeConnection {
 
     /// Pipelines `CLUSTER SETSLOT` for several slots, so that the server writes `nodes.conf` once for the whole batch.
     pub(crate) async fn set_slots(&mut self, slots: &[u16], subcommand: &str, node: &NodeId) -> Result<(), StepError> {
-        let mut all = redis::pipe();
+        let mut pipeline = redis::pipe();
         for slot in slots {
-            all.cmd("CLUSTER")
+            pipeline
+                .cmd("CLUSTER")
                 .arg("SETSLOT")
                 .arg(slot)
                 .arg(subcommand)
                 .arg(node.as_str());
         }
-        let outcome = all.query_async::<Vec<Value>>(&mut self.connection).await;
+        let outcome = pipeline.query_async::<Vec<Value>>(&mut self.connection).await;
         outcome
             .map(drop)
             .map_err(|source| self.refused("CLUSTER SETSLOT", source))
@@ -88,31 +89,31 @@ impl NodeConnection {
     }
 
     /// Sends a pipeline or transaction and discards its replies.
-    pub(crate) async fn execute_pipeline(&mut self, all: &Pipeline, label: &str) -> Result<(), StepError> {
-        self.query_pipeline::<Value>(all, label).await.map(drop)
+    pub(crate) async fn execute_pipeline(&mut self, pipeline: &Pipeline, label: &str) -> Result<(), StepError> {
+        self.query_pipeline::<Value>(pipeline, label).await.map(drop)
     }
 
     /// The replies to a pipeline.
     pub(crate) async fn query_pipeline<T: FromRedisValue>(
         &mut self,
-        all: &Pipeline,
+        pipeline: &Pipeline,
         label: &str,
     ) -> Result<Vec<T>, StepError> {
-        let replies = all.query_async(&mut self.connection).await;
+        let replies = pipeline.query_async(&mut self.connection).await;
         replies.map_err(|source| self.refused(label, source))
     }
 
     /// Kills the connections of running slot migrations, which stops them.
-    pub(crate) async fn stop_movers(&mut self) -> Result<(), StepError> {
+    pub(crate) async fn kill_migrators(&mut self) -> Result<(), StepError> {
         let clients: String = self.query(cmd("CLIENT").arg("LIST"), "CLIENT LIST").await?;
-        let moves = |connection: &&str| {
+        let is_migrator = |connection: &&str| {
             connection
                 .split(' ')
-                .any(|word| word.starts_with(&format!("name={MOVER_PREFIX}")))
+                .any(|word| word.starts_with(&format!("name={MIGRATOR_PREFIX}")))
         };
         let ids = clients
             .lines()
-            .filter(moves)
+            .filter(is_migrator)
             .filter_map(|connection| connection.split(' ').find_map(|word| word.strip_prefix("id=")));
         for id in ids {
             self.execute(cmd("CLIENT").arg(&["KILL", "ID", id]), "CLIENT KILL")
@@ -121,12 +122,12 @@ impl NodeConnection {
         Ok(())
     }
 
-    pub(crate) async fn movers(&mut self) -> Result<BTreeSet<String>, StepError> {
-        self.names(MOVER_PREFIX).await
+    pub(crate) async fn migrator_names(&mut self) -> Result<BTreeSet<String>, StepError> {
+        self.client_names(MIGRATOR_PREFIX).await
     }
 
-    pub(crate) async fn names(&mut self, prefix: &str) -> Result<BTreeSet<String>, StepError> {
-        let found = names(&mut self.connection, prefix).await;
+    pub(crate) async fn client_names(&mut self, prefix: &str) -> Result<BTreeSet<String>, StepError> {
+        let found = client_names(&mut self.connection, prefix).await;
         found.map_err(|source| self.refused("CLIENT LIST", source))
     }
 
@@ -180,16 +181,19 @@ pub(crate) async fn non_empty_slots(connection: &mut MultiplexedConnection, slot
 }
 
 /// The names of the connections that are migrating slots to or from a node.
-pub(crate) async fn movers(connection: &mut MultiplexedConnection) -> RedisResult<BTreeSet<String>> {
-    names(connection, MOVER_PREFIX).await
+pub(crate) async fn migrator_names(connection: &mut MultiplexedConnection) -> RedisResult<BTreeSet<String>> {
+    client_names(connection, MIGRATOR_PREFIX).await
 }
 
 /// The names of a node's clients that begin with `prefix`.
-pub(crate) async fn names(connection: &mut MultiplexedConnection, prefix: &str) -> RedisResult<BTreeSet<String>> {
+pub(crate) async fn client_names(
+    connection: &mut MultiplexedConnection,
+    prefix: &str,
+) -> RedisResult<BTreeSet<String>> {
     let clients: String = cmd("CLIENT").arg("LIST").query_async(connection).await?;
     let words = clients.split_ascii_whitespace();
-    let names = words.filter_map(|word| word.strip_prefix("name="));
-    Ok(names
+    let client_names = words.filter_map(|word| word.strip_prefix("name="));
+    Ok(client_names
         .filter(|name| name.starts_with(prefix))
         .map(str::to_owned)
         .collect())
@@ -205,12 +209,12 @@ pub(crate) fn views(observations: &Observations) -> impl Iterator<Item = &View> 
 
 /// The address and view of a reachable node.
 pub(crate) fn find<'a>(node: &NodeId, observations: &'a Observations) -> Result<(&'a str, &'a View), StepError> {
-    let mut answers = observations
+    let mut reachable = observations
         .iter()
         .filter_map(|(address, observation)| match observation {
             Observation::Reachable(view) => Some((address.as_str(), view.as_ref())),
             _ => None,
         });
-    let found = answers.find(|(_, view)| view.id == *node);
+    let found = reachable.find(|(_, view)| view.id == *node);
     found.ok_or_else(|| StepError::Gone { node: node.to_string() })
 }

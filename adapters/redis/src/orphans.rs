@@ -15,18 +15,18 @@ const SLOTS_AT_ONCE: usize = 256;
 impl Client {
     /// Adds to each master's `stranded_slots` the slots of interrupted migrations in which it has keys. A master that
     /// does not reply gets none.
-    pub(crate) async fn find_orphans(&self, observations: &mut Observations) {
+    pub(crate) async fn find_stranded_keys(&self, observations: &mut Observations) {
         let slots = interrupted_slots(observations);
         if slots.is_empty() {
             return;
         }
-        let seen = &*observations;
-        let masters = views(seen).filter(|view| view.master().is_none());
+        let polled = &*observations;
+        let masters = views(polled).filter(|view| view.master().is_none());
         let queries = masters.map(async |view| {
             let own = &view.own_line()?.slots;
             let slots: Vec<u16> = slots.iter().filter(|slot| !own.contains(*slot)).collect();
-            let mut line = self.connection(&view.id, seen, REPLY_TIMEOUT).await.ok()?;
-            Some((view.id.clone(), line.non_empty_slots(&slots).await.ok()?))
+            let mut peer = self.connection(&view.id, polled, REPLY_TIMEOUT).await.ok()?;
+            Some((view.id.clone(), peer.non_empty_slots(&slots).await.ok()?))
         });
         for (id, found) in join_all(queries).await.into_iter().flatten() {
             for observation in observations.values_mut() {
@@ -44,7 +44,7 @@ impl Client {
     ///
     /// # Errors
     /// The master refuses a command or is unreachable.
-    pub async fn mark_orphans(
+    pub async fn mark_stranded_slots(
         &self,
         master: &NodeId,
         slots: &SlotSet,
@@ -52,7 +52,7 @@ impl Client {
     ) -> Result<(), StepError> {
         self.connection(master, observations, REPLY_TIMEOUT)
             .await?
-            .mark_orphans(slots)
+            .mark_stranded_slots(slots)
             .await
     }
 
@@ -60,13 +60,13 @@ impl Client {
     /// target or its successor. `known` is the node table of the replica that will take over.
     ///
     /// The migration flags were lost with the two masters, so the keys on the target's replica are the only evidence.
-    pub(crate) async fn unflagged_moves(
+    pub(crate) async fn unflagged_migrations(
         &self,
         (from, slots): (&NodeId, &SlotSet),
         known: &NodeTable,
         observations: &Observations,
     ) -> BTreeMap<u16, NodeId> {
-        let is_master = |id: &NodeId| known.get(id).is_some_and(|line| line.role == Role::Master);
+        let is_master = |id: &NodeId| known.get(id).is_some_and(|peer| peer.role == Role::Master);
         let is_gone = |id: &NodeId| id != from && is_master(id) && views(observations).all(|view| view.id != *id);
         if !known.keys().any(is_gone) {
             return BTreeMap::new();
@@ -81,13 +81,13 @@ impl Client {
         for (holder, receiver) in replicas.chain(latest.map(|view| (&view.id, &view.id))) {
             let slots = &slots;
             queries.push(async move {
-                let mut line = self.connection(holder, observations, REPLY_TIMEOUT).await.ok()?;
-                Some((line.non_empty_slots(slots).await.ok()?, receiver))
+                let mut peer = self.connection(holder, observations, REPLY_TIMEOUT).await.ok()?;
+                Some((peer.non_empty_slots(slots).await.ok()?, receiver))
             });
         }
         let mut moves = BTreeMap::new();
-        for (filled, receiver) in join_all(queries).await.into_iter().flatten() {
-            moves.extend(filled.iter().map(|slot| (slot, receiver.clone())));
+        for (non_empty, receiver) in join_all(queries).await.into_iter().flatten() {
+            moves.extend(non_empty.iter().map(|slot| (slot, receiver.clone())));
         }
         moves
     }
@@ -113,11 +113,11 @@ impl NodeConnection {
     /// are its own.
     ///
     /// If both masters of a migration are replaced, these keys are the only trace of it.
-    pub(crate) async fn mark_orphans(&mut self, slots: &SlotSet) -> Result<(), StepError> {
+    pub(crate) async fn mark_stranded_slots(&mut self, slots: &SlotSet) -> Result<(), StepError> {
         let others: Vec<u16> = (0..SLOTS).filter(|slot| !slots.contains(*slot)).collect();
         let mut found = SlotSet::default();
-        for some in others.chunks(SLOTS_AT_ONCE) {
-            self.non_empty_slots(some)
+        for chunk in others.chunks(SLOTS_AT_ONCE) {
+            self.non_empty_slots(chunk)
                 .await?
                 .ranges()
                 .for_each(|range| found.insert(range));
@@ -126,15 +126,15 @@ impl NodeConnection {
             return Ok(());
         }
         let known = self.nodes().await?;
-        let own = known.values().find(|line| line.myself);
+        let own = known.values().find(|peer| peer.myself);
         let is_marked = |slot: &u16| own.is_some_and(|own| own.importing.contains_key(slot));
-        for owner in known.values().filter(|line| !line.myself) {
-            let theirs = found
+        for owner in known.values().filter(|peer| !peer.myself) {
+            let owner_slots = found
                 .iter()
                 .filter(|slot| owner.slots.contains(*slot) && !is_marked(slot));
-            let theirs: Vec<u16> = theirs.collect();
-            if !theirs.is_empty() {
-                self.set_slots(&theirs, "IMPORTING", &owner.id).await?;
+            let owner_slots: Vec<u16> = owner_slots.collect();
+            if !owner_slots.is_empty() {
+                self.set_slots(&owner_slots, "IMPORTING", &owner.id).await?;
             }
         }
         Ok(())

@@ -9,8 +9,8 @@ use std::net::SocketAddr;
 use quorate_model::redis::{Command, NodeId, NodeLine, Replication};
 use redis::{RedisError, Value, cmd};
 
-use crate::parse::{Info, acknowledged, commands, followers, has_timely_replica, nodes, replication};
-use crate::stalled::Tracked;
+use crate::parse::{Info, acknowledged, commands, has_timely_replica, nodes, replica_addresses, replication};
+use crate::stalled::TrackedConnection;
 use crate::timeouts::REPLY_TIMEOUT;
 use crate::{Client, NodeQueryError};
 
@@ -18,7 +18,7 @@ use crate::{Client, NodeQueryError};
 pub(crate) const AGENT_CONNECTION: &str = "quorate-parent";
 /// Separates that name from the usage percentage of a filling disk. A connection name is the only place where a client
 /// can publish a note to other clients without writing a key.
-pub(crate) const DISK: &str = "-disk-";
+pub(crate) const DISK_USAGE_SEPARATOR: &str = "-disk-";
 
 /// A connection to a node that is queried repeatedly.
 #[derive(Debug, Clone)]
@@ -27,7 +27,7 @@ pub struct Peer {
     resolved: SocketAddr,
     /// The ACL user of the connection.
     user: String,
-    connection: Tracked,
+    connection: TrackedConnection,
 }
 
 impl Client {
@@ -41,7 +41,7 @@ impl Client {
             address: address.to_owned(),
             user: self.account.user.as_deref().unwrap_or("default").to_owned(),
             resolved: stream.peer_addr().map_err(RedisError::from)?,
-            connection: Tracked::new(self.open_on(stream, address, REPLY_TIMEOUT).await?),
+            connection: TrackedConnection::new(self.open_on(stream, address, REPLY_TIMEOUT).await?),
         })
     }
 }
@@ -83,9 +83,9 @@ impl Peer {
     ///
     /// # Errors
     /// The request fails.
-    pub async fn followers(&mut self) -> Result<Vec<String>, NodeQueryError> {
+    pub async fn replica_addresses(&mut self) -> Result<Vec<String>, NodeQueryError> {
         let reply = self.info("replication").await?;
-        Ok(followers(&Info::of(&reply)))
+        Ok(replica_addresses(&Info::of(&reply)))
     }
 
     /// Its replication state.
@@ -180,7 +180,8 @@ impl Peer {
     pub async fn announce_disk(&mut self, percent: u64) -> Result<(), NodeQueryError> {
         self.connection.forbid_reuse();
         let mut name = cmd("CLIENT");
-        name.arg("SETNAME").arg(format!("{AGENT_CONNECTION}{DISK}{percent}"));
+        name.arg("SETNAME")
+            .arg(format!("{AGENT_CONNECTION}{DISK_USAGE_SEPARATOR}{percent}"));
         Ok(name.exec_async(&mut self.connection).await?)
     }
 
@@ -188,10 +189,10 @@ impl Peer {
     ///
     /// # Errors
     /// The request fails.
-    pub async fn protection(&mut self) -> Result<Protection, NodeQueryError> {
+    pub async fn replica_requirement(&mut self) -> Result<ReplicaRequirement, NodeQueryError> {
         let reply = self.info("replication").await?;
         let info = Info::of(&reply);
-        Ok(Protection {
+        Ok(ReplicaRequirement {
             is_master: info.text("role") == Some("master"),
             has_replica: has_timely_replica(&info),
             needs_replica: info.text("min_slaves_good_slaves").is_some(),
@@ -250,7 +251,7 @@ impl Peer {
     ///
     /// # Errors
     /// The request fails.
-    pub async fn set(&mut self, settings: &[(&str, String)]) -> Result<(), NodeQueryError> {
+    pub async fn config_set(&mut self, settings: &[(&str, String)]) -> Result<(), NodeQueryError> {
         let mut command = cmd("CONFIG");
         command.arg("SET");
         for (name, value) in settings {
@@ -263,7 +264,7 @@ impl Peer {
     ///
     /// # Errors
     /// A request fails.
-    pub async fn empty(&mut self) -> Result<(), NodeQueryError> {
+    pub async fn flush_and_reset(&mut self) -> Result<(), NodeQueryError> {
         self.connection.forbid_reuse();
         cmd("FLUSHALL").exec_async(&mut self.connection).await?;
         let mut reset = cmd("CLUSTER");
@@ -285,8 +286,12 @@ impl Peer {
             let Some(name) = words.first().filter(|name| !own.iter().any(|own| own == *name)) else {
                 continue;
             };
-            let mut make = cmd("ACL");
-            make.arg("SETUSER").arg(&words).exec_async(&mut self.connection).await?;
+            let mut set_user = cmd("ACL");
+            set_user
+                .arg("SETUSER")
+                .arg(&words)
+                .exec_async(&mut self.connection)
+                .await?;
             copied.push(String::from_utf8_lossy(name).into_owned());
         }
         Ok(copied)
@@ -350,7 +355,7 @@ pub struct ServerInfo {
 
 /// A server's role and replica requirements, which determine its write fence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Protection {
+pub struct ReplicaRequirement {
     /// Whether it is a master.
     pub is_master: bool,
     /// Whether a replica is online and keeps up.

@@ -12,30 +12,30 @@ use redis::{FromRedisValue, RedisError, RedisResult, cmd};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::node_connection::{movers, non_empty_slots};
+use crate::node_connection::{migrator_names, non_empty_slots};
 use crate::parse::Info;
-use crate::stalled::{Tracked, WatchedConnection};
+use crate::stalled::{TrackedConnection, WatchedConnection};
 use crate::timeouts::REPLY_TIMEOUT;
-use crate::{Client, PollReplies, witnesses};
+use crate::{Client, PollReplies, sample_nodes};
 
 /// The most addresses in one poll. The largest clusters have a thousand nodes.
 const ADDRESSES_MAX: usize = 4096;
 /// The sections of `INFO` that a poll needs.
 const INFO: [&str; 5] = ["server", "replication", "memory", "persistence", "stats"];
 /// The number of nodes polled concurrently.
-const AT_ONCE: usize = 64;
+const CONCURRENCY: usize = 64;
 /// The minimum timeout for a poll on a reused connection. It delays the detection of an unresponsive node by this much.
-const KEPT_MIN: Duration = Duration::from_millis(100);
+const REUSED_TIMEOUT_MIN: Duration = Duration::from_millis(100);
 /// A slow node gets this multiple of its last poll's duration, because a TLS handshake for each poll would slow it down
 /// further.
-const KEPT_FACTOR: u32 = 4;
+const REUSED_TIMEOUT_FACTOR: u32 = 4;
 /// The most consecutive polls while a node is unresponsive, about three seconds in total.
 const UNRESPONSIVE_POLLS_MAX: usize = 5;
 
 impl Client {
     /// Polls every node that can be discovered from these addresses. Takes about a second if nodes are unresponsive.
     pub async fn poll(&self, seeds: &[String]) -> Observations {
-        self.walk(seeds, Arc::default()).await
+        self.discover_and_poll(seeds, Arc::default()).await
     }
 
     /// Polls for callers that decide on a single result. Retries while a node is unresponsive, since it may only be
@@ -56,33 +56,33 @@ impl Client {
     /// Like [`Client::poll`], but in a large cluster `CLUSTER NODES` is requested only from a sample of the nodes,
     /// which depends on `round`.
     pub async fn sample(&self, seeds: &[String], round: usize) -> Observations {
-        let queried = witnesses(seeds, round).unwrap_or_default();
+        let queried = sample_nodes(seeds, round).unwrap_or_default();
         let seen = join_all(queried.iter().map(|address| self.poll_address(address))).await;
         let views = seen.into_iter().filter_map(|observation| match observation {
             Observation::Reachable(view) => Some(*view),
             _ => None,
         });
-        self.walk(seeds, views.collect()).await
+        self.discover_and_poll(seeds, views.collect()).await
     }
 
-    async fn walk(&self, seeds: &[String], witnesses: Arc<[View]>) -> Observations {
+    async fn discover_and_poll(&self, seeds: &[String], sampled_views: Arc<[View]>) -> Observations {
         let mut observations = Observations::new();
-        let mut named: BTreeSet<String> = seeds.iter().cloned().collect();
-        let mut waiting: Vec<String> = named.iter().cloned().collect();
+        let mut discovered: BTreeSet<String> = seeds.iter().cloned().collect();
+        let mut waiting: Vec<String> = discovered.iter().cloned().collect();
         let mut polls = JoinSet::new();
         loop {
-            while polls.len() < AT_ONCE
+            while polls.len() < CONCURRENCY
                 && let Some(address) = waiting.pop()
             {
-                let (client, witnesses) = (self.clone(), witnesses.clone());
+                let (client, sampled_views) = (self.clone(), sampled_views.clone());
                 polls.spawn(async move {
                     let is_here = |view: &&View| {
                         view.own_line()
                             .is_some_and(|own| own.address.as_ref() == Some(&address))
                     };
-                    let observation = match witnesses.iter().find(is_here) {
+                    let observation = match sampled_views.iter().find(is_here) {
                         Some(view) => Observation::Reachable(Box::new(view.clone())),
-                        None => client.poll_with_witnesses(&address, &witnesses).await,
+                        None => client.poll_with_samples(&address, &sampled_views).await,
                     };
                     (address, observation)
                 });
@@ -93,7 +93,7 @@ impl Client {
             if let Observation::Reachable(view) = &observation {
                 let others = view.nodes.values().filter_map(|line| line.address.clone());
                 for other in others {
-                    if named.len() < ADDRESSES_MAX && named.insert(other.clone()) {
+                    if discovered.len() < ADDRESSES_MAX && discovered.insert(other.clone()) {
                         waiting.push(other);
                     }
                 }
@@ -101,22 +101,23 @@ impl Client {
             observations.insert(address, observation);
         }
         let mut observations = without_aliases(observations);
-        Box::pin(self.find_orphans(&mut observations)).await;
+        Box::pin(self.find_stranded_keys(&mut observations)).await;
         observations
     }
 
     /// Polls one address.
     pub async fn poll_address(&self, address: &str) -> Observation {
-        self.poll_with_witnesses(address, &[]).await
+        self.poll_with_samples(address, &[]).await
     }
 
-    async fn poll_with_witnesses(&self, address: &str, witnesses: &[View]) -> Observation {
+    async fn poll_with_samples(&self, address: &str, sampled_views: &[View]) -> Observation {
         // Only a reply counts on a reused connection. After a failure, a new connection distinguishes a dead machine
         // from a dead or frozen server.
-        let kept = self.kept().and_then(|mut kept| kept.remove(address));
-        if let Some(connection) = kept
-            && let limit = (connection.took * KEPT_FACTOR).clamp(KEPT_MIN, REPLY_TIMEOUT)
-            && let Ok(Ok(observation)) = timeout(limit, self.query(connection, address, witnesses)).await
+        let cached = self.cached_connections().and_then(|mut cached| cached.remove(address));
+        if let Some(connection) = cached
+            && let limit =
+                (connection.last_poll_duration * REUSED_TIMEOUT_FACTOR).clamp(REUSED_TIMEOUT_MIN, REPLY_TIMEOUT)
+            && let Ok(Ok(observation)) = timeout(limit, self.query(connection, address, sampled_views)).await
         {
             return observation;
         }
@@ -133,8 +134,12 @@ impl Client {
             }
         };
         let queried = async {
-            self.query(self.open_on(stream, address, REPLY_TIMEOUT).await?, address, witnesses)
-                .await
+            self.query(
+                self.open_on(stream, address, REPLY_TIMEOUT).await?,
+                address,
+                sampled_views,
+            )
+            .await
         };
         match queried.await {
             Ok(observation) => observation,
@@ -146,20 +151,20 @@ impl Client {
         &self,
         mut watched: WatchedConnection,
         address: &str,
-        witnesses: &[View],
+        sampled_views: &[View],
     ) -> RedisResult<Observation> {
-        let (tracked, begun) = (Tracked::new(watched.clone()), Instant::now());
+        let (tracked, begun) = (TrackedConnection::new(watched.clone()), Instant::now());
         let observed = tracked
-            .track(Box::pin(Self::observe(&mut watched.connection, address, witnesses)))
+            .track(Box::pin(Self::observe(&mut watched.connection, address, sampled_views)))
             .await;
         // A server that is loading or runs a script would give the same reply on a new connection.
         let observation = observed.or_else(|error| match classify_error(&error) {
             busy @ Observation::Busy { .. } => Ok(busy),
             _ => Err(error),
         })?;
-        watched.took = begun.elapsed();
-        if let Some(mut kept) = self.kept() {
-            kept.insert(address.to_owned(), watched);
+        watched.last_poll_duration = begun.elapsed();
+        if let Some(mut cached) = self.cached_connections() {
+            cached.insert(address.to_owned(), watched);
         }
         Ok(observation)
     }
@@ -167,7 +172,7 @@ impl Client {
     async fn observe(
         connection: &mut MultiplexedConnection,
         address: &str,
-        witnesses: &[View],
+        sampled_views: &[View],
     ) -> RedisResult<Observation> {
         // This takes one round trip and, unlike a pipeline, keeps each command's own error.
         let (id, cluster, info, keys, (seconds, micros), users) = tokio::try_join!(
@@ -186,21 +191,21 @@ impl Client {
             keys,
             at_unix_ms: seconds.saturating_mul(1000).saturating_add(micros / 1000),
         };
-        let mut view = match replies.brief(witnesses, address) {
+        let mut view = match replies.partial_view(sampled_views, address) {
             Some(view) => view,
             None => match replies.full_view(&query::<String>(connection, "CLUSTER", &["NODES"]).await?, address) {
                 Ok(view) => view,
                 Err(error) => return Ok(Observation::Denied { why: error.to_string() }),
             },
         };
-        let open = view
+        let has_open_slots = view
             .own_line()
             .is_some_and(|own| !own.migrating.is_empty() || !own.importing.is_empty());
-        view.migration_active = open && !movers(connection).await?.is_empty();
+        view.migration_active = has_open_slots && !migrator_names(connection).await?.is_empty();
         view.users = users;
         let assigned = Info::of(&replies.cluster).number("cluster_slots_assigned");
         if keys > 0 && !view.is_partial && assigned != Some(SLOTS.into()) {
-            view.stranded_slots = orphans(connection, &view.nodes).await?;
+            view.stranded_slots = stranded_slots(connection, &view.nodes).await?;
         }
         Ok(Observation::Reachable(Box::new(view)))
     }
@@ -221,7 +226,10 @@ async fn users(connection: &MultiplexedConnection) -> RedisResult<Option<BTreeSe
 }
 
 /// The unassigned slots in which the node has keys.
-async fn orphans(connection: &mut MultiplexedConnection, nodes: &BTreeMap<NodeId, NodeLine>) -> RedisResult<SlotSet> {
+async fn stranded_slots(
+    connection: &mut MultiplexedConnection,
+    nodes: &BTreeMap<NodeId, NodeLine>,
+) -> RedisResult<SlotSet> {
     let owned = |slot: u16| nodes.values().any(|line| line.slots.contains(slot));
     let unowned: Vec<u16> = (0..SLOTS).filter(|slot| !owned(*slot)).collect();
     non_empty_slots(connection, &unowned).await

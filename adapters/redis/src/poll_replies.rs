@@ -7,19 +7,19 @@
 use quorate_model::redis::{NodeId, NodeLine, NodeTable, SlotSet, View};
 
 use crate::ParseError;
-use crate::parse::{Info, disk_fails, nodes, refuses_writes, replication};
+use crate::parse::{Info, aof_write_failed, nodes, replication, write_refusal};
 
 /// With up to this many addresses, all nodes are sampled.
 const SMALL_MAX: usize = 32;
 /// The number of sampled nodes in one poll of a larger cluster.
-const WITNESSES: usize = 9;
+const SAMPLE_SIZE: usize = 9;
 /// If fewer sampled nodes reply, `CLUSTER NODES` is requested from all nodes.
-const WITNESSES_MIN: usize = 3;
+const SAMPLE_SIZE_MIN: usize = 3;
 
 /// The sample of this round, spread evenly over the addresses; `None` in a small cluster, where all nodes are sampled.
 #[must_use]
-pub fn witnesses(addresses: &[String], round: usize) -> Option<Vec<String>> {
-    let stride = addresses.len().div_ceil(WITNESSES);
+pub fn sample_nodes(addresses: &[String], round: usize) -> Option<Vec<String>> {
+    let stride = addresses.len().div_ceil(SAMPLE_SIZE);
     (addresses.len() > SMALL_MAX).then(|| addresses.iter().skip(round % stride).step_by(stride).cloned().collect())
 }
 
@@ -50,8 +50,10 @@ impl PollReplies {
     /// The view without `CLUSTER NODES`. `None` unless the sampled views agree on the node and its own replies are
     /// consistent with them.
     #[must_use]
-    pub fn brief(&self, witnesses: &[View], address: &str) -> Option<View> {
-        let (first, others) = witnesses.split_first().filter(|_| witnesses.len() >= WITNESSES_MIN)?;
+    pub fn partial_view(&self, sample_nodes: &[View], address: &str) -> Option<View> {
+        let (first, others) = sample_nodes
+            .split_first()
+            .filter(|_| sample_nodes.len() >= SAMPLE_SIZE_MIN)?;
         let reported = first.nodes.get(&self.id).filter(|line| !line.myself)?;
         let is_same = |line: &NodeLine| {
             (&line.role, &line.slots, &line.address) == (&reported.role, &reported.slots, &reported.address)
@@ -71,11 +73,11 @@ impl PollReplies {
             )
         };
         let view = self.view([reported].into_iter().chain(master).map(line).collect());
-        let fits = match master {
+        let is_consistent = match master {
             Some(master) => view.replication.is_in_sync() && view.replication.source == master.address,
             None => view.replication.source.is_none() && !reported.slots.is_empty(),
         };
-        (fits && view.cluster_ok && reported.address.as_deref() == Some(address)).then_some(View {
+        (is_consistent && view.cluster_ok && reported.address.as_deref() == Some(address)).then_some(View {
             is_partial: true,
             ..view
         })
@@ -98,8 +100,8 @@ impl PollReplies {
             version: version.to_owned(),
             valkey: valkey.is_some(),
             migration_active: false,
-            write_refusal: refuses_writes(&info),
-            aof_write_failed: disk_fails(&info),
+            write_refusal: write_refusal(&info),
+            aof_write_failed: aof_write_failed(&info),
             without_agent: false,
             requires_coverage: false,
             users: None,

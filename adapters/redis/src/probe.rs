@@ -6,8 +6,8 @@ use quorate_model::redis::{SlotSet, key_slot};
 use redis::{Value, cmd};
 
 use crate::Client;
-use crate::node_connection::names;
-use crate::peer::{AGENT_CONNECTION, DISK};
+use crate::node_connection::client_names;
+use crate::peer::{AGENT_CONNECTION, DISK_USAGE_SEPARATOR};
 use crate::timeouts::REPLY_TIMEOUT;
 
 /// A test write that takes longer counts as blocked.
@@ -57,8 +57,13 @@ impl Client {
     /// The state of the server's agent, derived from the connection names at `address`; `None` if `CLIENT LIST` fails.
     pub async fn agent_presence(&self, address: &str) -> Option<AgentPresence> {
         let mut connection = self.open(address, REPLY_TIMEOUT).await.ok()?;
-        let names = names(&mut connection, AGENT_CONNECTION).await.ok()?;
-        let percent = |name: &String| name.strip_prefix(AGENT_CONNECTION)?.strip_prefix(DISK)?.parse().ok();
+        let names = client_names(&mut connection, AGENT_CONNECTION).await.ok()?;
+        let percent = |name: &String| {
+            name.strip_prefix(AGENT_CONNECTION)?
+                .strip_prefix(DISK_USAGE_SEPARATOR)?
+                .parse()
+                .ok()
+        };
         Some(AgentPresence {
             is_connected: !names.is_empty(),
             disk_percent: names.iter().filter_map(percent).max(),

@@ -10,14 +10,14 @@ use quorate_model::redis::{Inheritance, NodeId, NodeLine, NodeTable, Observation
 use redis::{Cmd, Pipeline, cmd};
 use tokio::time::sleep;
 
-use crate::duplicates::PARTNER_MAX;
+use crate::duplicates::MIGRATION_PEER_TIMEOUT;
 use crate::node_connection::{NodeConnection, find, views};
 use crate::parse::{Info, nodes, replication};
 use crate::timeouts::{POLL_EVERY, POLLS_MAX, REPLY_TIMEOUT};
 use crate::{Client, StepError};
 
 /// The name prefix of connections that promote a replica. The replica's ID follows it.
-const PROMOTER: &str = "quorate-promoter-";
+const PROMOTER_PREFIX: &str = "quorate-promoter-";
 
 /// The polls spent waiting for the replica to learn the epoch, half a second in total. After that, availability matters
 /// more.
@@ -54,7 +54,7 @@ impl Client {
         let (_, planned) = find(node, observations)?;
         let lock = self.lock_shard(node, from, observations).await?;
         let masters = views(observations).filter(|view| view.master().is_none());
-        let replies = join_all(masters.map(|master| self.stop_movers_and_list(&master.id, observations))).await;
+        let replies = join_all(masters.map(|master| self.stop_migrations_and_list(&master.id, observations))).await;
         // If a master does not reply now, the next poll finds its migrations as torn slots.
         let masters: Vec<NodeTable> = replies.into_iter().filter_map(Result::ok).collect();
         self.learn_epoch(replica, node, &masters, observations).await?;
@@ -63,10 +63,12 @@ impl Client {
             return Err(StepError::Changed(format!("{node} no longer replicates from {from}")));
         }
         let mut inheritance = inherit(&known, &masters, from);
-        let resends = self.resends(replica, &inheritance.migrating, observations).await;
+        let resends = self
+            .resend_commands(replica, &inheritance.migrating, observations)
+            .await;
         if !planned.valkey {
             for (slot, to) in self
-                .unflagged_moves((from, &inheritance.slots), &known, observations)
+                .unflagged_migrations((from, &inheritance.slots), &known, observations)
                 .await
             {
                 inheritance.migrating.entry(slot).or_insert(to);
@@ -104,7 +106,7 @@ impl Client {
         // Valkey replicas already know of migrations. A failure does not affect the takeover, and Redis marks these
         // slots itself at its next start.
         if !promotion.is_valkey {
-            let _ = replica.mark_orphans(&promotion.inheritance.slots).await;
+            let _ = replica.mark_stranded_slots(&promotion.inheritance.slots).await;
         }
     }
 
@@ -125,24 +127,24 @@ impl Client {
         if replicas.len() < 2 {
             return Ok(Vec::new());
         }
-        let own = format!("{PROMOTER}{}", node.as_str());
+        let own = format!("{PROMOTER_PREFIX}{}", node.as_str());
         let named = replicas.into_iter().map(async |replica| {
-            let mut line = self.connection(replica, observations, REPLY_TIMEOUT).await?;
-            line.execute(cmd("CLIENT").arg("SETNAME").arg(&own), "CLIENT SETNAME")
+            let mut peer = self.connection(replica, observations, REPLY_TIMEOUT).await?;
+            peer.execute(cmd("CLIENT").arg("SETNAME").arg(&own), "CLIENT SETNAME")
                 .await?;
-            Ok::<_, StepError>(line)
+            Ok::<_, StepError>(peer)
         });
         // Skip a replica that has just died, since it cannot be promoted.
-        let mut lines: Vec<NodeConnection> = join_all(named).await.into_iter().flatten().collect();
-        for line in &mut lines {
-            line.await_sole_promoter(&own).await?;
+        let mut peers: Vec<NodeConnection> = join_all(named).await.into_iter().flatten().collect();
+        for peer in &mut peers {
+            peer.await_sole_promoter(&own).await?;
         }
-        for line in &mut lines {
-            if Info::of(&line.replication().await?).text("role") != Some("slave") {
-                return Err(StepError::Changed(format!("{} has taken over already", line.address())));
+        for peer in &mut peers {
+            if Info::of(&peer.replication().await?).text("role") != Some("slave") {
+                return Err(StepError::Changed(format!("{} has taken over already", peer.address())));
             }
         }
-        Ok(lines)
+        Ok(peers)
     }
 
     /// Waits briefly until the replica knows the highest config epoch.
@@ -157,14 +159,14 @@ impl Client {
         masters: &[NodeTable],
         observations: &Observations,
     ) -> Result<(), StepError> {
-        let highest = |nodes: &NodeTable| nodes.values().map(|line| line.config_epoch).max();
-        let Some(informed) = masters.iter().max_by_key(|nodes| highest(nodes)) else {
+        let highest = |nodes: &NodeTable| nodes.values().map(|peer| peer.config_epoch).max();
+        let Some(newest_table) = masters.iter().max_by_key(|nodes| highest(nodes)) else {
             return Ok(());
         };
-        let mut epoch_source = informed.values().find(|line| line.myself);
+        let mut epoch_source = newest_table.values().find(|peer| peer.myself);
         for _ in 0..EPOCH_POLLS {
             let info: String = replica.query(cmd("CLUSTER").arg("INFO"), "CLUSTER INFO").await?;
-            if Info::of(&info).number("cluster_current_epoch") >= highest(informed) {
+            if Info::of(&info).number("cluster_current_epoch") >= highest(newest_table) {
                 break;
             }
             if let Some(epoch_source) = epoch_source.take() {
@@ -177,13 +179,21 @@ impl Client {
     }
 
     /// Stops the slot migrations on a master, then reads its `CLUSTER NODES`.
-    async fn stop_movers_and_list(&self, master: &NodeId, observations: &Observations) -> Result<NodeTable, StepError> {
+    async fn stop_migrations_and_list(
+        &self,
+        master: &NodeId,
+        observations: &Observations,
+    ) -> Result<NodeTable, StepError> {
         let own = find(master, observations)?.1.own_line();
         let is_moving = own.is_some_and(|own| !own.importing.is_empty() || !own.migrating.is_empty());
-        let reply_timeout = if is_moving { PARTNER_MAX } else { REPLY_TIMEOUT };
-        let mut line = self.connection(master, observations, reply_timeout).await?;
-        line.stop_movers().await?;
-        line.nodes().await
+        let reply_timeout = if is_moving {
+            MIGRATION_PEER_TIMEOUT
+        } else {
+            REPLY_TIMEOUT
+        };
+        let mut peer = self.connection(master, observations, reply_timeout).await?;
+        peer.kill_migrators().await?;
+        peer.nodes().await
     }
 }
 
@@ -199,28 +209,29 @@ fn takeover(known: &NodeTable, from: &NodeId, inheritance: &Inheritance, is_valk
     let owner = |slot: u16| {
         known
             .values()
-            .find(|line| line.slots.contains(slot))
-            .map(|line| &line.id)
+            .find(|peer| peer.slots.contains(slot))
+            .map(|peer| &peer.id)
     };
-    let lacks: Vec<u16> = slots.iter().filter(|slot| owner(*slot) != Some(from)).collect();
+    let missing_slots: Vec<u16> = slots.iter().filter(|slot| owner(*slot) != Some(from)).collect();
     let others = || {
         owned_elsewhere
             .iter()
             .flat_map(|(id, slots)| slots.iter().map(move |slot| (slot, id)))
     };
-    let assigned = lacks.iter().copied().filter(|slot| owner(*slot).is_some());
+    let assigned = missing_slots.iter().copied().filter(|slot| owner(*slot).is_some());
     let wrong: Vec<u16> = others().map(|(slot, _)| slot).chain(assigned).collect();
-    let mut all = redis::pipe();
-    all.atomic();
+    let mut transaction = redis::pipe();
+    transaction.atomic();
     if !wrong.is_empty() {
-        all.cmd("CLUSTER").arg("DELSLOTS").arg(&wrong);
+        transaction.cmd("CLUSTER").arg("DELSLOTS").arg(&wrong);
     }
-    all.cmd("CLUSTER").arg(&["FAILOVER", "TAKEOVER"]);
-    if !lacks.is_empty() {
-        all.cmd("CLUSTER").arg("ADDSLOTS").arg(&lacks);
+    transaction.cmd("CLUSTER").arg(&["FAILOVER", "TAKEOVER"]);
+    if !missing_slots.is_empty() {
+        transaction.cmd("CLUSTER").arg("ADDSLOTS").arg(&missing_slots);
     }
     let mut set = |slot: u16, subcommand: &str, other: &NodeId| {
-        all.cmd("CLUSTER")
+        transaction
+            .cmd("CLUSTER")
             .arg("SETSLOT")
             .arg(slot)
             .arg(subcommand)
@@ -236,16 +247,21 @@ fn takeover(known: &NodeTable, from: &NodeId, inheritance: &Inheritance, is_valk
             set(*slot, "IMPORTING", sender);
         }
     }
-    all
+    transaction
 }
 
 impl NodeConnection {
     /// Waits until no other promoter is connected. Fails if one has a lower name or does not leave in time.
     async fn await_sole_promoter(&mut self, own: &str) -> Result<(), StepError> {
         for _ in 0..POLLS_MAX {
-            match self.names(PROMOTER).await?.iter().find(|name| *name != own) {
+            match self
+                .client_names(PROMOTER_PREFIX)
+                .await?
+                .iter()
+                .find(|name| *name != own)
+            {
                 None => return Ok(()),
-                Some(rival) if rival.as_str() < own => break,
+                Some(other_promoter) if other_promoter.as_str() < own => break,
                 Some(_) => sleep(POLL_EVERY).await,
             }
         }

@@ -36,9 +36,9 @@ const ENTRIES_MAX: usize = 4096;
 pub(crate) struct WatchedConnection {
     pub(crate) connection: MultiplexedConnection,
     /// The duration of the last poll on this connection.
-    pub(crate) took: Duration,
+    pub(crate) last_poll_duration: Duration,
     /// None without TLS.
-    pub(crate) origin: Option<Arc<Origin>>,
+    pub(crate) origin: Option<Arc<PoolKey>>,
     pub(crate) closed: CancellationToken,
 }
 
@@ -46,7 +46,7 @@ type PendingLogin = BoxFuture<'static, RedisResult<WatchedConnection>>;
 
 /// Stalled connections that no caller waits for.
 #[derive(Clone, Default)]
-pub(crate) struct Stalled(Arc<Mutex<Vec<Entry>>>);
+pub(crate) struct StalledConnections(Arc<Mutex<Vec<Entry>>>);
 
 /// The properties that must be equal for one connection to replace another.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,21 +70,21 @@ enum Stage {
 
 /// The pool and key under which a connection is kept if it stalls.
 #[derive(Debug, Clone)]
-pub(crate) struct Origin {
-    pool: Stalled,
+pub(crate) struct PoolKey {
+    pool: StalledConnections,
     target: Target,
 }
 
 /// One caller's wait for a connection. Dropping it keeps the unfinished stage.
 struct Attempt<'a> {
-    origin: &'a Origin,
+    origin: &'a PoolKey,
     stage: Option<Stage>,
     since: Instant,
 }
 
 /// A connection that is kept if it is dropped after a request timed out or was cancelled.
 #[derive(Debug, Clone)]
-pub(crate) struct Tracked(Arc<Requests>);
+pub(crate) struct TrackedConnection(Arc<Requests>);
 
 #[derive(Debug)]
 struct Requests {
@@ -93,13 +93,13 @@ struct Requests {
     is_reusable: AtomicBool,
 }
 
-impl fmt::Debug for Stalled {
+impl fmt::Debug for StalledConnections {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Stalled").finish_non_exhaustive()
     }
 }
 
-impl Stalled {
+impl StalledConnections {
     /// Closes the connections to an address that accepts no new one.
     pub(crate) fn forget(&self, address: &str) {
         self.entries().retain(|entry| entry.target.address != address);
@@ -112,8 +112,8 @@ impl Stalled {
     }
 }
 
-impl Origin {
-    pub(crate) fn new(pool: &Stalled, address: &str, stream: &TcpStream, account: &Account) -> Self {
+impl PoolKey {
+    pub(crate) fn new(pool: &StalledConnections, address: &str, stream: &TcpStream, account: &Account) -> Self {
         Self {
             pool: pool.clone(),
             target: Target {
@@ -219,7 +219,7 @@ impl Drop for Attempt<'_> {
     }
 }
 
-impl Tracked {
+impl TrackedConnection {
     pub(crate) fn new(watched: WatchedConnection) -> Self {
         Self(Arc::new(Requests {
             watched,
@@ -244,7 +244,7 @@ impl Tracked {
     }
 }
 
-impl ConnectionLike for Tracked {
+impl ConnectionLike for TrackedConnection {
     fn req_packed_command<'a>(&'a mut self, command: &'a Cmd) -> RedisFuture<'a, Value> {
         let mut connection = self.0.watched.connection.clone();
         Box::pin(async move { self.track(connection.req_packed_command(command)).await })

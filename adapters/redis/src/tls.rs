@@ -15,7 +15,7 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use tokio_rustls::{Connect, TlsConnector};
 
 use crate::TlsError;
-use crate::stalled::Stalled;
+use crate::stalled::StalledConnections;
 
 /// The trusted CA and the client certificate. Replaced files take effect with the next connection.
 #[derive(Debug, Clone)]
@@ -25,33 +25,33 @@ pub struct Tls(Arc<Inner>);
 struct Inner {
     ca: PathBuf,
     /// Certificate chain and key.
-    own: Option<(PathBuf, PathBuf)>,
+    client_identity: Option<(PathBuf, PathBuf)>,
     name: Option<ServerName<'static>>,
     read: Mutex<(Option<SystemTime>, Arc<ClientConfig>)>,
     /// Shared by all clients with these settings.
-    stalled: Stalled,
+    stalled: StalledConnections,
 }
 
 impl Tls {
-    /// Loads the TLS files. `ca` signs the nodes' certificates. `own` is the client certificate and key, which nodes
+    /// Loads the TLS files. `ca` signs the nodes' certificates. `client_identity` is the client certificate and key, which nodes
     /// require unless `tls-auth-clients` is off. `name` is the name expected in every node's certificate; without it,
     /// the node's address is expected.
     ///
     /// # Errors
     /// A file cannot be used.
-    pub fn load(ca: &Path, own: Option<(&Path, &Path)>, name: Option<&str>) -> Result<Self, TlsError> {
+    pub fn load(ca: &Path, client_identity: Option<(&Path, &Path)>, name: Option<&str>) -> Result<Self, TlsError> {
         let name = name.map(|name| {
             let parsed = ServerName::try_from(name.to_owned());
             parsed.map_err(|_| TlsError::new(Path::new(name), "it is not a valid certificate name"))
         });
-        let own = own.map(|(cert, key)| (cert.to_owned(), key.to_owned()));
-        let config = read(ca, own.as_ref())?;
+        let client_identity = client_identity.map(|(cert, key)| (cert.to_owned(), key.to_owned()));
+        let config = read(ca, client_identity.as_ref())?;
         Ok(Self(Arc::new(Inner {
-            read: Mutex::new((changed(ca, own.as_ref()), config)),
+            read: Mutex::new((modified_at(ca, client_identity.as_ref()), config)),
             ca: ca.to_owned(),
-            own,
+            client_identity,
             name: name.transpose()?,
-            stalled: Stalled::default(),
+            stalled: StalledConnections::default(),
         })))
     }
 
@@ -63,7 +63,7 @@ impl Tls {
         self.handshake(address, stream)?.await
     }
 
-    pub(crate) fn stalled(&self) -> &Stalled {
+    pub(crate) fn stalled(&self) -> &StalledConnections {
         &self.0.stalled
     }
 
@@ -81,11 +81,11 @@ impl Tls {
 
     fn config(&self) -> Arc<ClientConfig> {
         let mut last = self.0.read.lock().unwrap_or_else(PoisonError::into_inner);
-        let changed = changed(&self.0.ca, self.0.own.as_ref());
+        let changed = modified_at(&self.0.ca, self.0.client_identity.as_ref());
         // If the files are missing or only partly replaced, keep the previous configuration.
         if changed.is_some()
             && changed != last.0
-            && let Ok(config) = read(&self.0.ca, self.0.own.as_ref())
+            && let Ok(config) = read(&self.0.ca, self.0.client_identity.as_ref())
         {
             *last = (changed, config);
         }
@@ -94,15 +94,17 @@ impl Tls {
 }
 
 /// The latest modification time of the files.
-fn changed(ca: &Path, own: Option<&(PathBuf, PathBuf)>) -> Option<SystemTime> {
-    let own = own.into_iter().flat_map(|(cert, key)| [cert.as_path(), key.as_path()]);
-    let times = own
+fn modified_at(ca: &Path, client_identity: Option<&(PathBuf, PathBuf)>) -> Option<SystemTime> {
+    let client_identity = client_identity
+        .into_iter()
+        .flat_map(|(cert, key)| [cert.as_path(), key.as_path()]);
+    let times = client_identity
         .chain([ca])
         .map(|path| fs::metadata(path).and_then(|file| file.modified()).ok());
     times.collect::<Option<Vec<_>>>()?.into_iter().max()
 }
 
-fn read(ca: &Path, own: Option<&(PathBuf, PathBuf)>) -> Result<Arc<ClientConfig>, TlsError> {
+fn read(ca: &Path, client_identity: Option<&(PathBuf, PathBuf)>) -> Result<Arc<ClientConfig>, TlsError> {
     let chain = |path: &Path| {
         let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
         read.map_err(|error| TlsError::new(path, error))
@@ -116,11 +118,11 @@ fn read(ca: &Path, own: Option<&(PathBuf, PathBuf)>) -> Result<Arc<ClientConfig>
     let builder = builder
         .map_err(|error| TlsError::new(ca, error))?
         .with_root_certificates(roots);
-    let config = match own {
+    let config = match client_identity {
         None => builder.with_no_client_auth(),
         Some((cert, key)) => {
-            let own = PrivateKeyDer::from_pem_file(key).map_err(|error| TlsError::new(key, error))?;
-            let config = builder.with_client_auth_cert(chain(cert)?, own);
+            let client_identity = PrivateKeyDer::from_pem_file(key).map_err(|error| TlsError::new(key, error))?;
+            let config = builder.with_client_auth_cert(chain(cert)?, client_identity);
             config.map_err(|error| TlsError::new(cert, error))?
         }
     };

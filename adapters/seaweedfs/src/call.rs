@@ -45,7 +45,7 @@ impl Server {
     }
 
     /// Makes calls fail while this server is marked as hung. `name` is its address in the topology.
-    pub(crate) fn named(self, name: &str) -> Self {
+    pub(crate) fn with_topology_name(self, name: &str) -> Self {
         Self {
             name: Some(name.to_owned()),
             ..self
@@ -53,14 +53,19 @@ impl Server {
     }
 
     /// Waits for the next reply of a call, for at most `limit`.
-    async fn within<T>(&self, call: &'static str, limit: Duration, reply: impl Future<Output = T>) -> Result<T, Error> {
+    async fn await_reply<T>(
+        &self,
+        call: &'static str,
+        limit: Duration,
+        reply: impl Future<Output = T>,
+    ) -> Result<T, Error> {
         let limited = async { timeout(limit, reply).await.map_err(|_| self.timed_out(call, limit)) };
         // Boxed, or each layer would double the size of every repair's future.
-        self.pool.unless_hangs(self.name.as_deref(), Box::pin(limited)).await
+        self.pool.abort_if_hung(self.name.as_deref(), Box::pin(limited)).await
     }
 
     /// tonic reports its own transport errors as a status too. Only those have a source.
-    fn failed(&self, call: &'static str, status: &Status) -> Error {
+    fn error_from_status(&self, call: &'static str, status: &Status) -> Error {
         let (address, call, reason) = (self.address.clone(), name(call), status.message().to_owned());
         match std::error::Error::source(status) {
             Some(_) => {
@@ -106,9 +111,11 @@ impl Server {
     {
         let (path, codec) = (PathAndQuery::from_static(call), ProstCodec::<Q, A>::default());
         let calling = async { self.client().await?.unary(Request::new(request), path, codec).await };
-        let reply = self.within(call, limit, calling).await?;
+        let reply = self.await_reply(call, limit, calling).await?;
         self.pool.record_wait(&self.address, None);
-        Ok(reply.map_err(|status| self.failed(call, &status))?.into_inner())
+        Ok(reply
+            .map_err(|status| self.error_from_status(call, &status))?
+            .into_inner())
     }
 
     /// A server-streaming call. `limit` applies to each reply.
@@ -130,11 +137,13 @@ impl Server {
                 .server_streaming(Request::new(request), path, codec)
                 .await
         };
-        let replies = self.within(call, limit, calling).await?;
-        let mut replies: Streaming<A> = replies.map_err(|status| self.failed(call, &status))?.into_inner();
+        let replies = self.await_reply(call, limit, calling).await?;
+        let mut replies: Streaming<A> = replies
+            .map_err(|status| self.error_from_status(call, &status))?
+            .into_inner();
         loop {
-            let next = self.within(call, limit, replies.message()).await?;
-            match next.map_err(|status| self.failed(call, &status))? {
+            let next = self.await_reply(call, limit, replies.message()).await?;
+            match next.map_err(|status| self.error_from_status(call, &status))? {
                 Some(reply) => each(reply),
                 None => return Ok(()),
             }

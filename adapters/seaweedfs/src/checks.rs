@@ -15,7 +15,7 @@ const COMPARED_AT_ONCE: usize = 8;
 impl Client {
     /// The steps whose copies differ, each with the number of missing objects. A step is skipped if one of its servers
     /// fails.
-    pub async fn differing(&self, topology: &Topology, steps: Vec<Step>) -> Vec<(Step, usize)> {
+    pub async fn differing_copies(&self, topology: &Topology, steps: Vec<Step>) -> Vec<(Step, usize)> {
         let compare = async |step: Step| {
             let holders: Vec<String> = step.servers().into_iter().map(str::to_owned).collect();
             let objects = self
@@ -35,16 +35,19 @@ impl Client {
         let Ok(topology) = self.poll_topology().await else {
             return true;
         };
-        for (step, at) in steps
+        for (step, server_addr) in steps
             .iter()
-            .flat_map(|step| step.servers().into_iter().map(move |at| (step, at)))
+            .flat_map(|step| step.servers().into_iter().map(move |server_addr| (step, server_addr)))
         {
-            let Some(server) = topology.servers.get(at) else {
+            let Some(server) = topology.servers.get(server_addr) else {
                 continue;
             };
             let listed = server.volumes.get(&step.volume());
             let is_old = matches!((step, listed), (Step::RaiseReplication { placement, .. }, Some(it)) if it.placement != *placement);
-            let status = self.replicas(&topology, step.volume(), 0).status_if_any(at).await;
+            let status = self
+                .replicas(&topology, step.volume(), 0)
+                .status_if_any(server_addr)
+                .await;
             if status.is_ok_and(|it| is_old || it.is_some() != listed.is_some()) {
                 return false;
             }
@@ -52,22 +55,29 @@ impl Client {
         true
     }
 
-    /// Checks whether the copy on server `at` is torn or has lost its files. For a read-only copy this reads the index.
+    /// Checks whether the copy on server `server_addr` is torn or has lost its files. For a read-only copy this reads the index.
     ///
     /// # Errors
     /// The server does not answer.
-    pub async fn check_tail(&self, topology: &Topology, volume: VolumeId, at: &str) -> Result<Option<Damage>, Error> {
+    pub async fn check_tail(
+        &self,
+        topology: &Topology,
+        volume: VolumeId,
+        server_addr: &str,
+    ) -> Result<Option<Damage>, Error> {
         let replicas = self.replicas(topology, volume, 0);
-        let is_torn = match replicas.status_if_any(at).await? {
-            Some(status) if status.read_only => replicas.copy_at(at, &[]).await?.access == Access::Torn,
-            Some(_) => replicas.is_unlinked(at).await?,
+        let is_torn = match replicas.status_if_any(server_addr).await? {
+            Some(status) if status.read_only => {
+                replicas.read_copy_index(server_addr, &[]).await?.access == Access::Torn
+            }
+            Some(_) => replicas.is_unlinked(server_addr).await?,
             // The copy was unmounted after the topology was read.
             None => false,
         };
         Ok(is_torn.then_some(Damage::Torn))
     }
 
-    /// Checks the copy on server `at` for corrupt objects. The server reads all of them, at up to `bytes_per_second`;
+    /// Checks the copy on server `server_addr` for corrupt objects. The server reads all of them, at up to `bytes_per_second`;
     /// 0: no limit.
     ///
     /// # Errors
@@ -76,10 +86,13 @@ impl Client {
         &self,
         topology: &Topology,
         volume: VolumeId,
-        at: &str,
+        server_addr: &str,
         bytes_per_second: u64,
     ) -> Result<Option<Damage>, Error> {
-        let corrupt = self.replicas(topology, volume, bytes_per_second).corrupt(at).await?;
+        let corrupt = self
+            .replicas(topology, volume, bytes_per_second)
+            .corrupt(server_addr)
+            .await?;
         Ok((!corrupt.is_empty()).then_some(Damage::Corrupt(corrupt)))
     }
 }
@@ -92,7 +105,7 @@ impl Replicas<'_> {
             .next_page(self, &|copies| !missing_objects(copies).is_empty())
             .await?
         {
-            count += missing_objects(&self.settled(page).await?).len();
+            count += missing_objects(&self.recheck_missing(page).await?).len();
         }
         Ok(count)
     }

@@ -15,9 +15,9 @@ use crate::walk::{Walk, list, path};
 use crate::{Client, Error};
 
 /// Entries that are checked at a time without a rate limit.
-const AT_ONCE: usize = 8;
+const CONCURRENT_CHECKS: usize = 8;
 /// The minimum cost of a disk read, in bytes.
-const SEEK: u64 = 64 << 10;
+const MIN_READ_COST: u64 = 64 << 10;
 /// Seconds to wait for volume servers to register with a new master.
 const WARM_UP_MAX: u32 = 20;
 
@@ -33,10 +33,10 @@ impl Client {
         bytes_per_second: u64,
         report: impl Fn(&str),
     ) -> Result<Option<BrokenObjects>, Error> {
-        if self.listed("filer").await?.is_empty() {
+        if self.list_nodes("filer").await?.is_empty() {
             return Ok(None);
         }
-        let mut search = Search {
+        let mut scan = BrokenObjectScan {
             client: self,
             filer: self.filer().await?,
             topology: topology.clone(),
@@ -44,8 +44,8 @@ impl Client {
         };
         let mut broken = BrokenObjects::default();
         let mut walk = Walk::tree();
-        while let Some((folder, entries)) = walk.next(&search.filer).await? {
-            for entry in Box::pin(search.broken_among(&folder, &entries)).await? {
+        while let Some((folder, entries)) = walk.next(&scan.filer).await? {
+            for entry in Box::pin(scan.broken_among(&folder, &entries)).await? {
                 report(&path(&folder, entry));
                 broken.add(&path(&folder, entry));
             }
@@ -54,14 +54,14 @@ impl Client {
     }
 }
 
-struct Search<'a> {
+struct BrokenObjectScan<'a> {
     client: &'a Client,
     filer: Server,
     topology: Topology,
     bytes_per_second: u64,
 }
 
-impl Search<'_> {
+impl BrokenObjectScan<'_> {
     /// Volumes move and clients delete objects meanwhile, so a suspect counts only with a fresh topology and an unchanged entry.
     async fn broken_among<'e>(
         &mut self,
@@ -69,7 +69,11 @@ impl Search<'_> {
         entries: &'e [ChunkedEntry],
     ) -> Result<Vec<&'e ChunkedEntry>, Error> {
         let (mut suspects, mut broken) = (Vec::new(), Vec::new());
-        for batch in entries.chunks(if self.bytes_per_second == 0 { AT_ONCE } else { 1 }) {
+        for batch in entries.chunks(if self.bytes_per_second == 0 {
+            CONCURRENT_CHECKS
+        } else {
+            1
+        }) {
             let results = join_all(batch.iter().map(|entry| self.is_complete(entry))).await;
             suspects.extend(
                 batch
@@ -128,9 +132,13 @@ impl Search<'_> {
         for holder in self.topology.holders(id.volume) {
             match replicas.read(&holder, id.object).await {
                 Ok(ReadResult::Gone) => {}
-                Ok(ReadResult::Intact | ReadResult::Corrupt | ReadResult::Other(_)) => {
+                Ok(ReadResult::Intact | ReadResult::Corrupt | ReadResult::WrongId(_)) => {
                     replicas
-                        .pace(if chunk.is_manifest { SEEK } else { chunk.size.max(SEEK) })
+                        .throttle(if chunk.is_manifest {
+                            MIN_READ_COST
+                        } else {
+                            chunk.size.max(MIN_READ_COST)
+                        })
                         .await;
                     return Ok(true);
                 }

@@ -21,7 +21,7 @@ pub struct Client {
     pub(crate) masters: Vec<String>,
     pub(crate) pool: Pool,
     /// One permit for each index entry that may be in memory.
-    pub(crate) budget: Arc<Semaphore>,
+    pub(crate) index_memory_budget: Arc<Semaphore>,
 }
 
 impl Client {
@@ -35,7 +35,7 @@ impl Client {
         Self {
             masters,
             pool,
-            budget: Arc::new(Semaphore::new(BUDGET_ENTRIES)),
+            index_memory_budget: Arc::new(Semaphore::new(BUDGET_ENTRIES)),
         }
     }
 

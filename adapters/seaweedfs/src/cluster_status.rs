@@ -16,7 +16,7 @@ use crate::address::{grpc_address, http_address};
 #[derive(Debug, Deserialize)]
 pub(crate) struct ClusterStatus {
     #[serde(default, rename = "IsLeader")]
-    leads: bool,
+    is_leader: bool,
     #[serde(default, rename = "MaxVolumeId")]
     pub(crate) highest: VolumeId,
 }
@@ -25,22 +25,22 @@ pub(crate) struct ClusterStatus {
 #[derive(Debug)]
 pub struct StatusClient {
     http: reqwest::Client,
-    limit: Duration,
+    request_timeout: Duration,
 }
 
 impl StatusClient {
-    /// Creates a client. `limit` is the timeout of each request.
+    /// Creates a client. `request_timeout` is the timeout of each request.
     ///
     /// # Errors
     /// The HTTP client cannot be built.
-    pub fn new(limit: Duration) -> Result<Self, Error> {
+    pub fn new(request_timeout: Duration) -> Result<Self, Error> {
         let http = reqwest::Client::builder().no_proxy().tls_certs_only([]);
         let http = http
             .dns_resolver(Freshness::CURRENT)
-            .timeout(limit)
+            .timeout(request_timeout)
             .build()
             .map_err(Error::Status)?;
-        Ok(Self { http, limit })
+        Ok(Self { http, request_timeout })
     }
 
     pub(crate) async fn status(&self, master: &str) -> reqwest::Result<ClusterStatus> {
@@ -52,7 +52,7 @@ impl StatusClient {
     pub async fn roles(&self, masters: &[String]) -> BTreeMap<String, MasterRole> {
         let query = async |master: &String| {
             let role = match self.status(master).await {
-                Ok(status) if status.leads => MasterRole::Leader,
+                Ok(status) if status.is_leader => MasterRole::Leader,
                 Ok(_) => MasterRole::Follower,
                 Err(error) if error.is_timeout() => MasterRole::Silent,
                 Err(_) => MasterRole::Down,
@@ -66,7 +66,7 @@ impl StatusClient {
     pub async fn resolve(&self, master: &str) -> Vec<SocketAddr> {
         let found = async {
             let address = grpc_address(master).ok()?;
-            timeout(self.limit, quorate_dns::resolve(&address, Freshness::CURRENT))
+            timeout(self.request_timeout, quorate_dns::resolve(&address, Freshness::CURRENT))
                 .await
                 .ok()?
                 .ok()
@@ -77,14 +77,14 @@ impl StatusClient {
 
 /// The masters that a command line of `weed` names, in any of the spellings that Go's flags allow. The last option counts.
 #[must_use]
-pub fn named_masters(command: &[String]) -> Vec<String> {
-    named_values(command, &["master", "mserver"])
+pub fn masters_from_args(command: &[String]) -> Vec<String> {
+    option_values(command, &["master", "mserver"])
 }
 
 /// The peers that the command line of a master names.
 #[must_use]
-pub fn named_peers(command: &[String]) -> Vec<String> {
-    named_values(command, &["peers", "master.peers"])
+pub fn peers_from_args(command: &[String]) -> Vec<String> {
+    option_values(command, &["peers", "master.peers"])
         .into_iter()
         .filter(|peer| peer != "none")
         .collect()
@@ -92,23 +92,23 @@ pub fn named_peers(command: &[String]) -> Vec<String> {
 
 /// The data and index directories in the command line of a volume server.
 #[must_use]
-pub fn named_folders(command: &[String]) -> Vec<String> {
+pub fn directories_from_args(command: &[String]) -> Vec<String> {
     [
-        named_values(command, &["dir"]),
-        named_values(command, &["dir.idx", "volume.dir.idx"]),
+        option_values(command, &["dir"]),
+        option_values(command, &["dir.idx", "volume.dir.idx"]),
     ]
     .concat()
 }
 
 /// The first data directory in the command line of a master or volume server.
 #[must_use]
-pub fn named_data_dir(command: &[String]) -> Option<String> {
-    named_values(command, &["dir", "mdir"]).into_iter().next()
+pub fn data_dir_from_args(command: &[String]) -> Option<String> {
+    option_values(command, &["dir", "mdir"]).into_iter().next()
 }
 
 /// The comma-separated values of the last of these options in a command line of `weed`.
 #[must_use]
-pub fn named_values(command: &[String], options: &[&str]) -> Vec<String> {
+pub fn option_values(command: &[String], options: &[&str]) -> Vec<String> {
     let value = |(nth, argument): (usize, &String)| {
         let option = argument.strip_prefix('-')?.trim_start_matches('-');
         let (name, value) = match option.split_once('=') {
@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn masters_are_found_in_every_spelling() {
-        let of = |line: &str| named_masters(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
+        let of = |line: &str| masters_from_args(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
         assert_eq!(of("weed volume -mserver=a:1,b:2.3 -dir=x"), ["a:1", "b:2.3"]);
         assert_eq!(of("weed filer --master a:1 -port 8"), ["a:1"]);
         assert!(of("weed master -peers=a:1 -master.port=1").is_empty());

@@ -27,7 +27,7 @@ pub(crate) struct Comparison<'a> {
     states: CopyIndexes,
     page: CopyIndexes,
     /// The number of objects that still fit on the page.
-    room: usize,
+    page_capacity_left: usize,
 }
 
 impl<'a> Comparison<'a> {
@@ -38,7 +38,7 @@ impl<'a> Comparison<'a> {
             highest: Some(ObjectId::MAX),
             states: CopyIndexes::new(),
             page: CopyIndexes::new(),
-            room: 0,
+            page_capacity_left: 0,
         }
     }
 
@@ -51,8 +51,8 @@ impl<'a> Comparison<'a> {
         if self.states.is_empty() {
             self.selection = replicas.selection(self.holders).await?;
         }
-        self.room = PAGE_OBJECTS;
-        while let Some(highest) = self.highest.filter(|_| self.room > 0) {
+        self.page_capacity_left = PAGE_OBJECTS;
+        while let Some(highest) = self.highest.filter(|_| self.page_capacity_left > 0) {
             let wanted = |object| object <= highest && self.selection.contains(object);
             let (indexes, _permit) = replicas.indexes(self.holders, WINDOW_ENTRIES, &wanted).await?;
             self.compare(indexes, needs_work);
@@ -61,11 +61,11 @@ impl<'a> Comparison<'a> {
     }
 
     fn compare(&mut self, mut indexes: Vec<Index>, needs_work: NeedsWork<'_>) {
-        indexes.sort_by(|one, other| one.at.cmp(&other.at));
-        indexes.dedup_by(|one, other| one.at == other.at);
-        for Index { at, state, .. } in &indexes {
+        indexes.sort_by(|one, other| one.server_addr.cmp(&other.server_addr));
+        indexes.dedup_by(|one, other| one.server_addr == other.server_addr);
+        for Index { server_addr, state, .. } in &indexes {
             for copies in [&mut self.states, &mut self.page] {
-                let copy = copies.entry(at.clone()).or_default();
+                let copy = copies.entry(server_addr.clone()).or_default();
                 (copy.access, copy.revision) = (state.access, state.revision);
             }
         }
@@ -84,7 +84,7 @@ impl<'a> Comparison<'a> {
                     .map(|it| it.window.entries.pop_if(|last| last.object == object)),
             );
             self.compare_object(object, &entries, needs_work);
-            if self.room == 0 {
+            if self.page_capacity_left == 0 {
                 lowest = object;
             }
         }
@@ -110,7 +110,7 @@ impl<'a> Comparison<'a> {
         add(entries, &mut single);
         if needs_work(&single) {
             add(entries, &mut self.page);
-            self.room -= 1;
+            self.page_capacity_left -= 1;
         }
     }
 }
@@ -150,7 +150,7 @@ mod tests {
             } else {
                 whole.deleted.remove(&object);
                 whole.deleted_locations.remove(&object);
-                whole.live.insert(object, entry.stored());
+                whole.live.insert(object, entry.location());
             }
             log.push(entry);
         }
@@ -165,11 +165,11 @@ mod tests {
         }];
         for (seed, rule) in (0..900).zip(rules.iter().cycle()) {
             let mut rng = Rng::new(seed);
-            let copies = holders.clone().map(|at| (at, random_copy(&mut rng)));
+            let copies = holders.clone().map(|server_addr| (server_addr, random_copy(&mut rng)));
             let work = |copies: &CopyIndexes| Vec::from_iter(rule(copies).iter().map(|it| format!("{it:?}")));
             let (mut comparison, mut found) = (Comparison::new(&holders), Vec::new());
             while let Some(highest) = comparison.highest {
-                let indexes = copies.iter().map(|(at, (log, whole))| {
+                let indexes = copies.iter().map(|(server_addr, (log, whole))| {
                     let mut window = Window::new(2 + rng.below(20) as usize);
                     log.iter()
                         .filter(|it| it.object <= highest)
@@ -180,21 +180,26 @@ mod tests {
                         ..CopyIndex::default()
                     };
                     Index {
-                        at: at.clone(),
+                        server_addr: server_addr.clone(),
                         state,
                         window: window.finish(),
                     }
                 });
-                if comparison.room == 0 {
-                    comparison.room = 3;
+                if comparison.page_capacity_left == 0 {
+                    comparison.page_capacity_left = 3;
                 }
                 comparison.compare(indexes.collect(), &|copies| !rule(copies).is_empty());
-                if comparison.room == 0 || comparison.highest.is_none() {
+                if comparison.page_capacity_left == 0 || comparison.highest.is_none() {
                     assert!(comparison.page.values().all(|copy| copy.live.len() <= 3));
                     found.extend(work(&std::mem::take(&mut comparison.page)));
                 }
             }
-            let mut expected = work(&copies.into_iter().map(|(at, (_, whole))| (at, whole)).collect());
+            let mut expected = work(
+                &copies
+                    .into_iter()
+                    .map(|(server_addr, (_, whole))| (server_addr, whole))
+                    .collect(),
+            );
             expected.sort();
             found.sort();
             assert_eq!(found, expected, "seed {seed}");

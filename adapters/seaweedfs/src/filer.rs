@@ -14,10 +14,12 @@ use tokio::time::sleep;
 
 use crate::address::http_address;
 use crate::call::Server;
-use crate::messages::filer::{Assign, Assigned, Attributes, CreateEntry, Entry, FilerConfiguration, LookedUp, Lookup};
+use crate::messages::filer::{
+    Assign, AssignResponse, Attributes, CreateEntry, Entry, FilerConfiguration, Lookup, LookupResponse,
+};
 use crate::messages::master::{ClusterNodes, ListNodes};
 use crate::messages::{Empty, ErrorReply};
-use crate::refusal::Refusal;
+use crate::refusal::ServerErrorKind;
 use crate::rules::{Rules, placement};
 use crate::{Client, Error, watch};
 
@@ -26,7 +28,7 @@ pub(crate) const PING: &str = "/filer_pb.SeaweedFiler/Ping";
 /// The timeout of calls that normally take milliseconds.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout of `AssignVolume`. It takes longer if a new volume is needed, but nothing depends on the reply.
-const ASSIGN_MAX: Duration = Duration::from_secs(1);
+const ASSIGN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most polls for new rules to take effect. A filer reloads them within milliseconds, or after 1.7 s if it has just
 /// started.
 const POLLS_MAX: u32 = 20;
@@ -59,7 +61,7 @@ impl Client {
         let (settings, rules) = (configuration(&filer).await?, rules(&filer).await?);
         let fallback = match placement(&settings.replication) {
             Some(own) => own,
-            None => placement(&self.leading().await?.1.replication).unwrap_or_default(),
+            None => placement(&self.leader_with_config().await?.1.replication).unwrap_or_default(),
         };
         let (base_replication, default_rule) = rules.root(fallback);
         Ok(FilerConfig {
@@ -135,7 +137,9 @@ impl Client {
                 write(filer, RULES, all.text(), now_unix_s).await?;
             }
             for _ in 0..POLLS_MAX {
-                if have_read(&filers, probe.as_deref()).await && all_apply(&filers, &buckets, &present).await {
+                if have_loaded_probe(&filers, probe.as_deref()).await
+                    && all_filers_apply(&filers, &buckets, &present).await
+                {
                     return remove_probes(filer, now_unix_s).await;
                 }
                 sleep(POLL_INTERVAL).await;
@@ -150,7 +154,7 @@ impl Client {
     /// Changes a bucket's repair marker, so that routers evict what they may have cached from a damaged copy.
     pub(crate) async fn mark_repaired(&self, bucket: &str, volume: VolumeId) -> Result<(), Error> {
         // Volumes can be used without any filer.
-        if self.listed("filer").await?.is_empty() {
+        if self.list_nodes("filer").await?.is_empty() {
             return Ok(());
         }
         let filer = self.filer().await?;
@@ -194,12 +198,12 @@ impl Client {
     /// All filers that answer, at least one.
     async fn filers(&self) -> Result<Vec<Server>, Error> {
         let (mut present, mut silent) = (Vec::new(), Vec::new());
-        let mut known = self.known("filer", watch::PING_MAX).await?;
+        let mut probe_registered = self.probe_registered("filer", watch::PING_TIMEOUT).await?;
         // The short timeout keeps a hung filer from delaying the others. If none answers, all may only be busy.
-        if known.iter().all(|(_, filer)| filer.is_none()) {
-            known = self.known("filer", watch::CALL_TIMEOUT).await?;
+        if probe_registered.iter().all(|(_, filer)| filer.is_none()) {
+            probe_registered = self.probe_registered("filer", watch::CALL_TIMEOUT).await?;
         }
-        for (address, filer) in known {
+        for (address, filer) in probe_registered {
             match filer {
                 Some(filer) => present.push(filer),
                 None => silent.push(address),
@@ -229,39 +233,41 @@ impl Client {
 
     /// Whether a gateway responds at the address that the masters once listed.
     pub async fn probe_gateway(&self, address: &str) -> bool {
-        self.ping(&with_own_port(address), PING, watch::CALL_TIMEOUT)
+        self.ping(&with_grpc_port(address), PING, watch::CALL_TIMEOUT)
             .await
             .is_some()
     }
 
     async fn probe_all(&self, kind: &str) -> Result<BTreeMap<String, bool>, Error> {
-        let known = self.known(kind, watch::CALL_TIMEOUT).await?.into_iter();
-        Ok(known.map(|(address, server)| (address, server.is_some())).collect())
+        let probe_registered = self.probe_registered(kind, watch::CALL_TIMEOUT).await?.into_iter();
+        Ok(probe_registered
+            .map(|(address, server)| (address, server.is_some()))
+            .collect())
     }
 
     /// The servers of a kind that are registered with the masters, each with a connection if it responds.
-    async fn known(&self, kind: &str, limit: Duration) -> Result<Vec<(String, Option<Server>)>, Error> {
+    async fn probe_registered(&self, kind: &str, limit: Duration) -> Result<Vec<(String, Option<Server>)>, Error> {
         let dial = async |address: String| {
-            let shown = http_address(&address).to_owned();
-            let called = if kind != "filer" && shown == address {
-                with_own_port(&address)
+            let display_address = http_address(&address).to_owned();
+            let call_address = if kind != "filer" && display_address == address {
+                with_grpc_port(&address)
             } else {
                 address
             };
-            (shown, self.ping(&called, PING, limit).await)
+            (display_address, self.ping(&call_address, PING, limit).await)
         };
-        Ok(join_all(self.listed(kind).await?.into_iter().map(dial)).await)
+        Ok(join_all(self.list_nodes(kind).await?.into_iter().map(dial)).await)
     }
 }
 
 /// Converts a gateway's listed address, which has only the gRPC port, to `host:port.grpcport`.
-fn with_own_port(address: &str) -> String {
+fn with_grpc_port(address: &str) -> String {
     let port = address.rsplit(':').next().unwrap_or_default();
     format!("{address}.{port}")
 }
 
 /// Whether no filer assigns a replication that differs from `rules`.
-async fn all_apply(filers: &[Server], buckets: &str, rules: &BTreeMap<String, Placement>) -> bool {
+async fn all_filers_apply(filers: &[Server], buckets: &str, rules: &BTreeMap<String, Placement>) -> bool {
     for filer in filers {
         for (bucket, placement) in rules {
             let now = assigned_replication(filer, &prefix(buckets, bucket)).await;
@@ -274,7 +280,7 @@ async fn all_apply(filers: &[Server], buckets: &str, rules: &BTreeMap<String, Pl
 }
 
 /// Whether all responsive filers have loaded the rules that contain this [probe](Rules::add_probe).
-async fn have_read(filers: &[Server], probe: Option<&str>) -> bool {
+async fn have_loaded_probe(filers: &[Server], probe: Option<&str>) -> bool {
     let Some(probe) = probe else { return true };
     // A filer with the old rules forwards the request to the master. The invalid replication keeps that from creating a
     // volume.
@@ -282,7 +288,7 @@ async fn have_read(filers: &[Server], probe: Option<&str>) -> bool {
     replies
         .iter()
         .flatten()
-        .all(|it| Refusal::of("AssignVolume", &it.error) == Some(Refusal::PathReadOnly))
+        .all(|it| ServerErrorKind::of("AssignVolume", &it.error) == Some(ServerErrorKind::PathReadOnly))
 }
 
 /// Removes the probe rules. It reads the file again, since other writers may have changed it.
@@ -301,14 +307,14 @@ async fn assigned_replication(filer: &Server, path: &str) -> Option<String> {
 }
 
 /// Requests a file id under `path`. With an empty `replication`, the filer applies its rules.
-async fn assign(filer: &Server, path: &str, replication: &str) -> Option<Assigned> {
+async fn assign(filer: &Server, path: &str, replication: &str) -> Option<AssignResponse> {
     let request = Assign {
         count: 1,
         replication: replication.to_owned(),
         path: format!("{path}quorate"),
     };
     let call = "/filer_pb.SeaweedFiler/AssignVolume";
-    filer.unary(call, request, ASSIGN_MAX).await.ok()
+    filer.unary(call, request, ASSIGN_TIMEOUT).await.ok()
 }
 
 fn prefix(buckets: &str, collection: &str) -> String {
@@ -367,7 +373,7 @@ async fn read(filer: &Server, (folder, name): (&str, &str)) -> Result<Option<Vec
         name: name.to_owned(),
     };
     let call = "/filer_pb.SeaweedFiler/LookupDirectoryEntry";
-    match filer.unary::<_, LookedUp>(call, request, CALL_TIMEOUT).await {
+    match filer.unary::<_, LookupResponse>(call, request, CALL_TIMEOUT).await {
         Ok(found) => {
             let entry = found.entry.unwrap_or_default();
             if entry.content.is_empty() && entry.attributes.is_some_and(|attributes| attributes.size > 0) {
@@ -378,7 +384,7 @@ async fn read(filer: &Server, (folder, name): (&str, &str)) -> Result<Option<Vec
             }
             Ok(Some(entry.content))
         }
-        Err(error) if Refusal::NoSuchEntry.matches(&error) => Ok(None),
+        Err(error) if ServerErrorKind::NoSuchEntry.matches(&error) => Ok(None),
         Err(error) => Err(error),
     }
 }

@@ -10,8 +10,8 @@ const TOMBSTONE: i32 = -1;
 const OFFSET_UNIT: u64 = 8;
 
 /// The overhead of an object in a version 3 volume: header, checksum and timestamp. Version 2 has no timestamp.
-const FRAME: u64 = 16 + 4 + 8;
-const TIME: u64 = 8;
+const RECORD_OVERHEAD_BYTES: u64 = 16 + 4 + 8;
+const TIMESTAMP_BYTES: u64 = 8;
 
 /// One entry, or all entries of an object merged.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -63,7 +63,7 @@ impl Entry {
         }
     }
 
-    pub(crate) const fn stored(self) -> ObjectLocation {
+    pub(crate) const fn location(self) -> ObjectLocation {
         ObjectLocation {
             offset: self.offset,
             size: self.size,
@@ -75,15 +75,19 @@ impl Entry {
             copy.deleted.insert(self.object);
         }
         match self.state {
-            State::Live => copy.live.insert(self.object, self.stored()),
-            State::DeletedWithLocation => copy.deleted_locations.insert(self.object, self.stored()),
+            State::Live => copy.live.insert(self.object, self.location()),
+            State::DeletedWithLocation => copy.deleted_locations.insert(self.object, self.location()),
             State::Deleted | State::Invalid => None,
         };
     }
 
     /// The offset at which the object's record ends in a data file of this version.
     pub(crate) fn end(self, version: u32) -> u64 {
-        let frame = if version == 2 { FRAME - TIME } else { FRAME };
+        let frame = if version == 2 {
+            RECORD_OVERHEAD_BYTES - TIMESTAMP_BYTES
+        } else {
+            RECORD_OVERHEAD_BYTES
+        };
         let size = frame + u64::try_from(self.size).unwrap_or_default();
         // One to eight bytes of padding, never none.
         self.offset + (size / OFFSET_UNIT + 1) * OFFSET_UNIT
@@ -127,8 +131,8 @@ impl Decoder {
 }
 
 /// The id of the object in a data file record. It follows the four-byte cookie.
-pub(crate) fn object_of(stored: &[u8]) -> Option<ObjectId> {
-    Some(u64::from_be_bytes(*stored.get(4..)?.first_chunk::<KEY_BYTES>()?))
+pub(crate) fn object_of(location: &[u8]) -> Option<ObjectId> {
+    Some(u64::from_be_bytes(*location.get(4..)?.first_chunk::<KEY_BYTES>()?))
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ const UPLOADS: &str = ".uploads";
 const UPLOADS_MAX: usize = 10_000;
 const CHUNKS_MAX: usize = 200_000;
 /// The timeout for deleting a directory of up to 10,000 entries.
-const DELETE_MAX: Duration = Duration::from_secs(600);
+const DELETE_TIMEOUT: Duration = Duration::from_secs(600);
 /// The pause between pages, which leaves the metadata store's capacity to applications.
 const PAGE_PAUSE: Duration = Duration::from_millis(10);
 
@@ -146,6 +146,6 @@ async fn delete(filer: &Server, folder: &str, entry: &ChunkedEntry, with_chunks:
         is_recursive: true,
     };
     let call = "/filer_pb.SeaweedFiler/DeleteEntry";
-    let ErrorReply { error } = filer.unary(call, request, DELETE_MAX).await?;
+    let ErrorReply { error } = filer.unary(call, request, DELETE_TIMEOUT).await?;
     filer.check_reply(call, error)
 }

@@ -42,11 +42,13 @@ mod window;
 
 pub use address::{grpc_address, http_address};
 pub use client::Client;
-pub use cluster_status::{StatusClient, named_data_dir, named_folders, named_masters, named_peers, named_values};
+pub use cluster_status::{
+    StatusClient, data_dir_from_args, directories_from_args, masters_from_args, option_values, peers_from_args,
+};
 pub use error::Error;
 pub use lock::Lock;
-pub use members::probe_silence;
-pub use notices::{Notice, Notices};
+pub use members::probe_for_hang;
+pub use notices::{DrainNotice, DrainNotices};
 pub use one_machine::ONE_MACHINE_ENV;
-pub use round::Round;
-pub use tls::{Tls, security};
+pub use round::RepairRound;
+pub use tls::{Tls, security_toml_text};

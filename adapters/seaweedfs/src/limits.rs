@@ -5,8 +5,8 @@ use std::time::Duration;
 /// The entries of one copy that are held at a time: 6 MiB.
 pub(crate) const WINDOW_ENTRIES: usize = 1 << 18;
 /// The same for a window that is kept during slow work, outside the budget.
-pub(crate) const KEPT_ENTRIES: usize = 1 << 15;
+pub(crate) const SMALL_WINDOW_ENTRIES: usize = 1 << 15;
 /// The entries that may be read at a time. This also limits the transport's buffers.
 pub(crate) const BUDGET_ENTRIES: usize = 3 * WINDOW_ENTRIES;
 /// The timeout for reading or writing one object.
-pub(crate) const OBJECT_MAX: Duration = Duration::from_secs(60);
+pub(crate) const OBJECT_TIMEOUT: Duration = Duration::from_secs(60);

@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::Error;
 use crate::call::Server;
 use crate::messages::Empty;
-use crate::messages::master::{LeaseToken, Leased};
-use crate::refusal::Refusal;
+use crate::messages::master::{LeaseResponse, LeaseToken};
+use crate::refusal::ServerErrorKind;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -16,7 +16,7 @@ pub struct Lock {
     master: Server,
     name: &'static str,
     client: String,
-    lease: Leased,
+    lease: LeaseResponse,
 }
 
 impl Lock {
@@ -28,7 +28,7 @@ impl Lock {
             master,
             name,
             client: client.to_owned(),
-            lease: Leased::default(),
+            lease: LeaseResponse::default(),
         };
         lock.renew().await?;
         Ok(lock)
@@ -50,7 +50,9 @@ impl Lock {
     pub async fn renew(&mut self) -> Result<(), Error> {
         let call = "/master_pb.Seaweed/LeaseAdminToken";
         self.lease = match self.master.unary(call, self.token(), CALL_TIMEOUT).await {
-            Err(Error::Refused { call, reason, .. }) if Refusal::of(call, &reason) == Some(Refusal::LockHeld) => {
+            Err(Error::Refused { call, reason, .. })
+                if ServerErrorKind::of(call, &reason) == Some(ServerErrorKind::LockHeld) =>
+            {
                 return Err(Error::Locked(reason));
             }
             leased => leased?,

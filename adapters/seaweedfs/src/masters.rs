@@ -13,7 +13,7 @@ use crate::cluster_status::StatusClient;
 use crate::messages::Empty;
 use crate::messages::master::{Grow, LookupVolume, MasterConfiguration};
 use crate::messages::volume::{AllocateVolume, DeleteVolume};
-use crate::refusal::Refusal;
+use crate::refusal::ServerErrorKind;
 use crate::{Client, Error};
 
 /// The timeout for a master to name the leader.
@@ -26,14 +26,14 @@ const ALLOCATE: &str = "/volume_server_pb.VolumeServer/AllocateVolume";
 
 impl Client {
     pub(crate) async fn leader(&self) -> Result<Server, Error> {
-        Ok(self.leading().await?.0)
+        Ok(self.leader_with_config().await?.0)
     }
 
     /// Finds the leading master. All are queried concurrently, since any may hang. The first that names itself wins;
     /// otherwise the one that another master names.
-    pub(crate) async fn leading(&self) -> Result<(Server, MasterConfiguration), Error> {
+    pub(crate) async fn leader_with_config(&self) -> Result<(Server, MasterConfiguration), Error> {
         let mut queries: FuturesUnordered<_> = self.masters.iter().map(|master| self.configuration(master)).collect();
-        let (mut named, mut why) = (None, Vec::new());
+        let (mut reported_leader, mut why) = (None, Vec::new());
         while let Some(reply) = queries.next().await {
             match reply {
                 Ok((master, reported)) if grpc_address(&reported.leader).is_ok_and(|it| it == master.address) => {
@@ -42,12 +42,12 @@ impl Client {
                 Ok((master, reported)) if reported.leader.is_empty() => {
                     why.push(format!("{} knows no leader", master.address));
                 }
-                Ok((_, reported)) => named = Some(reported.leader),
+                Ok((_, reported)) => reported_leader = Some(reported.leader),
                 Err(error) => why.push(error.with_cause()),
             }
         }
         why.sort_unstable();
-        match named {
+        match reported_leader {
             Some(leader) => self.configuration(&leader).await,
             None => Err(Error::NoLeader(why.join("; "))),
         }
@@ -66,7 +66,7 @@ impl Client {
     /// # Errors
     /// No master leads or answers.
     pub async fn scripts(&self) -> Result<String, Error> {
-        Ok(self.leading().await?.1.scripts)
+        Ok(self.leader_with_config().await?.1.scripts)
     }
 
     /// Whether the leading master was elected less than 15 s ago. It reveals that in its error for the lookup of an
@@ -79,7 +79,7 @@ impl Client {
         let reply = leader
             .unary::<_, Empty>("/master_pb.Seaweed/LookupVolume", unknown, REPLY_TIMEOUT)
             .await;
-        reply.is_err_and(|error| Refusal::MasterWarmingUp.matches(&error))
+        reply.is_err_and(|error| ServerErrorKind::MasterWarmingUp.matches(&error))
     }
 
     /// Requests an empty volume from the masters.
@@ -116,8 +116,8 @@ impl Client {
             replication: allocation.placement.to_string(),
             version: VERSION,
         };
-        let make = async |at: &String| {
-            let server = Server::connect_listed(&self.pool, topology, at).await?;
+        let make = async |server_addr: &String| {
+            let server = Server::connect_listed(&self.pool, topology, server_addr).await?;
             server.unary::<_, Empty>(ALLOCATE, empty.clone(), CALL_TIMEOUT).await
         };
         try_join_all(allocation.servers.iter().map(make)).await.map(drop)
@@ -128,7 +128,7 @@ impl Client {
     /// # Errors
     /// No master leads or answers.
     pub async fn highest_id(&self) -> Result<VolumeId, Error> {
-        let leader = self.leading().await?.1.leader;
+        let leader = self.leader_with_config().await?.1.leader;
         let status = StatusClient::new(REPLY_TIMEOUT)?.status(&leader).await;
         Ok(status.map_err(Error::Status)?.highest)
     }
@@ -138,8 +138,8 @@ impl Client {
     ///
     /// # Errors
     /// The server refuses.
-    pub async fn skip_ids(&self, topology: &Topology, at: &str, volume: VolumeId) -> Result<(), Error> {
-        let server = Server::connect_listed(&self.pool, topology, at).await?;
+    pub async fn skip_ids(&self, topology: &Topology, server_addr: &str, volume: VolumeId) -> Result<(), Error> {
+        let server = Server::connect_listed(&self.pool, topology, server_addr).await?;
         let placeholder = AllocateVolume {
             volume,
             collection: PLACEHOLDER_COLLECTION.to_owned(),

@@ -23,7 +23,7 @@ impl Client {
     /// # Errors
     /// No master leads or answers.
     pub async fn members(&self) -> Result<BTreeSet<Member>, Error> {
-        let (topology, filers) = (self.poll_topology().await?, self.listed("filer").await?);
+        let (topology, filers) = (self.poll_topology().await?, self.list_nodes("filer").await?);
         let volumes = topology
             .servers
             .keys()
@@ -42,7 +42,7 @@ impl Client {
     }
 
     /// The addresses of the servers of a kind that have a connection to the masters.
-    pub(crate) async fn listed(&self, kind: &str) -> Result<Vec<String>, Error> {
+    pub(crate) async fn list_nodes(&self, kind: &str) -> Result<Vec<String>, Error> {
         let request = ListNodes { kind: kind.to_owned() };
         let call = "/master_pb.Seaweed/ListClusterNodes";
         let known: ClusterNodes = self.leader().await?.unary(call, request, CALL_TIMEOUT).await?;
@@ -56,7 +56,7 @@ impl Client {
 /// The probe closes its half of the connection. A running gRPC server then sends its preface or closes, with or without
 /// TLS, and logs nothing. A member that was already hung, at `hung_at`, need not accept the connection, since earlier
 /// probes fill its backlog. Nor does its name have to resolve.
-pub async fn probe_silence(member: &Member, limit: Duration, hung_at: Option<SocketAddr>) -> Option<[SocketAddr; 2]> {
+pub async fn probe_for_hang(member: &Member, limit: Duration, hung_at: Option<SocketAddr>) -> Option<[SocketAddr; 2]> {
     let address = grpc_address(&member.address).ok()?;
     let found = timeout(limit, quorate_dns::resolve(&address, Freshness::CURRENT)).await;
     let found: Vec<SocketAddr> = match found {
@@ -88,7 +88,7 @@ mod tests {
             kind: MemberKind::Filer,
             address: format!("no..name:1.{}", at.port()),
         };
-        assert_eq!(probe_silence(&member, limit, None).await, None);
-        assert_eq!(probe_silence(&member, limit, Some(at)).await.unwrap()[0], at);
+        assert_eq!(probe_for_hang(&member, limit, None).await, None);
+        assert_eq!(probe_for_hang(&member, limit, Some(at)).await.unwrap()[0], at);
     }
 }

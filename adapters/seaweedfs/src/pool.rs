@@ -16,7 +16,7 @@ use tower::service_fn;
 use crate::{Error, Tls};
 
 /// The timeout for connecting, including the handshake.
-const DIAL_MAX: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most connections that are kept. Those to permanently removed servers stay until this limit clears the pool.
 const OPEN_MAX: usize = 4096;
 /// A connection is dropped once its calls have timed out for this long in total. Reconnecting after every late ping
@@ -32,7 +32,7 @@ pub(crate) struct Pool {
     pub(crate) tls: Option<Arc<Tls>>,
     open: Arc<Mutex<Connections>>,
     /// The hung volume servers, by their address in the topology. Repairs do not wait for them.
-    pub(crate) hanging: watch::Sender<BTreeSet<String>>,
+    pub(crate) hung_servers: watch::Sender<BTreeSet<String>>,
 }
 
 impl Pool {
@@ -45,18 +45,20 @@ impl Pool {
         }
     }
 
-    /// Aborts `call` as soon as the volume server `at` is marked as hung.
-    pub(crate) async fn unless_hangs<T>(
+    /// Aborts `call` as soon as the volume server `server_addr` is marked as hung.
+    pub(crate) async fn abort_if_hung<T>(
         &self,
-        at: Option<&str>,
+        server_addr: Option<&str>,
         call: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        let Some(at) = at else { return call.await };
-        let mut hanging = self.hanging.subscribe();
-        let hangs = async { hanging.wait_for(|all| all.contains(at)).await.is_ok() };
+        let Some(server_addr) = server_addr else {
+            return call.await;
+        };
+        let mut hung_servers = self.hung_servers.subscribe();
+        let hangs = async { hung_servers.wait_for(|all| all.contains(server_addr)).await.is_ok() };
         tokio::select! {
             biased;
-            true = hangs => Err(Error::Hangs(at.to_owned())),
+            true = hangs => Err(Error::Hangs(server_addr.to_owned())),
             result = call => result,
         }
     }
@@ -83,15 +85,15 @@ impl Pool {
         let endpoint = Endpoint::from_shared(format!("{scheme}://{address}"));
         let mut endpoint = endpoint
             .map_err(|_| Error::Address(address.to_owned()))?
-            .connect_timeout(DIAL_MAX);
+            .connect_timeout(CONNECT_TIMEOUT);
         if let Some(tls) = &self.tls {
             endpoint = endpoint.tls_config(tls.config()?).map_err(unreachable)?;
         }
         let connecting = endpoint.connect_with_connector(service_fn(connect));
-        let dialled = timeout(DIAL_MAX, connecting).await.map_err(|_| Error::Timeout {
+        let dialled = timeout(CONNECT_TIMEOUT, connecting).await.map_err(|_| Error::Timeout {
             address: address.to_owned(),
             call: "a new connection",
-            after: DIAL_MAX,
+            after: CONNECT_TIMEOUT,
         })?;
         let channel = dialled.map_err(unreachable)?;
         let mut open = self.open();

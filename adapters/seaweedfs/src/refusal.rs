@@ -16,7 +16,7 @@ const GONE: [&str; 3] = ["not found", "needle not found", "already deleted"];
 
 /// A server's error that changes what the client does next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Refusal {
+pub(crate) enum ServerErrorKind {
     /// Another client holds the admin lock.
     LockHeld,
     /// A new leading master is still waiting for the volume servers to register.
@@ -37,7 +37,7 @@ pub(crate) enum Refusal {
     ObjectCorrupt,
 }
 
-impl Refusal {
+impl ServerErrorKind {
     /// Classifies the error `text` of a gRPC `method`. The same words mean different things for different methods.
     pub(crate) fn of(method: &str, text: &str) -> Option<Self> {
         Some(match method {
@@ -71,17 +71,25 @@ mod tests {
     #[test]
     fn not_found_is_classified_by_its_method() {
         for (method, text, expected) in [
-            ("VolumeStatus", "not found volume id 7", Some(Refusal::VolumeNotMounted)),
-            ("VolumeNeedleStatus", "needle not found 7", Some(Refusal::ObjectGone)),
+            (
+                "VolumeStatus",
+                "not found volume id 7",
+                Some(ServerErrorKind::VolumeNotMounted),
+            ),
+            (
+                "VolumeNeedleStatus",
+                "needle not found 7",
+                Some(ServerErrorKind::ObjectGone),
+            ),
             (
                 "VolumeNeedleStatus",
                 "entry not found: offset 8",
-                Some(Refusal::ObjectCorrupt),
+                Some(ServerErrorKind::ObjectCorrupt),
             ),
             ("VolumeNeedleStatus", "volume 7 not found", None),
             ("CopyFile", "not found volume id 7", None),
         ] {
-            assert_eq!(Refusal::of(method, text), expected, "{method}: {text}");
+            assert_eq!(ServerErrorKind::of(method, text), expected, "{method}: {text}");
         }
     }
 }

@@ -10,12 +10,13 @@ use tokio::time::sleep;
 use crate::address::CALL_TIMEOUT;
 use crate::call::Server;
 use crate::index;
-use crate::limits::OBJECT_MAX;
+use crate::limits::OBJECT_TIMEOUT;
 use crate::messages::Empty;
 use crate::messages::volume::{
-    CopyFile, Delete, FilePiece, ObjectMeta, ObjectRead, OneObject, OneVolume, ReadObject, VolumeStatus, WriteObject,
+    CopyFile, Delete, FileChunk, NeedleRequest, ObjectMeta, ReadObject, ReadObjectResponse, VolumeRequest,
+    VolumeStatus, WriteObject,
 };
-use crate::refusal::Refusal;
+use crate::refusal::ServerErrorKind;
 use crate::{Client, Error};
 
 /// A write in progress has reached all copies within this time, or never will.
@@ -30,7 +31,7 @@ pub(crate) enum ReadResult {
     Gone,
     Corrupt,
     /// The record has this other id: a bit has flipped in the index or in the data file.
-    Other(ObjectId),
+    WrongId(ObjectId),
 }
 
 /// A handle for the copies of one volume.
@@ -63,48 +64,48 @@ impl Client {
 }
 
 impl Replicas<'_> {
-    pub(crate) async fn server(&self, at: &str) -> Result<Server, Error> {
-        Ok(Server::connect_listed(&self.client.pool, self.topology, at)
+    pub(crate) async fn server(&self, server_addr: &str) -> Result<Server, Error> {
+        Ok(Server::connect_listed(&self.client.pool, self.topology, server_addr)
             .await?
-            .named(at))
+            .with_topology_name(server_addr))
     }
 
     /// A call whose request is only the volume id.
     pub(crate) async fn call_for_volume<A: prost::Message + Default + 'static>(
         &self,
-        at: &str,
+        server_addr: &str,
         call: &'static str,
     ) -> Result<A, Error> {
         let volume = self.volume;
-        self.server(at)
+        self.server(server_addr)
             .await?
-            .unary(call, OneVolume { volume }, CALL_TIMEOUT)
+            .unary(call, VolumeRequest { volume }, CALL_TIMEOUT)
             .await
     }
 
-    pub(crate) async fn status(&self, at: &str) -> Result<VolumeStatus, Error> {
-        self.call_for_volume(at, "/volume_server_pb.VolumeServer/VolumeStatus")
+    pub(crate) async fn status(&self, server_addr: &str) -> Result<VolumeStatus, Error> {
+        self.call_for_volume(server_addr, "/volume_server_pb.VolumeServer/VolumeStatus")
             .await
     }
 
     /// The status of a copy; none if the server has no mounted one.
-    pub(crate) async fn status_if_any(&self, at: &str) -> Result<Option<VolumeStatus>, Error> {
-        match self.status(at).await {
-            Err(error) if Refusal::VolumeNotMounted.matches(&error) => Ok(None),
+    pub(crate) async fn status_if_any(&self, server_addr: &str) -> Result<Option<VolumeStatus>, Error> {
+        match self.status(server_addr).await {
+            Err(error) if ServerErrorKind::VolumeNotMounted.matches(&error) => Ok(None),
             status => status.map(Some),
         }
     }
 
     /// Up to `stop` bytes of the file with this extension, whether or not the copy is mounted. Empty if there is no such file.
-    pub(crate) async fn file_start(&self, at: &str, extension: &str, stop: u64) -> Result<Vec<u8>, Error> {
+    pub(crate) async fn file_start(&self, server_addr: &str, extension: &str, stop: u64) -> Result<Vec<u8>, Error> {
         let request = CopyFile {
             by_name: true,
             may_lack: true,
             ..self.file_request(extension, stop)
         };
         let mut content = Vec::new();
-        let add = |piece: FilePiece| content.extend(piece.content);
-        self.server(at)
+        let add = |piece: FileChunk| content.extend(piece.content);
+        self.server(server_addr)
             .await?
             .streaming(COPY_FILE, request, CALL_TIMEOUT, add)
             .await?;
@@ -114,26 +115,31 @@ impl Replicas<'_> {
     /// Streams up to `stop` bytes of a copy's index, and returns whether the file exists. It can be missing: if the
     /// caller of `VolumeCopy` disconnects, the server mounts the copy and then deletes its files
     /// (docs/decisions/seaweedfs-repair.md).
-    pub(crate) async fn read_index(&self, at: &str, stop: u64, mut each: impl FnMut(&[u8])) -> Result<bool, Error> {
+    pub(crate) async fn read_index(
+        &self,
+        server_addr: &str,
+        stop: u64,
+        mut each: impl FnMut(&[u8]),
+    ) -> Result<bool, Error> {
         let request = CopyFile {
-            by_name: self.unmounted == Some(at),
+            by_name: self.unmounted == Some(server_addr),
             ..self.file_request(".idx", stop)
         };
-        let add = |piece: FilePiece| each(&piece.content);
+        let add = |piece: FileChunk| each(&piece.content);
         match self
-            .server(at)
+            .server(server_addr)
             .await?
             .streaming(COPY_FILE, request, CALL_TIMEOUT, add)
             .await
         {
-            Err(error) if Refusal::NoSuchFile.matches(&error) => Ok(false),
+            Err(error) if ServerErrorKind::NoSuchFile.matches(&error) => Ok(false),
             read => read.map(|()| true),
         }
     }
 
     /// Whether a mounted copy has lost its files.
-    pub(crate) async fn is_unlinked(&self, at: &str) -> Result<bool, Error> {
-        Ok(!self.read_index(at, 1, |_| {}).await?)
+    pub(crate) async fn is_unlinked(&self, server_addr: &str) -> Result<bool, Error> {
+        Ok(!self.read_index(server_addr, 1, |_| {}).await?)
     }
 
     fn file_request(&self, extension: &str, stop: u64) -> CopyFile {
@@ -149,7 +155,7 @@ impl Replicas<'_> {
     }
 
     /// Reads a page again if objects are missing, because a write may have been on its way to the other copies.
-    pub(crate) async fn settled(&self, page: CopyIndexes) -> Result<CopyIndexes, Error> {
+    pub(crate) async fn recheck_missing(&self, page: CopyIndexes) -> Result<CopyIndexes, Error> {
         if missing_objects(&page).is_empty() {
             return Ok(page);
         }
@@ -160,15 +166,19 @@ impl Replicas<'_> {
             .await
     }
 
-    /// Removes from `copies` the objects that `wanted` would read from a copy in which they are unreadable. They then
+    /// Removes from `copies` the objects that `select_transfers` would read from a copy in which they are unreadable. They then
     /// count as missing there.
-    pub(crate) async fn without_corrupt<F>(&self, mut copies: CopyIndexes, wanted: F) -> Result<CopyIndexes, Error>
+    pub(crate) async fn without_corrupt<F>(
+        &self,
+        mut copies: CopyIndexes,
+        select_transfers: F,
+    ) -> Result<CopyIndexes, Error>
     where
         F: for<'c> Fn(&'c CopyIndexes) -> Vec<MissingObject<'c>>,
     {
         // Each round rules out one source of an object.
         for _ in 0..copies.len() {
-            let sources: Vec<_> = wanted(&copies)
+            let sources: Vec<_> = select_transfers(&copies)
                 .iter()
                 .map(|it| (it.from.to_owned(), it.object))
                 .collect();
@@ -190,7 +200,7 @@ impl Replicas<'_> {
 
     /// Writes the missing objects to their copies. An unwritable copy gets none, and is reported as an error after the
     /// others are complete.
-    pub(crate) async fn complete(&self, copies: &CopyIndexes, missing: &[MissingObject<'_>]) -> Result<(), Error> {
+    pub(crate) async fn write_missing(&self, copies: &CopyIndexes, missing: &[MissingObject<'_>]) -> Result<(), Error> {
         let is_writable = |it: &&MissingObject<'_>| {
             copies
                 .get(it.server_addr)
@@ -200,7 +210,7 @@ impl Replicas<'_> {
         for it in writable {
             self.reload_if_unindexed(it).await?;
             let bytes = self.copy_object(it).await?;
-            self.pace(bytes as u64).await;
+            self.throttle(bytes as u64).await;
         }
         others.first().map_or(Ok(()), |it| {
             Err(Error::ReadOnly {
@@ -219,7 +229,11 @@ impl Replicas<'_> {
         }: &MissingObject<'_>,
     ) -> Result<(), Error> {
         if self.read(server_addr, object).await? == ReadResult::Intact
-            && !self.copy_at(server_addr, &[object]).await?.live.contains_key(&object)
+            && !self
+                .read_copy_index(server_addr, &[object])
+                .await?
+                .live
+                .contains_key(&object)
         {
             self.reload(server_addr).await?;
         }
@@ -227,30 +241,34 @@ impl Replicas<'_> {
     }
 
     /// Remounts a copy, so that the server discards its in-memory state and reads the files again.
-    pub(crate) async fn reload(&self, at: &str) -> Result<(), Error> {
-        self.unmount(at).await?;
-        self.mount(at).await
+    pub(crate) async fn reload(&self, server_addr: &str) -> Result<(), Error> {
+        self.unmount(server_addr).await?;
+        self.mount(server_addr).await
     }
 
-    pub(crate) async fn mount(&self, at: &str) -> Result<(), Error> {
+    pub(crate) async fn mount(&self, server_addr: &str) -> Result<(), Error> {
         let call = "/volume_server_pb.VolumeServer/VolumeMount";
-        self.call_for_volume(at, call).await.map(|Empty {}| ())
+        self.call_for_volume(server_addr, call).await.map(|Empty {}| ())
     }
 
-    pub(crate) async fn unmount(&self, at: &str) -> Result<(), Error> {
+    pub(crate) async fn unmount(&self, server_addr: &str) -> Result<(), Error> {
         let call = "/volume_server_pb.VolumeServer/VolumeUnmount";
-        self.call_for_volume(at, call).await.map(|Empty {}| ())
+        self.call_for_volume(server_addr, call).await.map(|Empty {}| ())
     }
 
     /// The raw record at a location in a copy's data file, including its header.
-    pub(crate) async fn record(&self, at: &str, stored: ObjectLocation) -> Result<Vec<u8>, Error> {
+    pub(crate) async fn read_record(&self, server_addr: &str, location: ObjectLocation) -> Result<Vec<u8>, Error> {
         let read = ReadObject {
             volume: self.volume,
-            offset: i64::try_from(stored.offset).unwrap_or(i64::MAX),
-            size: stored.size,
+            offset: i64::try_from(location.offset).unwrap_or(i64::MAX),
+            size: location.size,
         };
         let call = "/volume_server_pb.VolumeServer/ReadNeedleBlob";
-        let ObjectRead { content } = self.server(at).await?.unary(call, read, OBJECT_MAX).await?;
+        let ReadObjectResponse { content } = self
+            .server(server_addr)
+            .await?
+            .unary(call, read, OBJECT_TIMEOUT)
+            .await?;
         Ok(content)
     }
 
@@ -263,7 +281,7 @@ impl Replicas<'_> {
             location,
         } = *missing;
         let (volume, size) = (self.volume, location.size);
-        let content = self.record(from, location).await?;
+        let content = self.read_record(from, location).await?;
         // After a compaction, a different object is at that offset.
         if index::object_of(&content) != Some(object) {
             return Err(self.invalid_index(from));
@@ -278,7 +296,7 @@ impl Replicas<'_> {
         };
         self.server(server_addr)
             .await?
-            .unary::<_, Empty>(call, write, OBJECT_MAX)
+            .unary::<_, Empty>(call, write, OBJECT_TIMEOUT)
             .await?;
         Ok(bytes)
     }
@@ -293,7 +311,7 @@ impl Replicas<'_> {
             location,
         } = *missed;
         let volume = self.volume;
-        let deleted_record = OneObject {
+        let deleted_record = NeedleRequest {
             volume,
             object,
             offset: i64::try_from(location.offset).unwrap_or(i64::MAX),
@@ -310,12 +328,12 @@ impl Replicas<'_> {
         let call = "/volume_server_pb.VolumeServer/BatchDelete";
         self.server(server_addr)
             .await?
-            .unary(call, Delete { file_ids }, OBJECT_MAX)
+            .unary(call, Delete { file_ids }, OBJECT_TIMEOUT)
             .await
             .map(|Empty {}| ())
     }
 
-    pub(crate) async fn pace(&self, bytes: u64) {
+    pub(crate) async fn throttle(&self, bytes: u64) {
         if self.bytes_per_second > 0 {
             sleep(Duration::from_secs_f64(bytes as f64 / self.bytes_per_second as f64)).await;
         }

@@ -17,7 +17,7 @@ const BEGIN_WITHIN: Duration = Duration::from_secs(5);
 
 /// The outcome of running one plan.
 #[derive(Debug, Default)]
-pub struct Round {
+pub struct RepairRound {
     /// The finished steps, each with whether it changed anything. The others are left for the next round.
     pub ended: Vec<(Step, Result<bool, Error>)>,
     /// Why the lock was lost, if it was. The running steps were then aborted.
@@ -27,8 +27,8 @@ pub struct Round {
 impl Client {
     /// Sets the volume servers that are hung. Repair and scrub calls to them fail immediately, including running ones.
     /// A step then undoes its work on the other servers, as after any failure.
-    pub fn set_hung_servers(&self, hanging: BTreeSet<String>) {
-        self.pool.hanging.send_replace(hanging);
+    pub fn set_hung_servers(&self, hung: BTreeSet<String>) {
+        self.pool.hung_servers.send_replace(hung);
     }
 
     /// Runs one step at up to `rate` bytes a second, and returns whether it changed anything. The caller holds the [lock](Self::lock).
@@ -41,15 +41,16 @@ impl Client {
     }
 
     /// Runs steps at their rates, each as soon as its servers are free, until none runs.
-    pub async fn execute_all(&self, mut steps: Vec<(Step, u64)>, topology: &Topology, lock: &mut Lock) -> Round {
+    pub async fn execute_all(&self, mut steps: Vec<(Step, u64)>, topology: &Topology, lock: &mut Lock) -> RepairRound {
         let execute = |(mut step, rate): (Step, u64)| async move {
             let result = self.execute(&mut step, rate, topology).await;
             (step, result)
         };
-        let (mut busy, mut running, mut round) = (RepairSlots::default(), FuturesUnordered::new(), Round::default());
-        let (mut late, mut renewal) = (pin!(sleep(BEGIN_WITHIN)), pin!(sleep(Lock::RENEW_EVERY)));
+        let (mut slots, mut running, mut round) =
+            (RepairSlots::default(), FuturesUnordered::new(), RepairRound::default());
+        let (mut start_deadline, mut renewal) = (pin!(sleep(BEGIN_WITHIN)), pin!(sleep(Lock::RENEW_EVERY)));
         while round.lock_error.is_none() {
-            running.extend(busy.begin_all(&mut steps).into_iter().map(execute));
+            running.extend(slots.begin_all(&mut steps).into_iter().map(execute));
             tokio::select! {
                 // If this process was suspended, another client may hold the lock. Renewing first detects that before
                 // any further call.
@@ -58,10 +59,10 @@ impl Client {
                     renewal.set(sleep(Lock::RENEW_EVERY));
                     round.lock_error = lock.renew().await.err();
                 }
-                () = &mut late, if !steps.is_empty() => steps.clear(),
+                () = &mut start_deadline, if !steps.is_empty() => steps.clear(),
                 ended = running.next() => {
                     let Some((step, result)) = ended else { break };
-                    busy.end(&step);
+                    slots.end(&step);
                     round.ended.push((step, result));
                 }
             }

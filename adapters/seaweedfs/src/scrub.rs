@@ -5,15 +5,15 @@ use quorate_model::seaweedfs::ObjectId;
 
 use crate::Error;
 use crate::index::{self, Entry, State};
-use crate::limits::{KEPT_ENTRIES, OBJECT_MAX};
-use crate::messages::volume::{ObjectStatus, OneObject};
-use crate::refusal::Refusal;
+use crate::limits::{OBJECT_TIMEOUT, SMALL_WINDOW_ENTRIES};
+use crate::messages::volume::{NeedleRequest, ObjectStatus};
+use crate::refusal::ServerErrorKind;
 use crate::replicas::{ReadResult, Replicas};
 
 /// The number of concurrent reads when there is no rate limit.
 const READ_AT_ONCE: usize = 8;
 /// The minimum cost of reading an object from disk, in bytes.
-const SEEK: u64 = 64 << 10;
+const MIN_READ_COST: u64 = 64 << 10;
 /// A check stops at this many corrupt objects. The next one finds more.
 const CORRUPT_MAX: usize = 1000;
 
@@ -33,50 +33,58 @@ impl ScrubResult {
 }
 
 impl Replicas<'_> {
-    pub(crate) async fn is_corrupt(&self, at: &str, object: ObjectId) -> Result<bool, Error> {
+    pub(crate) async fn is_corrupt(&self, server_addr: &str, object: ObjectId) -> Result<bool, Error> {
         Ok(matches!(
-            self.read(at, object).await?,
-            ReadResult::Corrupt | ReadResult::Other(_)
+            self.read(server_addr, object).await?,
+            ReadResult::Corrupt | ReadResult::WrongId(_)
         ))
     }
 
     /// Makes the server read an object and verify its checksum.
-    pub(crate) async fn read(&self, at: &str, object: ObjectId) -> Result<ReadResult, Error> {
-        let request = OneObject {
+    pub(crate) async fn read(&self, server_addr: &str, object: ObjectId) -> Result<ReadResult, Error> {
+        let request = NeedleRequest {
             volume: self.volume,
             object,
-            ..OneObject::default()
+            ..NeedleRequest::default()
         };
         let call = "/volume_server_pb.VolumeServer/VolumeNeedleStatus";
-        match self.server(at).await?.unary(call, request, OBJECT_MAX).await {
+        match self
+            .server(server_addr)
+            .await?
+            .unary(call, request, OBJECT_TIMEOUT)
+            .await
+        {
             Ok(ObjectStatus { object: found }) if found == object => Ok(ReadResult::Intact),
-            Ok(ObjectStatus { object: found }) => Ok(ReadResult::Other(found)),
-            Err(error) if Refusal::ObjectGone.matches(&error) => Ok(ReadResult::Gone),
-            Err(error) if Refusal::ObjectCorrupt.matches(&error) => Ok(ReadResult::Corrupt),
+            Ok(ObjectStatus { object: found }) => Ok(ReadResult::WrongId(found)),
+            Err(error) if ServerErrorKind::ObjectGone.matches(&error) => Ok(ReadResult::Gone),
+            Err(error) if ServerErrorKind::ObjectCorrupt.matches(&error) => Ok(ReadResult::Corrupt),
             Err(error) => Err(error),
         }
     }
 
     /// The objects of a copy that must be written again.
-    pub(crate) async fn corrupt(&self, at: &str) -> Result<Vec<ObjectId>, Error> {
-        let ScrubResult { mut corrupt, unindexed } = self.scrub(at).await?;
+    pub(crate) async fn corrupt(&self, server_addr: &str) -> Result<Vec<ObjectId>, Error> {
+        let ScrubResult { mut corrupt, unindexed } = self.scrub(server_addr).await?;
         for object in unindexed {
-            corrupt.extend(self.is_elsewhere(at, object).await?.then_some(object));
+            corrupt.extend(self.is_in_other_copy(server_addr, object).await?.then_some(object));
         }
         Ok(corrupt)
     }
 
     /// Reads every object of a copy. SeaweedFS's own `ScrubVolume` has no rate limit, and blocks writes until it
     /// finishes.
-    pub(crate) async fn scrub(&self, at: &str) -> Result<ScrubResult, Error> {
+    pub(crate) async fn scrub(&self, server_addr: &str) -> Result<ScrubResult, Error> {
         let (mut found, mut next) = (ScrubResult::default(), Some(ObjectId::MAX));
         while let Some(highest) = next.take().filter(|_| found.count() < CORRUPT_MAX) {
             let (indexes, _) = self
-                .indexes(&[at.to_owned()], KEPT_ENTRIES, &|object| object <= highest)
+                .indexes(&[server_addr.to_owned()], SMALL_WINDOW_ENTRIES, &|object| {
+                    object <= highest
+                })
                 .await?;
             for index in indexes {
                 next = index.window.lowest.checked_sub(1);
-                self.scrub_entries(at, index.window.entries, &mut found).await?;
+                self.scrub_entries(server_addr, index.window.entries, &mut found)
+                    .await?;
             }
         }
         found.corrupt.truncate(CORRUPT_MAX);
@@ -84,7 +92,12 @@ impl Replicas<'_> {
         Ok(found)
     }
 
-    async fn scrub_entries(&self, at: &str, mut entries: Vec<Entry>, found: &mut ScrubResult) -> Result<(), Error> {
+    async fn scrub_entries(
+        &self,
+        server_addr: &str,
+        mut entries: Vec<Entry>,
+        found: &mut ScrubResult,
+    ) -> Result<(), Error> {
         found.corrupt.extend(
             entries
                 .iter()
@@ -94,8 +107,9 @@ impl Replicas<'_> {
         entries.retain(|entry| entry.state == State::Live);
         entries.sort_unstable_by_key(|entry| entry.offset);
         let read = |entry: Entry| async move {
-            self.pace(u64::try_from(entry.size).unwrap_or_default().max(SEEK)).await;
-            Ok::<_, Error>((entry, self.read(at, entry.object).await?))
+            self.throttle(u64::try_from(entry.size).unwrap_or_default().max(MIN_READ_COST))
+                .await;
+            Ok::<_, Error>((entry, self.read(server_addr, entry.object).await?))
         };
         let at_once = if self.bytes_per_second == 0 { READ_AT_ONCE } else { 1 };
         let mut readings = stream::iter(entries).map(read).buffered(at_once);
@@ -107,13 +121,16 @@ impl Replicas<'_> {
             match reading {
                 ReadResult::Intact => {}
                 ReadResult::Corrupt => found.corrupt.push(entry.object),
-                ReadResult::Other(other) => suspects.unindexed.push(other),
+                ReadResult::WrongId(other) => suspects.unindexed.push(other),
                 // A server loads its index once. If an id has flipped in the file since, the server still knows the
                 // object by its correct id.
                 ReadResult::Gone => {
-                    let record = self.record(at, entry.stored()).await.unwrap_or_default();
+                    let record = self
+                        .read_record(server_addr, entry.location())
+                        .await
+                        .unwrap_or_default();
                     if let Some(other) = index::object_of(&record).filter(|other| *other != entry.object)
-                        && self.read(at, other).await? == ReadResult::Intact
+                        && self.read(server_addr, other).await? == ReadResult::Intact
                     {
                         suspects.corrupt.push(other);
                     }
@@ -122,7 +139,7 @@ impl Replicas<'_> {
         }
         if suspects.count() > 0 {
             let copy = self
-                .copy_at(at, &[&suspects.corrupt[..], &suspects.unindexed].concat())
+                .read_copy_index(server_addr, &[&suspects.corrupt[..], &suspects.unindexed].concat())
                 .await?;
             let is_unindexed = |object: &ObjectId| !copy.live.contains_key(object) && !copy.deleted.contains(object);
             found.corrupt.extend(suspects.corrupt.into_iter().filter(is_unindexed));
@@ -135,8 +152,13 @@ impl Replicas<'_> {
 
     /// Whether another copy has the id that this data file contains. If so, the index here is wrong and the object is
     /// unreadable in this copy.
-    async fn is_elsewhere(&self, at: &str, object: ObjectId) -> Result<bool, Error> {
-        for other in self.topology.holders(self.volume).iter().filter(|other| *other != at) {
+    async fn is_in_other_copy(&self, server_addr: &str, object: ObjectId) -> Result<bool, Error> {
+        for other in self
+            .topology
+            .holders(self.volume)
+            .iter()
+            .filter(|other| *other != server_addr)
+        {
             if self.read(other, object).await? == ReadResult::Intact {
                 return Ok(true);
             }

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use crate::Error;
 use crate::address::{CALL_TIMEOUT, with_grpc};
 use crate::comparison::Comparison;
-use crate::messages::volume::{ConfigureVolume, Copied, VolumeCopy};
+use crate::messages::volume::{ConfigureVolume, CopyProgress, VolumeCopy};
 use crate::messages::{Empty, ErrorReply};
 use crate::replicas::Replicas;
 use crate::scrub::ScrubResult;
@@ -23,7 +23,7 @@ use crate::scrub::ScrubResult;
 /// `VolumeCopy` sends a progress message after this many bytes.
 const PROGRESS_EVERY: u64 = 128 << 20;
 /// The timeout for that message, in addition to the time that the rate limit takes.
-const PROGRESS_MAX: Duration = Duration::from_secs(300);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(300);
 /// The interval and minimum number of polls for the end of a `VolumeCopy` whose caller has died.
 const ORPHAN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const ORPHAN_POLLS_MIN: u64 = 10;
@@ -88,7 +88,7 @@ impl Replicas<'_> {
                 })
                 .await?;
                 self.overwrite(from, server_addr).await?;
-                self.compare(from, server_addr).await?;
+                self.verify_new_copy(from, server_addr).await?;
                 self.announce_repair().await?;
             }
             Step::Restore {
@@ -120,18 +120,18 @@ impl Replicas<'_> {
         } else if !self.remount_quarantined(from, to).await? {
             self.overwrite(from, to).await?;
         }
-        self.compare(from, to).await
+        self.verify_new_copy(from, to).await
     }
 
     /// Remounts a quarantined copy unless it is unwritable or has missed a compaction, and returns whether it did. This
     /// is safer than `VolumeCopy`, which deletes the old files first although the source may die during the transfer.
     async fn remount_quarantined(&self, from: &str, quarantined_at: &str) -> Result<bool, Error> {
-        let revision = self.copy_at(from, &[]).await?.revision;
+        let revision = self.read_copy_index(from, &[]).await?.revision;
         match self.mount(quarantined_at).await {
             Err(Error::Refused { .. }) => return Ok(false),
             mounted => mounted?,
         }
-        let found = self.copy_at(quarantined_at, &[]).await;
+        let found = self.read_copy_index(quarantined_at, &[]).await;
         if found
             .as_ref()
             .is_ok_and(|it| it.access == Access::Writable && it.revision == revision)
@@ -152,7 +152,7 @@ impl Replicas<'_> {
             match Box::pin(self.restore(source, &objects, &holders)).await {
                 // No copy has these objects intact, so the old files are not worth keeping. That is unknown if the
                 // source is torn, since it accepts no writes and no restore was tried.
-                Err(Error::Corrupt { .. }) if self.copy_at(source, &[]).await?.access != Access::Torn => {}
+                Err(Error::Corrupt { .. }) if self.read_copy_index(source, &[]).await?.access != Access::Torn => {}
                 restored => restored?,
             }
         }
@@ -165,18 +165,18 @@ impl Replicas<'_> {
             source: with_grpc(self.topology, from),
             bytes_per_second: i64::try_from(self.bytes_per_second).unwrap_or(i64::MAX),
         };
-        let limit =
-            PROGRESS_MAX + Duration::from_secs(PROGRESS_EVERY.checked_div(self.bytes_per_second).unwrap_or_default());
+        let limit = PROGRESS_TIMEOUT
+            + Duration::from_secs(PROGRESS_EVERY.checked_div(self.bytes_per_second).unwrap_or_default());
         let call = "/volume_server_pb.VolumeServer/VolumeCopy";
         let server = self.server(to).await?;
         // The target server deletes an incomplete copy itself.
-        let copying = server.streaming(call, copy, limit, |_: Copied| {});
-        self.client.pool.unless_hangs(Some(from), copying).await
+        let copying = server.streaming(call, copy, limit, |_: CopyProgress| {});
+        self.client.pool.abort_if_hung(Some(from), copying).await
     }
 
     /// Reconciles a new copy with its source, which may have received writes that were assigned before the transfer.
     /// The copy counts only after that.
-    async fn compare(&self, from: &str, to: &str) -> Result<(), Error> {
+    async fn verify_new_copy(&self, from: &str, to: &str) -> Result<(), Error> {
         match self.reconcile(&[from.to_owned(), to.to_owned()]).await {
             Ok(_) => Ok(()),
             // An incomplete copy must not serve reads. But if the source has failed, this copy may be the last one.
@@ -186,17 +186,17 @@ impl Replicas<'_> {
     }
 
     /// Whether a server has a non-empty index file of the volume, mounted or quarantined.
-    async fn has_files(&self, at: &str) -> Result<bool, Error> {
-        Ok(!self.file_start(at, ".idx", 1).await?.is_empty())
+    async fn has_files(&self, server_addr: &str) -> Result<bool, Error> {
+        Ok(!self.file_start(server_addr, ".idx", 1).await?.is_empty())
     }
 
     /// Whether a server has a mounted copy or is receiving one. `VolumeCopy` would delete the former. And a transfer
     /// continues after its caller has died, so a second one would write the same files.
-    pub(crate) async fn is_present(&self, at: &str) -> Result<bool, Error> {
+    pub(crate) async fn is_present(&self, server_addr: &str) -> Result<bool, Error> {
         // An orphaned transfer ends at its next progress message. A `.note` file that lasts longer is stale.
         let polls = ORPHAN_POLLS_MIN + PROGRESS_EVERY.checked_div(self.bytes_per_second).unwrap_or_default();
         for poll in 0..polls {
-            if self.file_start(at, ".note", 1).await?.is_empty() {
+            if self.file_start(server_addr, ".note", 1).await?.is_empty() {
                 // The `.note` file is removed just before the copy is mounted.
                 if poll > 0 {
                     return Ok(true);
@@ -205,15 +205,18 @@ impl Replicas<'_> {
             }
             sleep(ORPHAN_POLL_INTERVAL).await;
         }
-        Ok(self.status_if_any(at).await?.is_some())
+        Ok(self.status_if_any(server_addr).await?.is_some())
     }
 
-    async fn configure(&self, at: &str, placement: Placement) -> Result<(), Error> {
+    async fn configure(&self, server_addr: &str, placement: Placement) -> Result<(), Error> {
         let request = ConfigureVolume {
             volume: self.volume,
             replication: placement.to_string(),
         };
-        let (server, call) = (self.server(at).await?, "/volume_server_pb.VolumeServer/VolumeConfigure");
+        let (server, call) = (
+            self.server(server_addr).await?,
+            "/volume_server_pb.VolumeServer/VolumeConfigure",
+        );
         let ErrorReply { error } = server.unary(call, request, CALL_TIMEOUT).await?;
         server.check_reply(call, error)
     }
@@ -226,33 +229,38 @@ impl Replicas<'_> {
         let newest = self
             .without_corrupt(newest, |copies| self.required_transfers(copies, surplus))
             .await?;
-        let Some(at) = surplus_copy(&newest, self.wanted(), surplus.candidate_servers, surplus.protected)
-            .map(|it| it.server_addr.to_owned())
-        else {
+        let Some(server_addr) = surplus_copy(
+            &newest,
+            self.required_copies(),
+            surplus.candidate_servers,
+            surplus.protected,
+        )
+        .map(|it| it.server_addr.to_owned()) else {
             return Ok(Vec::new());
         };
-        let (at, only) = (at.as_str(), std::slice::from_ref(&at));
+        let (server_addr, only) = (server_addr.as_str(), std::slice::from_ref(&server_addr));
         let chosen = Surplus {
             candidate_servers: only,
             ..surplus
         };
         let mut next = Some(newest);
         while let Some(page) = next {
-            self.complete(&page, &self.required_transfers(&page, chosen)).await?;
+            self.write_missing(&page, &self.required_transfers(&page, chosen))
+                .await?;
             drop(page);
-            next = self.next_needed(&mut comparison, chosen).await?;
+            next = self.next_transfer_page(&mut comparison, chosen).await?;
         }
-        let was_read_only = self.status(at).await?.read_only;
+        let was_read_only = self.status(server_addr).await?.read_only;
         // Servers with cached locations may still write to this copy. Mark it read-only before the final comparison, so
         // that no acknowledged write is unmounted.
         let Empty {} = self
-            .call_for_volume(at, "/volume_server_pb.VolumeServer/VolumeMarkReadonly")
+            .call_for_volume(server_addr, "/volume_server_pb.VolumeServer/VolumeMarkReadonly")
             .await?;
-        let error = match self.lacking_without(at, chosen).await {
-            Ok(0) => return self.unmount(at).await.map(|()| only.to_vec()),
+        let error = match self.count_pending_transfers(server_addr, chosen).await {
+            Ok(0) => return self.unmount(server_addr).await.map(|()| only.to_vec()),
             Ok(objects) => Error::WrittenTo {
                 volume: self.volume,
-                at: at.to_owned(),
+                at: server_addr.to_owned(),
                 objects,
             },
             Err(error) => error,
@@ -260,39 +268,39 @@ impl Replicas<'_> {
         // Keep a read-only mark that was already set, such as an operator's.
         if !was_read_only {
             let Empty {} = self
-                .call_for_volume(at, "/volume_server_pb.VolumeServer/VolumeMarkWritable")
+                .call_for_volume(server_addr, "/volume_server_pb.VolumeServer/VolumeMarkWritable")
                 .await?;
         }
         Err(error)
     }
 
     /// The number of objects that the other copies still need before the copy on `server_addr` can be removed.
-    async fn lacking_without(&self, at: &str, surplus: Surplus<'_>) -> Result<usize, Error> {
-        if self.is_unlinked(at).await?
-            && let objects @ 1.. = self.served_only_at(at, surplus.holders).await?
+    async fn count_pending_transfers(&self, server_addr: &str, surplus: Surplus<'_>) -> Result<usize, Error> {
+        if self.is_unlinked(server_addr).await?
+            && let objects @ 1.. = self.served_only_at(server_addr, surplus.holders).await?
         {
             return Err(Error::Unlinked {
                 volume: self.volume,
-                at: at.to_owned(),
+                at: server_addr.to_owned(),
                 objects,
             });
         }
         let (mut comparison, mut count) = (Comparison::new(surplus.holders), 0);
-        while let Some(page) = self.next_needed(&mut comparison, surplus).await? {
+        while let Some(page) = self.next_transfer_page(&mut comparison, surplus).await? {
             count += self.required_transfers(&page, surplus).len();
         }
         Ok(count)
     }
 
     /// The next page of objects that the others need before a copy can go, without corrupt ones.
-    async fn next_needed(
+    async fn next_transfer_page(
         &self,
         comparison: &mut Comparison<'_>,
         surplus: Surplus<'_>,
     ) -> Result<Option<CopyIndexes>, Error> {
-        let wanted = self.wanted();
+        let required_copies = self.required_copies();
         let is_needed = |copies: &CopyIndexes| {
-            surplus_copy(copies, wanted, surplus.candidate_servers, surplus.protected)
+            surplus_copy(copies, required_copies, surplus.candidate_servers, surplus.protected)
                 .is_some_and(|it| !it.transfers.is_empty())
         };
         let Some(page) = comparison.next_page(self, &is_needed).await? else {
@@ -304,11 +312,16 @@ impl Replicas<'_> {
     }
 
     fn required_transfers<'c>(&self, copies: &'c CopyIndexes, surplus: Surplus<'_>) -> Vec<MissingObject<'c>> {
-        surplus_copy(copies, self.wanted(), surplus.candidate_servers, surplus.protected)
-            .map_or_else(Vec::new, |spare| spare.transfers)
+        surplus_copy(
+            copies,
+            self.required_copies(),
+            surplus.candidate_servers,
+            surplus.protected,
+        )
+        .map_or_else(Vec::new, |spare| spare.transfers)
     }
 
-    pub(crate) fn wanted(&self) -> usize {
+    pub(crate) fn required_copies(&self) -> usize {
         self.topology
             .volume(self.volume)
             .map_or(1, |volume| volume.placement.copies())
@@ -331,15 +344,19 @@ impl Replicas<'_> {
     }
 
     async fn reconcile_page(&self, page: CopyIndexes) -> Result<bool, Error> {
-        let copies = self.settled(page).await?;
+        let copies = self.recheck_missing(page).await?;
         let (lacking, undeleted) = (missing_objects(&copies), missed_deletions(&copies));
-        match self.complete(&copies, &lacking).await {
+        match self.write_missing(&copies, &lacking).await {
             // The read-only mark is left from an interrupted repair, since any other client that sets a temporary mark
             // holds the lock meanwhile. Remounting clears it.
-            Err(Error::ReadOnly { at, .. }) if copies.get(&at).is_some_and(|copy| copy.access == Access::ReadOnly) => {
-                self.reload(&at).await?;
-                let copies = self.settled(copies.clone()).await?;
-                self.complete(&copies, &missing_objects(&copies)).await?;
+            Err(Error::ReadOnly { at: server_addr, .. })
+                if copies
+                    .get(&server_addr)
+                    .is_some_and(|copy| copy.access == Access::ReadOnly) =>
+            {
+                self.reload(&server_addr).await?;
+                let copies = self.recheck_missing(copies.clone()).await?;
+                self.write_missing(&copies, &missing_objects(&copies)).await?;
             }
             completed => completed?,
         }
@@ -350,8 +367,8 @@ impl Replicas<'_> {
     }
 
     /// Restores corrupt objects from the mounted copies, and then from quarantined ones if any are still missing.
-    async fn restore(&self, at: &str, objects: &[ObjectId], holders: &[String]) -> Result<(), Error> {
-        let mut outcome = self.restore_from(at, objects, holders).await;
+    async fn restore(&self, server_addr: &str, objects: &[ObjectId], holders: &[String]) -> Result<(), Error> {
+        let mut outcome = self.restore_from(server_addr, objects, holders).await;
         for other in self.topology.servers.keys().filter(|server| !holders.contains(server)) {
             if !matches!(outcome, Err(Error::Corrupt { .. })) {
                 break;
@@ -359,7 +376,7 @@ impl Replicas<'_> {
             if self.has_files(other).await? && !self.is_present(other).await? {
                 self.mount(other).await?;
                 outcome = self
-                    .restore_from(at, objects, &[holders, std::slice::from_ref(other)].concat())
+                    .restore_from(server_addr, objects, &[holders, std::slice::from_ref(other)].concat())
                     .await;
                 self.unmount(other).await?;
             }
@@ -367,16 +384,16 @@ impl Replicas<'_> {
         outcome
     }
 
-    async fn restore_from(&self, at: &str, objects: &[ObjectId], holders: &[String]) -> Result<(), Error> {
+    async fn restore_from(&self, server_addr: &str, objects: &[ObjectId], holders: &[String]) -> Result<(), Error> {
         let mut copies = self.look_up(holders, &objects.iter().copied().collect()).await?;
-        if let Some(copy) = copies.get_mut(at) {
+        if let Some(copy) = copies.get_mut(server_addr) {
             copy.live.retain(|object, _| !objects.contains(object));
         }
         let copies = self
-            .without_corrupt(copies, |copies| restorable(copies, at, objects))
+            .without_corrupt(copies, |copies| restorable(copies, server_addr, objects))
             .await?;
-        let found = restorable(&copies, at, objects);
-        self.complete(&copies, &found).await?;
+        let found = restorable(&copies, server_addr, objects);
+        self.write_missing(&copies, &found).await?;
         if !found.is_empty() {
             self.announce_repair().await?;
         }
@@ -392,8 +409,8 @@ impl Replicas<'_> {
 }
 
 /// Those of `objects` that the copy on `server_addr` lacks and another copy can supply.
-fn restorable<'c>(copies: &'c CopyIndexes, at: &str, objects: &[ObjectId]) -> Vec<MissingObject<'c>> {
+fn restorable<'c>(copies: &'c CopyIndexes, server_addr: &str, objects: &[ObjectId]) -> Vec<MissingObject<'c>> {
     let mut found = missing_objects(copies);
-    found.retain(|it| it.server_addr == at && objects.contains(&it.object));
+    found.retain(|it| it.server_addr == server_addr && objects.contains(&it.object));
     found
 }

@@ -77,7 +77,7 @@ impl Tls {
 /// certificate of the CA, since routers use it. With `encrypt_content` so does a volume server's, whose certificate
 /// must name the host of its `-ip`.
 #[must_use]
-pub fn security(files: &Tls, callers: &[String], encrypt_content: bool) -> String {
+pub fn security_toml_text(files: &Tls, callers: &[String], encrypt_content: bool) -> String {
     // A JSON string is also a valid TOML string.
     let quoted = |path: &Path| serde_json::Value::from(path.to_string_lossy());
     let pair = format!("cert = {}\nkey = {}\n", quoted(&files.cert), quoted(&files.key));

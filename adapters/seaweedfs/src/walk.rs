@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use crate::Error;
 use crate::call::Server;
-use crate::messages::filer::{ChunkedEntry, ListEntries, Listed};
+use crate::messages::filer::{ChunkedEntry, ListEntries, ListEntriesResponse};
 
 /// Entries per listing.
 const PAGE: u32 = 256;
-const LIST_MAX: Duration = Duration::from_secs(30);
+const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The directory with the filers' own change log.
 const SYSTEM_FOLDER: &str = "/topics";
 
@@ -74,7 +74,9 @@ pub(crate) async fn list(
     };
     let (call, mut entries) = ("/filer_pb.SeaweedFiler/ListEntries", Vec::new());
     filer
-        .streaming(call, request, LIST_MAX, |listed: Listed| entries.extend(listed.entry))
+        .streaming(call, request, LIST_TIMEOUT, |listed: ListEntriesResponse| {
+            entries.extend(listed.entry)
+        })
         .await?;
     Ok(entries)
 }

@@ -12,11 +12,11 @@ use crate::call::Server;
 use crate::messages::master::{MarkReadOnly, VolumeList};
 use crate::messages::volume::VolumeServerStatus;
 use crate::messages::{Empty, Ping};
-use crate::refusal::Refusal;
+use crate::refusal::ServerErrorKind;
 use crate::{Client, Error};
 
 /// The timeout of a ping. A server that is merely slow is pinged again.
-pub(crate) const PING_MAX: Duration = Duration::from_millis(250);
+pub(crate) const PING_TIMEOUT: Duration = Duration::from_millis(250);
 /// The timeout of calls that normally take milliseconds. Also that of pings whose failure is only reported to
 /// operators, where certainty matters more than speed.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -27,13 +27,16 @@ const MASTER_PING: &str = "/master_pb.Seaweed/Ping";
 
 impl Client {
     /// The volume servers that do not answer.
-    pub async fn silent(&self, topology: &Topology) -> BTreeSet<String> {
+    pub async fn unresponsive_servers(&self, topology: &Topology) -> BTreeSet<String> {
         let call = "/volume_server_pb.VolumeServer/Ping";
-        let ask = async |server: &String| {
-            let answers = self.ping(&with_grpc(topology, server), call, PING_MAX).await.is_some();
+        let probe = async |server: &String| {
+            let answers = self
+                .ping(&with_grpc(topology, server), call, PING_TIMEOUT)
+                .await
+                .is_some();
             (!answers).then(|| server.clone())
         };
-        join_all(topology.servers.keys().map(ask))
+        join_all(topology.servers.keys().map(probe))
             .await
             .into_iter()
             .flatten()
@@ -43,7 +46,7 @@ impl Client {
     /// The free and total bytes of the fullest disk of each responsive volume server.
     pub async fn disks(&self, topology: &Topology) -> BTreeMap<String, (u64, u64)> {
         let call = "/volume_server_pb.VolumeServer/VolumeServerStatus";
-        let ask = async |address: &String| {
+        let probe = async |address: &String| {
             let server = Server::connect_listed(&self.pool, topology, address).await.ok()?;
             let status: VolumeServerStatus = server.unary(call, Empty {}, CALL_TIMEOUT).await.ok()?;
             Some((
@@ -56,7 +59,7 @@ impl Client {
                     .min()?,
             ))
         };
-        join_all(topology.servers.keys().map(ask))
+        join_all(topology.servers.keys().map(probe))
             .await
             .into_iter()
             .flatten()
@@ -64,14 +67,14 @@ impl Client {
     }
 
     /// The masters that do not answer.
-    pub async fn masters_silent(&self) -> BTreeSet<String> {
-        let ask = async |master: &String| {
+    pub async fn unresponsive_masters(&self) -> BTreeSet<String> {
+        let probe = async |master: &String| {
             self.ping(master, MASTER_PING, CALL_TIMEOUT)
                 .await
                 .is_none()
                 .then(|| master.clone())
         };
-        join_all(self.masters.iter().map(ask))
+        join_all(self.masters.iter().map(probe))
             .await
             .into_iter()
             .flatten()
@@ -79,24 +82,24 @@ impl Client {
     }
 
     /// Whether a majority of the masters cannot reach a volume server either.
-    pub async fn masters_miss(&self, server: &str, topology: &Topology) -> bool {
-        let ask = async |master: &String| {
+    pub async fn is_unreachable_from_masters(&self, server: &str, topology: &Topology) -> bool {
+        let probe = async |master: &String| {
             // A master that is itself unreachable casts no vote.
-            let master = self.ping(master, MASTER_PING, PING_MAX).await?;
+            let master = self.ping(master, MASTER_PING, PING_TIMEOUT).await?;
             let ping = Ping {
                 target: with_grpc(topology, server),
                 kind: "volumeServer".to_owned(),
             };
-            Some(master.unary::<_, Empty>(MASTER_PING, ping, PING_MAX).await)
+            Some(master.unary::<_, Empty>(MASTER_PING, ping, PING_TIMEOUT).await)
         };
-        let answers: Vec<_> = join_all(self.masters.iter().map(ask))
+        let answers: Vec<_> = join_all(self.masters.iter().map(probe))
             .await
             .into_iter()
             .flatten()
             .collect();
         // Newer masters ping only the servers that are registered with them, and abstain otherwise. One miss is then
         // enough, unless another master reaches the server.
-        let abstains = |error: &&Error| Refusal::UnknownPingTarget.matches(error);
+        let abstains = |error: &&Error| ServerErrorKind::UnknownPingTarget.matches(error);
         let (abstained, missed): (Vec<_>, Vec<_>) =
             answers.iter().filter_map(|it| it.as_ref().err()).partition(abstains);
         let is_unopposed = !abstained.is_empty() && !missed.is_empty() && answers.iter().all(Result::is_err);
@@ -122,8 +125,8 @@ impl Client {
     /// No master leads or answers.
     pub async fn fence(
         &self,
-        withheld: &BTreeMap<VolumeId, String>,
-        released: &BTreeSet<VolumeId>,
+        to_fence: &BTreeMap<VolumeId, String>,
+        to_unfence: &BTreeSet<VolumeId>,
     ) -> Result<(), Error> {
         let leader = self.leader().await?;
         let list: VolumeList = leader
@@ -139,8 +142,8 @@ impl Client {
             };
             let own = node.disks.values().flat_map(|disk| &disk.volumes);
             for volume in own {
-                let read_only = withheld.get(&volume.id) == Some(address);
-                if !read_only && !released.contains(&volume.id) {
+                let read_only = to_fence.get(&volume.id) == Some(address);
+                if !read_only && !to_unfence.contains(&volume.id) {
                     continue;
                 }
                 marks.push(MarkReadOnly {

@@ -8,7 +8,8 @@ use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, OptsBuilder};
 use quorate_api::clock::Clock;
 use quorate_mariadb::act::{
-    Backlog, EpochRow, Events, Source, arm, attach, drain, open_writes, salvage, stop_receiving, write_epoch_row,
+    Backlog, EpochRow, EventScheduler, Source, arm_semi_sync, attach, drain, open_writes, salvage, stop_receiving,
+    write_epoch_row,
 };
 use quorate_mariadb::observe;
 use quorate_model::Epoch;
@@ -96,7 +97,7 @@ async fn promote(nodes: &mut [HandNode], epoch: u64) -> Result<Relay> {
 async fn lead(node: &mut HandNode, epoch: u64) -> Result<()> {
     let name = node.name().to_owned();
     let session = node.session()?;
-    arm(session, LIMIT).await?;
+    arm_semi_sync(session, LIMIT).await?;
     let row = EpochRow {
         epoch: Epoch(epoch),
         operation: "by-hand".into(),
@@ -104,7 +105,7 @@ async fn lead(node: &mut HandNode, epoch: u64) -> Result<()> {
         protected: true,
     };
     write_epoch_row(session, &row, LIMIT).await?;
-    open_writes(session, Events::Off, true, LIMIT).await?;
+    open_writes(session, EventScheduler::Off, true, LIMIT).await?;
     Ok(())
 }
 

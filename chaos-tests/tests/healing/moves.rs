@@ -49,7 +49,7 @@ fn move_without_replica(cluster: &Cluster) -> Result<()> {
     let [from, to] = [0, 1].map(|nth| NodeId::new(cluster.servers[nth].id.as_str()));
     let sights = runtime.block_on(client.poll_with_retries(&[cluster.servers[0].address()]));
     break_replication(&cluster.servers[4])?;
-    let moved = runtime.block_on(async { client.mover(&from, &to, &sights).await?.slots(&[SLOT]).await });
+    let moved = runtime.block_on(async { client.slot_migrator(&from, &to, &sights).await?.slots(&[SLOT]).await });
     let arrived = cluster.servers[1].ask(&format!("CLUSTER COUNTKEYSINSLOT {SLOT}"))?;
     ensure!(moved.is_err() && arrived == "100", "{arrived} keys: {moved:?}");
     Ok(())

@@ -72,7 +72,7 @@ fn a_repair_that_comes_too_late_takes_no_slot_from_its_new_owner() -> Result<()>
     let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
     let [old, new] = [0, 1].map(|nth| NodeId::new(cluster.servers[nth].id.as_str()));
     let sights = runtime.block_on(client.poll_with_retries(&[cluster.servers[0].address()]));
-    runtime.block_on(async { client.mover(&old, &new, &sights).await?.slots(&[SLOT]).await })?;
+    runtime.block_on(async { client.slot_migrator(&old, &new, &sights).await?.slots(&[SLOT]).await })?;
     let back = Step::ReturnKeys {
         slot: SLOT,
         from: new,

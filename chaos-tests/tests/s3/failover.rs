@@ -95,7 +95,8 @@ fn killed_is_silent(world: &World) -> Result<()> {
         let mut topology = Topology::default();
         until("an answer of each", async || {
             topology = client.poll_topology().await?;
-            Ok(topology.servers.len() == servers.volumes.len() && client.silent(&topology).await.is_empty())
+            Ok(topology.servers.len() == servers.volumes.len()
+                && client.unresponsive_servers(&topology).await.is_empty())
         })
         .await?;
         let _parent = hang_parent(lost)?;
@@ -105,7 +106,7 @@ fn killed_is_silent(world: &World) -> Result<()> {
         })
         .await?;
         for _ in 0..3 {
-            let silent = client.silent(&topology).await;
+            let silent = client.unresponsive_servers(&topology).await;
             ensure!(
                 silent.contains(&lost.address),
                 "{lost:?} is dead, and counts as running"

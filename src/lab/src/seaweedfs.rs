@@ -17,7 +17,7 @@ use quorate_api::tls::Role;
 use quorate_deploy::credentials::replace_private;
 use quorate_deploy::weed;
 use quorate_output::Problem;
-use quorate_seaweedfs::{ONE_MACHINE_ENV, Tls, security, store};
+use quorate_seaweedfs::{ONE_MACHINE_ENV, Tls, security_toml_text, store};
 use quorate_supervisor::config::{SeaweedfsConfig, SeaweedfsTls};
 use serde_json::json;
 use tokio::net::TcpStream;
@@ -93,7 +93,7 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
         let _there_was_none = fs::remove_file(store_file(dir, &server.id));
         let text = spec
             .seaweedfs_tls
-            .then(|| security(&tls(dir, &server.id).into(), &callers, spec.encrypt_content));
+            .then(|| security_toml_text(&tls(dir, &server.id).into(), &callers, spec.encrypt_content));
         replace_private(&data.join("security.toml"), text.unwrap_or_default().as_bytes())?;
     }
     let app = accounts::read(dir, accounts::APP)?;

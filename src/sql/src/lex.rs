@@ -26,7 +26,7 @@ pub struct Lexer<'a> {
     /// The content of the first comment read so far.
     pub comment: Option<&'a [u8]>,
     /// Whether the text read so far is lexed differently by different servers, or has an unterminated quote or comment.
-    pub unsure: bool,
+    pub is_ambiguous: bool,
     /// Whether an executable comment has been read.
     pub has_executable_comment: bool,
 }
@@ -42,7 +42,7 @@ impl<'a> Lexer<'a> {
             last: Kind::Semicolon,
             executable: false,
             comment: None,
-            unsure: false,
+            is_ambiguous: false,
             has_executable_comment: false,
         }
     }
@@ -129,7 +129,7 @@ impl<'a> Lexer<'a> {
                 .iter()
                 .position(|byte| *byte == quote || (escapes && *byte == b'\\'))
             else {
-                self.unsure = true;
+                self.is_ambiguous = true;
                 return self.rest.len();
             };
             at = at.saturating_add(found).saturating_add(1);
@@ -229,7 +229,7 @@ impl<'a> Lexer<'a> {
     }
 
     /// Records the content of a comment, if it is the first.
-    fn note(&mut self, from: usize, to: usize) {
+    fn record_comment(&mut self, from: usize, to: usize) {
         if self.comment.is_none() {
             self.comment = self.rest.get(from..to);
         }
@@ -241,7 +241,7 @@ impl<'a> Lexer<'a> {
             .iter()
             .position(|byte| *byte == b'\n')
             .unwrap_or(self.rest.len());
-        self.note(from, end);
+        self.record_comment(from, end);
         self.skip(end);
     }
 
@@ -261,10 +261,10 @@ impl<'a> Lexer<'a> {
         let tail = self.rest.get(2..).unwrap_or_default();
         if let Some(len) = tail.windows(2).position(|pair| pair == b"*/") {
             let end = len.saturating_add(2);
-            self.note(2, end);
+            self.record_comment(2, end);
             self.skip(end.saturating_add(2));
         } else {
-            self.unsure = true;
+            self.is_ambiguous = true;
             self.rest = &[];
         }
     }
@@ -288,7 +288,7 @@ impl<'a> Lexer<'a> {
         });
         self.skip(digits);
         if !matches!(number, 0..50_700 | 100_000..=101_100) {
-            self.unsure = true;
+            self.is_ambiguous = true;
         }
     }
 

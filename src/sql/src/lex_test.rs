@@ -111,7 +111,7 @@ fn what_does_not_end_or_depends_on_the_version_is_unsure() {
     let unsure = |text: &'static str| {
         let mut lexer = Lexer::new(text.as_bytes(), Dialect::default());
         lexer.by_ref().count();
-        lexer.unsure
+        lexer.is_ambiguous
     };
     for text in [
         "'a",

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_model::mariadb::HISTORY_DOMAIN;
 
-use super::attach::require_no_loss;
+use super::attach::stop_and_check_backlog;
 use super::domain::switch_to_history_domain;
 use super::{ActError, Backlog};
 use crate::contract::ACK_TIMEOUT_MS;
@@ -20,15 +20,15 @@ use crate::session::{Deadline, Session};
 /// semi-sync were enabled earlier, the applier would wait for acknowledgements; if later, a write could commit
 /// unprotected.
 ///
-/// [`super::forget_source`] completes the promotion and may run later. Until then the applier runs idle and the old
+/// [`super::reset_replication`] completes the promotion and may run later. Until then the applier runs idle and the old
 /// source stays configured.
 ///
 /// # Errors
 /// [`ActError::Unapplied`] if a received transaction is not applied, [`ActError::OldSessions`] if a session does not end,
 /// or [`ActError::NotArmed`] if semi-sync is not on afterwards.
-pub async fn arm(session: &mut Session, limit: Duration) -> Result<Facts, ActError> {
+pub async fn arm_semi_sync(session: &mut Session, limit: Duration) -> Result<Facts, ActError> {
     let deadline = Deadline::after(limit);
-    let before = require_no_loss(session, &Backlog::Refuse, deadline).await?;
+    let before = stop_and_check_backlog(session, &Backlog::Refuse, deadline).await?;
     // Sessions can be killed safely only before semi-sync is on, while no commit waits for an acknowledgement.
     if !before.semi_sync.master_enabled {
         switch_to_history_domain(session, deadline).await?;
@@ -44,7 +44,7 @@ pub async fn arm(session: &mut Session, limit: Duration) -> Result<Facts, ActErr
             .await?;
     }
     let facts = observe(session, deadline.left()).await?;
-    require_armed(&facts, true)?;
+    require_semi_sync(&facts, true)?;
     Ok(facts)
 }
 
@@ -69,12 +69,12 @@ pub async fn set_semi_sync(session: &mut Session, on: bool, limit: Duration) -> 
         )
     };
     session.execute(what, &statement, deadline.left()).await?;
-    require_armed(&observe(session, deadline.left()).await?, on)
+    require_semi_sync(&observe(session, deadline.left()).await?, on)
 }
 
 /// Checks that writes go to the replicated GTID domain and, if `protected`, that semi-sync is enabled and has not
 /// fallen back to asynchronous replication.
-pub(super) fn require_armed(facts: &Facts, protected: bool) -> Result<(), ActError> {
+pub(super) fn require_semi_sync(facts: &Facts, protected: bool) -> Result<(), ActError> {
     if facts.domain != HISTORY_DOMAIN {
         return Err(ActError::NotArmed {
             detail: "gtid_domain_id is not 0, and replicas acknowledge other domains without keeping them",

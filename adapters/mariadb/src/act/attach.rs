@@ -63,14 +63,14 @@ pub async fn attach(
     limit: Duration,
 ) -> Result<(), ActError> {
     let deadline = Deadline::after(limit);
-    require_no_loss(session, backlog, deadline).await?;
+    stop_and_check_backlog(session, backlog, deadline).await?;
     session
         .execute("stop replication", "STOP ALL SLAVES", deadline.left())
         .await?;
     let facts = observe(session, deadline.left()).await?;
     let was_primary = !facts.slave_pos.covers(&facts.binlog_pos);
     let demote = if was_primary { ", MASTER_DEMOTE_TO_SLAVE=1" } else { "" };
-    flush_engine(session, deadline).await?;
+    flush_redo_log(session, deadline).await?;
     // The tunnel is already encrypted. With TLS inside it, the agent's proxy could not recognise acknowledgements.
     let change = format!(
         "CHANGE MASTER TO MASTER_HOST={}, MASTER_PORT={}, MASTER_USER={}, MASTER_PASSWORD={}, \
@@ -89,16 +89,16 @@ pub async fn attach(
 /// Runs `CHANGE MASTER`. A full disk can leave `master.info` empty, after which the statement always fails, even after
 /// a restart. `RESET SLAVE` deletes that file, and the relay logs, which `CHANGE MASTER` would delete anyway.
 async fn change_master(session: &mut Session, change: &str, deadline: Deadline) -> Result<(), ActError> {
-    const WHAT: &str = "point replication at the source";
+    const OPERATION: &str = "point replication at the source";
     /// ER_MASTER_INFO.
-    const MASTER_INFO: u16 = 1201;
-    match session.execute(WHAT, change, deadline.left()).await {
-        Err(error) if error.server_code() == Some(MASTER_INFO) => {
+    const ER_MASTER_INFO: u16 = 1201;
+    match session.execute(OPERATION, change, deadline.left()).await {
+        Err(error) if error.server_code() == Some(ER_MASTER_INFO) => {
             tracing::warn!("cannot read master.info; recreating it");
             session
                 .execute("forget the source", "RESET SLAVE ALL", deadline.left())
                 .await?;
-            session.execute(WHAT, change, deadline.left()).await?;
+            session.execute(OPERATION, change, deadline.left()).await?;
         }
         changed => drop(changed?),
     }
@@ -126,11 +126,11 @@ async fn skip_local_domain(session: &mut Session, local: &GtidSet, deadline: Dea
 /// As [`attach`].
 pub async fn repoint(session: &mut Session, backlog: &Backlog, limit: Duration) -> Result<(), ActError> {
     let deadline = Deadline::after(limit);
-    require_no_loss(session, backlog, deadline).await?;
+    stop_and_check_backlog(session, backlog, deadline).await?;
     session
         .execute("stop replication", "STOP ALL SLAVES", deadline.left())
         .await?;
-    flush_engine(session, deadline).await?;
+    flush_redo_log(session, deadline).await?;
     start(session, deadline).await
 }
 
@@ -149,7 +149,7 @@ async fn start(session: &mut Session, deadline: Deadline) -> Result<(), ActError
 /// Flushes the redo log. Required before relay logs are deleted: the engine commit of an acknowledged transaction may
 /// exist only in memory, and a restart behind the boot gate would truncate it from the binlog too. Only the relay logs
 /// could then restore it.
-pub(super) async fn flush_engine(session: &mut Session, deadline: Deadline) -> Result<(), ActError> {
+pub(super) async fn flush_redo_log(session: &mut Session, deadline: Deadline) -> Result<(), ActError> {
     session
         .execute("flush the engine's log", "FLUSH LOCAL ENGINE LOGS", deadline.left())
         .await?;
@@ -158,7 +158,7 @@ pub(super) async fn flush_engine(session: &mut Session, deadline: Deadline) -> R
 
 /// Stops the IO thread, then checks that the relay logs may be deleted. Once both threads are stopped, starting either
 /// deletes them.
-pub(super) async fn require_no_loss(
+pub(super) async fn stop_and_check_backlog(
     session: &mut Session,
     backlog: &Backlog,
     deadline: Deadline,
@@ -166,7 +166,7 @@ pub(super) async fn require_no_loss(
     let stopped = stop_receiving(session, deadline.left()).await?;
     let mut received = stopped.received;
     // After a restart the server reports no received position, so it is read from the relay log files.
-    if !stopped.streamed {
+    if !stopped.has_streamed {
         received = max_position(
             &received,
             &unapplied(session, stopped.applied.clone(), deadline).await?.received,

@@ -30,37 +30,40 @@ pub(super) async fn switch_to_history_domain(session: &mut Session, deadline: De
         session
             .execute(OPERATION, &kill, deadline.left())
             .await
-            .or_else(already_gone)?;
+            .or_else(ignore_unknown_thread)?;
     }
-    let mut left = older.clone();
-    while !left.is_empty() {
-        if deadline.passed() {
-            return Err(ActError::OldSessions { ids: left });
+    let mut remaining = older.clone();
+    while !remaining.is_empty() {
+        if deadline.has_expired() {
+            return Err(ActError::OldSessions { ids: remaining });
         }
         tokio::time::sleep(POLL).await;
         let present = session.rows(OPERATION, "SHOW PROCESSLIST", deadline.left()).await?;
         let present = clients(&present, session.id());
-        left.retain(|id| present.contains(id));
+        remaining.retain(|id| present.contains(id));
     }
     Ok(())
 }
 
-/// The sessions that could write. Excludes the user of session `own`, and binlog dump threads of any user.
-fn clients(rows: &[Row], own: u32) -> Vec<u32> {
+/// The sessions that could write. Excludes the user of session `own_session_id`, and binlog dump threads of any user.
+fn clients(rows: &[Row], own_session_id: u32) -> Vec<u32> {
     let text = |row: &Row, name: &str| column::<String>(row, name).unwrap_or_default();
     let all: Vec<(u32, String)> = rows
         .iter()
         .filter(|row| text(row, "Command") != "Binlog Dump")
         .filter_map(|row| Some((column::<u32>(row, "Id")?, text(row, "User"))))
         .collect();
-    let agent = all.iter().find(|(id, _)| *id == own).map(|(_, user)| user.clone());
+    let agent = all
+        .iter()
+        .find(|(id, _)| *id == own_session_id)
+        .map(|(_, user)| user.clone());
     all.into_iter()
         .filter(|(_, user)| !NEVER_WRITE.contains(&user.as_str()) && Some(user) != agent.as_ref())
         .map(|(id, _)| id)
         .collect()
 }
 
-fn already_gone(error: SqlError) -> Result<(), SqlError> {
+fn ignore_unknown_thread(error: SqlError) -> Result<(), SqlError> {
     const ER_NO_SUCH_THREAD: u16 = 1094;
     if error.server_code() == Some(ER_NO_SUCH_THREAD) {
         Ok(())

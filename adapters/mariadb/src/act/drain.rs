@@ -10,9 +10,9 @@ use crate::session::{Deadline, Session, cell};
 use crate::sql::literal;
 
 /// The length of one `MASTER_GTID_WAIT`. It is short because that function does not notice a stopped applier.
-const SLICE: Duration = Duration::from_millis(200);
+const WAIT_STEP: Duration = Duration::from_millis(200);
 /// Extra time allowed for the server's reply.
-const ANSWER_SLACK: Duration = Duration::from_secs(1);
+const REPLY_MARGIN: Duration = Duration::from_secs(1);
 
 /// Waits until everything up to `until` is applied, and returns the position reached.
 ///
@@ -21,7 +21,7 @@ const ANSWER_SLACK: Duration = Duration::from_secs(1);
 pub async fn drain(session: &mut Session, until: &GtidSet, limit: Duration) -> Result<GtidSet, ActError> {
     let deadline = Deadline::after(limit);
     loop {
-        let facts = observe(session, deadline.left().max(ANSWER_SLACK)).await?;
+        let facts = observe(session, deadline.left().max(REPLY_MARGIN)).await?;
         let applied = facts.applied();
         if applied.covers(until) {
             return Ok(applied);
@@ -29,23 +29,25 @@ pub async fn drain(session: &mut Session, until: &GtidSet, limit: Duration) -> R
         if let Err(stopped) = require_applier(&facts, until) {
             // The position is read before the thread state. In between, the applier may have finished and then stopped
             // at a torn relay log tail.
-            let applied = observe(session, deadline.left().max(ANSWER_SLACK)).await?.applied();
+            let applied = observe(session, deadline.left().max(REPLY_MARGIN)).await?.applied();
             return applied.covers(until).then_some(applied).ok_or(stopped);
         }
-        if deadline.passed() {
+        if deadline.has_expired() {
             return Err(ActError::NotDrained {
                 until: until.clone(),
                 applied,
                 after: limit,
             });
         }
-        let slice = deadline.left().min(SLICE);
+        let wait_step = deadline.left().min(WAIT_STEP);
         let sql = format!(
             "SELECT MASTER_GTID_WAIT({}, {})",
             literal(&until.to_string()),
-            slice.as_secs_f64()
+            wait_step.as_secs_f64()
         );
-        let answer = session.row("wait for the applier", &sql, slice + ANSWER_SLACK).await?;
+        let answer = session
+            .row("wait for the applier", &sql, wait_step + REPLY_MARGIN)
+            .await?;
         let _reached_or_not: Option<i64> = cell(&answer, 0);
     }
 }

@@ -7,7 +7,7 @@ use quorate_model::mariadb::{Gtid, HISTORY_DOMAIN};
 use quorate_model::{Epoch, NodeId, OperationId};
 
 use super::ActError;
-use super::arm::require_armed;
+use super::arm::require_semi_sync;
 use crate::error::SqlError;
 use crate::observe::observe;
 use crate::own_tables::{self, WITHOUT_STRICT_MODE};
@@ -37,7 +37,7 @@ pub struct EpochRow {
 pub async fn write_epoch_row(session: &mut Session, row: &EpochRow, limit: Duration) -> Result<Gtid, ActError> {
     let deadline = Deadline::after(limit);
     let before = observe(session, deadline.left()).await?;
-    require_armed(&before, row.protected)?;
+    require_semi_sync(&before, row.protected)?;
     // The end of the previous epoch.
     let previous = before.binlog_pos;
     session.enable_binlog(OPERATION, deadline.left()).await?;
@@ -45,8 +45,8 @@ pub async fn write_epoch_row(session: &mut Session, row: &EpochRow, limit: Durat
     // node.
     let last = previous.seq(HISTORY_DOMAIN).unwrap_or_default();
     if let Some(first) = row.epoch.first_seq_after(last) {
-        let number = format!("SET SESSION gtid_seq_no={first}");
-        session.execute(OPERATION, &number, deadline.left()).await?;
+        let set_sequence = format!("SET SESSION gtid_seq_no={first}");
+        session.execute(OPERATION, &set_sequence, deadline.left()).await?;
     }
     let sql = format!(
         "{WITHOUT_STRICT_MODE} INSERT INTO quorate.epoch (epoch, operation, node, previous_gtid) VALUES ({}, {}, {}, {}) \
@@ -77,7 +77,7 @@ pub async fn write_epoch_row(session: &mut Session, row: &EpochRow, limit: Durat
         return Err(unexpected().into());
     }
     // If the commit had returned without an acknowledgement, `Rpl_semi_sync_master_status` would be OFF.
-    require_armed(
+    require_semi_sync(
         &observe(session, deadline.left().max(Duration::from_millis(100))).await?,
         row.protected,
     )?;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::ActError;
-use super::attach::flush_engine;
+use super::attach::flush_redo_log;
 use crate::observe::observe;
 use crate::session::{Deadline, Session};
 
@@ -13,18 +13,18 @@ use crate::session::{Deadline, Session};
 ///
 /// # Errors
 /// If a statement fails, for example because replication was started meanwhile.
-pub async fn forget_source(session: &mut Session, limit: Duration) -> Result<(), ActError> {
+pub async fn reset_replication(session: &mut Session, limit: Duration) -> Result<(), ActError> {
     let deadline = Deadline::after(limit);
     let facts = observe(session, deadline.left()).await?;
-    let armed = facts.semi_sync.master_enabled;
+    let semi_sync_enabled = facts.semi_sync.master_enabled;
     // An unprotected primary is writable without semi-sync.
-    if facts.replication.is_some() && (armed || !facts.read_only) {
+    if facts.replication.is_some() && (semi_sync_enabled || !facts.read_only) {
         session
             .execute("stop replication", "STOP ALL SLAVES", deadline.left())
             .await?;
     }
-    if facts.replication.is_some() && armed {
-        flush_engine(session, deadline).await?;
+    if facts.replication.is_some() && semi_sync_enabled {
+        flush_redo_log(session, deadline).await?;
         session
             .execute("forget the source", "RESET SLAVE ALL", deadline.left())
             .await?;

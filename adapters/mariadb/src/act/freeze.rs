@@ -14,16 +14,16 @@ use crate::error::SqlError;
 use crate::session::{Deadline, Session, cell};
 
 /// Extra time allowed for the reply, beyond the server's own timeout.
-const ANSWER_SLACK: Duration = Duration::from_millis(500);
+const REPLY_MARGIN: Duration = Duration::from_millis(500);
 
 /// A commit freeze. Dropping it closes the session that holds the lock, so commits resume.
 #[derive(Debug)]
-pub struct Frozen {
+pub struct CommitFreeze {
     session: Session,
     position: GtidSet,
 }
 
-impl Frozen {
+impl CommitFreeze {
     /// The final position, which covers every acknowledged write.
     #[must_use]
     pub const fn position(&self) -> &GtidSet {
@@ -48,17 +48,17 @@ impl Frozen {
 ///
 /// # Errors
 /// [`ActError::NotFrozen`] if `limit` expires first. Commits then continue as before.
-pub async fn freeze(connector: &Connector, limit: Duration) -> Result<Frozen, ActError> {
+pub async fn freeze(connector: &Connector, limit: Duration) -> Result<CommitFreeze, ActError> {
     let deadline = Deadline::after(limit);
     let mut session = connector.connect(deadline.left()).await?;
-    match block(&mut session, deadline).await {
-        Ok(position) => Ok(Frozen { session, position }),
+    match block_commits(&mut session, deadline).await {
+        Ok(position) => Ok(CommitFreeze { session, position }),
         Err(error) => {
             // Closing the session releases whatever stage it had reached.
-            session.close(ANSWER_SLACK).await;
+            session.close(REPLY_MARGIN).await;
             // 1205 is ER_LOCK_WAIT_TIMEOUT and 1969 is ER_STATEMENT_TIMEOUT.
-            let waited = error.is_timeout() || matches!(error.server_code(), Some(1205 | 1969));
-            Err(if waited {
+            let timed_out = error.is_timeout() || matches!(error.server_code(), Some(1205 | 1969));
+            Err(if timed_out {
                 ActError::NotFrozen { after: limit }
             } else {
                 error.into()
@@ -67,21 +67,23 @@ pub async fn freeze(connector: &Connector, limit: Duration) -> Result<Frozen, Ac
     }
 }
 
-async fn block(session: &mut Session, deadline: Deadline) -> Result<GtidSet, SqlError> {
+async fn block_commits(session: &mut Session, deadline: Deadline) -> Result<GtidSet, SqlError> {
     let seconds = deadline.left().as_secs_f64().max(0.01);
-    let bounded = format!("SET SESSION max_statement_time={seconds:.3}");
-    session.execute("bound the freeze", &bounded, deadline.left()).await?;
+    let set_timeout = format!("SET SESSION max_statement_time={seconds:.3}");
+    session
+        .execute("bound the freeze", &set_timeout, deadline.left())
+        .await?;
     for stage in ["START", "BLOCK_COMMIT"] {
         let sql = format!("BACKUP STAGE {stage}");
         session
-            .execute("freeze commits", &sql, deadline.left() + ANSWER_SLACK)
+            .execute("freeze commits", &sql, deadline.left() + REPLY_MARGIN)
             .await?;
     }
     let row = session
         .row(
             "read the frozen position",
             "SELECT @@gtid_binlog_pos",
-            deadline.left() + ANSWER_SLACK,
+            deadline.left() + REPLY_MARGIN,
         )
         .await?;
     let text: String = cell(&row, 0).unwrap_or_default();

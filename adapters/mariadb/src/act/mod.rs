@@ -19,18 +19,18 @@ mod salvage;
 mod stop;
 mod strict;
 
-pub use arm::{arm, set_semi_sync};
+pub use arm::{arm_semi_sync, set_semi_sync};
 pub use attach::{Backlog, Source, attach, repoint};
 pub use drain::drain;
 pub use epoch_row::{EpochRow, write_epoch_row};
-pub use forget::forget_source;
-pub use freeze::{Frozen, freeze};
-pub use open::{Events, open_writes};
+pub use forget::reset_replication;
+pub use freeze::{CommitFreeze, freeze};
+pub use open::{EventScheduler, open_writes};
 pub use position::repair_slave_position;
 pub use resume::resume;
-pub use salvage::{Salvage, lift_delay, salvage};
-pub use stop::{Stopped, stop_receiving};
-pub use strict::set_strict;
+pub use salvage::{Salvage, apply_delayed, salvage};
+pub use stop::{StoppedPositions, stop_receiving};
+pub use strict::set_innodb_strict_mode;
 
 use std::time::Duration;
 

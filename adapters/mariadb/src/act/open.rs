@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::ActError;
-use super::arm::require_armed;
+use super::arm::require_semi_sync;
 use crate::observe::{Facts, observe};
 use crate::session::{Deadline, Session};
 
 /// Whether the event scheduler runs. Only one node of a cluster may run it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Events {
+pub enum EventScheduler {
     /// The scheduler stays as it is at boot: off.
     Off,
     /// The scheduler runs on this primary.
@@ -23,19 +23,19 @@ pub enum Events {
 /// [`ActError::NotArmed`], or a statement fails.
 pub async fn open_writes(
     session: &mut Session,
-    events: Events,
+    events: EventScheduler,
     protected: bool,
     limit: Duration,
 ) -> Result<Facts, ActError> {
     let deadline = Deadline::after(limit);
     let mut facts = observe(session, deadline.left()).await?;
-    require_armed(&facts, protected)?;
+    require_semi_sync(&facts, protected)?;
     session
         .execute("open writes", "SET GLOBAL read_only=0", deadline.left())
         .await?;
     facts.read_only = false;
     session.local_log().clear_divergence().await?;
-    if events == Events::On {
+    if events == EventScheduler::On {
         session
             .execute(
                 "start the event scheduler",

@@ -24,9 +24,9 @@ pub async fn repair_slave_position(session: &mut Session, limit: Duration) -> Re
     if facts.binlog_pos.is_empty() || facts.binlog_pos.covers(&facts.slave_pos) {
         return Ok(());
     }
-    let held: GtidSet = facts.binlog_pos.iter().chain(facts.source_local.iter()).collect();
+    let binlog_position: GtidSet = facts.binlog_pos.iter().chain(facts.source_local.iter()).collect();
     tracing::warn!(noted = %facts.slave_pos, binlog = %facts.binlog_pos, "the recorded position is not this server's; using the binlog position");
-    set_position(session, &held, deadline).await
+    set_position(session, &binlog_position, deadline).await
 }
 
 /// Sets `gtid_slave_pos`. Strict mode is disabled meanwhile, because it rejects a position that is behind the server's

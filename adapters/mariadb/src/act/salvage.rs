@@ -70,7 +70,7 @@ pub async fn salvage(session: &mut Session, limit: Duration) -> Result<Salvage, 
 ///
 /// # Errors
 /// As [`salvage`].
-pub async fn lift_delay(session: &mut Session, limit: Duration) -> Result<(), ActError> {
+pub async fn apply_delayed(session: &mut Session, limit: Duration) -> Result<(), ActError> {
     let deadline = Deadline::after(limit);
     let facts = observe(session, deadline.left()).await?;
     let delayed = |state: &Replication| !state.delay.is_zero() && state.io == IoThread::No;

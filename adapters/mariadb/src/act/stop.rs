@@ -14,7 +14,7 @@ const POLL: Duration = Duration::from_millis(5);
 
 /// The positions of a node whose IO thread is stopped. It receives nothing more until it is attached again.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Stopped {
+pub struct StoppedPositions {
     /// The position received since the server started, applied or not.
     pub received: GtidSet,
     /// The applied position.
@@ -23,7 +23,7 @@ pub struct Stopped {
     pub applier: bool,
     /// Whether the server has read from a source since it started. If not, relay logs from before the restart may hold
     /// more than it reports.
-    pub streamed: bool,
+    pub has_streamed: bool,
     /// The complete observation.
     pub facts: Facts,
 }
@@ -36,12 +36,12 @@ pub struct Stopped {
 ///
 /// # Errors
 /// [`ActError::StillReceiving`] if `limit` expires, for example because the relay log's disk hangs.
-pub async fn stop_receiving(session: &mut Session, limit: Duration) -> Result<Stopped, ActError> {
+pub async fn stop_receiving(session: &mut Session, limit: Duration) -> Result<StoppedPositions, ActError> {
     let deadline = Deadline::after(limit);
     session
         .execute("stop receiving", "STOP ALL SLAVES IO_THREAD", deadline.left())
         .await
-        .or_else(not_replicating)?;
+        .or_else(ignore_not_a_replica)?;
     loop {
         let facts = observe(session, deadline.left()).await?;
         if facts
@@ -51,26 +51,26 @@ pub async fn stop_receiving(session: &mut Session, limit: Duration) -> Result<St
         {
             return Ok(positions(facts));
         }
-        if deadline.passed() {
+        if deadline.has_expired() {
             return Err(ActError::StillReceiving { after: limit });
         }
         tokio::time::sleep(POLL).await;
     }
 }
 
-fn positions(facts: Facts) -> Stopped {
+fn positions(facts: Facts) -> StoppedPositions {
     let replication = facts.replication.as_ref();
-    Stopped {
+    StoppedPositions {
         received: facts.received(),
         applied: facts.applied(),
         applier: replication.is_some_and(|replication| replication.applier),
-        streamed: replication.is_none_or(|replication| !replication.io_pos.is_empty()),
+        has_streamed: replication.is_none_or(|replication| !replication.io_pos.is_empty()),
         facts,
     }
 }
 
 /// Treats "the server is not configured as a replica" as success.
-fn not_replicating(error: crate::error::SqlError) -> Result<(), crate::error::SqlError> {
+fn ignore_not_a_replica(error: crate::error::SqlError) -> Result<(), crate::error::SqlError> {
     const ER_BAD_SLAVE: u16 = 1200;
     if error.server_code() == Some(ER_BAD_SLAVE) {
         Ok(())

@@ -13,7 +13,7 @@ use crate::session::{Deadline, Session, cell};
 ///
 /// # Errors
 /// If a statement fails.
-pub async fn set_strict(session: &mut Session, on: bool, limit: Duration) -> Result<bool, ActError> {
+pub async fn set_innodb_strict_mode(session: &mut Session, on: bool, limit: Duration) -> Result<bool, ActError> {
     let deadline = Deadline::after(limit);
     let row = session
         .row(

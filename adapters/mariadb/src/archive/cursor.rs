@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_model::mariadb::{Gtid, LOCAL_DOMAIN, ServerVersion};
 
-use super::{GtidPosition, Jump};
+use super::{EpochGap, GtidPosition};
 use crate::active_binlog::Position;
 use crate::parse::LogError;
 use crate::parse::event::MAGIC;
@@ -31,7 +31,7 @@ pub enum Next {
     /// The binlog ends before the position.
     Behind,
     /// A failover discarded the position.
-    Discarded(Jump),
+    Discarded(EpochGap),
     /// Transactions are missing from this binlog.
     Missing,
 }
@@ -65,11 +65,11 @@ pub struct Cursor {
     /// The end of the archive, including the batches returned so far.
     archived: GtidPosition,
     /// `START` until the first file is chosen.
-    place: Position,
-    /// The binlog's position at `place`.
+    file_position: Position,
+    /// The binlog's position at `file_position`.
     logged: GtidPosition,
     /// Domains whose transactions were skipped as archived, but whose archived GTID has not appeared yet.
-    unproven: BTreeSet<u32>,
+    unverified_domains: BTreeSet<u32>,
 }
 
 impl Cursor {
@@ -78,9 +78,9 @@ impl Cursor {
         Self {
             index,
             archived,
-            place: Position::START,
+            file_position: Position::START,
             logged: GtidPosition::default(),
-            unproven: BTreeSet::new(),
+            unverified_domains: BTreeSet::new(),
         }
     }
 
@@ -91,30 +91,30 @@ impl Cursor {
 
     /// Reads up to `limit`, or to the first heartbeat after `batch_bytes`. Moves only if it returns a batch.
     pub fn read(&mut self, limit: Position, batch_bytes: u64) -> Result<Next, LogError> {
-        let mut moved = self.clone();
+        let mut advanced = self.clone();
         let mut batch = Batch {
             bytes: MAGIC.len() as u64,
             ..Batch::default()
         };
-        if let Some(broken) = moved.fill(&mut batch, limit, batch_bytes)? {
-            return Ok(broken);
+        if let Some(discontinuity) = advanced.fill(&mut batch, limit, batch_bytes)? {
+            return Ok(discontinuity);
         }
-        if moved.archived.history() == self.archived.history() {
-            let reached = moved.logged.history() == self.archived.history();
+        if advanced.archived.history() == self.archived.history() {
+            let reached = advanced.logged.history() == self.archived.history();
             return Ok(if reached { Next::Current } else { Next::Behind });
         }
-        if !batch.partial && !moved.unproven.is_empty() {
+        if !batch.partial && !advanced.unverified_domains.is_empty() {
             return Ok(Next::Missing);
         }
-        *self = moved;
+        *self = advanced;
         Ok(Next::Batch(batch))
     }
 
     /// Returns the reason if this binlog does not continue the archive.
     fn fill(&mut self, batch: &mut Batch, limit: Position, batch_bytes: u64) -> Result<Option<Next>, LogError> {
         let mut files = log_files(&self.index)?;
-        files.retain(|file| (self.place.file..=limit.file).contains(&number(file)));
-        if self.place == Position::START && !files.is_empty() {
+        files.retain(|file| (self.file_position.file..=limit.file).contains(&number(file)));
+        if self.file_position == Position::START && !files.is_empty() {
             let (first, purged) =
                 first_file_after(&files, &self.archived.clone().into(), |state| state.split_local().0)?;
             if !purged.is_empty() {
@@ -125,18 +125,18 @@ impl Cursor {
         }
         for path in &files {
             let file = number(path);
-            if file != self.place.file {
+            if file != self.file_position.file {
                 // Each file starts with the state of the log, which reveals a lost file or a lost end of the previous one.
                 let listed = GtidPosition::from(state_before(path)?);
                 if listed.history() != self.logged.history() || !self.logged.covers(&listed) {
                     return Ok(Some(Next::Missing));
                 }
-                self.place = Position { file, offset: 0 };
+                self.file_position = Position { file, offset: 0 };
             }
             let end = (file == limit.file).then_some(limit.offset);
-            let broken = self.read_file(path, end, batch, batch_bytes)?;
-            if broken.is_some() || batch.partial {
-                return Ok(broken);
+            let discontinuity = self.read_file(path, end, batch, batch_bytes)?;
+            if discontinuity.is_some() || batch.partial {
+                return Ok(discontinuity);
             }
         }
         Ok(None)
@@ -150,7 +150,7 @@ impl Cursor {
         batch_bytes: u64,
     ) -> Result<Option<Next>, LogError> {
         let mut reader = TransactionReader::open(path)?;
-        reader.skip_to(self.place.offset)?;
+        reader.skip_to(self.file_position.offset)?;
         let mut ranges: Vec<Range<u64>> = Vec::new();
         while !batch.partial {
             let mut heartbeat = false;
@@ -164,11 +164,11 @@ impl Cursor {
                 Err(LogError::Damaged { .. }) if end.is_none() => break,
                 Err(error) => return Err(error),
             };
-            self.place.offset = transaction.bytes.end;
+            self.file_position.offset = transaction.bytes.end;
             match self.select(transaction.gtid) {
                 Ok(true) => {}
                 Ok(false) => continue,
-                Err(broken) => return Ok(Some(broken)),
+                Err(discontinuity) => return Ok(Some(discontinuity)),
             }
             batch.bytes += transaction.bytes.end - transaction.bytes.start;
             batch.partial = heartbeat
@@ -205,14 +205,14 @@ impl Cursor {
             }
             (false, true) => {
                 if archived == Some(gtid) {
-                    self.unproven.remove(&gtid.domain);
+                    self.unverified_domains.remove(&gtid.domain);
                 } else {
-                    self.unproven.insert(gtid.domain);
+                    self.unverified_domains.insert(gtid.domain);
                 }
                 Ok(false)
             }
             _ => {
-                let jump = previous.and_then(|previous| Jump::between(previous, gtid));
+                let jump = previous.and_then(|previous| EpochGap::between(previous, gtid));
                 let jump = jump.filter(|jump| archived.is_some_and(|archived| jump.skips(archived)));
                 Err(jump.map_or(Next::Missing, Next::Discarded))
             }

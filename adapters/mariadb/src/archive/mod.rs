@@ -6,6 +6,6 @@ mod protocol;
 mod retention;
 
 pub use cursor::{Batch, Cursor, Excerpt, Next, server_version};
-pub use position::{GtidPosition, Jump};
+pub use position::{EpochGap, GtidPosition};
 pub use protocol::{Reply, Request};
 pub use retention::{first_unarchived, oldest_unarchived, purge_before, set_expiry};

@@ -58,14 +58,14 @@ impl From<GtidPosition> for GtidSet {
 
 /// Two consecutive transactions of different epochs. The cluster discarded every GTID between them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Jump {
+pub struct EpochGap {
     /// The last transaction that was kept.
     pub after: Gtid,
     /// The first transaction of the new epoch.
     pub next: Gtid,
 }
 
-impl Jump {
+impl EpochGap {
     /// The gap between two consecutive transactions, if an epoch starts there.
     pub fn between(after: Gtid, next: Gtid) -> Option<Self> {
         (next.domain == HISTORY_DOMAIN && Epoch::of_seq(after.seq) < Epoch::of_seq(next.seq))

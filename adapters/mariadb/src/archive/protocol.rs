@@ -4,7 +4,7 @@ use quorate_model::UnixMillis;
 use quorate_model::mariadb::{GtidSet, ServerVersion};
 use serde::{Deserialize, Serialize};
 
-use super::{GtidPosition, Jump};
+use super::{EpochGap, GtidPosition};
 
 /// From the worker.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,7 +36,7 @@ pub enum Reply {
     /// The acknowledged history has not reached the position.
     Behind,
     /// A failover discarded the position.
-    Discarded(Jump),
+    Discarded(EpochGap),
     /// The binlog after the position is purged or incomplete.
     Missing,
     /// The position to retain is stored.

@@ -47,7 +47,7 @@ pub struct Adoption<'a> {
 pub async fn adopt(adoption: Adoption<'_>) -> Result<(), BackupError> {
     // Strict mode would compare the position with the binlog that is about to be deleted.
     let (server, mut session) = adoption.open(true, &["--gtid-strict-mode=0"]).await?;
-    position(&mut session, adoption.state).await?;
+    set_gtid_state(&mut session, adoption.state).await?;
     Adoption::close(server, session).await
 }
 
@@ -101,7 +101,7 @@ async fn start(
 ///
 /// # Errors
 /// If a file operation fails.
-pub fn seal(datadir: &Path, identity: &Identity, run_as: Option<&str>) -> Result<(), BackupError> {
+pub fn mark_complete(datadir: &Path, identity: &Identity, run_as: Option<&str>) -> Result<(), BackupError> {
     let files = |source| BackupError::Files {
         path: datadir.to_owned(),
         source,
@@ -113,7 +113,7 @@ pub fn seal(datadir: &Path, identity: &Identity, run_as: Option<&str>) -> Result
         .map_err(files)
 }
 
-async fn position(session: &mut Session, state: &GtidSet) -> Result<(), BackupError> {
+async fn set_gtid_state(session: &mut Session, state: &GtidSet) -> Result<(), BackupError> {
     let wanted = in_order(state);
     let statements = [
         // First, because its commit flushes the redo log. RESET MASTER would wait up to a second for that.

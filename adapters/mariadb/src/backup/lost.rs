@@ -71,9 +71,11 @@ fn files_to_search(mut files: Vec<PathBuf>, agreed: &GtidSet) -> Result<Vec<Path
         let mut reader = EventReader::open(file)?;
         while let Some(event) = reader.next_event()? {
             match event.kind {
-                Kind::List(before) if before.iter().all(|gtid| holds(agreed, *gtid)) => return Ok(files.split_off(at)),
-                Kind::List(_) | Kind::Begin { .. } => break,
-                Kind::End | Kind::Work | Kind::Context | Kind::Artificial => {}
+                Kind::GtidList(before) if before.iter().all(|gtid| includes_gtid(agreed, *gtid)) => {
+                    return Ok(files.split_off(at));
+                }
+                Kind::GtidList(_) | Kind::Begin { .. } => break,
+                Kind::End | Kind::Change | Kind::Context | Kind::FileMetadata => {}
             }
         }
     }
@@ -85,7 +87,7 @@ fn search(file: &Path, agreed: &GtidSet, lost: &mut LostTransactions) -> Result<
     let mut open: Option<u64> = None;
     while let Some(event) = reader.next_event()? {
         let Kind::Begin { gtid, .. } = event.kind else { continue };
-        if holds(agreed, gtid) || holds(&lost.last, gtid) {
+        if includes_gtid(agreed, gtid) || includes_gtid(&lost.last, gtid) {
             lost.close(file, open.take(), event.offset);
             continue;
         }
@@ -113,7 +115,7 @@ impl LostTransactions {
 }
 
 /// Whether `state` includes `gtid`. A binlog state has each server's last GTID, which implies its earlier ones.
-fn holds(state: &GtidSet, gtid: Gtid) -> bool {
+fn includes_gtid(state: &GtidSet, gtid: Gtid) -> bool {
     state
         .iter()
         .any(|last| last.domain == gtid.domain && last.server == gtid.server && last.seq >= gtid.seq)
@@ -142,13 +144,13 @@ pub async fn write_lost(tools: &Tools, lost: &LostTransactions, path: &Path) -> 
         path.file_name().unwrap_or_default().to_string_lossy()
     )
     .map_err(failed)?;
-    for piece in &lost.ranges {
+    for range in &lost.ranges {
         let mut command = tools.command(&program);
         command
             .args(["--no-defaults", "--verbose", "--force-if-open"])
-            .arg(format!("--start-position={}", piece.from))
-            .arg(format!("--stop-position={}", piece.to))
-            .arg(&piece.file)
+            .arg(format!("--start-position={}", range.from))
+            .arg(format!("--stop-position={}", range.to))
+            .arg(&range.file)
             .stdout(Stdio::piped())
             .stderr(Stdio::null());
         let run = |source| BackupError::Run {
@@ -161,9 +163,9 @@ pub async fn write_lost(tools: &Tools, lost: &LostTransactions, path: &Path) -> 
             .take()
             .ok_or_else(|| run(io::ErrorKind::BrokenPipe.into()))?;
         let mut lines = BufReader::new(stdout).split(b'\n');
-        let mut masked = Masker::default();
+        let mut masker = Masker::default();
         while let Some(line) = lines.next_segment().await.map_err(run)? {
-            if let Some(line) = masked.line(&line) {
+            if let Some(line) = masker.line(&line) {
                 output
                     .write_all(&line)
                     .and_then(|()| output.write_all(b"\n"))
@@ -175,7 +177,7 @@ pub async fn write_lost(tools: &Tools, lost: &LostTransactions, path: &Path) -> 
             return Err(BackupError::Failed {
                 program: PROGRAM,
                 status: status.to_string(),
-                tail: format!("reading {}", piece.file.display()),
+                tail: format!("reading {}", range.file.display()),
             });
         }
     }

@@ -34,7 +34,7 @@ enum Rows {
     /// Inside the encoded block of an application table, which is kept.
     Kept,
     /// After the `Table_map` of a table in `mysql`, whose rows may contain passwords.
-    Announced,
+    AfterSystemTableMap,
     /// Inside the encoded block of such a table.
     Block,
     /// In the comments after the block.
@@ -119,17 +119,17 @@ impl Masker {
     }
 
     fn should_omit(&mut self, line: &[u8]) -> bool {
-        let announces = line.starts_with(b"#") && contains(line, b"Table_map: ");
+        let is_table_map = line.starts_with(b"#") && contains(line, b"Table_map: ");
         let (next, out) = match self.rows {
-            Rows::None | Rows::Comments if announces && contains(line, b"Table_map: `mysql`.") => {
-                (Rows::Announced, false)
+            Rows::None | Rows::Comments if is_table_map && contains(line, b"Table_map: `mysql`.") => {
+                (Rows::AfterSystemTableMap, false)
             }
             Rows::None if line.starts_with(b"BINLOG '") => (Rows::Kept, false),
             // This line still belongs to the block.
             Rows::Kept if line.ends_with(b"/*!*/;") => (Rows::None, false),
             Rows::Kept => (Rows::Kept, false),
-            Rows::Announced if line.starts_with(b"BINLOG '") => (Rows::Block, true),
-            Rows::Announced => (Rows::Announced, false),
+            Rows::AfterSystemTableMap if line.starts_with(b"BINLOG '") => (Rows::Block, true),
+            Rows::AfterSystemTableMap => (Rows::AfterSystemTableMap, false),
             Rows::Block if line.ends_with(END_OF_STATEMENT) => (Rows::Comments, true),
             Rows::Block => (Rows::Block, true),
             Rows::Comments if line.starts_with(b"###") => (Rows::Comments, true),

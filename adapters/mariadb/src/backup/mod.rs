@@ -16,7 +16,7 @@ mod size;
 mod take;
 mod tools;
 
-pub use adopt::{Adoption, adopt, seal};
+pub use adopt::{Adoption, adopt, mark_complete};
 pub use lost::{LostTransactions, find_lost, write_lost};
 pub use receive::{Unpack, prepare};
 pub use size::{data_bytes, tree_bytes};

@@ -24,15 +24,15 @@ pub fn tree_bytes(dir: &Path) -> io::Result<u64> {
 }
 
 /// Skips files that the running server deletes during the scan.
-fn sum(dir: &Path, counts: &dyn Fn(&str) -> bool) -> io::Result<u64> {
+fn sum(dir: &Path, is_included: &dyn Fn(&str) -> bool) -> io::Result<u64> {
     let mut bytes: u64 = 0;
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
-        if !counts(&entry.file_name().to_string_lossy()) {
+        if !is_included(&entry.file_name().to_string_lossy()) {
             continue;
         }
         let found = match entry.metadata() {
-            Ok(found) if found.is_dir() => sum(&entry.path(), counts),
+            Ok(found) if found.is_dir() => sum(&entry.path(), is_included),
             Ok(found) => Ok(found.len()),
             Err(error) => Err(error),
         };

@@ -6,7 +6,9 @@ use quorate_model::{Finding, FindingCode, Severity};
 use serde::Deserialize;
 
 use crate::error::SqlError;
-use crate::install::{ROUTER_EXCESS, ROUTER_PRIVILEGES, native_password_hash, router_grants, router_revocation};
+use crate::install::{
+    ROUTER_EXCESS_PRIVILEGES, ROUTER_PRIVILEGES, native_password_hash, router_grants, router_revocation,
+};
 use crate::secrets::{Account, REPLICATION_USER, ROUTER_USER, Secrets};
 use crate::session::{Deadline, Session, cell};
 
@@ -14,7 +16,7 @@ use crate::session::{Deadline, Session, cell};
 const READ_ONLY_ADMIN: u64 = 1 << 33;
 
 /// SUPER and BINLOG REPLAY: either lets a session choose its `gtid_domain_id`.
-const CHOOSES_DOMAIN: [(&str, u64); 2] = [("SUPER", 1 << 15), ("BINLOG REPLAY", 1 << 37)];
+const SET_DOMAIN_PRIVILEGES: [(&str, u64); 2] = [("SUPER", 1 << 15), ("BINLOG REPLAY", 1 << 37)];
 
 /// The privilege that the replication account needs.
 const REPLICATION: (&str, u64) = ("REPLICATION SLAVE", 1 << 19);
@@ -41,7 +43,7 @@ struct Privileges {
 
 impl Privileges {
     /// Whether the server would reject the password that Quorate's components use.
-    fn refuses(&self, account: &Account) -> bool {
+    fn rejects_password_of(&self, account: &Account) -> bool {
         self.plugin != NATIVE || self.authentication_string != native_password_hash(&account.password)
     }
 }
@@ -88,12 +90,12 @@ pub(super) async fn check(
 }
 
 /// Checks the replication account. If it is broken, existing streams continue but none can reconnect.
-fn check_replication(found: Option<&Privileges>, known: &Account) -> Option<Finding> {
+fn check_replication(found: Option<&Privileges>, expected: &Account) -> Option<Finding> {
     let (name, bit) = REPLICATION;
     let what = match found {
         None => "does not exist",
         Some(found) if found.access & bit == 0 || found.account_locked => "is locked or lacks REPLICATION SLAVE",
-        Some(found) if found.refuses(known) => "has another password than the replicas use",
+        Some(found) if found.rejects_password_of(expected) => "has another password than the replicas use",
         Some(_) => return None,
     };
     let account = format!("'{REPLICATION_USER}'@'localhost'");
@@ -111,10 +113,10 @@ fn check_replication(found: Option<&Privileges>, known: &Account) -> Option<Find
 }
 
 /// Checks the router account's login. If it is broken, existing connections continue but new ones are refused.
-fn check_router_login(found: &Privileges, known: &Account) -> Option<Finding> {
+fn check_router_login(found: &Privileges, expected: &Account) -> Option<Finding> {
     let (what, change) = if found.account_locked {
         ("is locked", "ACCOUNT UNLOCK")
-    } else if found.refuses(known) {
+    } else if found.rejects_password_of(expected) {
         (
             "has another password than the routers use",
             "IDENTIFIED BY the password in the file `router`",
@@ -167,7 +169,9 @@ fn check_router_privileges(found: Option<&Privileges>) -> Option<Finding> {
 
 /// Checks for unnecessary privileges of the router account, granted manually or on an earlier version's advice.
 fn check_router_excess(found: &Privileges) -> Option<Finding> {
-    let (name, _) = ROUTER_EXCESS.iter().find(|(_, bit)| found.access & bit != 0)?;
+    let (name, _) = ROUTER_EXCESS_PRIVILEGES
+        .iter()
+        .find(|(_, bit)| found.access & bit != 0)?;
     Some(Finding {
         code: FindingCode::AccountRouterBinlog,
         severity: Severity::Warning,
@@ -210,8 +214,10 @@ fn check_account(user: &str, host: &str, privileges: &Privileges, agent: &str) -
 /// Checks for privileges that allow setting `gtid_domain_id`. The caller exempts the agent and `admin`, which must be
 /// able to replay a binlog.
 fn check_domain_privileges(user: &str, host: &str, privileges: &Privileges) -> Option<Finding> {
-    let held = CHOOSES_DOMAIN.iter().filter(|(_, bit)| privileges.access & bit != 0);
-    let names: Vec<&str> = held.map(|(name, _)| *name).collect();
+    let granted = SET_DOMAIN_PRIVILEGES
+        .iter()
+        .filter(|(_, bit)| privileges.access & bit != 0);
+    let names: Vec<&str> = granted.map(|(name, _)| *name).collect();
     if names.is_empty() {
         return None;
     }
@@ -301,7 +307,7 @@ mod tests {
 
     #[test]
     fn the_replicas_account_is_missed_before_a_replica_needs_it() {
-        let known = account("password");
+        let expected = account("password");
         let check_account = |access: u64, account_locked: bool, password: &str| {
             let found = Privileges {
                 access,
@@ -310,7 +316,7 @@ mod tests {
                 authentication_string: native_password_hash(&account(password).password),
                 ..Privileges::default()
             };
-            check_replication(Some(&found), &known).map(|found| found.problem)
+            check_replication(Some(&found), &expected).map(|found| found.problem)
         };
         assert_eq!(check_account(524_288, false, "password"), None);
         assert!(check_account(0, false, "password").is_some());
@@ -320,7 +326,7 @@ mod tests {
                 .unwrap()
                 .contains("another password")
         );
-        let missing = check_replication(None, &known).unwrap();
+        let missing = check_replication(None, &expected).unwrap();
         assert!(missing.problem.contains("does not exist"));
     }
 

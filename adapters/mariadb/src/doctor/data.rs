@@ -8,12 +8,15 @@ use crate::session::{Deadline, Session};
 
 pub(super) async fn check(session: &mut Session, deadline: Deadline) -> Result<Vec<Finding>, SqlError> {
     let facts = observe(session, deadline.left()).await?;
-    Ok(unappliable(&facts).into_iter().chain(strayed(&facts)).collect())
+    Ok(apply_error_finding(&facts)
+        .into_iter()
+        .chain(divergence(&facts))
+        .collect())
 }
 
 /// Reports a replication error that no retry can resolve.
-fn unappliable(facts: &Facts) -> Option<Finding> {
-    let error = facts.unappliable()?;
+fn apply_error_finding(facts: &Facts) -> Option<Finding> {
+    let error = facts.permanent_apply_error()?;
     Some(Finding {
         code: FindingCode::ReplicationStuck,
         severity: Severity::Critical,
@@ -27,12 +30,12 @@ fn unappliable(facts: &Facts) -> Option<Finding> {
     })
 }
 
-fn strayed(facts: &Facts) -> Option<Finding> {
-    let strayed = facts.strayed.as_ref()?;
+fn divergence(facts: &Facts) -> Option<Finding> {
+    let divergence = facts.divergence.as_ref()?;
     Some(Finding {
         code: FindingCode::DataStrayed,
         severity: Severity::Critical,
-        problem: format!("this server alone {strayed}"),
+        problem: format!("this server alone {divergence}"),
         lost_guarantee:
             "its data differ from the other nodes' although its position does not: it may not become primary".to_owned(),
         remedy: "rebuild this node from another one; see the runbook node-diverged".to_owned(),

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_model::{Finding, FindingCode, Severity};
 
-use super::named;
+use super::abbreviated_list;
 use crate::error::SqlError;
 use crate::session::{Deadline, Session, cell};
 
@@ -42,12 +42,12 @@ pub(crate) async fn check(session: &mut Session, deadline: Deadline) -> Result<O
     objects.retain(|definer, _| !accounts.iter().any(|(user, host)| is_definer(user, host, definer)));
     let missing: Vec<String> = objects
         .into_iter()
-        .map(|(definer, objects)| format!("{definer} ({})", named(&Vec::from_iter(objects))))
+        .map(|(definer, objects)| format!("{definer} ({})", abbreviated_list(&Vec::from_iter(objects))))
         .collect();
     Ok((!missing.is_empty()).then(|| Finding {
         code: FindingCode::DefinerMissing,
         severity: Severity::Warning,
-        problem: format!("definers do not exist: {}", named(&missing)),
+        problem: format!("definers do not exist: {}", abbreviated_list(&missing)),
         lost_guarantee: "these objects, and writes that fire these triggers, fail with error 1449 or 1045".to_owned(),
         remedy: "on the primary: CREATE USER ... ACCOUNT LOCK and GRANT what the objects need, or recreate them with another DEFINER"
             .to_owned(),

@@ -19,7 +19,7 @@ pub(super) async fn check(session: &mut Session, role: Role, deadline: Deadline)
         .rows("check for events that run nowhere", sql, deadline.left())
         .await?;
     if rows.is_empty() {
-        return Ok(switched_off(session, deadline).await?.into_iter().collect());
+        return Ok(check_scheduler_off(session, deadline).await?.into_iter().collect());
     }
     let named: Vec<String> = rows.iter().take(NAMED_MAX).filter_map(|row| cell(row, 0)).collect();
     let more = match rows.len().saturating_sub(NAMED_MAX) {
@@ -39,12 +39,12 @@ pub(super) async fn check(session: &mut Session, role: Role, deadline: Deadline)
 }
 
 /// Reports enabled events while the scheduler is off, which an operator may have disabled and forgotten.
-async fn switched_off(session: &mut Session, deadline: Deadline) -> Result<Option<Finding>, SqlError> {
+async fn check_scheduler_off(session: &mut Session, deadline: Deadline) -> Result<Option<Finding>, SqlError> {
     let sql =
         "SELECT COUNT(*) FROM information_schema.EVENTS WHERE STATUS = 'ENABLED' AND @@GLOBAL.event_scheduler <> 'ON'";
     let row = session.row("check whether events run", sql, deadline.left()).await?;
-    let idle = cell::<u64>(&row, 0).filter(|events| *events > 0);
-    Ok(idle.map(|events| Finding {
+    let enabled_events = cell::<u64>(&row, 0).filter(|events| *events > 0);
+    Ok(enabled_events.map(|events| Finding {
         code: FindingCode::EventRunsNowhere,
         severity: Severity::Warning,
         problem: format!("event_scheduler is off on the primary: {events} scheduled events run on no node"),

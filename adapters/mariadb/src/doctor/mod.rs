@@ -18,7 +18,7 @@ pub use connections::Connections;
 pub use traps::restore_system_objects;
 pub use variables::restore;
 
-pub(crate) use tables::{InMemory, in_memory, named};
+pub(crate) use tables::{MemoryTable, abbreviated_list, in_memory};
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,7 +35,7 @@ pub enum Role {
     /// Behind the boot gate, or replicating.
     Replica,
     /// Semi-sync is on, writes are not open yet.
-    Armed,
+    SemiSyncEnabled,
     /// Open for writes.
     Primary,
     /// Open for writes without semi-sync, by the supervisors' decision.
@@ -55,7 +55,7 @@ impl Role {
 ///
 /// # Errors
 /// If a query fails or `limit` expires.
-pub async fn examine(
+pub async fn run_checks(
     session: &mut Session,
     role: Role,
     secrets: &Secrets,

@@ -14,19 +14,19 @@ pub(super) async fn check(session: &mut Session, deadline: Deadline) -> Result<V
         .await
     {
         // Sessions outlive their account.
-        Err(error) if error.server_code() == Some(ER_NONEXISTING_GRANT) => return Ok(vec![gone()]),
+        Err(error) if error.server_code() == Some(ER_NONEXISTING_GRANT) => return Ok(vec![dropped_account_finding()]),
         rows => rows?,
     };
     let grants: Vec<String> = rows.iter().filter_map(|row| cell(row, 0)).collect();
-    let held = global_privileges(&grants);
+    let granted = global_privileges(&grants);
     Ok(AGENT_PRIVILEGES
         .iter()
-        .filter(|wanted| !held.iter().any(|have| have == *wanted))
+        .filter(|wanted| !granted.iter().any(|have| have == *wanted))
         .map(|name| finding(name))
         .collect())
 }
 
-fn gone() -> Finding {
+fn dropped_account_finding() -> Finding {
     Finding {
         code: FindingCode::AccountAgent,
         severity: Severity::Critical,

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_model::{Finding, FindingCode, Severity};
 
-use super::tables::named;
+use super::tables::abbreviated_list;
 use crate::error::SqlError;
 use crate::session::{Deadline, Session, cell};
 
@@ -38,7 +38,7 @@ pub(super) async fn check(
         severity: Severity::Warning,
         problem: format!(
             "a column default takes sequence values that may not reach the binlog: {}",
-            named(&tables)
+            abbreviated_list(&tables)
         ),
         lost_guarantee: "the sequence repeats values after a failover or restore".to_owned(),
         remedy: "use AUTO_INCREMENT, or drop the default and write NEXTVAL() in the INSERT".to_owned(),

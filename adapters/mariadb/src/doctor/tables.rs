@@ -63,7 +63,7 @@ async fn keyless(session: &mut Session, deadline: Deadline) -> Result<Option<Fin
     Ok((!tables.is_empty()).then(|| Finding {
         code: FindingCode::TableNoKey,
         severity: Severity::Warning,
-        problem: format!("no primary key, and no unique one without NULL: {}", named(&tables)),
+        problem: format!("no primary key, and no unique one without NULL: {}", abbreviated_list(&tables)),
         lost_guarantee: "speed: after an UPDATE or DELETE of many rows replicas scan the whole table for each row. If the primary is lost \
                          meanwhile, writes wait until one of them is done"
             .to_owned(),
@@ -76,25 +76,25 @@ async fn keyless(session: &mut Session, deadline: Deadline) -> Result<Option<Fin
 struct Tables {
     /// Tables that survive a restart but cannot roll back a write.
     non_transactional: Vec<String>,
-    in_memory: Vec<InMemory>,
+    in_memory: Vec<MemoryTable>,
 }
 
 /// A MEMORY table, which is empty after a restart. The names are in file name encoding.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct InMemory {
+pub(crate) struct MemoryTable {
     pub(crate) schema: String,
     pub(crate) name: String,
     pub(crate) has_triggers: bool,
 }
 
-impl fmt::Display for InMemory {
+impl fmt::Display for MemoryTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}", self.schema, self.name)
     }
 }
 
 /// All MEMORY tables of a data directory.
-pub(crate) fn in_memory(datadir: &Path) -> io::Result<Vec<InMemory>> {
+pub(crate) fn in_memory(datadir: &Path) -> io::Result<Vec<MemoryTable>> {
     Tables::find(datadir).map(|tables| tables.in_memory)
 }
 
@@ -121,7 +121,7 @@ impl Tables {
             if EXTENSIONS.iter().any(|known| is(known)) {
                 self.non_transactional.push(format!("{schema}.{}", table()));
             } else if is("frm") && !path.with_extension("ibd").exists() && is_in_memory(&path) {
-                self.in_memory.push(InMemory {
+                self.in_memory.push(MemoryTable {
                     schema: schema.to_owned(),
                     name: table(),
                     has_triggers: path.with_extension("TRG").exists(),
@@ -135,7 +135,7 @@ impl Tables {
         let non_transactional = (!self.non_transactional.is_empty()).then(|| Finding {
             code: FindingCode::TableNonTransactional,
             severity: Severity::Warning,
-            problem: format!("not InnoDB: {}", named(&self.non_transactional)),
+            problem: format!("not InnoDB: {}", abbreviated_list(&self.non_transactional)),
             lost_guarantee:
                 "a write to such a table cannot be rolled back after a crash: rows can differ between nodes, and the old primary can \
                              refuse to start and must be rebuilt"
@@ -146,7 +146,7 @@ impl Tables {
         let in_memory = (!in_memory.is_empty()).then(|| Finding {
             code: FindingCode::TableMemory,
             severity: Severity::Warning,
-            problem: format!("in memory only (ENGINE=MEMORY): {}", named(&in_memory)),
+            problem: format!("in memory only (ENGINE=MEMORY): {}", abbreviated_list(&in_memory)),
             lost_guarantee: "the rows of such a table, once all servers have restarted; and a server that has just started finds none in it \
                              until it got them from the primary"
                 .to_owned(),
@@ -165,7 +165,7 @@ fn is_in_memory(definition: &Path) -> bool {
 }
 
 /// Lists the first `NAMED_MAX` names, followed by the number of the rest.
-pub(crate) fn named(tables: &[String]) -> String {
+pub(crate) fn abbreviated_list(tables: &[String]) -> String {
     let first = tables.iter().take(NAMED_MAX).map(String::as_str);
     let first = first.collect::<Vec<_>>().join(", ");
     match tables.len().saturating_sub(NAMED_MAX) {

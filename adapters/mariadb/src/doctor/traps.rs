@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_model::{Finding, FindingCode, Severity};
 
 use super::Role;
-use super::tables::named;
+use super::tables::abbreviated_list;
 use crate::error::SqlError;
 use crate::own_tables;
 use crate::session::{Deadline, Session, cell};
@@ -60,7 +60,7 @@ fn prepared_finding(prepared: &[String]) -> Option<Finding> {
     (!prepared.is_empty()).then(|| Finding {
         code: FindingCode::TransactionPrepared,
         severity: Severity::Warning,
-        problem: format!("XA transactions are prepared but not completed: {}", named(prepared)),
+        problem: format!("XA transactions are prepared but not completed: {}", abbreviated_list(prepared)),
         lost_guarantee: "speed: statements that need their rows wait. They have no connection that could be killed, and outlive a failover"
             .to_owned(),
         remedy: "XA COMMIT or XA ROLLBACK for each on the primary, as its transaction manager decides".to_owned(),

@@ -13,7 +13,7 @@ use crate::session::{Deadline, Session, cell};
 fn rules(role: Role) -> Vec<&'static Rule> {
     match role {
         Role::Replica => rules_for(false, false),
-        Role::Armed => rules_for(true, false),
+        Role::SemiSyncEnabled => rules_for(true, false),
         Role::Primary | Role::Unprotected => rules_for(true, true),
     }
     // In this role the agent itself has disabled semi-sync; `status` shows why and until when.

@@ -36,7 +36,7 @@ pub(crate) const ROUTER_PRIVILEGES: [(&str, u64); 2] = [
 
 /// Privileges that earlier versions granted to the router account. They are revoked because its password is stored
 /// beside every application.
-pub(crate) const ROUTER_EXCESS: [(&str, u64); 2] = [
+pub(crate) const ROUTER_EXCESS_PRIVILEGES: [(&str, u64); 2] = [
     ("REPLICATION SLAVE", 1 << 19),
     ("BINLOG MONITOR", 1 << 20), // SHOW BINLOG EVENTS has the text of every statement, passwords included
 ];
@@ -129,11 +129,11 @@ pub(crate) fn router_grants(account: &str) -> [String; 2] {
     ]
 }
 
-/// The statement that revokes `ROUTER_EXCESS`. It succeeds even if the account lacks those privileges.
+/// The statement that revokes `ROUTER_EXCESS_PRIVILEGES`. It succeeds even if the account lacks those privileges.
 pub(crate) fn router_revocation(account: &str) -> String {
     format!(
         "REVOKE {} ON *.* FROM {account}",
-        ROUTER_EXCESS.map(|(name, _)| name).join(", ")
+        ROUTER_EXCESS_PRIVILEGES.map(|(name, _)| name).join(", ")
     )
 }
 

@@ -14,8 +14,8 @@ pub(super) fn script(secrets: &Secrets) -> String {
          DELETE FROM mysql.proxies_priv;\n\
          FLUSH PRIVILEGES;\n",
     );
-    let everywhere = [&secrets.agent, &secrets.replication, &secrets.admin, &secrets.app];
-    for account in everywhere.into_iter().chain(&secrets.router) {
+    let required_accounts = [&secrets.agent, &secrets.replication, &secrets.admin, &secrets.app];
+    for account in required_accounts.into_iter().chain(&secrets.router) {
         sql.push_str(&format!(
             "CREATE USER {} IDENTIFIED BY {};\n",
             at_localhost(account),

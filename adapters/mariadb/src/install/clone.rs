@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, chown};
 use std::path::Path;
 
-use super::{InstallError, InstallSpec, Installed, building_dir, existing, finish};
+use super::{InstallError, InstallSpec, Installed, create_staging_dir, existing, finish};
 use crate::identity::{IDENTITY_FILE, Identity};
 
 /// Creates `spec.datadir` as a copy of `template`, a directory that [`super::prepare`] made with the same secrets and that no
@@ -26,12 +26,12 @@ pub fn clone_initialised(template: &Path, spec: &InstallSpec) -> Result<Installe
             datadir: template.to_owned(),
         });
     }
-    let building = building_dir(spec)?;
-    copy_tree(template, &building).map_err(|source| InstallError::Files {
-        path: building.clone(),
+    let staging = create_staging_dir(spec)?;
+    copy_tree(template, &staging).map_err(|source| InstallError::Files {
+        path: staging.clone(),
         source,
     })?;
-    finish(spec, &building)?;
+    finish(spec, &staging)?;
     Ok(Installed::Created(spec.identity.clone()))
 }
 

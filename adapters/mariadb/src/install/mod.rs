@@ -24,7 +24,8 @@ use crate::secrets::Secrets;
 
 pub use accounts::init_file_sql;
 pub(crate) use accounts::{
-    AGENT_PRIVILEGES, ROUTER_EXCESS, ROUTER_PRIVILEGES, native_password_hash, router_grants, router_revocation,
+    AGENT_PRIVILEGES, ROUTER_EXCESS_PRIVILEGES, ROUTER_PRIVILEGES, native_password_hash, router_grants,
+    router_revocation,
 };
 pub use clone::clone_initialised;
 pub use time_zones::lacks_time_zone;
@@ -125,10 +126,10 @@ pub async fn prepare(binaries: &Binaries, spec: &InstallSpec, limit: Duration) -
     if let Some(found) = existing(&spec.datadir, &spec.identity)? {
         return Ok(Installed::Existing(found));
     }
-    let building = building_dir(spec)?;
-    run::install_db(binaries, spec, &building, limit).await?;
-    run::bootstrap(binaries, spec, &building, limit).await?;
-    finish(spec, &building)?;
+    let staging = create_staging_dir(spec)?;
+    run::install_db(binaries, spec, &staging, limit).await?;
+    run::bootstrap(binaries, spec, &staging, limit).await?;
+    finish(spec, &staging)?;
     Ok(Installed::Created(spec.identity.clone()))
 }
 
@@ -152,7 +153,7 @@ fn existing(datadir: &Path, wanted: &Identity) -> Result<Option<Identity>, Insta
 }
 
 /// A fresh directory beside the final one; leftovers of interrupted attempts are removed.
-fn building_dir(spec: &InstallSpec) -> Result<PathBuf, InstallError> {
+fn create_staging_dir(spec: &InstallSpec) -> Result<PathBuf, InstallError> {
     let failed = |path: &Path| {
         let path = path.to_owned();
         move |source| InstallError::Files { path, source }
@@ -172,16 +173,16 @@ fn building_dir(spec: &InstallSpec) -> Result<PathBuf, InstallError> {
             fs::remove_dir_all(entry.path()).map_err(failed(&entry.path()))?;
         }
     }
-    let building = parent.join(format!("{prefix}{}", spec.identity.incarnation));
-    fs::create_dir(&building).map_err(failed(&building))?;
-    Ok(building)
+    let staging = parent.join(format!("{prefix}{}", spec.identity.incarnation));
+    fs::create_dir(&staging).map_err(failed(&staging))?;
+    Ok(staging)
 }
 
 /// Marks the directory as complete and puts it in place, in that order.
-fn finish(spec: &InstallSpec, building: &Path) -> Result<(), InstallError> {
-    spec.identity.write(building)?;
-    sync_tree(building)
-        .and_then(|()| fs::rename(building, &spec.datadir))
+fn finish(spec: &InstallSpec, staging: &Path) -> Result<(), InstallError> {
+    spec.identity.write(staging)?;
+    sync_tree(staging)
+        .and_then(|()| fs::rename(staging, &spec.datadir))
         .and_then(|()| durable::sync_parent(&spec.datadir))
         .map_err(|source| InstallError::Files {
             path: spec.datadir.clone(),

@@ -28,14 +28,14 @@ const SERVER_ARGUMENTS: [&str; 5] = [
 pub(super) async fn install_db(
     binaries: &Binaries,
     spec: &InstallSpec,
-    building: &Path,
+    staging: &Path,
     limit: Duration,
 ) -> Result<(), InstallError> {
     let mut command = Command::new(&binaries.install_db);
     command
         .arg("--no-defaults")
-        .arg(format!("--datadir={}", building.display()))
-        .arg(format!("--tmpdir={}", building.display()))
+        .arg(format!("--datadir={}", staging.display()))
+        .arg(format!("--tmpdir={}", staging.display()))
         .args(["--auth-root-authentication-method=normal", "--skip-test-db"])
         // Without `--force`, an unresolvable host name aborts the program. None of Quorate's accounts depends on a host
         // name.
@@ -50,15 +50,15 @@ pub(super) async fn install_db(
 pub(super) async fn bootstrap(
     binaries: &Binaries,
     spec: &InstallSpec,
-    building: &Path,
+    staging: &Path,
     limit: Duration,
 ) -> Result<(), InstallError> {
     let mut command = Command::new(&binaries.server);
     command
         .arg("--no-defaults")
         .arg("--bootstrap")
-        .arg(format!("--datadir={}", building.display()))
-        .arg(format!("--tmpdir={}", building.display()))
+        .arg(format!("--datadir={}", staging.display()))
+        .arg(format!("--tmpdir={}", staging.display()))
         .args(SERVER_ARGUMENTS)
         .arg(format!("--user={}", server_user(spec)));
     run(

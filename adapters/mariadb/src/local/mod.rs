@@ -47,9 +47,11 @@ struct State {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Verdict {
     /// All local transactions up to this position have been checked.
-    seen: GtidSet,
+    #[serde(rename = "seen")]
+    checked_up_to: GtidSet,
     /// The first cause of divergence, as a phrase that begins with a verb.
-    strayed: Option<String>,
+    #[serde(rename = "strayed")]
+    divergence: Option<String>,
 }
 
 impl Verdict {
@@ -78,7 +80,7 @@ impl LocalLog {
     }
 
     /// Clears the cached state after the data directory was replaced.
-    pub(crate) async fn forget(&self) {
+    pub(crate) async fn clear_cache(&self) {
         let mut state = self.state.lock().await;
         (state.verdict, state.is_unsaved, state.bookmark) = (None, false, None);
     }
@@ -91,10 +93,10 @@ impl LocalLog {
     pub(crate) async fn check(&self, server: u32, end: &GtidSet) -> Result<Option<String>, LogError> {
         let mut state = self.state.clone().lock_owned().await;
         if let Some(verdict) = &state.verdict
-            && verdict.seen.covers(end)
+            && verdict.checked_up_to.covers(end)
             && !state.is_unsaved
         {
-            return Ok(verdict.strayed.clone());
+            return Ok(verdict.divergence.clone());
         }
         let end = end.clone();
         run_blocking(move || state.check(server, &end)).await
@@ -104,9 +106,9 @@ impl LocalLog {
     ///
     /// # Errors
     /// If the stored verdict cannot be read.
-    pub async fn strayed(&self) -> Result<Option<String>, LogError> {
+    pub async fn divergence(&self) -> Result<Option<String>, LogError> {
         let mut state = self.state.clone().lock_owned().await;
-        run_blocking(move || state.load_verdict().map(|verdict| verdict.strayed)).await
+        run_blocking(move || state.load_verdict().map(|verdict| verdict.divergence)).await
     }
 
     /// Marks the data as diverged. `why` gives the cause as a phrase that begins with a verb. Returns false if the data
@@ -119,14 +121,14 @@ impl LocalLog {
         let why = why.to_owned();
         run_blocking(move || {
             let verdict = state.load_verdict()?;
-            let fresh = verdict.strayed.is_none();
-            if fresh {
+            let is_newly_marked = verdict.divergence.is_none();
+            if is_newly_marked {
                 state.store_verdict(Verdict {
-                    strayed: Some(why),
+                    divergence: Some(why),
                     ..verdict
                 });
             }
-            Ok(fresh)
+            Ok(is_newly_marked)
         })
         .await
     }
@@ -140,10 +142,10 @@ impl LocalLog {
         let why = why.to_owned();
         run_blocking(move || {
             let mut verdict = state.load_verdict()?;
-            if verdict.strayed.is_some() {
+            if verdict.divergence.is_some() {
                 return Ok(false);
             }
-            verdict.strayed = Some(why);
+            verdict.divergence = Some(why);
             let path = state.datadir.join(LOCAL_LOG_FILE);
             let written = verdict.write(&path);
             // A failed write may still have replaced the file, so the next check rewrites it.
@@ -164,11 +166,11 @@ impl LocalLog {
         let mut state = self.state.clone().lock_owned().await;
         run_blocking(move || {
             let verdict = state.load_verdict()?;
-            if verdict.strayed.is_none() {
+            if verdict.divergence.is_none() {
                 return Ok(());
             }
             state.store_verdict(Verdict {
-                strayed: None,
+                divergence: None,
                 ..verdict
             });
             Ok(())
@@ -190,33 +192,33 @@ async fn run_blocking<T: Send + 'static>(
 impl State {
     fn check(&mut self, server: u32, end: &GtidSet) -> Result<Option<String>, LogError> {
         let mut verdict = self.load_verdict()?;
-        if !verdict.seen.covers(end) {
-            let found = read(&self.index, server, &verdict.seen, end, self.bookmark.as_ref())?;
-            if verdict.strayed.is_none() {
-                verdict.strayed = found.strayed;
+        if !verdict.checked_up_to.covers(end) {
+            let found = read(&self.index, server, &verdict.checked_up_to, end, self.bookmark.as_ref())?;
+            if verdict.divergence.is_none() {
+                verdict.divergence = found.divergence;
             }
             // An unread transaction may have changed data. That is irrelevant only if the data has diverged anyway.
-            if let (Some(gtid), None) = (found.missing, &verdict.strayed) {
+            if let (Some(gtid), None) = (found.missing, &verdict.divergence) {
                 let why = format!("the server reports {gtid}, which is not in its binlog yet");
                 return Err(LogError::Read {
                     path: self.index.clone(),
                     source: io::Error::new(io::ErrorKind::UnexpectedEof, why),
                 });
             }
-            if let Some(strayed) = &verdict.strayed {
+            if let Some(divergence) = &verdict.divergence {
                 tracing::error!(
-                    strayed,
+                    strayed = divergence,
                     "this server's data differ from the others': it must be rebuilt"
                 );
             }
             // The scan may have read beyond `end`.
-            verdict.seen = end.iter().chain(found.reached.iter()).collect();
+            verdict.checked_up_to = end.iter().chain(found.reached.iter()).collect();
             self.bookmark = found.bookmark;
             self.store_verdict(verdict.clone());
         } else if self.is_unsaved {
             self.store_verdict(verdict.clone());
         }
-        Ok(verdict.strayed)
+        Ok(verdict.divergence)
     }
 
     fn load_verdict(&mut self) -> Result<Verdict, LogError> {

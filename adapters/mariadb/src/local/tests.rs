@@ -31,7 +31,7 @@ async fn a_mark_that_could_not_be_written_is_written_by_a_later_check() {
     assert!(log.check(12, &nothing).await.unwrap().is_some());
     fs::create_dir(layout.datadir()).unwrap();
     log.check(12, &nothing).await.unwrap();
-    let after_restart = LocalLog::of(&layout).strayed().await.unwrap();
+    let after_restart = LocalLog::of(&layout).divergence().await.unwrap();
     assert_eq!(after_restart.as_deref(), Some("skipped transactions"));
 }
 
@@ -41,10 +41,10 @@ async fn a_durable_mark_is_either_on_disk_or_refused() {
     let log = LocalLog::of(&layout);
     let refused = log.mark_diverged_durably("was truncated").await;
     assert!(matches!(refused, Err(LogError::Write { .. })), "{refused:?}");
-    assert_eq!(log.strayed().await.unwrap(), None);
+    assert_eq!(log.divergence().await.unwrap(), None);
     fs::create_dir(layout.datadir()).unwrap();
     assert!(log.mark_diverged_durably("was truncated").await.unwrap());
     assert!(!log.mark_diverged_durably("another cause").await.unwrap());
-    let after_restart = LocalLog::of(&layout).strayed().await.unwrap();
+    let after_restart = LocalLog::of(&layout).divergence().await.unwrap();
     assert_eq!(after_restart.as_deref(), Some("was truncated"));
 }

@@ -2,20 +2,20 @@
 
 use super::*;
 
-/// `what` is a mode and a table or a schema, or empty.
+/// `description` is a mode and a table or a schema, or empty.
 fn has(thread: u64, seconds: u64, what: &str) -> Lock {
     let (mode, object) = what.split_once(' ').unwrap_or_default();
     let table = object.split_once('.');
     Lock {
         thread,
-        held: Duration::from_secs(seconds),
+        held_for: Duration::from_secs(seconds),
         is_applier: false,
         state: String::new(),
         statement: None,
         table: table.map(|(schema, name)| (schema.to_owned(), name.to_owned())),
         schema: Some(object.to_owned()).filter(|schema| table.is_none() && !schema.is_empty()),
         mode: format!("MDL_{mode}"),
-        who: format!("user{thread}@host"),
+        account: format!("user{thread}@host"),
     }
 }
 
@@ -46,7 +46,7 @@ const INSERT: &str = "insert into t values (1)";
 
 #[test]
 fn a_writer_waits_for_who_bars_writers_and_not_for_readers() {
-    for mode in BAR_WRITERS {
+    for mode in WRITE_BLOCKING_MODES {
         let barred = format!("{} app.t", mode.trim_start_matches("MDL_"));
         // With the lock of an earlier statement; without a text; through a trigger.
         for (own, statement) in [
@@ -145,8 +145,8 @@ fn who_keeps_clients_from_a_table_is_named_when_they_have_waited_long() {
         waits(51, 10, "SHARED_UPGRADABLE app.t", alter),
         waits(52, 9, "", INSERT),
     ];
-    let found = |patience| blocks(&locks, "quorate_agent", Duration::from_secs(patience));
-    assert_eq!(found(5).unwrap().what, "has locked app.t");
+    let found = |patience| find_blocker(&locks, "quorate_agent", Duration::from_secs(patience));
+    assert_eq!(found(5).unwrap().description, "has locked app.t");
     assert_eq!(found(5).unwrap().connection, 50);
     assert_eq!(found(11), None);
 }

@@ -33,11 +33,11 @@ pub enum Kind {
     /// Context for the next statement, such as a user variable or an annotation.
     Context,
     /// A statement, or a row event.
-    Work,
+    Change,
     /// A GTID list: the binlog state at the start of this file.
-    List(Vec<Gtid>),
+    GtidList(Vec<Gtid>),
     /// Belongs to the file, not to a transaction: format, rotation, heartbeats.
-    Artificial,
+    FileMetadata,
 }
 
 /// One event.
@@ -248,14 +248,14 @@ pub(super) fn interpret(header: Header, body: &[u8]) -> Result<Kind, &'static st
                 transactional: event.is_transactional() && !(event.is_standalone() || event.is_ddl() || event.is_xa()),
             }
         }
-        code::GTID_LIST => Kind::List(gtid_list(body).map_err(|_| "a GTID list is too short")?),
+        code::GTID_LIST => Kind::GtidList(gtid_list(body).map_err(|_| "a GTID list is too short")?),
         code::XID | code::XA_PREPARE => Kind::End,
         code::QUERY => {
             let query = QueryEvent::parse(body).map_err(|_| "a query event is too short")?;
             if ends_transaction(query.text) {
                 Kind::End
             } else {
-                Kind::Work
+                Kind::Change
             }
         }
         code::INTVAR | code::RAND | code::USER_VAR | code::ANNOTATE_ROWS => Kind::Context,
@@ -264,8 +264,8 @@ pub(super) fn interpret(header: Header, body: &[u8]) -> Result<Kind, &'static st
         code::APPEND_BLOCK..=code::NEW_LOAD
         | code::BEGIN_LOAD_QUERY..=code::INCIDENT
         | code::WRITE_ROWS_V2..=code::DELETE_ROWS_V2
-        | code::QUERY_COMPRESSED..=code::PARTIAL_ROW_DATA => Kind::Work,
-        _ => Kind::Artificial,
+        | code::QUERY_COMPRESSED..=code::PARTIAL_ROW_DATA => Kind::Change,
+        _ => Kind::FileMetadata,
     })
 }
 

@@ -34,7 +34,7 @@ pub struct Scan {
     pub unfinished: Option<Gtid>,
 }
 
-/// Reads the files in order and calls `on_group` for each complete transaction. With `own_lists`, the GTID list at the
+/// Reads the files in order and calls `on_group` for each complete transaction. With `use_gtid_lists`, the GTID list at the
 /// start of each file counts towards the position. Pass false for relay logs, whose lists are the *source's* and may be
 /// ahead.
 ///
@@ -43,13 +43,13 @@ pub struct Scan {
 ///
 /// # Errors
 /// If a file is unreadable or damaged.
-pub fn scan(files: &[PathBuf], own_lists: bool, mut on_group: impl FnMut(&Group)) -> Result<Scan, LogError> {
+pub fn scan(files: &[PathBuf], use_gtid_lists: bool, mut on_group: impl FnMut(&Group)) -> Result<Scan, LogError> {
     let mut position = Position::default();
-    let mut open: Option<Open> = None;
+    let mut open: Option<OpenGroup> = None;
     for file in files {
         let mut reader = EventReader::open(file)?;
         while let Some(event) = reader.next_event()? {
-            if let Some(group) = step(&mut open, &mut position, own_lists, file, event.offset, event.kind) {
+            if let Some(group) = step(&mut open, &mut position, use_gtid_lists, file, event.offset, event.kind) {
                 position.advance(group.gtid);
                 on_group(&group);
             }
@@ -62,15 +62,15 @@ pub fn scan(files: &[PathBuf], own_lists: bool, mut on_group: impl FnMut(&Group)
 }
 
 /// A transaction whose end has not been read yet.
-struct Open {
+struct OpenGroup {
     group: Group,
     standalone: bool,
 }
 
 fn step(
-    open: &mut Option<Open>,
+    open: &mut Option<OpenGroup>,
     position: &mut Position,
-    own_lists: bool,
+    use_gtid_lists: bool,
     file: &Path,
     offset: u64,
     kind: Kind,
@@ -81,21 +81,21 @@ fn step(
                 file: file.to_owned(),
                 offset,
             };
-            *open = Some(Open {
+            *open = Some(OpenGroup {
                 group: Group { gtid, start },
                 standalone,
             });
             None
         }
         Kind::End => open.take().map(|open| open.group),
-        Kind::Work => open.take_if(|open| open.standalone).map(|open| open.group),
-        Kind::List(gtids) => {
-            if own_lists {
+        Kind::Change => open.take_if(|open| open.standalone).map(|open| open.group),
+        Kind::GtidList(gtids) => {
+            if use_gtid_lists {
                 gtids.into_iter().for_each(|gtid| position.advance_if_higher(gtid));
             }
             None
         }
-        Kind::Context | Kind::Artificial => None,
+        Kind::Context | Kind::FileMetadata => None,
     }
 }
 
@@ -148,8 +148,8 @@ pub fn state_at(file: &Path, offset: u64) -> Result<GtidSet, LogError> {
     while reader.offset() < offset {
         match reader.next_event()?.map(|event| event.kind) {
             Some(Kind::Begin { gtid, .. }) => state.insert(gtid),
-            Some(Kind::List(gtids)) => gtids.into_iter().for_each(|gtid| state.insert(gtid)),
-            Some(Kind::End | Kind::Work | Kind::Context | Kind::Artificial) => {}
+            Some(Kind::GtidList(gtids)) => gtids.into_iter().for_each(|gtid| state.insert(gtid)),
+            Some(Kind::End | Kind::Change | Kind::Context | Kind::FileMetadata) => {}
             None => break,
         }
     }
@@ -162,7 +162,7 @@ pub fn state_at(file: &Path, offset: u64) -> Result<GtidSet, LogError> {
 /// The file cannot be read or is damaged.
 pub fn torn_at(file: &Path) -> Result<Option<u64>, LogError> {
     let mut reader = EventReader::open(file)?;
-    let (mut open, mut whole) = (None, None);
+    let (mut open, mut complete_end) = (None, None);
     while let Some(event) = reader.next_event()? {
         step(
             &mut open,
@@ -172,13 +172,13 @@ pub fn torn_at(file: &Path) -> Result<Option<u64>, LogError> {
             event.offset,
             event.kind,
         );
-        whole = Some(reader.offset());
+        complete_end = Some(reader.offset());
     }
     let size = file.metadata().map_err(|source| LogError::Read {
         path: file.to_owned(),
         source,
     })?;
-    let torn = whole.filter(|whole| *whole < size.len());
+    let torn = complete_end.filter(|complete_end| *complete_end < size.len());
     Ok(torn.map(|event| open.map_or(event, |open| open.group.start.offset)))
 }
 

@@ -8,7 +8,7 @@ use super::LogError;
 use super::event::{EventReader, Kind};
 
 /// Returns the index of the first file that can contain a transaction after `seen`. The second value is empty, unless
-/// unseen transactions were purged: then it is the state before the oldest file. `part` selects the relevant domains of
+/// unseen transactions were purged: then it is the state before the oldest file. `select_domains` selects the relevant domains of
 /// each file's GTID list.
 ///
 /// # Errors
@@ -16,10 +16,10 @@ use super::event::{EventReader, Kind};
 pub fn first_file_after(
     files: &[PathBuf],
     seen: &GtidSet,
-    part: impl Fn(GtidSet) -> GtidSet,
+    select_domains: impl Fn(GtidSet) -> GtidSet,
 ) -> Result<(usize, GtidSet), LogError> {
     for (at, file) in files.iter().enumerate().rev() {
-        let before = part(state_before(file)?);
+        let before = select_domains(state_before(file)?);
         if seen.covers(&before) {
             return Ok((at, GtidSet::new()));
         }
@@ -34,9 +34,9 @@ pub(crate) fn state_before(file: &Path) -> Result<GtidSet, LogError> {
     let mut reader = EventReader::open(file)?;
     while let Some(event) = reader.next_event()? {
         match event.kind {
-            Kind::List(gtids) => return Ok(gtids.into_iter().collect()),
+            Kind::GtidList(gtids) => return Ok(gtids.into_iter().collect()),
             Kind::Begin { .. } => break,
-            Kind::End | Kind::Context | Kind::Work | Kind::Artificial => {}
+            Kind::End | Kind::Context | Kind::Change | Kind::FileMetadata => {}
         }
     }
     Ok(GtidSet::new())

@@ -143,7 +143,7 @@ impl TransactionReader {
                     code: header.code,
                     body,
                 });
-                if kind == Kind::End || (kind == Kind::Work && *standalone) {
+                if kind == Kind::End || (kind == Kind::Change && *standalone) {
                     transaction.bytes.end = self.offset;
                     return Ok(Some(transaction.clone()));
                 }

@@ -16,7 +16,7 @@ pub enum Support {
     /// A tested series, in a release that has the fix.
     Verified,
     /// Newer than all tested series. It may work.
-    Untried,
+    Untested,
     /// A release that breaks the durability guarantee, or one of a discontinued series.
     Refused,
 }
@@ -39,7 +39,7 @@ pub fn from_banner(banner: &str) -> Option<ServerVersion> {
 pub fn support(version: ServerVersion) -> Support {
     let [.., newest] = SUPPORTED;
     if version.series() > newest.series() {
-        return Support::Untried;
+        return Support::Untested;
     }
     let known = SUPPORTED
         .iter()
@@ -91,7 +91,7 @@ mod tests {
             assert_eq!(of(11, minor, patch), Support::Verified, "11.{minor}.{patch}");
         }
         assert_eq!(of(10, 11, 9), Support::Verified);
-        assert_eq!(of(12, 1, 2), Support::Untried);
+        assert_eq!(of(12, 1, 2), Support::Untested);
         for (major, minor, patch) in [(10, 6, 21), (10, 11, 8), (11, 4, 2), (11, 2, 6), (11, 7, 2)] {
             assert_eq!(of(major, minor, patch), Support::Refused, "{major}.{minor}.{patch}");
         }

@@ -22,7 +22,7 @@ pub struct Server {
     pid: u32,
     pidfd: OwnedFd,
     exit: watch::Receiver<Option<Exit>>,
-    dies_with_us: bool,
+    dies_with_agent: bool,
     error_log: PathBuf,
 }
 
@@ -58,12 +58,12 @@ impl Server {
         }
         let Spawned { pid, pidfd, exit } = spawn(launch, options)?;
         tracing::info!(pid, "started mariadbd");
-        let dies_with_us = launch.binaries.setpriv.is_some();
+        let dies_with_agent = launch.binaries.setpriv.is_some();
         Ok(Self {
             pid,
             pidfd,
             exit,
-            dies_with_us,
+            dies_with_agent,
             error_log: launch.layout.error_log(),
         })
     }
@@ -77,8 +77,8 @@ impl Server {
     /// Whether the kernel kills the server when this process dies. False without `setpriv`, although the exit of a
     /// container's init process still kills it.
     #[must_use]
-    pub const fn dies_with_us(&self) -> bool {
-        self.dies_with_us
+    pub const fn dies_with_agent(&self) -> bool {
+        self.dies_with_agent
     }
 
     /// The exit status, once the process has exited.

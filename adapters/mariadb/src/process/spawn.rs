@@ -52,7 +52,7 @@ pub(super) fn spawn(launch: &Launch, options: &[&str]) -> Result<Spawned, Proces
     let (exit_tx, exit) = watch::channel(None);
     thread::Builder::new()
         .name("mariadbd-parent".to_owned())
-        .spawn(move || own_child(&mut command, &started_tx, &exit_tx))
+        .spawn(move || spawn_and_wait(&mut command, &started_tx, &exit_tx))
         .map_err(failed)?;
     let (pid, pidfd) = started_rx
         .recv()
@@ -103,7 +103,7 @@ fn command(launch: &Launch) -> io::Result<Command> {
 type Started = io::Result<(u32, OwnedFd)>;
 
 /// The body of the parent thread: starts the child, reports its PID, waits for it and reports its exit.
-fn own_child(command: &mut Command, started: &mpsc::SyncSender<Started>, exit: &watch::Sender<Option<Exit>>) {
+fn spawn_and_wait(command: &mut Command, started: &mpsc::SyncSender<Started>, exit: &watch::Sender<Option<Exit>>) {
     let spawned = command.spawn().and_then(|mut child| match open_pidfd(&child) {
         Ok(pidfd) => Ok((child, pidfd)),
         Err(error) => {

@@ -17,16 +17,16 @@ pub(super) fn changes_after(index: &Path, position: &GtidSet) -> Result<Vec<Chan
     let (first, _purged) = first_file_after(&files, position, |state| state.split_local().0)?;
     for file in files.get(first..).unwrap_or_default() {
         let mut reader = EventReader::open(file)?;
-        let mut counts = false;
+        let mut is_relevant = false;
         while let Some((event, statement)) = reader.next_statement()? {
             match event.kind {
                 Kind::Begin { gtid, .. } => {
                     let seen = position.seq(gtid.domain).is_some_and(|last| gtid.seq <= last);
-                    counts = gtid.domain == HISTORY_DOMAIN && !seen;
+                    is_relevant = gtid.domain == HISTORY_DOMAIN && !seen;
                 }
                 // DDL is logged as a statement in every binlog format. Annotations of row events are ignored.
-                Kind::Work if counts => changes.extend(statement.and_then(|it| change(&it.text, &it.schema))),
-                Kind::Work | Kind::End | Kind::Context | Kind::List(_) | Kind::Artificial => {}
+                Kind::Change if is_relevant => changes.extend(statement.and_then(|it| change(&it.text, &it.schema))),
+                Kind::Change | Kind::End | Kind::Context | Kind::GtidList(_) | Kind::FileMetadata => {}
             }
         }
     }

@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-pub use record::keep;
+pub use record::record_events;
 pub use resume::{Resumed, resume_events};
 
 use statement::Change;
@@ -48,7 +48,7 @@ impl EventName {
 pub struct Schedule(BTreeMap<EventName, bool>);
 
 impl Schedule {
-    fn take(&mut self, change: Change) {
+    fn apply(&mut self, change: Change) {
         match change {
             Change::Created {
                 event,
@@ -95,7 +95,7 @@ mod tests {
             "ALTER EVENT unknown COMMENT 'not recorded, and not said'",
             "DROP DATABASE gone",
         ] {
-            schedule.take(statement::change(text, "app").unwrap());
+            schedule.apply(statement::change(text, "app").unwrap());
         }
         let found: Vec<_> = schedule
             .0

@@ -36,7 +36,7 @@ struct Entry {
 ///
 /// # Errors
 /// If `limit` expires, or the table is missing because an early version initialised the server.
-pub async fn keep(session: &mut Session, last: Option<Record>, limit: Duration) -> Result<Record, SqlError> {
+pub async fn record_events(session: &mut Session, last: Option<Record>, limit: Duration) -> Result<Record, SqlError> {
     let deadline = Deadline::after(limit);
     let last = match last {
         Some(last) => last,

@@ -51,11 +51,13 @@ pub async fn resume_events(connector: &Connector, binlog_index: &Path, limit: Du
         .map_err(|error| unreadable(error.to_string()))?
         .map_err(|error| unreadable(format!("{error}")))?
         .into_iter()
-        .for_each(|change| schedule.take(change));
+        .for_each(|change| schedule.apply(change));
 
     let mut resumed = Resumed::default();
     for row in &waiting {
-        let Some(event) = Waiting::from_row(row) else { continue };
+        let Some(event) = ReplicatedEvent::from_row(row) else {
+            continue;
+        };
         let Some(enabled) = schedule.0.get(&event.key()).copied() else {
             let name = event.name();
             resumed
@@ -73,7 +75,7 @@ pub async fn resume_events(connector: &Connector, binlog_index: &Path, limit: Du
 }
 
 /// An event that waits to be enabled or disabled.
-struct Waiting {
+struct ReplicatedEvent {
     schema: String,
     name: String,
     definer: String,
@@ -82,7 +84,7 @@ struct Waiting {
     collation: String,
 }
 
-impl Waiting {
+impl ReplicatedEvent {
     fn from_row(row: &Row) -> Option<Self> {
         Some(Self {
             schema: column(row, "EVENT_SCHEMA")?,

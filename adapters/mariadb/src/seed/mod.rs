@@ -9,7 +9,7 @@ pub use source::SourceDirectory;
 
 use crate::backup::{Adoption, BackupError};
 use crate::config::ServerConfig;
-use crate::doctor::{definers, named};
+use crate::doctor::{abbreviated_list, definers};
 use crate::error::SqlError;
 use crate::own_tables;
 use crate::secrets::{Account, Secrets};
@@ -75,7 +75,7 @@ async fn obstacles(session: &mut Session) -> Result<Vec<String>, SqlError> {
     if !unreadable.is_empty() {
         obstacles.push(format!(
             "tables cannot be opened: {}. Put the old server's plugins and encryption settings into `server.include`, or drop the tables",
-            named(&unreadable)
+            abbreviated_list(&unreadable)
         ));
     }
     let prepared = first_column(session, "list XA transactions", "XA RECOVER").await?.len();
@@ -112,7 +112,7 @@ async fn event_notes(session: &mut Session) -> Result<Vec<String>, SqlError> {
         let sql = format!("SELECT CONCAT(db, '.', name) FROM mysql.event WHERE {condition} ORDER BY 1");
         let events = first_column(session, "list the events", &sql).await?;
         if !events.is_empty() {
-            notes.push(format!("{note}: {}", named(&events)));
+            notes.push(format!("{note}: {}", abbreviated_list(&events)));
         }
     }
     Ok(notes)

@@ -11,7 +11,7 @@ use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::io::Errno;
 
 use crate::backup::BackupError;
-use crate::doctor::named;
+use crate::doctor::abbreviated_list;
 
 /// A running server holds a POSIX lock on this file.
 const LOCKED_FILE: &str = "aria_log_control";
@@ -39,7 +39,7 @@ pub struct SourceDirectory {
     lock: Option<File>,
 }
 
-fn at(path: &Path) -> impl FnOnce(io::Error) -> BackupError + use<> {
+fn file_error(path: &Path) -> impl FnOnce(io::Error) -> BackupError + use<> {
     let path = path.to_owned();
     move |source| BackupError::Files { path, source }
 }
@@ -61,7 +61,7 @@ impl SourceDirectory {
             lock: None,
         };
         let grants = root.join("mysql/global_priv.frm");
-        if !root.is_dir() || !grants.try_exists().map_err(at(root))? {
+        if !root.is_dir() || !grants.try_exists().map_err(file_error(root))? {
             source.obstacles.push(format!(
                 "{} does not exist. Name the data directory of a MariaDB {} server, or an unpacked backup of one",
                 grants.display(),
@@ -90,16 +90,16 @@ impl SourceDirectory {
     fn scan(&mut self, directory: &Path) -> Result<(), BackupError> {
         let (path, depth) = (self.root.join(directory), directory.components().count());
         if depth > DEPTH_MAX {
-            return Err(at(&path)(Errno::LOOP.into()));
+            return Err(file_error(&path)(Errno::LOOP.into()));
         }
-        for entry in fs::read_dir(&path).map_err(at(&path))? {
-            let entry = entry.map_err(at(&path))?;
+        for entry in fs::read_dir(&path).map_err(file_error(&path))? {
+            let entry = entry.map_err(file_error(&path))?;
             let (name, path) = (entry.file_name(), entry.path());
             // A link to the stopped server's socket dangles. Any other dangling link may be an unmounted schema, and is an error.
             if path.extension().is_some_and(|it| it == "sock") {
                 continue;
             }
-            let metadata = fs::metadata(&path).map_err(at(&path))?;
+            let metadata = fs::metadata(&path).map_err(file_error(&path))?;
             let relative = directory.join(&name);
             // A dot in a schema's name is encoded, so such a directory holds snapshots or a home directory's files.
             if metadata.is_dir() && name != "lost+found" && !name.to_string_lossy().starts_with('.') {
@@ -124,7 +124,7 @@ impl SourceDirectory {
         if !remote.is_empty() {
             self.obstacles.push(format!(
                 "tables are stored outside the directory: {}. Recreate them without DATA DIRECTORY, or use `quorate adopt --from`",
-                named(&remote)
+                abbreviated_list(&remote)
             ));
         }
         if !self
@@ -140,7 +140,7 @@ impl SourceDirectory {
 
     fn take_lock(&mut self) -> Result<(), BackupError> {
         let path = self.root.join(LOCKED_FILE);
-        let file = File::open(&path).map_err(at(&path))?;
+        let file = File::open(&path).map_err(file_error(&path))?;
         match fcntl_lock(&file, FlockOperation::NonBlockingLockShared) {
             Ok(()) => self.lock = Some(file),
             Err(Errno::AGAIN | Errno::ACCESS) => {
@@ -148,7 +148,7 @@ impl SourceDirectory {
                     "a server is running on the directory. Shut it down, or use `quorate adopt --from`".to_owned(),
                 );
             }
-            Err(error) => return Err(at(&path)(error.into())),
+            Err(error) => return Err(file_error(&path)(error.into())),
         }
         Ok(())
     }
@@ -164,17 +164,17 @@ impl SourceDirectory {
                 .recursive(true)
                 .mode(0o700)
                 .create(&path)
-                .map_err(at(&path))?;
+                .map_err(file_error(&path))?;
         }
         // Closing any descriptor of the locked file releases the lock, so it comes last.
         self.files.sort_by_key(|file| file == Path::new(LOCKED_FILE));
         for file in &self.files {
             let (from, to) = (self.root.join(file), target.join(file));
             if !consume || from.is_symlink() || fs::rename(&from, &to).is_err() {
-                fs::copy(&from, &to).map_err(at(&from))?;
+                fs::copy(&from, &to).map_err(file_error(&from))?;
             }
             // Backups are often read-only.
-            fs::set_permissions(&to, fs::Permissions::from_mode(0o660)).map_err(at(&to))?;
+            fs::set_permissions(&to, fs::Permissions::from_mode(0o660)).map_err(file_error(&to))?;
         }
         drop(self.lock);
         Ok(())

@@ -1,7 +1,7 @@
 //! Quorate's own accounts are as they should be after every start of the server.
 
 use mysql_async::prelude::Queryable;
-use quorate_mariadb::doctor::{Role, examine};
+use quorate_mariadb::doctor::{Role, run_checks};
 
 use crate::support::{LIMIT, Node, secrets};
 
@@ -29,7 +29,9 @@ async fn an_account_that_all_nodes_lack_is_back_at_the_next_start() {
         admin.query_drop(damage).await.unwrap();
         node.kill().await;
         node.start().await;
-        let findings = examine(node.session(), Role::Replica, &secrets(), LIMIT).await.unwrap();
+        let findings = run_checks(node.session(), Role::Replica, &secrets(), LIMIT)
+            .await
+            .unwrap();
         assert_eq!(findings, [], "{damage}");
         node.client("quorate_repl", "repl-secret").await;
         let mut router = node.client("quorate_router", "router-secret").await;

@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use mysql_async::prelude::Queryable as _;
-use quorate_mariadb::act::arm;
+use quorate_mariadb::act::arm_semi_sync;
 use quorate_mariadb::backup::{Adoption, adopt};
 use quorate_model::mariadb::GtidSet;
 
@@ -21,7 +21,7 @@ async fn what_was_only_prepared_in_a_copy_is_rolled_back() {
     admin.query_drop("INSERT INTO test.t VALUES (1)").await.unwrap();
     let state: String = admin.query_first("SELECT @@gtid_binlog_pos").await.unwrap().unwrap();
     let state: GtidSet = state.parse().unwrap();
-    arm(node.session(), LIMIT).await.unwrap();
+    arm_semi_sync(node.session(), LIMIT).await.unwrap();
     // No replica acknowledges it.
     node.epoch_row(1, Duration::from_millis(300)).await.unwrap_err();
     node.kill().await;

@@ -1,6 +1,6 @@
 //! A booted server stands behind the gate.
 
-use quorate_mariadb::doctor::{Role, examine};
+use quorate_mariadb::doctor::{Role, run_checks};
 use quorate_model::mariadb::GtidSet;
 
 use crate::support::{LIMIT, Node, secrets};
@@ -17,7 +17,9 @@ async fn a_booted_server_is_behind_the_gate() {
     assert!(facts.replication.is_none());
     // Initialised with the binlog off: a fresh node has no history that another could lack.
     assert_eq!(facts.binlog_state, GtidSet::new());
-    let findings = examine(node.session(), Role::Replica, &secrets(), LIMIT).await.unwrap();
+    let findings = run_checks(node.session(), Role::Replica, &secrets(), LIMIT)
+        .await
+        .unwrap();
     assert!(findings.is_empty(), "{findings:#?}");
 }
 

@@ -1,13 +1,13 @@
 //! What is wrong is found, and the lost guarantee is named.
 
 use mysql_async::prelude::Queryable;
-use quorate_mariadb::doctor::{Role, examine, restore, settings};
+use quorate_mariadb::doctor::{Role, restore, run_checks, settings};
 use quorate_model::mariadb::UNIFORM_SETTINGS;
 
 use crate::support::{LIMIT, Node, secrets};
 
 async fn codes(node: &mut Node, role: Role) -> Vec<String> {
-    let findings = examine(node.session(), role, &secrets(), LIMIT).await.unwrap();
+    let findings = run_checks(node.session(), role, &secrets(), LIMIT).await.unwrap();
     findings.into_iter().map(|finding| finding.code.to_string()).collect()
 }
 
@@ -16,7 +16,9 @@ async fn codes(node: &mut Node, role: Role) -> Vec<String> {
 async fn a_changed_variable_is_found_with_the_guarantee_it_costs() {
     let mut node = Node::started("m1", 1).await;
     node.admin().await.query_drop("SET GLOBAL sync_binlog=0").await.unwrap();
-    let findings = examine(node.session(), Role::Replica, &secrets(), LIMIT).await.unwrap();
+    let findings = run_checks(node.session(), Role::Replica, &secrets(), LIMIT)
+        .await
+        .unwrap();
     assert_eq!(findings.len(), 1, "{findings:#?}");
     assert_eq!(findings[0].code.as_str(), "variable.sync_binlog");
     assert!(findings[0].lost_guarantee.contains("power cut"), "{findings:#?}");
@@ -48,7 +50,7 @@ async fn every_setting_that_nodes_have_in_common_is_read() {
 async fn a_primary_without_semi_sync_is_found() {
     let mut node = Node::started("m1", 1).await;
     assert_eq!(
-        codes(&mut node, Role::Armed).await,
+        codes(&mut node, Role::SemiSyncEnabled).await,
         ["variable.rpl_semi_sync_master_enabled", "variable.gtid_domain_id"]
     );
 }
@@ -101,7 +103,9 @@ async fn variables_that_somebody_changed_get_their_values_again() {
     ] {
         admin.query_drop(sql).await.unwrap();
     }
-    let findings = examine(node.session(), Role::Replica, &secrets(), LIMIT).await.unwrap();
+    let findings = run_checks(node.session(), Role::Replica, &secrets(), LIMIT)
+        .await
+        .unwrap();
     let restored = restore(node.session(), Role::Replica, &findings, LIMIT).await.unwrap();
     assert_eq!(restored.len(), 10, "{findings:?}");
     let left = codes(&mut node, Role::Replica).await;
@@ -172,7 +176,9 @@ async fn tables_that_a_crash_or_a_restart_harms_are_found() {
     ] {
         app.query_drop(sql).await.unwrap();
     }
-    let findings = examine(node.session(), Role::Replica, &secrets(), LIMIT).await.unwrap();
+    let findings = run_checks(node.session(), Role::Replica, &secrets(), LIMIT)
+        .await
+        .unwrap();
     let unlogged = findings.iter().find(|it| it.code.as_str() == "table.unlogged_sequence");
     let tables = unlogged.map(|it| it.problem.rsplit_once(": ").unwrap().1);
     assert_eq!(
@@ -227,7 +233,9 @@ async fn the_routers_account_reads_what_it_must_and_writes_nothing_and_is_missed
         ["account.router_privileges"]
     );
     admin.query_drop("DROP USER quorate_router@localhost").await.unwrap();
-    let findings = examine(node.session(), Role::Replica, &secrets(), LIMIT).await.unwrap();
+    let findings = run_checks(node.session(), Role::Replica, &secrets(), LIMIT)
+        .await
+        .unwrap();
     let found = findings
         .iter()
         .find(|it| it.code.as_str() == "account.router_missing")

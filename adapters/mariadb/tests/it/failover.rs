@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use mysql_async::prelude::Queryable;
-use quorate_mariadb::act::{ActError, Events, arm, drain, open_writes, salvage, stop_receiving};
+use quorate_mariadb::act::{ActError, EventScheduler, arm_semi_sync, drain, open_writes, salvage, stop_receiving};
 use quorate_mariadb::parse::groups::binlog_end;
 use quorate_model::mariadb::{GtidSet, IoThread};
 
@@ -44,7 +44,7 @@ async fn writes_are_acknowledged_and_reach_everybody() {
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_acknowledged_before_a_replica_is_there() {
     let mut node = Node::started("m1", 1).await;
-    arm(node.session(), LIMIT).await.unwrap();
+    arm_semi_sync(node.session(), LIMIT).await.unwrap();
     let error = node.epoch_row(1, Duration::from_millis(300)).await.unwrap_err();
     assert!(
         matches!(&error, ActError::Sql(cause) if cause.is_timeout()),
@@ -55,7 +55,9 @@ async fn nothing_is_acknowledged_before_a_replica_is_there() {
 #[tokio::test(flavor = "multi_thread")]
 async fn writes_stay_closed_without_semi_sync() {
     let mut node = Node::started("m1", 1).await;
-    let error = open_writes(node.session(), Events::Off, true, LIMIT).await.unwrap_err();
+    let error = open_writes(node.session(), EventScheduler::Off, true, LIMIT)
+        .await
+        .unwrap_err();
     assert!(matches!(error, ActError::NotArmed { .. }));
     assert!(node.facts().await.read_only);
 }
@@ -137,7 +139,7 @@ async fn a_backlog_is_neither_deleted_nor_promoted_over() {
         .unwrap();
     let stopped = stop_receiving(cluster.nodes[1].session(), LIMIT).await.unwrap();
     assert!(!stopped.applier && !stopped.applied.covers(&stopped.received));
-    let error = arm(cluster.nodes[1].session(), LIMIT).await.unwrap_err();
+    let error = arm_semi_sync(cluster.nodes[1].session(), LIMIT).await.unwrap_err();
     assert!(matches!(error, ActError::Unapplied { .. }), "{error}");
     let error = drain(cluster.nodes[1].session(), &stopped.received, LIMIT)
         .await

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use mysql_async::prelude::Queryable;
 use quorate_mariadb::act::{ActError, freeze, stop_receiving};
-use quorate_mariadb::probe::{Beat, Target, WriteProbe, newest_heartbeat};
+use quorate_mariadb::probe::{ProbeResult, Target, WriteProbe, newest_heartbeat};
 use tokio_util::task::TaskTracker;
 
 use crate::support::{Cluster, LIMIT, timed};
@@ -78,7 +78,7 @@ async fn probes_write_and_hang_where_they_should() {
     for beat in 1..=3 {
         assert!(matches!(
             timed("commit-path probe", commit.beat(beat, LIMIT)).await,
-            Beat::Written
+            ProbeResult::Written
         ));
     }
     let facts = cluster.nodes[0].facts().await;
@@ -90,8 +90,8 @@ async fn probes_write_and_hang_where_they_should() {
 
     stop_receiving(cluster.nodes[1].session(), LIMIT).await.unwrap();
     let short = Duration::from_millis(200);
-    assert!(matches!(commit.beat(4, short).await, Beat::Hanging));
-    assert!(matches!(commit.beat(5, short).await, Beat::Hanging));
+    assert!(matches!(commit.beat(4, short).await, ProbeResult::Hanging));
+    assert!(matches!(commit.beat(5, short).await, ProbeResult::Hanging));
     crate::support::until("the beat waits", || async {
         let sql = "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_master_wait_sessions'";
         cluster.nodes[0].query::<(String, u64)>(sql).await[0].1 > 0
@@ -105,5 +105,5 @@ async fn probes_write_and_hang_where_they_should() {
         .query_drop("START SLAVE IO_THREAD")
         .await
         .unwrap();
-    assert!(matches!(commit.beat(6, LIMIT).await, Beat::Written));
+    assert!(matches!(commit.beat(6, LIMIT).await, ProbeResult::Written));
 }

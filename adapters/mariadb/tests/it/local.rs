@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use mysql_async::prelude::Queryable;
-use quorate_mariadb::act::{arm, salvage, stop_receiving};
-use quorate_mariadb::doctor::{Role, examine};
+use quorate_mariadb::act::{arm_semi_sync, salvage, stop_receiving};
+use quorate_mariadb::doctor::{Role, run_checks};
 use quorate_model::mariadb::{GtidSet, HISTORY_DOMAIN};
 
 use crate::support::{Cluster, LIMIT, Node, Relay, secrets, until};
@@ -42,7 +42,7 @@ async fn a_memory_table_that_is_read_after_a_restart_costs_no_replica() {
         assert!(node.query::<u32>("SELECT id FROM app.m").await.is_empty());
         let facts = node.facts().await;
         assert!(!facts.local.is_empty(), "{facts:?}");
-        assert_eq!((facts.strayed, facts.binlog_state), (None, facts.binlog_pos));
+        assert_eq!((facts.divergence, facts.binlog_state), (None, facts.binlog_pos));
     }
     reaches_everybody(&mut nodes, 1).await;
 }
@@ -71,7 +71,7 @@ async fn a_report_on_temporary_tables_costs_no_replica() {
     }
     let facts = nodes[1].facts().await;
     assert!(facts.local.iter().any(|gtid| gtid.seq >= 7), "{facts:?}");
-    assert_eq!(facts.strayed, None);
+    assert_eq!(facts.divergence, None);
     reaches_everybody(&mut nodes, 1).await;
 }
 
@@ -111,7 +111,7 @@ async fn a_definition_that_only_this_server_finished_is_named() {
         alter.await.unwrap();
         node.start().await;
         let facts = node.facts().await;
-        if let Some(strayed) = facts.strayed {
+        if let Some(strayed) = facts.divergence {
             println!("finished at kill {kill}: {strayed}");
             assert!(
                 strayed.starts_with("carried out 1000000000-1-") && strayed.contains("ALTER TABLE app.f"),
@@ -122,7 +122,7 @@ async fn a_definition_that_only_this_server_finished_is_named() {
             node.admin().await.query_drop("FLUSH BINARY LOGS").await.unwrap();
             node.kill().await;
             node.start().await;
-            assert_eq!(node.facts().await.strayed, Some(strayed));
+            assert_eq!(node.facts().await.divergence, Some(strayed));
             return;
         }
         assert!(facts.local.is_empty(), "{facts:?}");
@@ -152,7 +152,7 @@ async fn no_session_that_is_older_than_the_promotion_writes_on_the_primary() {
         !states.is_empty()
     })
     .await;
-    arm(node.session(), LIMIT).await.unwrap();
+    arm_semi_sync(node.session(), LIMIT).await.unwrap();
     assert!(older.query_drop("SELECT 1").await.is_err());
     assert!(sleeping.await.unwrap().is_err());
     let domains: Vec<u32> = node.query("SELECT @@gtid_domain_id").await;
@@ -164,7 +164,7 @@ async fn no_session_that_is_older_than_the_promotion_writes_on_the_primary() {
 async fn a_promotion_does_not_cut_off_a_replica_that_is_just_connecting() {
     let mut node = Node::started("m1", 1).await;
     let mut connecting = node.client("quorate_repl", "repl-secret").await;
-    arm(node.session(), LIMIT).await.unwrap();
+    arm_semi_sync(node.session(), LIMIT).await.unwrap();
     connecting.query_drop("SELECT 1").await.unwrap();
 }
 
@@ -213,12 +213,14 @@ async fn rows_that_only_this_server_has_are_named_without_passwords() {
         (&facts.binlog_pos, &facts.applied()),
         (&GtidSet::new(), &GtidSet::new())
     );
-    let strayed = facts.strayed.unwrap();
+    let strayed = facts.divergence.unwrap();
     assert!(
         strayed.contains("INSERT INTO quorate.epoch") && !strayed.contains("geheim"),
         "{strayed}"
     );
-    let findings = examine(node.session(), Role::Replica, &secrets(), LIMIT).await.unwrap();
+    let findings = run_checks(node.session(), Role::Replica, &secrets(), LIMIT)
+        .await
+        .unwrap();
     assert!(
         findings.iter().any(|finding| finding.code.as_str() == "data.strayed"),
         "{findings:#?}"
@@ -284,7 +286,7 @@ async fn a_statement_that_replicas_cannot_carry_out_is_found_with_its_text() {
         let replica = &mut cluster.nodes[1];
         let finding = async {
             loop {
-                let findings = examine(replica.session(), Role::Replica, &secrets(), LIMIT)
+                let findings = run_checks(replica.session(), Role::Replica, &secrets(), LIMIT)
                     .await
                     .unwrap();
                 if let Some(found) = findings

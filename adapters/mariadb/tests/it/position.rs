@@ -1,8 +1,8 @@
 //! What clients do to `mysql.gtid_slave_pos`, with a dump of all databases for instance, changes no node's position.
 
 use mysql_async::prelude::Queryable as _;
-use quorate_mariadb::act::{forget_source, repair_slave_position};
-use quorate_mariadb::doctor::{Role, examine};
+use quorate_mariadb::act::{repair_slave_position, reset_replication};
+use quorate_mariadb::doctor::{Role, run_checks};
 
 use crate::support::{Cluster, LIMIT, Relay, secrets};
 
@@ -29,7 +29,9 @@ async fn a_dump_with_another_servers_position_moves_no_node() {
     for node in &mut nodes[1..] {
         node.caught_up(&primary).await;
         assert_eq!(node.rows().await, [1], "{}", node.name);
-        let findings = examine(node.session(), Role::Replica, &secrets(), LIMIT).await.unwrap();
+        let findings = run_checks(node.session(), Role::Replica, &secrets(), LIMIT)
+            .await
+            .unwrap();
         assert!(findings.is_empty(), "{findings:#?}");
     }
 
@@ -66,7 +68,7 @@ async fn a_primary_that_lost_its_table_of_positions_can_follow_another() {
     repair_slave_position(nodes[0].session(), LIMIT).await.unwrap();
     assert_eq!(nodes[0].facts().await.applied(), primary.binlog_pos);
     drop(relays);
-    forget_source(nodes[1].session(), LIMIT).await.unwrap();
+    reset_replication(nodes[1].session(), LIMIT).await.unwrap();
     let relay = Relay::to(nodes[1].layout.socket()).await;
     nodes[0].follow(&relay).await;
     nodes[1].promote(2).await;

@@ -5,7 +5,7 @@ use std::fs;
 use mysql_async::prelude::Queryable as _;
 use quorate_mariadb::parse::groups::binlog_end;
 use quorate_mariadb::parse::index::log_files;
-use quorate_mariadb::tail::{Tail, cut, trim};
+use quorate_mariadb::tail::{Tail, cut, truncate_torn_transaction};
 use quorate_model::mariadb::GtidSet;
 
 use crate::support::Node;
@@ -40,10 +40,10 @@ async fn the_binlog_ends_with_the_last_transaction_that_others_have() {
     ])
     .await;
     let index = node.layout.binlog_index();
-    assert_eq!(cut(&index, &ends[5]).unwrap(), Tail::Whole);
-    assert!(matches!(cut(&index, &ends[3]).unwrap(), Tail::Cut(_)));
+    assert_eq!(cut(&index, &ends[5]).unwrap(), Tail::NothingToTruncate);
+    assert!(matches!(cut(&index, &ends[3]).unwrap(), Tail::Truncated(_)));
     assert_eq!(binlog_end(&index).unwrap(), ends[3]);
-    assert_eq!(cut(&index, &ends[3]).unwrap(), Tail::Whole);
+    assert_eq!(cut(&index, &ends[3]).unwrap(), Tail::NothingToTruncate);
 }
 
 /// The engine does not undo a definition.
@@ -72,14 +72,14 @@ async fn wherever_the_binlog_is_torn_only_a_part_of_a_transaction_is_trimmed() {
     let index = node.layout.binlog_index();
     let file = log_files(&index).unwrap().pop().unwrap();
     let whole = fs::read(&file).unwrap();
-    assert_eq!(trim(&index).unwrap(), None);
+    assert_eq!(truncate_torn_transaction(&index).unwrap(), None);
     let mut trimmed = 0;
     for length in (0..whole.len()).step_by(7) {
         fs::write(&file, &whole[..length]).unwrap();
         let before = binlog_end(&index).unwrap();
-        trimmed += usize::from(trim(&index).unwrap().is_some());
+        trimmed += usize::from(truncate_torn_transaction(&index).unwrap().is_some());
         assert_eq!(binlog_end(&index).unwrap(), before, "{length}");
-        assert_eq!(trim(&index).unwrap(), None, "{length}");
+        assert_eq!(truncate_torn_transaction(&index).unwrap(), None, "{length}");
     }
     assert!(trimmed > 10, "{trimmed}");
 }

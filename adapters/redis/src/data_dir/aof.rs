@@ -37,7 +37,7 @@ pub(super) struct AofFile {
 impl DataDir {
     /// The files that the server would load. Those that the manifest does not list are ignored.
     pub(super) fn aof_files(&self) -> Vec<AofFile> {
-        let folder = self.dir.join(&self.log);
+        let folder = self.dir.join(&self.aof_dirname);
         let manifest = self
             .aof_name
             .as_ref()
@@ -56,7 +56,7 @@ impl DataDir {
     }
 
     /// The incremental files, oldest first.
-    pub(super) fn increments(&self) -> impl DoubleEndedIterator<Item = PathBuf> {
+    pub(super) fn incremental_files(&self) -> impl DoubleEndedIterator<Item = PathBuf> {
         self.aof_files()
             .into_iter()
             .filter_map(|file| file.increment.map(|_| file.path))
@@ -85,7 +85,7 @@ impl DataDir {
     /// # Errors
     /// The record cannot be written.
     pub fn record_aof_end(&self, end: AofEnd) -> io::Result<()> {
-        self.increments()
+        self.incremental_files()
             .try_for_each(|path| fs::File::open(path)?.sync_data())?;
         self.replace(AOF_END_FILE, &format!("{} {}\n", end.sequence, end.bytes))
     }
@@ -94,34 +94,34 @@ impl DataDir {
     pub fn clear_aof_end(&self) {
         // The file is usually absent. If it cannot be removed, a later start is only more cautious.
         let _ = fs::remove_file(self.dir.join(AOF_END_FILE));
-        let _ = self.first_increment().map(fs::remove_file);
+        let _ = self.temp_incremental_file().map(fs::remove_file);
     }
 
     /// The temporary file that receives writes during the first rewrite after a full synchronization or after
     /// `appendonly` was enabled. Redis never loads it at a start.
-    fn first_increment(&self) -> Option<PathBuf> {
+    fn temp_incremental_file(&self) -> Option<PathBuf> {
         let name = self.aof_name.as_ref()?;
-        Some(self.dir.join(&self.log).join(format!("temp-{name}.incr")))
+        Some(self.dir.join(&self.aof_dirname).join(format!("temp-{name}.incr")))
     }
 
     /// Whether the AOF that a start would load predates the last full synchronization. This lasts until the rewrite
     /// finishes.
     #[must_use]
     pub fn is_aof_superseded(&self) -> bool {
-        self.first_increment().is_some_and(|file| file.exists())
+        self.temp_incremental_file().is_some_and(|file| file.exists())
     }
 
     /// Whether the AOF ends before the recorded position, or is superseded.
     #[must_use]
     pub fn is_aof_truncated(&self) -> bool {
-        let noted = fs::read_to_string(self.dir.join(AOF_END_FILE)).ok().and_then(|text| {
+        let recorded = fs::read_to_string(self.dir.join(AOF_END_FILE)).ok().and_then(|text| {
             let (sequence, bytes) = text.trim().split_once(' ')?;
             Some(AofEnd {
                 sequence: sequence.parse().ok()?,
                 bytes: bytes.parse().ok()?,
             })
         });
-        self.aof_name.is_some() && (self.aof_end() < noted || self.is_aof_superseded())
+        self.aof_name.is_some() && (self.aof_end() < recorded || self.is_aof_superseded())
     }
 }
 
@@ -129,7 +129,7 @@ impl DataDir {
 pub(super) mod tests {
     use super::*;
 
-    pub(in crate::data_dir) fn home(dir: &tempfile::TempDir, log: &str) -> DataDir {
+    pub(in crate::data_dir) fn data_dir(dir: &tempfile::TempDir, log: &str) -> DataDir {
         let words = [
             "redis-server",
             "--dir",
@@ -151,7 +151,7 @@ pub(super) mod tests {
     #[test]
     fn only_what_the_server_would_load_is_data() {
         let dir = tempfile::tempdir().unwrap();
-        let has_data = || ["yes", "no"].map(|log| home(&dir, log).has_data());
+        let has_data = || ["yes", "no"].map(|log| data_dir(&dir, log).has_data());
         write_log(&dir, 1, 500);
         assert_eq!(has_data(), [true, false]);
         fs::write(dir.path().join("dump.rdb"), [0; 500]).unwrap();
@@ -164,7 +164,7 @@ pub(super) mod tests {
     #[test]
     fn a_log_is_short_if_it_was_cut_or_is_an_older_one_and_not_after_a_rewrite() {
         let dir = tempfile::tempdir().unwrap();
-        let home = home(&dir, "yes");
+        let home = data_dir(&dir, "yes");
         write_log(&dir, 2, 500);
         assert!(!home.is_aof_truncated());
         home.record_aof_end(home.aof_end().unwrap()).unwrap();
@@ -179,7 +179,7 @@ pub(super) mod tests {
     #[test]
     fn a_log_that_took_no_writes_is_short_until_it_is_rewritten() {
         let dir = tempfile::tempdir().unwrap();
-        let home = home(&dir, "yes");
+        let home = data_dir(&dir, "yes");
         write_log(&dir, 2, 500);
         fs::write(dir.path().join("appendonlydir/temp-appendonly.aof.incr"), []).unwrap();
         assert!(home.is_aof_truncated());

@@ -22,9 +22,9 @@ pub struct Checkpoint {
     /// The replication ID.
     pub replication_id: String,
     /// The last observed replication offset.
-    pub seen: u64,
-    /// Up to here the AOF has no write later than `seen`.
-    earlier: AofEnd,
+    pub observed_offset: u64,
+    /// Up to here the AOF has no write later than `observed_offset`.
+    end_before_observation: AofEnd,
     /// An offset, and an AOF end that includes every write up to it.
     written: (u64, AofEnd),
 }
@@ -55,8 +55,8 @@ impl Checkpoints {
         self.written = self.buffered.take_if(|(_, needed)| *needed <= end).or(self.written);
         Some(Checkpoint {
             replication_id: self.replication_id.clone(),
-            seen: position.offset,
-            earlier: self.previous_end.replace(end).unwrap_or_default(),
+            observed_offset: position.offset,
+            end_before_observation: self.previous_end.replace(end).unwrap_or_default(),
             written: self.written?,
         })
     }
@@ -70,11 +70,18 @@ impl DataDir {
     pub fn save_checkpoint(&self, checkpoint: &Checkpoint) -> io::Result<()> {
         let Checkpoint {
             replication_id,
-            seen,
-            earlier,
+            observed_offset,
+            end_before_observation,
             written: (offset, end),
         } = checkpoint;
-        let numbers = [*seen, earlier.sequence, earlier.bytes, *offset, end.sequence, end.bytes];
+        let numbers = [
+            *observed_offset,
+            end_before_observation.sequence,
+            end_before_observation.bytes,
+            *offset,
+            end.sequence,
+            end.bytes,
+        ];
         let record = format!("{replication_id} {}", numbers.map(|it| it.to_string()).join(" "));
         let file = fs::File::options()
             .write(true)
@@ -94,8 +101,8 @@ impl DataDir {
         let end = |sequence, bytes| AofEnd { sequence, bytes };
         Some(Checkpoint {
             replication_id,
-            seen: number()?,
-            earlier: end(number()?, number()?),
+            observed_offset: number()?,
+            end_before_observation: end(number()?, number()?),
             written: (number()?, end(number()?, number()?)),
         })
     }
@@ -127,9 +134,9 @@ impl DataDir {
     /// A position in the AOF's last file before which every write has a replication offset of at most `offset`, if one is known.
     #[must_use]
     pub fn replicated_bytes(&self, checkpoint: &Checkpoint, offset: u64) -> Option<u64> {
-        let AofEnd { sequence, bytes } = checkpoint.earlier;
+        let AofEnd { sequence, bytes } = checkpoint.end_before_observation;
         // The factor allows for a timestamp annotation before each command.
-        let lost = checkpoint.seen.saturating_sub(offset).saturating_mul(2);
+        let lost = checkpoint.observed_offset.saturating_sub(offset).saturating_mul(2);
         let position = bytes.checked_sub(lost)?.saturating_sub(AOF_ONLY_BYTES);
         (self.aof_end()?.sequence == sequence).then_some(position)
     }
@@ -137,7 +144,7 @@ impl DataDir {
     /// Whether the AOF may have writes beyond the checkpoint's last observed offset.
     #[must_use]
     pub fn has_unobserved_writes(&self, checkpoint: &Checkpoint) -> bool {
-        self.aof_end() > Some(checkpoint.earlier)
+        self.aof_end() > Some(checkpoint.end_before_observation)
     }
 
     /// Records that a restart from the AOF begins, and which replica takes over if it fails.
@@ -162,13 +169,13 @@ impl DataDir {
 
 #[cfg(test)]
 mod tests {
-    use super::super::aof::tests::{home, write_log};
+    use super::super::aof::tests::{data_dir, write_log};
     use super::*;
 
     #[test]
     fn only_writes_that_reached_the_file_are_covered() {
         let dir = tempfile::tempdir().unwrap();
-        let (home, mut checkpoints) = (home(&dir, "yes"), Checkpoints::default());
+        let (home, mut checkpoints) = (data_dir(&dir, "yes"), Checkpoints::default());
         let mut observe = |offset, buffered_bytes, file_bytes| {
             write_log(&dir, 1, file_bytes);
             let position = WritePosition {

@@ -7,7 +7,7 @@ use std::{fs, io};
 use quorate_model::UnixMillis;
 
 use super::DataDir;
-use crate::parse::stored;
+use crate::parse::parse_nodes_conf;
 
 impl DataDir {
     /// Backs up `nodes.conf` if it is complete and has changed. Redis 7.0 rewrites it in place.
@@ -41,7 +41,7 @@ impl DataDir {
     /// The path of the AOF manifest, which `redis-check-aof` takes; `None` without an AOF.
     #[must_use]
     pub fn aof_manifest(&self) -> Option<PathBuf> {
-        let mut files = fs::read_dir(self.dir.join(&self.log))
+        let mut files = fs::read_dir(self.dir.join(&self.aof_dirname))
             .ok()?
             .flatten()
             .map(|file| file.path());
@@ -59,9 +59,9 @@ impl DataDir {
     /// # Errors
     /// It cannot be renamed.
     pub fn quarantine_aof(&self, now: UnixMillis) -> io::Result<PathBuf> {
-        let kept = self.dir.join(format!("{}.damaged-{}", self.log, now.0 / 1000));
-        fs::rename(self.dir.join(&self.log), &kept)?;
-        Ok(kept)
+        let quarantine_path = self.dir.join(format!("{}.damaged-{}", self.aof_dirname, now.0 / 1000));
+        fs::rename(self.dir.join(&self.aof_dirname), &quarantine_path)?;
+        Ok(quarantine_path)
     }
 
     /// Moves the AOF and the snapshot into a quarantine directory and returns its path.
@@ -69,15 +69,15 @@ impl DataDir {
     /// # Errors
     /// They cannot be moved.
     pub fn quarantine_data(&self, now: UnixMillis) -> io::Result<PathBuf> {
-        let kept = self.dir.join(format!("quarantine-{}", now.0 / 1000));
-        fs::create_dir_all(&kept)?;
-        for name in [&self.log, &self.snapshot]
+        let quarantine_path = self.dir.join(format!("quarantine-{}", now.0 / 1000));
+        fs::create_dir_all(&quarantine_path)?;
+        for name in [&self.aof_dirname, &self.snapshot]
             .into_iter()
             .filter(|name| self.dir.join(name).exists())
         {
-            fs::rename(self.dir.join(name), kept.join(name))?;
+            fs::rename(self.dir.join(name), quarantine_path.join(name))?;
         }
-        Ok(kept)
+        Ok(quarantine_path)
     }
 
     /// Deletes the unfinished snapshots and AOF rewrites that were last written `before` a time. Redis leaves one behind when it is killed.
@@ -110,7 +110,7 @@ impl DataDir {
     /// The text of a `nodes.conf`, if it is complete: it lists the server itself and ends with the `vars` line.
     fn read_if_complete(&self, name: &str) -> Option<String> {
         let text = fs::read_to_string(self.dir.join(name)).ok()?;
-        let nodes = stored(&text, &self.address, self.encrypted).ok()?;
+        let nodes = parse_nodes_conf(&text, &self.address, self.encrypted).ok()?;
         let ends = text.ends_with('\n') && text.trim_end().lines().last()?.starts_with("vars ");
         (ends && nodes.values().any(|line| line.myself)).then_some(text)
     }

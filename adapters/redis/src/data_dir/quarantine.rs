@@ -62,7 +62,7 @@ impl DataDir {
     }
 
     fn link_aof(&self, directory: &Path, replicated: Option<u64>) -> io::Result<()> {
-        let target = directory.join(&self.log);
+        let target = directory.join(&self.aof_dirname);
         fs::create_dir_all(&target)?;
         for file in self
             .aof_paths()
@@ -74,7 +74,7 @@ impl DataDir {
             fs::hard_link(&file, &link).or_else(|_| fs::copy(&file, &link).map(drop))?;
             File::open(link)?.sync_all()?;
         }
-        if let Some((position, last)) = replicated.zip(self.increments().next_back()) {
+        if let Some((position, last)) = replicated.zip(self.incremental_files().next_back()) {
             let note = format!("{position} {}", last.file_name().unwrap_or_default().display());
             quorate_fs::replace(
                 &directory.join(REPLICATED),
@@ -93,11 +93,11 @@ impl DataDir {
     /// # Errors
     /// A file operation fails. No unreplicated write is lost then.
     pub fn trim_quarantine(&self, max_bytes: u64, newest_bytes: u64) -> io::Result<()> {
-        let mut whole = Vec::from_iter(self.quarantines().filter(|it| it.join(&self.log).exists()));
+        let mut whole = Vec::from_iter(self.quarantines().filter(|it| it.join(&self.aof_dirname).exists()));
         whole.sort();
         let mut total = 0;
         for (age, directory) in whole.iter().rev().enumerate() {
-            total += size(entries(&directory.join(&self.log)));
+            total += size(entries(&directory.join(&self.aof_dirname)));
             if age >= DIRECTORIES_MAX || total > if age == 0 { newest_bytes } else { max_bytes } {
                 self.keep_tail(directory)?;
             }
@@ -111,7 +111,7 @@ impl DataDir {
             return Ok(());
         };
         // The file is missing only after an interrupted run that had saved the tail.
-        let last = directory.join(&self.log).join(name);
+        let last = directory.join(&self.aof_dirname).join(name);
         if last.exists() || !directory.join(TAIL).exists() {
             let mut last = File::open(last)?;
             last.seek(SeekFrom::Start(position))?;
@@ -120,7 +120,7 @@ impl DataDir {
             tail.sync_all()?;
             File::open(directory)?.sync_all()?;
         }
-        fs::remove_dir_all(directory.join(&self.log))
+        fs::remove_dir_all(directory.join(&self.aof_dirname))
     }
 
     fn quarantines(&self) -> impl Iterator<Item = PathBuf> {
@@ -145,14 +145,14 @@ fn size(files: impl Iterator<Item = impl AsRef<Path>>) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::aof::tests::{home, write_log};
+    use super::super::aof::tests::{data_dir, write_log};
     use super::Divergence::{Known, Possible};
     use super::*;
 
     #[test]
     fn the_limit_removes_only_writes_that_the_new_master_has() {
         let dir = tempfile::tempdir().unwrap();
-        let home = home(&dir, "yes");
+        let home = data_dir(&dir, "yes");
         write_log(&dir, 1, 1000);
         let preserve =
             |(kind, replicated, second): (_, _, u64)| home.preserve_aof(kind, replicated, UnixMillis(second * 1000));

@@ -6,7 +6,7 @@ use std::io::{self, BufRead, BufReader, ErrorKind, Read as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 
-use quorate_fs::{cut_tail, length_without_zeros};
+use quorate_fs::{length_without_zeros, truncate_saving_tail};
 
 use super::DataDir;
 
@@ -20,9 +20,9 @@ impl DataDir {
     /// # Errors
     /// A file cannot be read, copied or truncated.
     pub fn cut_torn_tail(&self) -> io::Result<Vec<PathBuf>> {
-        let mut kept = Vec::new();
+        let mut tail_copies = Vec::new();
         // A rewrite opens the next file before the previous one is synced, so the tail can begin in an earlier file.
-        for (nth, path) in self.increments().rev().enumerate() {
+        for (nth, path) in self.incremental_files().rev().enumerate() {
             let file = File::open(&path)?;
             let (length, mut end) = (file.metadata()?.len(), [0; 2]);
             // The usual case needs no scan: Redis itself drops an incomplete command from the last file.
@@ -34,13 +34,13 @@ impl DataDir {
                 break;
             };
             if complete < length {
-                kept.push(cut_tail(&path, complete, &self.dir)?);
+                tail_copies.push(truncate_saving_tail(&path, complete, &self.dir)?);
             }
             if complete > 0 {
                 break;
             }
         }
-        Ok(kept)
+        Ok(tail_copies)
     }
 }
 
@@ -101,7 +101,7 @@ fn line(input: &mut impl BufRead) -> io::Result<Vec<u8>> {
 mod tests {
     use std::fs;
 
-    use crate::data_dir::aof::tests::home;
+    use crate::data_dir::aof::tests::data_dir;
 
     const SET: &str = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$4\r\n\r\n\0\0\r\n";
 
@@ -115,16 +115,16 @@ mod tests {
             fs::write(folder.join(format!("{nth}.aof")), content).unwrap();
         }
         fs::write(folder.join("appendonly.aof.manifest"), manifest).unwrap();
-        home(&dir, "yes").cut_torn_tail().unwrap();
+        data_dir(&dir, "yes").cut_torn_tail().unwrap();
         std::array::from_fn(|nth| fs::read_to_string(folder.join(format!("{nth}.aof"))).unwrap())
     }
 
     #[test]
     fn a_zero_filled_tail_is_cut_at_the_last_complete_transaction() {
-        let (kept, zeros) = (format!("#TS:1\r\n{SET}"), "\0".repeat(900));
-        let whole = format!("{kept}*1\r\n$5\r\nMULTI\r\n{SET}*1\r\n$4\r\nEXEC\r\n");
-        for end in kept.len()..=whole.len() {
-            let expected = if end == whole.len() { &*whole } else { &*kept };
+        let (tail_copies, zeros) = (format!("#TS:1\r\n{SET}"), "\0".repeat(900));
+        let whole = format!("{tail_copies}*1\r\n$5\r\nMULTI\r\n{SET}*1\r\n$4\r\nEXEC\r\n");
+        for end in tail_copies.len()..=whole.len() {
+            let expected = if end == whole.len() { &*whole } else { &*tail_copies };
             assert_eq!(repaired([&format!("{}{zeros}", &whole[..end])]), [expected]);
             assert_eq!(repaired([&whole[..end], &zeros]), [expected, ""]);
         }

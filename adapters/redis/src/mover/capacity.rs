@@ -80,13 +80,13 @@ impl NodeConnection {
             if databases.len() > 1 {
                 self.execute(cmd("SELECT").arg(database), "SELECT").await?;
             }
-            let mut filled = self.key_counts(slots).await?;
+            let mut non_empty = self.key_counts(slots).await?;
             // Small slots first: they leave their share of the samples to the large ones.
-            filled.sort_unstable();
+            non_empty.sort_unstable();
             let mut samples = SAMPLES_MAX;
-            for (done, (count, slot)) in filled.iter().enumerate() {
+            for (done, (count, slot)) in non_empty.iter().enumerate() {
                 let keys = self
-                    .keys(*slot, (samples / (filled.len() - done)).clamp(1, SLOT_SAMPLES_MAX))
+                    .keys(*slot, (samples / (non_empty.len() - done)).clamp(1, SLOT_SAMPLES_MAX))
                     .await?;
                 samples = samples.saturating_sub(keys.len());
                 total.keys += count;
@@ -98,32 +98,33 @@ impl NodeConnection {
 
     /// The key count and the number of each slot that is not empty.
     async fn key_counts(&mut self, slots: &[u16]) -> Result<Vec<(u64, u16)>, StepError> {
-        let mut filled = Vec::new();
+        let mut non_empty = Vec::new();
         for slots in slots.chunks(PIPELINE_MAX) {
-            let mut all = redis::pipe();
+            let mut pipeline = redis::pipe();
             for slot in slots {
-                all.cmd("CLUSTER").arg("COUNTKEYSINSLOT").arg(slot);
+                pipeline.cmd("CLUSTER").arg("COUNTKEYSINSLOT").arg(slot);
             }
-            let counts: Vec<u64> = self.query_pipeline(&all, "CLUSTER COUNTKEYSINSLOT").await?;
-            filled.extend(
+            let counts: Vec<u64> = self.query_pipeline(&pipeline, "CLUSTER COUNTKEYSINSLOT").await?;
+            non_empty.extend(
                 counts
                     .into_iter()
                     .zip(slots.iter().copied())
                     .filter(|(count, _)| *count > 0),
             );
         }
-        Ok(filled)
+        Ok(non_empty)
     }
 
     async fn mean_size(&mut self, keys: &[Vec<u8>]) -> Result<u64, StepError> {
         let (mut bytes, mut measured) = (0_u64, 0_u64);
         for keys in keys.chunks(PIPELINE_MAX) {
-            let mut all = redis::pipe();
+            let mut pipeline = redis::pipe();
             for key in keys {
                 // The slot may be importing.
-                all.cmd("ASKING").cmd("MEMORY").arg("USAGE").arg(key);
+                pipeline.cmd("ASKING").cmd("MEMORY").arg("USAGE").arg(key);
             }
-            let replies: Vec<RedisResult<Value>> = self.query_pipeline(all.ignore_errors(), "MEMORY USAGE").await?;
+            let replies: Vec<RedisResult<Value>> =
+                self.query_pipeline(pipeline.ignore_errors(), "MEMORY USAGE").await?;
             for reply in replies {
                 if let Ok(Value::Int(size)) = reply {
                     (bytes, measured) = (bytes + size.unsigned_abs(), measured + 1);

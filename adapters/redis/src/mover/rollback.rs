@@ -8,12 +8,12 @@ use std::mem::swap;
 use quorate_model::redis::{ConflictWinner, NodeId, NodeTable};
 use tokio::time::sleep;
 
-use super::Mover;
+use super::SlotMigrator;
 use crate::StepError;
 use crate::node_connection::NodeConnection;
 use crate::timeouts::{POLL_EVERY, POLLS_MAX, STEP_MAX};
 
-impl Mover<'_> {
+impl SlotMigrator<'_> {
     /// Returns open slots and their keys to the source, and reports the number of keys. The migrator must not be used
     /// for more slots.
     ///
@@ -22,10 +22,10 @@ impl Mover<'_> {
     pub async fn roll_back(&mut self, slots: &[u16]) -> Result<usize, StepError> {
         self.check_reversible(slots).await?;
         let replica = self.connect_source_replica().await?;
-        self.share_epoch().await?;
+        self.await_epoch_propagation().await?;
         self.exchange_roles(slots).await?;
         self.reverse(replica);
-        self.share_epoch().await?;
+        self.await_epoch_propagation().await?;
         // If both have a key, clients have been using the original source's copy.
         self.transfer(slots, ConflictWinner::Target).await
     }
@@ -118,7 +118,7 @@ impl Mover<'_> {
     }
 
     /// Waits until the target knows the source's epoch. Otherwise its claim could lose against a delayed ping, which deletes its keys.
-    async fn share_epoch(&mut self) -> Result<(), StepError> {
+    async fn await_epoch_propagation(&mut self) -> Result<(), StepError> {
         let epoch = |nodes: NodeTable, node: &NodeId| nodes.get(node).map(|line| line.config_epoch);
         let current = epoch(self.source.nodes().await?, self.from);
         for _ in 0..POLLS_MAX {

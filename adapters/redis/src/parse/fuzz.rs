@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use quorate_model::redis::{FailureFlag, NodeId, NodeLine, Role, SLOTS, SlotSet};
 
-use super::{Info, followers, following, nodes, refuses_writes, replication, stored};
+use super::{Info, nodes, parse_nodes_conf, replica_addresses, replication, rewrite_as_replica, write_refusal};
 
 /// The address at which the reporting node was polled.
 const OWN: &str = "own:1";
@@ -164,13 +164,13 @@ proptest! {
         let text = reply(&cluster);
         prop_assert_eq!(&nodes(&text, OWN).unwrap(), &cluster);
         let file = format!("{text}vars currentEpoch 6 lastVoteEpoch 0\n");
-        prop_assert_eq!(stored(&file, OWN, false).unwrap(), cluster);
+        prop_assert_eq!(parse_nodes_conf(&file, OWN, false).unwrap(), cluster);
     }
 
     #[test]
     fn damaged_nodes_are_an_error_or_a_possible_cluster(text in damaged(cluster().prop_map(|all| reply(&all))), leader in id()) {
-        let _ = stored(&text, OWN, true);
-        if let Some(changed) = following(&text, &leader) {
+        let _ = parse_nodes_conf(&text, OWN, true);
+        if let Some(changed) = rewrite_as_replica(&text, &leader) {
             prop_assert_eq!(changed.lines().count(), text.lines().count());
         }
         // No line depends on another one, and none is skipped.
@@ -191,16 +191,16 @@ proptest! {
         let info = Info::of(&text);
         let found = replication(&info);
         prop_assert_eq!((found.offset, found.source.as_deref()), (offset, (!master).then_some("::1:7")));
-        prop_assert_eq!(followers(&info), ports.iter().map(|port| format!("::1:{port}")).collect::<Vec<_>>());
-        prop_assert_eq!(refuses_writes(&info), None);
+        prop_assert_eq!(replica_addresses(&info), ports.iter().map(|port| format!("::1:{port}")).collect::<Vec<_>>());
+        prop_assert_eq!(write_refusal(&info), None);
     }
 
     #[test]
     fn damaged_info_yields_only_what_it_says(text in damaged(any_info())) {
         let info = Info::of(&text);
-        let _ = refuses_writes(&info);
+        let _ = write_refusal(&info);
         let offset = replication(&info).offset;
         prop_assert!(offset == 0 || text.contains(&offset.to_string()));
-        prop_assert!(followers(&info).len() <= text.matches("ip=").count());
+        prop_assert!(replica_addresses(&info).len() <= text.matches("ip=").count());
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_model::redis::Replication;
 
-use crate::bar::awaited;
+use crate::bar::awaited_bytes;
 
 /// The fields of a reply.
 #[derive(Debug)]
@@ -42,7 +42,7 @@ pub(crate) fn replication(info: &Info<'_>) -> Replication {
     let offset = info.number(offset).unwrap_or(0);
     let bar = info
         .number("slave_priority")
-        .and_then(|priority| awaited(priority, offset));
+        .and_then(|priority| awaited_bytes(priority, offset));
     let down_s = info.number("master_link_down_since_seconds");
     Replication {
         source: source.map(|(host, port)| format!("{host}:{port}")),
@@ -69,7 +69,7 @@ pub(crate) fn replication(info: &Info<'_>) -> Replication {
 }
 
 /// Addresses of the replicas that a master knows.
-pub(crate) fn followers(info: &Info<'_>) -> Vec<String> {
+pub(crate) fn replica_addresses(info: &Info<'_>) -> Vec<String> {
     replicas(info).filter_map(address).collect()
 }
 
@@ -114,12 +114,12 @@ fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
 }
 
 /// Whether the last write to the AOF failed.
-pub(crate) fn disk_fails(info: &Info<'_>) -> bool {
+pub(crate) fn aof_write_failed(info: &Info<'_>) -> bool {
     info.text("aof_last_write_status") == Some("err")
 }
 
 /// The reason that a serving node refuses writes, as far as its `INFO` shows one.
-pub(crate) fn refuses_writes(info: &Info<'_>) -> Option<String> {
+pub(crate) fn write_refusal(info: &Info<'_>) -> Option<String> {
     let number = |field| info.number(field).unwrap_or(0);
     let (max, used) = (
         number("maxmemory"),
@@ -132,7 +132,7 @@ pub(crate) fn refuses_writes(info: &Info<'_>) -> Option<String> {
             max >> 20
         ));
     }
-    if disk_fails(info) {
+    if aof_write_failed(info) {
         return Some("it cannot write its AOF: check its disk".to_owned());
     }
     // This field is present only if `min-replicas-to-write` is set.
@@ -149,17 +149,17 @@ mod tests {
     #[test]
     fn a_full_server_says_why_it_refuses_writes() {
         let full = "used_memory:3145728\r\nmaxmemory:1048576\r\nmaxmemory_policy:noeviction\r\nmem_not_counted_for_evict:0\r\n";
-        let why = refuses_writes(&Info::of(full)).unwrap();
+        let why = write_refusal(&Info::of(full)).unwrap();
         assert!(why.contains("3 MiB") && why.contains("1 MiB"), "{why}");
         assert_eq!(
-            refuses_writes(&Info::of(&full.replace("noeviction", "allkeys-lru"))),
+            write_refusal(&Info::of(&full.replace("noeviction", "allkeys-lru"))),
             None
         );
-        assert_eq!(refuses_writes(&Info::of(&full.replace(":1048576", ":0"))), None);
-        assert!(refuses_writes(&Info::of("aof_last_write_status:err\r\n")).is_some());
-        assert!(refuses_writes(&Info::of("role:master\r\nmin_slaves_good_slaves:0\r\n")).is_some());
+        assert_eq!(write_refusal(&Info::of(&full.replace(":1048576", ":0"))), None);
+        assert!(write_refusal(&Info::of("aof_last_write_status:err\r\n")).is_some());
+        assert!(write_refusal(&Info::of("role:master\r\nmin_slaves_good_slaves:0\r\n")).is_some());
         assert_eq!(
-            refuses_writes(&Info::of("role:master\r\nmin_slaves_good_slaves:1\r\n")),
+            write_refusal(&Info::of("role:master\r\nmin_slaves_good_slaves:1\r\n")),
             None
         );
     }
@@ -168,8 +168,8 @@ mod tests {
     fn replicas_are_known_by_where_they_listen() {
         let text = "role:master\r\nconnected_slaves:3\r\nslave0:ip=10.0.0.4,port=6379,state=online,offset=14,lag=0\r\n\
                     slave1:ip=10.0.0.5,port=7001,state=wait_bgsave,offset=0,lag=0\r\nslave2:ip=10.0.0.6,port=0,state=online,offset=0,lag=0\r\n";
-        assert_eq!(followers(&Info::of(text)), ["10.0.0.4:6379", "10.0.0.5:7001"]);
-        assert!(followers(&Info::of("role:master\r\nconnected_slaves:0\r\n")).is_empty());
+        assert_eq!(replica_addresses(&Info::of(text)), ["10.0.0.4:6379", "10.0.0.5:7001"]);
+        assert!(replica_addresses(&Info::of("role:master\r\nconnected_slaves:0\r\n")).is_empty());
     }
 
     #[test]

@@ -8,6 +8,7 @@ mod nodes;
 
 pub(crate) use commands::commands;
 pub(crate) use info::{
-    Info, acknowledged, disk_fails, followers, has_timely_replica, loading_replicas, refuses_writes, replication,
+    Info, acknowledged, aof_write_failed, has_timely_replica, loading_replicas, replica_addresses, replication,
+    write_refusal,
 };
-pub(crate) use nodes::{following, nodes, readdressed, stored};
+pub(crate) use nodes::{nodes, parse_nodes_conf, rewrite_addresses, rewrite_as_replica};

@@ -17,14 +17,18 @@ pub(crate) fn nodes(text: &str, own: &str) -> Result<BTreeMap<NodeId, NodeLine>,
 }
 
 /// Parses `nodes.conf`, which lists both ports of a node that has two. `encrypted` selects the TLS port.
-pub(crate) fn stored(text: &str, own: &str, encrypted: bool) -> Result<BTreeMap<NodeId, NodeLine>, ParseError> {
+pub(crate) fn parse_nodes_conf(
+    text: &str,
+    own: &str,
+    encrypted: bool,
+) -> Result<BTreeMap<NodeId, NodeLine>, ParseError> {
     let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with("vars ")).collect();
     read(&lines.join("\n"), own, encrypted)
 }
 
-/// Rewrites `nodes.conf` so that the server is a replica of `leader`, which receives its slots. `None` if the file does
+/// Rewrites `nodes.conf` so that the server is a replica of `new_master`, which receives its slots. `None` if the file does
 /// not list that node.
-pub(crate) fn following(text: &str, leader: &NodeId) -> Option<String> {
+pub(crate) fn rewrite_as_replica(text: &str, new_master: &NodeId) -> Option<String> {
     let lines: Vec<Vec<&str>> = text.lines().map(|line| line.split(' ').collect()).collect();
     let is_own = |words: &&Vec<&str>| {
         words
@@ -32,16 +36,16 @@ pub(crate) fn following(text: &str, leader: &NodeId) -> Option<String> {
             .is_some_and(|flags| flags.split(',').any(|flag| flag == "myself"))
     };
     let own = lines.iter().find(is_own)?;
-    let slots = own.get(LINE_WORDS..)?;
+    let slots = own.get(FIXED_FIELDS..)?;
     let mut found = false;
     let changed = lines.iter().map(|words| {
-        let Some(head) = words.get(..LINE_WORDS).filter(|_| words.first() != Some(&"vars")) else {
+        let Some(head) = words.get(..FIXED_FIELDS).filter(|_| words.first() != Some(&"vars")) else {
             return words.join(" ");
         };
-        let is_leader = words.first() == Some(&leader.as_str());
-        found |= is_leader;
-        let (from, to, master) = match (is_own(&words), is_leader) {
-            (true, _) => ("master", "slave", leader.as_str()),
+        let is_new_master = words.first() == Some(&new_master.as_str());
+        found |= is_new_master;
+        let (from, to, master) = match (is_own(&words), is_new_master) {
+            (true, _) => ("master", "slave", new_master.as_str()),
             (false, true) => ("slave", "master", "-"),
             (false, false) => return words.join(" "),
         };
@@ -50,12 +54,12 @@ pub(crate) fn following(text: &str, leader: &NodeId) -> Option<String> {
             *flags = flags.replace(from, to);
             master.clone_into(of);
         }
-        if is_leader {
+        if is_new_master {
             let open = |word: &&&str| !word.starts_with('[');
             head.extend(
                 words
                     .iter()
-                    .skip(LINE_WORDS)
+                    .skip(FIXED_FIELDS)
                     .chain(slots)
                     .filter(open)
                     .map(|word| (*word).to_owned()),
@@ -67,8 +71,8 @@ pub(crate) fn following(text: &str, leader: &NodeId) -> Option<String> {
     found.then(|| changed.join("\n") + "\n")
 }
 
-/// Rewrites `nodes.conf` with the new addresses and bus ports of the `moved` nodes. `encrypted` is as for [`stored`].
-pub(crate) fn readdressed(text: &str, moved: &[&NodeLine], encrypted: bool) -> String {
+/// Rewrites `nodes.conf` with the new addresses and bus ports of the `moved` nodes. `encrypted` is as for [`parse_nodes_conf`].
+pub(crate) fn rewrite_addresses(text: &str, moved: &[&NodeLine], encrypted: bool) -> String {
     let rewritten = |line: &str| {
         let [id, at, flags, rest] = line.splitn(4, ' ').collect::<Vec<_>>()[..] else {
             return None;
@@ -91,8 +95,8 @@ pub(crate) fn readdressed(text: &str, moved: &[&NodeLine], encrypted: bool) -> S
 fn rewrite_address(word: &str, node: &NodeLine, encrypted: bool) -> Option<String> {
     let (host, mut port) = node.address.as_ref()?.rsplit_once(':')?;
     let mut parts: Vec<String> = word.split(',').map(str::to_owned).collect();
-    if let Some(further) = parts.iter_mut().find(|part| encrypted && part.starts_with("tls-port=")) {
-        *further = format!("tls-port={port}");
+    if let Some(tls_port) = parts.iter_mut().find(|part| encrypted && part.starts_with("tls-port=")) {
+        *tls_port = format!("tls-port={port}");
         port = word.split_once('@')?.0.rsplit_once(':')?.1;
     }
     *parts.first_mut()? = format!("{host}:{port}@{}", node.bus_port);
@@ -100,7 +104,7 @@ fn rewrite_address(word: &str, node: &NodeLine, encrypted: bool) -> Option<Strin
 }
 
 /// The number of fields before the slots in each line.
-const LINE_WORDS: usize = 8;
+const FIXED_FIELDS: usize = 8;
 
 fn read(text: &str, own: &str, encrypted: bool) -> Result<BTreeMap<NodeId, NodeLine>, ParseError> {
     let lines = text.lines().filter(|line| !line.trim().is_empty());
@@ -174,8 +178,8 @@ fn parse_address(word: &str, encrypted: bool) -> Option<(Option<String>, u16)> {
     let word = parts.next()?;
     let (address, bus) = word.split_once('@').unwrap_or((word, "0"));
     let (host, port) = address.rsplit_once(':')?;
-    let further = parts.find_map(|part| part.strip_prefix("tls-port="));
-    let port = further.filter(|_| encrypted).unwrap_or(port);
+    let tls_port = parts.find_map(|part| part.strip_prefix("tls-port="));
+    let port = tls_port.filter(|_| encrypted).unwrap_or(port);
     let known = !host.is_empty() && port != "0";
     Some((known.then(|| format!("{host}:{port}")), bus.parse().ok()?))
 }
@@ -245,7 +249,7 @@ de359e676396c2393968d77a658d10ea0aa20240 127.0.0.1:27002@37002,db2.example,shard
             "{id} 10.0.0.1:0@16379,,tls-port=6380,shard-id=1 master - 0 1 1 connected 0-5\nvars currentEpoch 6 lastVoteEpoch 0\n"
         );
         let address = |encrypted| {
-            stored(&text, "", encrypted).unwrap()[&NodeId::new(id.as_str())]
+            parse_nodes_conf(&text, "", encrypted).unwrap()[&NodeId::new(id.as_str())]
                 .address
                 .clone()
         };
@@ -275,7 +279,7 @@ de359e676396c2393968d77a658d10ea0aa20240 127.0.0.1:27002@37002,db2.example,shard
                 "10.0.0.9:0@17001,,tls-port=7001,shard-id=1 master",
             ),
         ] {
-            assert_eq!(readdressed(&file(before), &[&moved], encrypted), file(after));
+            assert_eq!(rewrite_addresses(&file(before), &[&moved], encrypted), file(after));
         }
     }
 
@@ -305,7 +309,7 @@ de359e676396c2393968d77a658d10ea0aa20240 127.0.0.1:27002@37002,db2.example,shard
                         bb 10.0.0.2:7000@17000 master - 0 1 2 connected 100-199\n\
                         cc 10.0.0.3:7000@17000 master - 0 1 3 connected 0-99 200\n\
                         vars currentEpoch 3 lastVoteEpoch 0\n";
-        assert_eq!(following(text, &NodeId::new("cc")).as_deref(), Some(expected));
-        assert_eq!(following(text, &NodeId::new("dd")), None);
+        assert_eq!(rewrite_as_replica(text, &NodeId::new("cc")).as_deref(), Some(expected));
+        assert_eq!(rewrite_as_replica(text, &NodeId::new("dd")), None);
     }
 }

@@ -11,11 +11,11 @@ use super::Peer;
 use crate::NodeQueryError;
 
 /// An agent's connection is named with this prefix and `HEXNAME:VERSION,` for each user. The name has no rules or password hashes.
-const VERSIONS: &str = "quorate-users-";
+const VERSIONS_PREFIX: &str = "quorate-users-";
 /// The first entry of that name, with the number of polls that the agent has completed on the connection.
-const POLLS: &str = "polls:";
+const POLLS_PREFIX: &str = "polls:";
 /// A default, which Redis 7.0 lists only after `reset`.
-const IMPLIED: &str = "sanitize-payload";
+const IMPLIED_RULE: &str = "sanitize-payload";
 
 impl Peer {
     /// Its node ID.
@@ -37,7 +37,7 @@ impl Peer {
             let line = text(line);
             let mut words = line.split(' ').skip(1);
             let name = words.next().filter(|name| !self.is_reserved(name))?;
-            let rules: Vec<&str> = words.filter(|word| *word != IMPLIED).collect();
+            let rules: Vec<&str> = words.filter(|word| *word != IMPLIED_RULE).collect();
             Some((name.to_owned(), rules.join(" ")))
         };
         Ok(lines.iter().filter_map(user).collect())
@@ -73,7 +73,7 @@ impl Peer {
         polls: u64,
     ) -> Result<(), NodeQueryError> {
         self.connection.forbid_reuse();
-        let mut name = format!("{VERSIONS}{POLLS}{polls},");
+        let mut name = format!("{VERSIONS_PREFIX}{POLLS_PREFIX}{polls},");
         for (user, version) in versions {
             name.extend(bytes(user).iter().map(|byte| format!("{byte:02x}")));
             name += &format!(":{version},");
@@ -115,7 +115,7 @@ fn versions(clients: &str, account: &str) -> BTreeMap<String, u64> {
     });
     let lists = own
         .flat_map(|line| line.split(' '))
-        .filter_map(|field| field.strip_prefix("name=")?.strip_prefix(VERSIONS));
+        .filter_map(|field| field.strip_prefix("name=")?.strip_prefix(VERSIONS_PREFIX));
     let entry = |entry: &str| {
         let (hex, version) = entry.split_once(':')?;
         let byte = |at: usize| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok().map(char::from);
@@ -131,8 +131,8 @@ fn versions(clients: &str, account: &str) -> BTreeMap<String, u64> {
 /// wait.
 fn polls(clients: &str) -> Option<u64> {
     let count = |field: &str| {
-        let entries = field.strip_prefix("name=")?.strip_prefix(VERSIONS)?;
-        entries.strip_prefix(POLLS)?.split(',').next()?.parse().ok()
+        let entries = field.strip_prefix("name=")?.strip_prefix(VERSIONS_PREFIX)?;
+        entries.strip_prefix(POLLS_PREFIX)?.split(',').next()?.parse().ok()
     };
     clients.split_ascii_whitespace().filter_map(count).min()
 }

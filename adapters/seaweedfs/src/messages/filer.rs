@@ -23,7 +23,7 @@ pub(crate) struct Lookup {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct LookedUp {
+pub(crate) struct LookupResponse {
     #[prost(message, optional, tag = "1")]
     pub(crate) entry: Option<Entry>,
 }
@@ -73,7 +73,7 @@ pub(crate) struct Assign {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Assigned {
+pub(crate) struct AssignResponse {
     #[prost(string, tag = "7")]
     pub(crate) replication: String,
     #[prost(string, tag = "8")]
@@ -93,7 +93,7 @@ pub(crate) struct ListEntries {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Listed {
+pub(crate) struct ListEntriesResponse {
     #[prost(message, optional, tag = "1")]
     pub(crate) entry: Option<ChunkedEntry>,
 }

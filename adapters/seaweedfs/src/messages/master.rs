@@ -142,7 +142,7 @@ pub(crate) struct LeaseToken {
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
-pub(crate) struct Leased {
+pub(crate) struct LeaseResponse {
     #[prost(int64, tag = "1")]
     pub(crate) token: i64,
     #[prost(int64, tag = "2")]

@@ -13,14 +13,14 @@ pub(crate) struct VolumeCopy {
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
-pub(crate) struct Copied {
+pub(crate) struct CopyProgress {
     #[prost(int64, tag = "2")]
     pub(crate) bytes: i64,
 }
 
 /// `VolumeUnmount` and `ReadVolumeFileStatus`.
 #[derive(Clone, Copy, PartialEq, Message)]
-pub(crate) struct OneVolume {
+pub(crate) struct VolumeRequest {
     #[prost(uint32, tag = "1")]
     pub(crate) volume: u32,
 }
@@ -71,14 +71,14 @@ pub(crate) struct CopyFile {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct FilePiece {
+pub(crate) struct FileChunk {
     #[prost(bytes = "vec", tag = "1")]
     pub(crate) content: Vec<u8>,
 }
 
 /// The request of `ReadNeedleMeta` and `VolumeNeedleStatus`. The latter needs no offset or size.
 #[derive(Clone, Copy, PartialEq, Message)]
-pub(crate) struct OneObject {
+pub(crate) struct NeedleRequest {
     #[prost(uint32, tag = "1")]
     pub(crate) volume: u32,
     #[prost(uint64, tag = "2")]
@@ -141,7 +141,7 @@ pub(crate) struct ReadObject {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct ObjectRead {
+pub(crate) struct ReadObjectResponse {
     #[prost(bytes = "vec", tag = "1")]
     pub(crate) content: Vec<u8>,
 }
@@ -189,14 +189,14 @@ pub(crate) struct VolumeStatus {
 
 /// `ReadAllNeedles`.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Volumes {
+pub(crate) struct ReadAllNeedlesRequest {
     #[prost(uint32, repeated, tag = "1")]
     pub(crate) volumes: Vec<u32>,
 }
 
 /// One reply of `ReadAllNeedles`, without its content.
 #[derive(Clone, Copy, PartialEq, Message)]
-pub(crate) struct Served {
+pub(crate) struct ReadAllNeedlesResponse {
     #[prost(uint64, tag = "2")]
     pub(crate) object: u64,
 }

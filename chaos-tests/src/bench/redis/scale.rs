@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use quorate_api::clock::Clock;
 use quorate_model::redis::{NodeId, Observation, Observations, Policy, SLOTS, Step};
 use quorate_planner::redis::{Offsets, examine_declared};
-use quorate_redis::{PollReplies, witnesses};
+use quorate_redis::{PollReplies, sample_nodes};
 
 use crate::bench::Figure;
 
@@ -71,7 +71,7 @@ fn read(
         let own = format!("{address}@16379 ");
         answers.full_view(&listed.replacen(&own, &format!("{own}myself,"), 1), &addresses[nth])
     };
-    let asked = witnesses(addresses, round).unwrap_or_default();
+    let asked = sample_nodes(addresses, round).unwrap_or_default();
     let views = alive().filter(|(_, (address, _))| asked.contains(address));
     let views: Vec<_> = views
         .map(|(nth, (address, answers))| whole(nth, address, answers))
@@ -82,7 +82,7 @@ fn read(
         .collect();
     for (nth, (address, answers)) in alive() {
         let known = views.iter().find(|view| view.id == answers.id).cloned();
-        let view = match known.or_else(|| answers.brief(&views, address)) {
+        let view = match known.or_else(|| answers.partial_view(&views, address)) {
             Some(view) => view,
             None => whole(nth, address, answers)?,
         };

@@ -45,7 +45,7 @@ impl Stream {
                 Address::Tcp(host, port) => Either::Left(TcpStream::connect((host.as_str(), *port)).await?),
                 Address::Socket(path) => Either::Right(UnixStream::connect(path).await?),
             };
-            RawConnection::over(socket, &endpoint.user, &endpoint.password)
+            RawConnection::log_in_on(socket, &endpoint.user, &endpoint.password)
                 .await?
                 .send_command(&settings, &command)
                 .await

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use quorate_mariadb::Layout;
-use quorate_mariadb::backup::{Adoption, BackupError, Tools, adopt, seal};
+use quorate_mariadb::backup::{Adoption, BackupError, Tools, adopt, mark_complete};
 use quorate_mariadb::config::{Include, ServerConfig};
 use quorate_mariadb::install::init_file_sql;
 use quorate_mariadb::process::Launch;
@@ -203,7 +203,7 @@ async fn run(config: &Config, source: &Path, mode: Mode) -> Result<Adopted, Adop
     let datadir = Layout::below(&home).datadir();
     if mode != Mode::DryRun {
         let run_as = launch.run_as;
-        blocking(&copy, move |path| seal(path, &identity, run_as.as_deref())).await?;
+        blocking(&copy, move |path| mark_complete(path, &identity, run_as.as_deref())).await?;
         state_store.load_or_create(false).map_err(Error::StateFile)?;
         // Fails if an agent has created a data directory meanwhile.
         fs::rename(&copy, &datadir)

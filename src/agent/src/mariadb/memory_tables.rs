@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_api::link::{LinkError, Purpose, receive, send};
 use quorate_mariadb::act::{ActError, drain};
-use quorate_mariadb::memory_tables::{LockedTables, begin_to_fill, fill};
+use quorate_mariadb::memory_tables::{LockedTables, fill, prepare_fill_session};
 use quorate_mariadb::{Connector, Layout, SqlError};
 use quorate_model::mariadb::GtidSet;
 use serde::{Deserialize, Serialize};
@@ -72,7 +72,7 @@ pub(crate) async fn send_rows(
         let mut locked = LockedTables::on(connector, layout, QUERY_TIMEOUT).await?;
         let lock_message = PrimaryMessage::Locked {
             position: locked.position.clone(),
-            left_out: std::mem::take(&mut locked.left_out),
+            left_out: std::mem::take(&mut locked.skipped),
         };
         send(&mut to, &lock_message).await?;
         while let Some(statements) = locked.next(QUERY_TIMEOUT).await? {
@@ -106,7 +106,7 @@ pub(crate) async fn fetch_rows(
         node: dial_context.node.clone(),
     };
     let mut session = connector.connect(QUERY_TIMEOUT).await?;
-    begin_to_fill(&mut session, QUERY_TIMEOUT).await?;
+    prepare_fill_session(&mut session, QUERY_TIMEOUT).await?;
     let mut from = dial(dial_context, target, purpose).await?;
     let mut missing = Vec::new();
     loop {

@@ -178,7 +178,7 @@ impl EffectExecutor {
                     Role::Unprotected
                 }
                 ServerState::Running { facts, .. } if is_serving || !facts.read_only => Role::Primary,
-                _ => Role::Armed,
+                _ => Role::SemiSyncEnabled,
             },
             _ => Role::Replica,
         };

@@ -34,7 +34,7 @@ pub(super) async fn refresh(client: &Client, data_dir: &DataDir, names: &[String
     if moved.is_empty() {
         return;
     }
-    if let Err(error) = data_dir.readdress(&moved) {
+    if let Err(error) = data_dir.update_addresses(&moved) {
         return tracing::warn!("new addresses cannot be written to `nodes.conf`: {error}");
     }
     for node in moved {

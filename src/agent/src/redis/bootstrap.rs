@@ -62,7 +62,7 @@ async fn check_membership(
         Some(server) => server,
         None => client.peer(&data_dir.address).await?,
     };
-    let replica_addresses = server.followers().await?;
+    let replica_addresses = server.replica_addresses().await?;
     let nodes = server.nodes().await?;
     *cached_peer = Some(server.clone());
     let others = nodes.values().filter(|line| !line.myself);
@@ -89,7 +89,7 @@ async fn check_membership(
     if nodes.len() < 2 {
         return Ok(Membership::Alone);
     }
-    server.set(&data_dir.allow_full_sync_settings()).await?;
+    server.config_set(&data_dir.allow_full_sync_settings()).await?;
     Ok(Membership::Member)
 }
 

@@ -33,7 +33,7 @@ pub(super) async fn track_offset(agent: &Agent) -> Infallible {
 /// Returns whether the server is to be restarted from its AOF instead of being replaced.
 pub(super) async fn after_exit(agent: &Agent, exit: Exit) -> bool {
     let (data_dir, recovery) = (&agent.data_dir, Recovery::new(agent));
-    let Some((own, others)) = data_dir.cluster().filter(|(own, _)| owns_slots(own)) else {
+    let Some((own, others)) = data_dir.membership().filter(|(own, _)| owns_slots(own)) else {
         return false;
     };
     // A server that is still marked as ahead has failed to start, so its offset was not observed.
@@ -79,7 +79,7 @@ pub(super) async fn until_frozen_and_replaced(agent: &Agent, pid: Option<u32>) {
             logged = None;
             continue;
         }
-        let Some((own, others)) = agent.data_dir.cluster().filter(|(own, _)| owns_slots(own)) else {
+        let Some((own, others)) = agent.data_dir.membership().filter(|(own, _)| owns_slots(own)) else {
             continue;
         };
         let mut observations = agent.client.poll(&others).await;

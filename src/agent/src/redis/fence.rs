@@ -58,16 +58,16 @@ async fn watch(
     server.announce_agent().await?;
     let mut polling: Option<Client> = None;
     loop {
-        let protection = server.protection().await?;
+        let protection = server.replica_requirement().await?;
         let fence = fence_writes.then(|| write_fence(&protection));
         // Connections to the other nodes are kept only while they are polled.
         polling.take_if(|_| !matches!(fence, Some(WriteFence::LiftUnlessReplaced)));
         let client: &Client = polling.get_or_insert_with(|| client.polling());
         match fence {
-            Some(WriteFence::Set) => server.set(&[(SETTING, "1".to_owned())]).await?,
-            Some(WriteFence::Lift) => server.set(&[(SETTING, "0".to_owned())]).await?,
+            Some(WriteFence::Set) => server.config_set(&[(SETTING, "1".to_owned())]).await?,
+            Some(WriteFence::Lift) => server.config_set(&[(SETTING, "0".to_owned())]).await?,
             Some(WriteFence::LiftUnlessReplaced) if is_still_master(client, data_dir).await => {
-                server.set(&[(SETTING, "0".to_owned())]).await?;
+                server.config_set(&[(SETTING, "0".to_owned())]).await?;
                 tracing::warn!(
                     "no replica is in sync and none was promoted: the master accepts writes without a replica"
                 );
@@ -84,7 +84,7 @@ async fn watch(
 }
 
 async fn is_still_master(client: &Client, data_dir: &DataDir) -> bool {
-    let Some((own, mut addresses)) = data_dir.cluster() else {
+    let Some((own, mut addresses)) = data_dir.membership() else {
         return true;
     };
     addresses.push(data_dir.address.clone());

@@ -52,7 +52,8 @@ pub(super) async fn quarantine_unique_data(
     data_dir: &DataDir,
     is_ahead: bool,
 ) -> Result<(), ServeError> {
-    let (Some(known), Some((own, others)), true) = (data_dir.nodes(), data_dir.cluster(), data_dir.has_data()) else {
+    let (Some(known), Some((own, others)), true) = (data_dir.nodes(), data_dir.membership(), data_dir.has_data())
+    else {
         return Ok(());
     };
     let observations = client.poll(&others).await;
@@ -125,7 +126,7 @@ pub(super) async fn blocking_io<T: Default + Send + 'static>(
 
 /// Quarantines the AOF after the server has exited with an error, if the AOF is damaged and a master has the data.
 pub(super) async fn quarantine_aof(client: &Client, data_dir: &DataDir, program: &str) {
-    let (Some(manifest), Some((own, mut addresses))) = (data_dir.aof_manifest(), data_dir.cluster()) else {
+    let (Some(manifest), Some((own, mut addresses))) = (data_dir.aof_manifest(), data_dir.membership()) else {
         return;
     };
     // The checker is the server's own binary under another name. A wrapper cannot act as the checker, so nothing is

@@ -88,7 +88,7 @@ impl<'a> Recovery<'a> {
         Some(AofExtent {
             covered_offset: covered(self.data_dir, &checkpoint)?,
             has_unobserved: self.data_dir.has_unobserved_writes(&checkpoint),
-            observed_offset: checkpoint.seen,
+            observed_offset: checkpoint.observed_offset,
             replication_id: checkpoint.replication_id,
         })
     }
@@ -239,7 +239,7 @@ impl<'a> Recovery<'a> {
     }
 
     async fn readmit(self) {
-        let Some((own, _)) = self.data_dir.cluster().filter(|(own, _)| !own.slots.is_empty()) else {
+        let Some((own, _)) = self.data_dir.membership().filter(|(own, _)| !own.slots.is_empty()) else {
             return;
         };
         let client = self.client.polling();

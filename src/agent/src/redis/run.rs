@@ -102,7 +102,7 @@ async fn run_process(agent: &Agent, is_restart: bool, signals: &mut StopSignals)
         .sync_users
         .then(|| UserSync::load(client, data_dir))
         .transpose()?;
-    let is_new = !options.start_empty && data_dir.is_newcomer();
+    let is_new = !options.start_empty && data_dir.is_unjoined();
     let certificate = data_dir.certificate().map(|(content, _)| content);
     data_dir.clear_aof_end();
     agent.offsets.take();
@@ -171,7 +171,7 @@ async fn reload_certificate(client: &Client, data_dir: &DataDir, mut loaded: Opt
             .certificate()
             .filter(|(content, _)| Some(content) != loaded.as_ref());
         let Some((content, setting)) = changed else { continue };
-        match async { client.peer(&data_dir.address).await?.set(&[setting]).await }.await {
+        match async { client.peer(&data_dir.address).await?.config_set(&[setting]).await }.await {
             Ok(()) => {
                 tracing::info!("the server has loaded its new certificate");
                 loaded = Some(content);

@@ -16,7 +16,7 @@ const RETRY_MAX: Duration = Duration::from_secs(3);
 /// Hands over to a replica if possible, then stops the server.
 pub(super) async fn stop(agent: &Agent, server: &mut Process) -> Result<ExitStatus, ServeError> {
     let deadline = Instant::now() + RETRY_MAX;
-    while let Some((own, _)) = agent.data_dir.cluster() {
+    while let Some((own, _)) = agent.data_dir.membership() {
         let observations = agent.poll_cluster().await;
         if let Some(step) = agent.decide(|rules| rules.hand_over(&own.id, &observations)) {
             let outcome = agent.promote(&step, TakeoverCause::Stopping, &observations).await;

@@ -33,7 +33,7 @@ pub(super) async fn prepare(agent: &Agent) -> Result<(), ServeError> {
 /// Waits until the start is safe. Returns whether it is a restart from the AOF instead of a takeover.
 pub(super) async fn wait(agent: &Agent) -> Result<bool, ServeError> {
     let (Agent { client, data_dir, .. }, recovery) = (agent, Recovery::new(agent));
-    let Some((own, mut others)) = data_dir.cluster().filter(|(own, _)| owns_slots(own)) else {
+    let Some((own, mut others)) = data_dir.membership().filter(|(own, _)| owns_slots(own)) else {
         return Ok(false);
     };
     recovery.fall_back(&own.id, &others).await;
@@ -85,7 +85,7 @@ pub(super) async fn wait(agent: &Agent) -> Result<bool, ServeError> {
         }
         sleep(POLL_EVERY).await;
         addresses::refresh(client, data_dir, &agent.options.nodes).await;
-        if let Some((_, current_addresses)) = data_dir.cluster() {
+        if let Some((_, current_addresses)) = data_dir.membership() {
             others = current_addresses;
         }
     }
@@ -98,7 +98,7 @@ fn rejoin(agent: &Agent, own: &NodeLine, observations: &Observations) -> Result<
         Recovery::new(agent).quarantine(successor.as_ref(), observations)?;
     }
     if let Some(master) = successor
-        && let Err(error) = agent.data_dir.follow(&master)
+        && let Err(error) = agent.data_dir.rewrite_as_replica_of(&master)
     {
         warn!("cannot write `nodes.conf`, so the server starts as a master instead of a replica of {master}: {error}");
     }
@@ -108,7 +108,7 @@ fn rejoin(agent: &Agent, own: &NodeLine, observations: &Observations) -> Result<
 /// Some nodes still flag a restarted master as failed. Its replica could then be elected while clients write to it, and those writes
 /// would be lost. So this also runs during a pause.
 pub(super) async fn clear_failure_flags(client: &Client, data_dir: &DataDir) {
-    let Some((own, mut addresses)) = data_dir.cluster() else {
+    let Some((own, mut addresses)) = data_dir.membership() else {
         return;
     };
     addresses.push(data_dir.address.clone());

@@ -84,7 +84,7 @@ async fn awaits_sync(agent: &Agent, status: &SyncStatus) -> bool {
 pub(super) async fn measure(agent: &Agent) -> Infallible {
     while agent.node.is_monitored() {
         let (cluster, disk) = blocking_io(&agent.data_dir, |data_dir| {
-            (data_dir.cluster(), disk_space(data_dir.dir()).ok())
+            (data_dir.membership(), disk_space(data_dir.dir()).ok())
         })
         .await;
         let (id, address) = cluster.map(|(own, _)| (own.id, own.address)).unzip();

@@ -63,7 +63,7 @@ pub(super) async fn wait(agent: &Agent) {
 }
 
 async fn pending(agent: &Agent, may_be_starting: bool) -> Option<Pending> {
-    let ((own, _), known) = (agent.data_dir.cluster()?, agent.data_dir.nodes()?);
+    let ((own, _), known) = (agent.data_dir.membership()?, agent.data_dir.nodes()?);
     let mut replicas = known
         .values()
         .filter(|line| is_promotable_replica(agent, &own.id, line))

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_model::seaweedfs::ServerRole;
-use quorate_seaweedfs::named_values;
+use quorate_seaweedfs::option_values;
 
 /// Each role's subcommand, which is also its switch in `weed server`, and its default port. The first role of a process names it.
 const ROLES: [(ServerRole, &str, u16); 4] = [
@@ -29,7 +29,7 @@ impl CommandLine<'_> {
     }
 
     pub(super) fn values(self, option: &str) -> Vec<String> {
-        let mut values = named_values(self.0, &[option]);
+        let mut values = option_values(self.0, &[option]);
         values.retain(|value| !value.is_empty());
         values
     }

@@ -11,7 +11,7 @@ use futures_util::future::try_join_all;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_model::seaweedfs::ServerRole;
-use quorate_seaweedfs::{Client, Error, Notice, Notices};
+use quorate_seaweedfs::{Client, DrainNotice, DrainNotices, Error};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
@@ -51,15 +51,15 @@ impl Ports {
     }
 
     /// A server may listen on all addresses, so its `accepted` connections show under which ones it is known.
-    fn notices(self, accepted: &BTreeSet<SocketAddr>) -> BTreeSet<Notice> {
+    fn notices(self, accepted: &BTreeSet<SocketAddr>) -> BTreeSet<DrainNotice> {
         let gateways = accepted.iter().filter(|local| Some(local.port()) == self.gateway);
         let filers = accepted
             .iter()
             .filter_map(|local| Some((local.ip(), self.filer?).into()));
         gateways
             .copied()
-            .map(Notice::Gateway)
-            .chain(filers.map(Notice::Filer))
+            .map(DrainNotice::Gateway)
+            .chain(filers.map(DrainNotice::Filer))
             .collect()
     }
 }
@@ -96,7 +96,7 @@ struct Drain<'a> {
 }
 
 impl Drain<'_> {
-    async fn run(&self, client: &Client, notices: &BTreeSet<Notice>) -> Result<(), Error> {
+    async fn run(&self, client: &Client, notices: &BTreeSet<DrainNotice>) -> Result<(), Error> {
         let mut filers = self.command.values("filer");
         if self.ports.filer.is_some() || filers.is_empty() {
             filers = Vec::from_iter(own_filer(self.command));
@@ -118,7 +118,7 @@ impl Drain<'_> {
         Ok(())
     }
 
-    async fn drained(&self, store: &Notices) {
+    async fn drained(&self, store: &DrainNotices) {
         if self.ports.filer.is_some() {
             sleep(FILER_NOTICE_MIN).await;
         }
@@ -128,7 +128,7 @@ impl Drain<'_> {
     }
 
     /// Routers close their connections to a drained gateway. A filer outlasts separate gateways that stop with it, as in a pod.
-    async fn is_in_use(&self, store: &Notices) -> bool {
+    async fn is_in_use(&self, store: &DrainNotices) -> bool {
         match self.ports.gateway {
             Some(port) => self
                 .accepted()
@@ -150,7 +150,7 @@ impl Drain<'_> {
 mod tests {
     use super::*;
 
-    fn notices(line: &str, accepted: &[&str]) -> Option<Vec<Notice>> {
+    fn notices(line: &str, accepted: &[&str]) -> Option<Vec<DrainNotice>> {
         let words = Vec::from_iter(line.split(' ').map(str::to_owned));
         let accepted = accepted.iter().map(|it| it.parse().unwrap()).collect();
         Some(Vec::from_iter(Ports::of(CommandLine(&words))?.notices(&accepted)))
@@ -158,8 +158,8 @@ mod tests {
 
     #[test]
     fn notices_name_the_addresses_that_clients_use() {
-        let gateway = Notice::Gateway("10.0.0.1:8333".parse().unwrap());
-        let filer = Notice::Filer("10.0.0.1:8888".parse().unwrap());
+        let gateway = DrainNotice::Gateway("10.0.0.1:8333".parse().unwrap());
+        let filer = DrainNotice::Filer("10.0.0.1:8888".parse().unwrap());
         assert_eq!(notices("weed s3", &["10.0.0.1:8333"]), Some(vec![gateway]));
         assert_eq!(notices("weed s3", &["10.0.0.1:18333"]), Some(vec![]));
         assert_eq!(notices("weed filer", &["10.0.0.1:18888"]), Some(vec![filer]));

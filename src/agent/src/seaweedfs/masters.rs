@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_planner::seaweedfs::masters_to_disconnect;
-use quorate_seaweedfs::{StatusClient, named_masters};
+use quorate_seaweedfs::{StatusClient, masters_from_args};
 use tokio::time::sleep;
 
 use super::blocklist::Blocker;
@@ -22,7 +22,7 @@ pub(super) async fn monitor(
     limit: Duration,
     mut blocker: Blocker,
 ) -> Result<(), quorate_seaweedfs::Error> {
-    let masters = named_masters(command);
+    let masters = masters_from_args(command);
     if masters.len() < 2 || limit.is_zero() {
         return Ok(());
     }

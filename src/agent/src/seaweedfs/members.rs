@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use quorate_api::chain;
 use quorate_model::seaweedfs::Member;
 use quorate_planner::seaweedfs::FailureDetector;
-use quorate_seaweedfs::{Client, probe_silence};
+use quorate_seaweedfs::{Client, probe_for_hang};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -75,7 +75,7 @@ impl Monitor {
             let probe = async |member| {
                 Some((
                     member,
-                    probe_silence(member, self.limit, previously_hung.get(member).copied()).await?,
+                    probe_for_hang(member, self.limit, previously_hung.get(member).copied()).await?,
                 ))
             };
             let mut silent: BTreeMap<_, _> = join_all(targets.iter().map(probe))

@@ -12,7 +12,7 @@ use futures_util::future::LocalBoxFuture;
 use futures_util::future::try_join_all;
 use quorate_model::agent::ProcessState;
 use quorate_model::seaweedfs::AgentReport;
-use quorate_seaweedfs::{Client, named_data_dir, named_folders};
+use quorate_seaweedfs::{Client, data_dir_from_args, directories_from_args};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
@@ -57,7 +57,7 @@ pub fn serve(
 ) -> LocalBoxFuture<'static, Result<ExitStatus, ServeError>> {
     Box::pin(async move {
         let has_data = CommandLine(&options.command).has_subcommand(&["master", "volume", "server"]);
-        let data_dir = named_data_dir(&options.command).filter(|_| has_data);
+        let data_dir = data_dir_from_args(&options.command).filter(|_| has_data);
         if let Some(data_dir) = &data_dir {
             quorate_dns::persist(Path::new(data_dir).join(quorate_dns::CACHE_FILE));
         }
@@ -79,7 +79,7 @@ async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Res
         limit: peer_timeout,
         is_master: command.has_subcommand(&["master", "server"]),
     };
-    let mut folders = Vec::from_iter(named_folders(&options.command).into_iter().map(PathBuf::from));
+    let mut folders = Vec::from_iter(directories_from_args(&options.command).into_iter().map(PathBuf::from));
     folders.retain(|_| command.has_subcommand(&["volume", "server"]));
     let index_folders = Vec::from_iter(command.index_directories().into_iter().map(PathBuf::from));
     let durability = Durability::prepare(&folders, options.fsync_interval, node);

@@ -9,7 +9,7 @@ use std::io::{self, BufReader, Read as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use quorate_fs::{cut_tail, length_without_zeros};
+use quorate_fs::{length_without_zeros, truncate_saving_tail};
 
 use super::synchronous;
 
@@ -55,7 +55,7 @@ fn repair_volume(data_dir: &Path, data: &Path, index: &Path) -> io::Result<()> {
     };
     for (path, length) in [(index, index_bytes), (data, data_bytes)] {
         if length < fs::metadata(path)?.len() {
-            let kept = cut_tail(path, length, data_dir)?;
+            let kept = truncate_saving_tail(path, length, data_dir)?;
             tracing::warn!(
                 "`{}` ended in an interrupted write, which was moved to `{}`",
                 path.display(),

@@ -1,7 +1,7 @@
 //! The SeaweedFS servers of a host, and the task that creates the filers' database.
 
 use quorate_api::tls::Role;
-use quorate_seaweedfs::{Tls, security, store};
+use quorate_seaweedfs::{Tls, security_toml_text, store};
 
 use super::component::{Component, NOTE, state_dir};
 use super::host::{Host, SECOND_PORT, id};
@@ -136,7 +136,7 @@ fn security_toml(host: &Host<'_>, cluster: &Seaweedfs, own: &Component) -> Strin
         key: files.key,
         name: None,
     };
-    security(&tls, &Vec::from_iter(supervisors.chain(servers)), false)
+    security_toml_text(&tls, &Vec::from_iter(supervisors.chain(servers)), false)
 }
 
 fn await_filer(address: &str, port: u16) -> String {

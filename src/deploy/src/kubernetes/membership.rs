@@ -46,7 +46,7 @@ impl Member {
         let (api, deadline) = (kubernetes(&self.namespace).await?, Instant::now() + SUCCESSOR_TIMEOUT);
         loop {
             let pods = api
-                .discover(&format!("app.kubernetes.io/name={NAME},{SERVING}=true"))
+                .list_pods(&format!("app.kubernetes.io/name={NAME},{SERVING}=true"))
                 .await?;
             let Some(own) = pods.iter().find(|pod| pod.object.name == self.pod && pod.deleted) else {
                 return Ok(());

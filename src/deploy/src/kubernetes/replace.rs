@@ -62,7 +62,7 @@ pub fn run(console: Console, options: ReplaceOptions) -> LocalBoxFuture<'static,
         if !options.dry_run {
             for bound in &machine.bound {
                 kubernetes
-                    .free(bound)
+                    .delete_pod_and_claims(bound)
                     .await
                     .with_context(|| format!("freeing {}", bound.pod))?;
             }
@@ -125,15 +125,19 @@ fn check_replaceable(name: &str, namespace: &str, machine: &Machine) -> Result<(
     // The last pod of a set may have the only copy of its data. A new supervisor can join only if the other two form a
     // quorum.
     let at_risk = machine.bound.iter().find(|bound| {
-        let (ready, all) = machine.others.get(&bound.set).copied().unwrap_or_default();
+        let (ready, all) = machine
+            .sibling_pods
+            .get(&bound.stateful_set)
+            .copied()
+            .unwrap_or_default();
         // Prometheus copies nothing from its peers, and its samples must not block the repair of the databases.
-        bound.set != PROMETHEUS && (ready * 2 < all || ready == 0)
+        bound.stateful_set != PROMETHEUS && (ready * 2 < all || ready == 0)
     });
     match at_risk {
         Some(bound) => refused(
             format!(
                 "too few other pods of {} are ready: {} may have the only copy of its data",
-                bound.set, bound.pod
+                bound.stateful_set, bound.pod
             ),
             "bring them back first; `quorate status` and `kubectl get pods` show what is missing",
         ),
@@ -185,18 +189,18 @@ mod tests {
             ready,
             bound: vec![BoundPod {
                 pod: "mariadb-2".to_owned(),
-                set: "mariadb".to_owned(),
+                stateful_set: "mariadb".to_owned(),
                 claims: vec!["data-mariadb-2".to_owned()],
                 volumes: vec!["pv-7".to_owned()],
             }],
-            others: [("mariadb".to_owned(), others)].into(),
+            sibling_pods: [("mariadb".to_owned(), others)].into(),
         }
     }
 
     #[test]
     fn a_single_prometheus_does_not_block_the_replacement() {
         let mut lost = machine(Some(false), (0, 0));
-        lost.bound[0].set = PROMETHEUS.to_owned();
+        lost.bound[0].stateful_set = PROMETHEUS.to_owned();
         assert!(check_replaceable("n3", "quorate", &lost).is_ok());
     }
 

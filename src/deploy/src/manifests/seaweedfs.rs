@@ -145,7 +145,7 @@ pub(super) fn security(config: &Seaweedfs) -> String {
     let callers: Vec<String> = supervisors
         .chain([Role::Seaweedfs.dns_name(&certificate(config))])
         .collect();
-    quorate_seaweedfs::security(
+    quorate_seaweedfs::security_toml_text(
         &tls(TLS_FOLDER, &certificate(config)).into(),
         &callers,
         config.encrypt_content,

@@ -50,7 +50,7 @@ impl Change {
 
     /// Writes the Secret. Fails if another client has changed it since it was read.
     pub async fn apply(self) -> anyhow::Result<()> {
-        let stored = self.kubernetes.store(self.present, self.files).await;
+        let stored = self.kubernetes.write_secret(self.present, self.files).await;
         stored.with_context(|| format!("writing the Secret {}", self.name))
     }
 }

@@ -81,7 +81,7 @@ impl Mirror {
         let (leader_since, mut progress, mut logged_errors) = (Clock.now(), BTreeMap::new(), BTreeSet::new());
         let mut next_transfer_at = leader_since.after(POD_LIST_INTERVAL);
         while self.is_leader() {
-            let failures = match self.kubernetes.discover(POD_SELECTOR).await {
+            let failures = match self.kubernetes.list_pods(POD_SELECTOR).await {
                 Ok(pods) => {
                     if Clock.now() >= next_transfer_at && self.transfer_away_from_primaries(&pods).await.is_some() {
                         next_transfer_at = Clock.now().after(TRANSFER_RETRY);

@@ -51,7 +51,7 @@ pub(super) fn events(pods: &[&PodView], entry: &JournalEntry) -> Vec<Event> {
         .into_iter()
         .chain(named)
         .map(|about| Event {
-            about: about.clone(),
+            involved_object: about.clone(),
             index: entry.index,
             at_unix_ms: entry.at.0,
             reason: reason.clone(),
@@ -93,7 +93,7 @@ mod tests {
         let entry =
             json!({"index": 1, "at": 0, "by": "", "key": "", "epoch": 1, "kind": kind, "what": what, "detail": detail});
         let events = events(&pods.each_ref(), &serde_json::from_value(entry).unwrap());
-        events.into_iter().map(|event| event.about.name).collect()
+        events.into_iter().map(|event| event.involved_object.name).collect()
     }
 
     #[test]

@@ -91,7 +91,7 @@ impl Driver<RedisController> for RedisDriver {
                 shard,
                 observations: polled,
             } => {
-                let scanned = Box::pin(client.mark_orphans(&shard.master, &shard.slots, &polled)).await;
+                let scanned = Box::pin(client.mark_stranded_slots(&shard.master, &shard.slots, &polled)).await;
                 if let Err(error) = &scanned {
                     warn!(cluster = self.name, error = %chain(error), "a new master was not searched for stranded keys");
                 }

@@ -124,7 +124,7 @@ impl<F: Fn(String)> DirectClient<F> {
             .collect();
         let full = mark_full_disks(&mut topology, &disk_space);
         let differing = client
-            .differing(&topology, anti_entropy.required_comparisons(&topology, Clock.now()))
+            .differing_copies(&topology, anti_entropy.required_comparisons(&topology, Clock.now()))
             .await;
         let (policies, read_error) = match config {
             Ok(config) => (
@@ -148,7 +148,7 @@ impl<F: Fn(String)> DirectClient<F> {
             hung_servers_finding(&hung),
             client.is_warming_up().await.then(new_leader_finding),
             full,
-            masters_finding(&client.masters_silent().await, client.masters()),
+            masters_finding(&client.unresponsive_masters().await, client.masters()),
             text.ok().and_then(|text| scripts_finding(&text, servers)),
             unchecked.map(Into::into),
             read_error.map(|why| policies_unread(&why).into()),
@@ -222,10 +222,10 @@ impl<F: Fn(String)> DirectClient<F> {
 
     /// Finds hung servers by repeated pings, since the masters list one for more than a minute.
     async fn hung(&self, topology: &Topology) -> BTreeSet<String> {
-        let mut silent = self.client.silent(topology).await;
+        let mut silent = self.client.unresponsive_servers(topology).await;
         for _ in 1..PINGS {
             if !silent.is_empty() {
-                silent = &silent & &self.client.silent(topology).await;
+                silent = &silent & &self.client.unresponsive_servers(topology).await;
             }
         }
         silent

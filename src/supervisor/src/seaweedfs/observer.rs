@@ -79,9 +79,16 @@ impl<'a> Observer<'a> {
         loop {
             let (interval, topology) = (sleep(PING_EVERY), self.topology.borrow().clone());
             let suspects = &*self.missed.borrow() - &missed_by_masters;
-            let probe = async |server: String| self.client.masters_miss(&server, &topology).await.then_some(server);
-            let (missed, confirmed) =
-                tokio::join!(self.client.silent(&topology), join_all(suspects.into_iter().map(probe)));
+            let probe = async |server: String| {
+                self.client
+                    .is_unreachable_from_masters(&server, &topology)
+                    .await
+                    .then_some(server)
+            };
+            let (missed, confirmed) = tokio::join!(
+                self.client.unresponsive_servers(&topology),
+                join_all(suspects.into_iter().map(probe))
+            );
             missed_by_masters.extend(confirmed.into_iter().flatten());
             missed_by_masters.retain(|server| missed.contains(server));
             self.missed.send_replace(missed.clone());
@@ -154,7 +161,7 @@ impl<'a> Observer<'a> {
             servers,
             ..Topology::default()
         };
-        let silent = self.client.silent(&unlisted).await;
+        let silent = self.client.unresponsive_servers(&unlisted).await;
         Ok(Survey {
             started,
             topology,
@@ -172,7 +179,7 @@ impl<'a> Observer<'a> {
         let client = self.client;
         loop {
             let (silent, filers, gateways, scripts, version) = tokio::join!(
-                client.masters_silent(),
+                client.unresponsive_masters(),
                 client.probe_filers(),
                 self.gateways(),
                 client.scripts(),

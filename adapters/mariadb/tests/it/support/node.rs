@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use mysql_async::prelude::{FromRow, Queryable};
 use mysql_async::{Conn, OptsBuilder};
-use quorate_mariadb::act::{Backlog, EpochRow, Events, Source, arm, attach, open_writes, write_epoch_row};
+use quorate_mariadb::act::{
+    Backlog, EpochRow, EventScheduler, Source, arm_semi_sync, attach, open_writes, write_epoch_row,
+};
 use quorate_mariadb::config::{ServerConfig, Tuning};
 use quorate_mariadb::install::{clone_initialised, init_file_sql};
 use quorate_mariadb::process::{Launch, ProcessError, Server};
@@ -149,7 +151,7 @@ impl Node {
 
     pub(crate) async fn promote(&mut self, epoch: u64) -> Gtid {
         let name = self.name.clone();
-        timed(&format!("{name}: arm"), arm(self.session(), LIMIT))
+        timed(&format!("{name}: arm"), arm_semi_sync(self.session(), LIMIT))
             .await
             .unwrap();
         self.epoch_row(epoch, LIMIT).await.unwrap()
@@ -175,7 +177,9 @@ impl Node {
     }
 
     pub(crate) async fn open(&mut self) {
-        open_writes(self.session(), Events::Off, true, LIMIT).await.unwrap();
+        open_writes(self.session(), EventScheduler::Off, true, LIMIT)
+            .await
+            .unwrap();
     }
 
     pub(crate) async fn caught_up(&mut self, source: &Facts) {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use quorate_api::clock::Clock;
 use quorate_mariadb::Layout;
 use quorate_mariadb::backup::{
-    Adoption, BackupError, LostTransactions, Tools, adopt, find_lost, prepare, seal, write_lost,
+    Adoption, BackupError, LostTransactions, Tools, adopt, find_lost, mark_complete, prepare, write_lost,
 };
 use quorate_mariadb::config::ServerConfig;
 use quorate_mariadb::identity::{IDENTITY_FILE, Identity};
@@ -210,7 +210,7 @@ impl RebuildWorker {
         let recording = self.record_errant_transactions(job, &tools, state, replaced.as_ref(), &identity);
         reporter.during(RebuildStep::Placing, recording).await?;
         let (run_as, sealed) = (self.context.launch.run_as.clone(), identity.clone());
-        let sealing = blocking(move || Ok(seal(&datadir, &sealed, run_as.as_deref())?));
+        let sealing = blocking(move || Ok(mark_complete(&datadir, &sealed, run_as.as_deref())?));
         reporter.during(RebuildStep::Placing, sealing).await?;
         Ok(identity)
     }
@@ -229,7 +229,7 @@ impl RebuildWorker {
         let (old, source_state) = (self.context.launch.layout.datadir(), state.clone());
         let found = tokio::task::spawn_blocking(move || find_lost(&old, &source_state)).await;
         // The comparison reads only the binlog, so check for marks of changes that the binlog lacks.
-        let divergence = self.context.connector.local_log().strayed().await;
+        let divergence = self.context.connector.local_log().divergence().await;
         let mark = divergence.ok().flatten().as_deref().and_then(DataMark::decode);
         let is_unlogged = mark == Some(DataMark::UnloggedCommits) || self.context.durability.unlogged.occurred();
         let was_truncated = mark == Some(DataMark::UnverifiedTruncation);

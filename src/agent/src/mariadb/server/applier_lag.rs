@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_mariadb::Session;
-use quorate_mariadb::applier::{ApplierWork, Obstacle, current_work as applier_work};
-use quorate_mariadb::locks::Culprit;
+use quorate_mariadb::applier::{ApplierWork, DelayCause, current_work as applier_work};
+use quorate_mariadb::locks::BlockingSession;
 use quorate_model::{Finding, FindingCode, Severity};
 use tokio::time::sleep;
 
@@ -33,7 +33,7 @@ pub(super) async fn work(context: Arc<ServerContext>) {
         let found = if context.snapshot.lag().is_some_and(|lag| lag > LAG_THRESHOLD) {
             read_applier_work(&context, &mut session)
                 .await
-                .filter(|work| work.busy > LONG_TRANSACTION)
+                .filter(|work| work.running_for > LONG_TRANSACTION)
         } else {
             None
         };
@@ -67,13 +67,13 @@ impl Reason {
         Self {
             thread: work.thread,
             statement: work.statement.clone(),
-            locked_by: match &work.obstacle {
-                Some(Obstacle::Lock(culprit)) => vec![culprit.connection],
-                Some(Obstacle::Suspects(all)) => all.iter().map(|it| it.connection).collect(),
+            locked_by: match &work.delay_cause {
+                Some(DelayCause::Lock(culprit)) => vec![culprit.connection],
+                Some(DelayCause::PossibleLockHolders(all)) => all.iter().map(|it| it.connection).collect(),
                 _ => Vec::new(),
             },
-            lacks_key: matches!(work.obstacle, Some(Obstacle::NoKey(_))),
-            is_delayed: matches!(work.obstacle, Some(Obstacle::Delay)),
+            lacks_key: matches!(work.delay_cause, Some(DelayCause::NoKey(_))),
+            is_delayed: matches!(work.delay_cause, Some(DelayCause::Delay)),
         }
     }
 }
@@ -95,20 +95,20 @@ fn finding(work: &ApplierWork) -> Finding {
         Some(text) => format!("`{text}`"),
         None => "a transaction".to_owned(),
     };
-    let since = clock_time(work.busy);
-    let (code, problem, remedy) = match &work.obstacle {
-        Some(Obstacle::Lock(culprit)) => (
+    let since = clock_time(work.running_for);
+    let (code, problem, remedy) = match &work.delay_cause {
+        Some(DelayCause::Lock(culprit)) => (
             FindingCode::ApplierLocked,
             format!(
                 "its applier waits for a lock with {statement}: connection {} ({}) {}, since {}",
                 culprit.connection,
-                culprit.who,
-                culprit.what,
-                clock_time(culprit.held)
+                culprit.account,
+                culprit.description,
+                clock_time(culprit.held_for)
             ),
             format!("let it finish, or end it on this server: KILL {}", culprit.connection),
         ),
-        Some(Obstacle::Suspects(all)) => (
+        Some(DelayCause::PossibleLockHolders(all)) => (
             FindingCode::ApplierLocked,
             format!(
                 "its applier waits for a lock with {statement}: {}",
@@ -117,14 +117,14 @@ fn finding(work: &ApplierWork) -> Finding {
             "let these transactions finish, or KILL them one by one on this server until replication continues"
                 .to_owned(),
         ),
-        Some(Obstacle::NoKey(table)) => (
+        Some(DelayCause::NoKey(table)) => (
             FindingCode::ApplierNoKey,
             format!("for each row of {statement} its applier searches {table}, which has no unique key, since {since}"),
             format!(
                 "wait, or copy the result from another node: `quorate rebuild` with this node's name. Then give {table} a primary key"
             ),
         ),
-        Some(Obstacle::Delay) => (
+        Some(DelayCause::Delay) => (
             FindingCode::ApplierDelayed,
             format!("MASTER_DELAY is set: its applier has delayed all transactions since {since}"),
             "restart its agent to clear the delay".to_owned(),
@@ -147,13 +147,13 @@ fn finding(work: &ApplierWork) -> Finding {
 
 /// Describes the sessions that may hold the lock, as in "one of the connections 7 (a@h), 9 (b@h) has locked rows of
 /// app.t; …".
-fn describe_candidates(suspects: &[Culprit]) -> String {
+fn describe_candidates(suspects: &[BlockingSession]) -> String {
     let named = suspects.iter().take(NAMED_MAX);
-    let mut names: Vec<String> = named.map(|it| format!("{} ({})", it.connection, it.who)).collect();
+    let mut names: Vec<String> = named.map(|it| format!("{} ({})", it.connection, it.account)).collect();
     if suspects.len() > NAMED_MAX {
         names.push(format!("{} more", suspects.len() - NAMED_MAX));
     }
-    let what = suspects.first().map_or("", |it| it.what.as_str());
+    let what = suspects.first().map_or("", |it| it.description.as_str());
     format!(
         "one of the connections {} {what}; the server does not report which",
         names.join(", ")

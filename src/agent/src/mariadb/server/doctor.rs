@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_mariadb::Session;
-use quorate_mariadb::doctor::{Connections, Role, binlog_filter, examine, restore, restore_system_objects, settings};
+use quorate_mariadb::doctor::{
+    Connections, Role, binlog_filter, restore, restore_system_objects, run_checks, settings,
+};
 use quorate_mariadb::identity::Identity;
-use quorate_mariadb::locks::Culprit;
+use quorate_mariadb::locks::BlockingSession;
 use quorate_mariadb::metadata_locks::blocker;
 use quorate_model::{Finding, FindingCode, Severity};
 use tokio::task::spawn_blocking;
@@ -46,7 +48,7 @@ pub(super) async fn work(context: Arc<ServerContext>) {
         let mut events = Vec::new();
         let mut repaired = false;
         if let Some(active_session) = &mut active_session {
-            if let Ok(mut found) = examine(active_session, role, &context.secrets, QUERY_TIMEOUT).await
+            if let Ok(mut found) = run_checks(active_session, role, &context.secrets, QUERY_TIMEOUT).await
                 // If the role changed during the check, correct values would look wrong.
                 && role == context.snapshot.role()
             {
@@ -154,13 +156,16 @@ async fn quarantine_finding(context: &ServerContext) -> Option<Finding> {
 async fn lock_finding(session: &mut Session, own: &str) -> Option<Finding> {
     let found = blocker(session, own, LOCKED_MAX, QUERY_TIMEOUT).await;
     let found = found.inspect_err(|error| tracing::debug!(%error, "the locks cannot be read"));
-    let Culprit {
-        connection, who, what, ..
+    let BlockingSession {
+        connection,
+        account,
+        description,
+        ..
     } = found.ok()??;
     Some(Finding {
         code: FindingCode::StatementsLocked,
         severity: Severity::Warning,
-        problem: format!("statements wait for a lock: connection {connection} ({who}) {what}"),
+        problem: format!("statements wait for a lock: connection {connection} ({account}) {description}"),
         lost_guarantee: "speed: statements on that table wait. Nothing is lost, and no failover would help".to_owned(),
         remedy: format!("let it finish, or end it on the primary: KILL {connection}"),
     })

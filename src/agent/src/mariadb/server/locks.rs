@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use quorate_api::clock::Clock;
 use quorate_mariadb::Session;
-use quorate_mariadb::applier::{Obstacle, current_work as applier_work};
-use quorate_mariadb::locks::{Culprit, culprit, kill};
+use quorate_mariadb::applier::{DelayCause, current_work as applier_work};
+use quorate_mariadb::locks::{BlockingSession, blocking_session, kill};
 use quorate_model::{Finding, FindingCode, Moment, Severity};
 use tokio::time::sleep;
 
@@ -67,20 +67,22 @@ async fn kill_applier_blockers(context: &ServerContext, session: &mut Option<Ses
         return;
     };
     let obstacle = match applier_work(active_session, &context.secrets.agent.user, QUERY_TIMEOUT).await {
-        Ok(work) => work.and_then(|work| work.obstacle),
+        Ok(work) => work.and_then(|work| work.delay_cause),
         Err(error) => return tracing::debug!(%error, "cannot determine what the applier waits for"),
     };
     let (culprits, why) = match obstacle {
-        Some(Obstacle::Lock(culprit)) => (vec![culprit], "a failover waited for its lock"),
-        Some(Obstacle::Suspects(all)) if waited > KILL_CANDIDATES_AFTER => {
+        Some(DelayCause::Lock(culprit)) => (vec![culprit], "a failover waited for its lock"),
+        Some(DelayCause::PossibleLockHolders(all)) if waited > KILL_CANDIDATES_AFTER => {
             (all, "a failover waited for a row lock that it may have held")
         }
-        Some(Obstacle::Suspects(_) | Obstacle::NoKey(_) | Obstacle::Delay) | None => return,
+        Some(DelayCause::PossibleLockHolders(_) | DelayCause::NoKey(_) | DelayCause::Delay) | None => return,
     };
     for culprit in &culprits {
-        let Culprit { connection, who, .. } = culprit;
+        let BlockingSession {
+            connection, account, ..
+        } = culprit;
         match kill(active_session, culprit, QUERY_TIMEOUT).await {
-            Ok(()) => tracing::warn!(connection, who, what = culprit.what, "ended: {why}"),
+            Ok(()) => tracing::warn!(connection, who = account, what = culprit.description, "ended: {why}"),
             Err(error) => tracing::debug!(%error, connection, "it cannot be ended"),
         }
     }
@@ -97,8 +99,8 @@ pub(super) async fn ensure_session<'a>(
     session.as_mut()
 }
 
-async fn find_holder(context: &ServerContext, session: &mut Option<Session>) -> Option<Culprit> {
-    let found = culprit(
+async fn find_holder(context: &ServerContext, session: &mut Option<Session>) -> Option<BlockingSession> {
+    let found = blocking_session(
         ensure_session(context, session).await?,
         &context.secrets.agent.user,
         QUERY_TIMEOUT,
@@ -117,18 +119,18 @@ pub(super) fn clock_time(lasted: Duration) -> String {
     format!("{hour:02}:{minute:02}:{second:02} UTC")
 }
 
-fn finding(culprit: &Culprit) -> Finding {
-    let Culprit {
+fn finding(culprit: &BlockingSession) -> Finding {
+    let BlockingSession {
         connection,
-        who,
-        what,
-        held,
+        account,
+        description,
+        held_for,
     } = culprit;
-    let since = clock_time(*held);
+    let since = clock_time(*held_for);
     Finding {
         code: FindingCode::CommitsLocked,
         severity: Severity::Warning,
-        problem: format!("writes wait for a lock: connection {connection} ({who}) {what}, since {since}"),
+        problem: format!("writes wait for a lock: connection {connection} ({account}) {description}, since {since}"),
         lost_guarantee: "no write is confirmed until the lock is released; nothing is lost, and no failover would help"
             .to_owned(),
         remedy: format!("let it finish, or end it on the primary: KILL {connection}"),

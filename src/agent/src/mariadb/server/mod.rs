@@ -120,7 +120,7 @@ impl StateSnapshot {
         self.observe_every_ms.store(millis, Ordering::Relaxed);
         let number = match role {
             Role::Replica => 0,
-            Role::Armed => 1,
+            Role::SemiSyncEnabled => 1,
             Role::Primary => 2,
             Role::Unprotected => 3,
         };
@@ -135,7 +135,7 @@ impl StateSnapshot {
         match self.role.load(Ordering::Relaxed) {
             3 => Role::Unprotected,
             2 => Role::Primary,
-            1 => Role::Armed,
+            1 => Role::SemiSyncEnabled,
             _ => Role::Replica,
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_api::clock::Clock;
 use quorate_mariadb::SqlError;
-use quorate_mariadb::probe::{Beat, Target, WriteProbe};
+use quorate_mariadb::probe::{ProbeResult, Target, WriteProbe};
 use tokio::sync::mpsc;
 
 use super::ServerContext;
@@ -25,7 +25,7 @@ pub(super) async fn work(context: Arc<ServerContext>, mut requests: mpsc::Receiv
                     // If the queue is full, an earlier probe is still pending, and its result also serves for this one.
                     let _hanging = commit.try_send((probe, target));
                 }
-                Some(target @ Target::Nudge { .. }) => {
+                Some(target @ Target::ReleaseWaitingCommits { .. }) => {
                     context.tasks.spawn(nudge(context.clone(), probe, target));
                 }
                 None => {}
@@ -59,9 +59,9 @@ async fn nudge(context: Arc<ServerContext>, probe: Probe, target: Target) {
 async fn finish(writer: &mut WriteProbe, probe: Probe) -> bool {
     loop {
         match writer.beat(Clock.unix().0, POLL_TIMEOUT).await {
-            Beat::Written => return true,
-            Beat::Hanging => {}
-            Beat::Failed(error) => {
+            ProbeResult::Written => return true,
+            ProbeResult::Hanging => {}
+            ProbeResult::Failed(error) => {
                 tracing::debug!(%error, ?probe, "the probe failed");
                 // A revoked privilege or dropped table affects only the probe, not other commits, so it counts as
                 // success.
@@ -81,7 +81,7 @@ const fn target(probe: Probe) -> Option<Target> {
     match probe {
         Probe::Disk => None,
         Probe::Commit { epoch } => Some(Target::CommitPath { epoch: epoch.0 }),
-        Probe::Nudge { epoch, number } => Some(Target::Nudge {
+        Probe::Nudge { epoch, number } => Some(Target::ReleaseWaitingCommits {
             epoch: epoch.0,
             row: number,
         }),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::chain;
-use quorate_mariadb::memory_tables::{empty_everywhere, is_idempotent, listed, set_idempotent};
+use quorate_mariadb::memory_tables::{empty_everywhere, is_idempotent, set_idempotent, table_names};
 use quorate_mariadb::{Session, SqlError};
 use quorate_model::{Finding, FindingCode, Severity};
 use tokio::time::sleep;
@@ -29,7 +29,7 @@ const IDEMPOTENT_REASON: &str = "may have skipped conflicting changes: slave_exe
 
 /// Runs before anything is applied, so that missing MEMORY rows do not stop the applier.
 pub(super) async fn begin(context: &ServerContext, session: &mut Session) {
-    let lost = listed(&context.config.layout).await.unwrap_or_else(|error| {
+    let lost = table_names(&context.config.layout).await.unwrap_or_else(|error| {
         tracing::warn!(%error, "cannot check for MEMORY tables");
         None
     });
@@ -89,7 +89,11 @@ pub(super) async fn empty_before_open(context: &ServerContext, session: &mut Ses
     if !context.snapshot.lacks_memory_rows() {
         return;
     }
-    let lost = listed(&context.config.layout).await.ok().flatten().unwrap_or_default();
+    let lost = table_names(&context.config.layout)
+        .await
+        .ok()
+        .flatten()
+        .unwrap_or_default();
     tracing::warn!(
         lost,
         "this server became primary after a restart: its MEMORY tables are empty"

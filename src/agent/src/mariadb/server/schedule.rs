@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_mariadb::Session;
-use quorate_mariadb::schedule::{keep, resume_events};
+use quorate_mariadb::schedule::{record_events, resume_events};
 use tokio::time::sleep;
 
 use super::ServerContext;
@@ -52,7 +52,7 @@ async fn record(context: &ServerContext) {
         };
         let recorded = match active_session {
             Ok(mut active_session) => {
-                let recorded = keep(&mut active_session, last.clone(), RECORD_TIMEOUT).await;
+                let recorded = record_events(&mut active_session, last.clone(), RECORD_TIMEOUT).await;
                 session = Some(active_session).filter(|active_session| !active_session.is_broken());
                 recorded
             }

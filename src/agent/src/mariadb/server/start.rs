@@ -13,7 +13,7 @@ use quorate_mariadb::config::ServerConfig;
 use quorate_mariadb::identity::Identity;
 use quorate_mariadb::parse::groups::LogOffset;
 use quorate_mariadb::process::{ProcessError, Server};
-use quorate_mariadb::tail::{self, Tail, engine_end, is_within};
+use quorate_mariadb::tail::{self, Tail, is_within, last_engine_commit};
 use quorate_model::legacy::DataMark;
 use quorate_model::mariadb::{ExitKind, ExitReason};
 
@@ -103,11 +103,11 @@ async fn truncate_tail(context: &ServerContext, binlog: BinlogRecovery) -> (bool
     let upto = end.clone();
     let cut = tokio::task::spawn_blocking(move || tail::cut(&index, &upto)).await;
     match cut {
-        Ok(Ok(Tail::Cut(cut_point))) => {
+        Ok(Ok(Tail::Truncated(cut_point))) => {
             tracing::info!(%end, file = %cut_point.file.display(), offset = cut_point.offset, "truncated unreplicated transactions");
             return (true, Some(cut_point));
         }
-        Ok(Ok(Tail::Whole)) => {
+        Ok(Ok(Tail::NothingToTruncate)) => {
             clear_suspect_mark(context).await;
             return (true, None);
         }
@@ -146,7 +146,7 @@ pub(super) async fn verify_truncation(context: &ServerContext, unverified: Unver
     let log = context.config.layout.error_log();
     let cut = unverified.cut.clone();
     let found = tokio::task::spawn_blocking(move || {
-        let engine = engine_end(&log, unverified.log_from)?;
+        let engine = last_engine_commit(&log, unverified.log_from)?;
         if let Some(Err(error)) = engine.as_ref().map(|engine| tail::discard_rolled_back(&cut, engine)) {
             tracing::warn!(%error, "cannot drop rolled-back transactions from the saved end of the binlog");
         }
@@ -165,7 +165,7 @@ fn prepare(context: &ServerContext, keeps_binlog: bool) -> io::Result<u64> {
     if !has_data(&datadir)? {
         return Err(io::Error::other(DataMissing { datadir }));
     }
-    match tail::trim(&context.config.layout.binlog_index()) {
+    match tail::truncate_torn_transaction(&context.config.layout.binlog_index()) {
         Ok(Some(LogOffset { file, offset })) => {
             tracing::warn!(file = %file.display(), offset, "truncated a partially written transaction");
         }

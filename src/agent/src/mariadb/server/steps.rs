@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_mariadb::act::{
-    self, ActError, Backlog, EpochRow, Events, Frozen, Source, arm, attach, drain, forget_source, lift_delay,
-    open_writes, resume, salvage, set_semi_sync, set_strict, stop_receiving, write_epoch_row,
+    self, ActError, Backlog, CommitFreeze, EpochRow, EventScheduler, Source, apply_delayed, arm_semi_sync, attach,
+    drain, open_writes, reset_replication, resume, salvage, set_innodb_strict_mode, set_semi_sync, stop_receiving,
+    write_epoch_row,
 };
 use quorate_mariadb::filters::clear_before_start;
 use quorate_mariadb::{Session, SqlError, observe};
@@ -85,7 +86,7 @@ struct Worker {
     context: Arc<ServerContext>,
     session: Option<Session>,
     /// The commit freeze, if any. Dropping it releases the commits.
-    frozen: Option<Frozen>,
+    frozen: Option<CommitFreeze>,
     /// Whether commits wait for an acknowledgement. False only if the order allows unprotected commits.
     protected: bool,
     /// Whether InnoDB's strict mode was on at startup, and so is restored on promotion.
@@ -103,7 +104,7 @@ impl Worker {
                 tracing::warn!(error = %chain(&error), "a filter may leave out what the primary does");
             }
         }
-        let before = async { set_strict(self.session().await?, false, QUERY_TIMEOUT).await };
+        let before = async { set_innodb_strict_mode(self.session().await?, false, QUERY_TIMEOUT).await };
         match before.await {
             Ok(before) => self.strict = before,
             Err(error) => {
@@ -148,7 +149,7 @@ impl Worker {
             }
             Step::DrainRelayLog { received } => {
                 let session = self.session().await?;
-                lift_delay(session, DRAIN_TIMEOUT * 60).await?;
+                apply_delayed(session, DRAIN_TIMEOUT * 60).await?;
                 drain(session, &received, DRAIN_TIMEOUT).await?;
             }
             Step::Attach {
@@ -159,9 +160,9 @@ impl Worker {
             Step::ArmSemiSync => {
                 self.context.durability.reply_barrier.enforce(true);
                 if self.strict {
-                    set_strict(self.session().await?, true, QUERY_TIMEOUT).await?;
+                    set_innodb_strict_mode(self.session().await?, true, QUERY_TIMEOUT).await?;
                 }
-                let facts = arm(self.session().await?, QUERY_TIMEOUT).await?;
+                let facts = arm_semi_sync(self.session().await?, QUERY_TIMEOUT).await?;
                 return Ok(StepResult::Done(facts.report(None)));
             }
             Step::WriteEpoch { epoch, operation } => {
@@ -183,7 +184,7 @@ impl Worker {
             Step::AllowWrites => {
                 let (protected, context) = (self.protected, self.context.clone());
                 refill::empty_before_open(&context, self.session().await?).await;
-                let facts = open_writes(self.session().await?, Events::On, protected, QUERY_TIMEOUT).await?;
+                let facts = open_writes(self.session().await?, EventScheduler::On, protected, QUERY_TIMEOUT).await?;
                 return Ok(StepResult::Done(facts.report(None)));
             }
             Step::Freeze { limit } => {
@@ -203,7 +204,7 @@ impl Worker {
 
     /// Removes the former source's settings, the part of a promotion that can wait until clients are served.
     async fn remove_source_settings(&mut self) -> Result<(), ActError> {
-        forget_source(self.session().await?, QUERY_TIMEOUT).await
+        reset_replication(self.session().await?, QUERY_TIMEOUT).await
     }
 
     async fn session(&mut self) -> Result<&mut Session, SqlError> {

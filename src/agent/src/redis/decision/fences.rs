@@ -6,7 +6,7 @@
 //! is ineligible and has not caught up.
 
 use quorate_model::redis::{AgentOrder, Policy, Replication, View};
-use quorate_redis::Protection;
+use quorate_redis::ReplicaRequirement;
 
 use super::rules::Rules;
 
@@ -28,7 +28,7 @@ pub enum WriteFence {
 
 /// Decides on the write fence of a server.
 #[must_use]
-pub const fn write_fence(server: &Protection) -> WriteFence {
+pub const fn write_fence(server: &ReplicaRequirement) -> WriteFence {
     match (server.is_master, server.has_replica, server.needs_replica) {
         (true, true, false) => WriteFence::Set,
         (true, false, true) => WriteFence::LiftUnlessReplaced,

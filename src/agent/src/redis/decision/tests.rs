@@ -8,7 +8,7 @@ use quorate_model::redis::{
 };
 use quorate_model::{Moment, UnixMillis};
 use quorate_planner::redis::{AofExtent, Offsets};
-use quorate_redis::Protection;
+use quorate_redis::ReplicaRequirement;
 use serde_json::json;
 
 use super::*;
@@ -281,7 +281,7 @@ fn an_ineligible_replica_is_barred_until_it_has_kept_up() {
 #[test]
 fn a_master_asks_the_cluster_before_it_lifts_its_write_fence() {
     let fence = |is_master, has_replica, needs_replica| {
-        write_fence(&Protection {
+        write_fence(&ReplicaRequirement {
             is_master,
             has_replica,
             needs_replica,

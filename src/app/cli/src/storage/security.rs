@@ -7,7 +7,7 @@ use clap::Args;
 use quorate_api::pki::CA_CERT;
 use quorate_api::tls::Role;
 use quorate_output::{Console, Exit, Problem};
-use quorate_seaweedfs::{Tls, security};
+use quorate_seaweedfs::{Tls, security_toml_text};
 
 /// The server's certificate and its allowed callers.
 #[derive(Debug, Args)]
@@ -59,7 +59,7 @@ pub(super) fn print(console: Console, options: SecurityOptions) -> anyhow::Resul
         .map(|id| Role::Seaweedfs.dns_name(&id));
     let supervisors = options.supervisor.iter().map(|id| Role::Supervisor.dns_name(id));
     let callers: Vec<String> = servers.chain(supervisors).collect();
-    let toml = security(&files, &callers, options.encrypt_content);
+    let toml = security_toml_text(&files, &callers, options.encrypt_content);
     console.verbatim(&format!("{}\n", toml.trim_end()));
     Ok(Exit::Ok)
 }

@@ -8,7 +8,7 @@ use clap::Args;
 use quorate_agent::seaweedfs::Options;
 use quorate_api::BuildInfo;
 use quorate_output::Exit;
-use quorate_seaweedfs::{named_masters, named_peers};
+use quorate_seaweedfs::{masters_from_args, peers_from_args};
 
 use super::target::Target;
 use crate::serve::{AgentOptions, exit};
@@ -46,7 +46,7 @@ pub(super) async fn serve(mut arguments: ServeOptions, build: BuildInfo) -> anyh
     let command = arguments.command;
     arguments
         .target
-        .default_to([named_masters(&command), named_peers(&command)].concat());
+        .default_to([masters_from_args(&command), peers_from_args(&command)].concat());
     let (client, node) = (arguments.target.client(), arguments.agent.init(build)?);
     let fronts = arguments
         .ports

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use quorate_mariadb::archive::Jump;
+use quorate_mariadb::archive::EpochGap;
 use quorate_model::mariadb::Gtid;
 use serde::{Deserialize, Serialize};
 
@@ -106,7 +106,7 @@ pub struct Chain {
     pub(super) segments: Vec<SegmentRange>,
     pub(super) spans: Vec<Span>,
     /// Segments that end in discarded transactions, and that the archiver has yet to truncate.
-    pub(super) discarded: Vec<(SegmentRange, Jump)>,
+    pub(super) discarded: Vec<(SegmentRange, EpochGap)>,
 }
 
 impl Chain {

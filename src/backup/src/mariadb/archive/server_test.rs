@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use quorate_mariadb::active_binlog::Position;
-use quorate_mariadb::archive::{Cursor, GtidPosition, Jump, Next, oldest_unarchived};
+use quorate_mariadb::archive::{Cursor, EpochGap, GtidPosition, Next, oldest_unarchived};
 use quorate_mariadb::parse::event::MAGIC;
 use quorate_model::UnixMillis;
 use quorate_model::mariadb::{Gtid, GtidSet};
@@ -299,7 +299,7 @@ async fn a_discarded_tail_leaves_the_archive_and_missing_files_are_detected() {
     let successor =
         format!("RESET MASTER; SET GLOBAL gtid_binlog_state='{kept}'; SET server_id=2, gtid_seq_no=1000000000001;");
     let next = fixture.run(&(successor + &beat(2000))).history().unwrap();
-    let jump = Jump { after: kept, next };
+    let jump = EpochGap { after: kept, next };
     assert!(matches!(fixture.next(&tail, Position::MAX), Next::Discarded(found) if found == jump));
     fixture.store.record_jumps(&[jump]).await.unwrap();
     let chain = fixture.chain().await;

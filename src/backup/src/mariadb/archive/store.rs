@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::Seek as _;
 use std::path::PathBuf;
 
-use quorate_mariadb::archive::{GtidPosition, Jump};
+use quorate_mariadb::archive::{EpochGap, GtidPosition};
 use quorate_model::UnixMillis;
 use quorate_model::mariadb::ServerVersion;
 use serde::{Deserialize, Serialize};
@@ -50,7 +50,7 @@ pub(super) struct Head {
 pub(super) struct Appended {
     pub(super) range: SegmentRange,
     pub(super) head: Head,
-    pub(super) jumps: Vec<Jump>,
+    pub(super) jumps: Vec<EpochGap>,
     pub(super) version: Option<ServerVersion>,
 }
 
@@ -87,7 +87,7 @@ impl Store {
     }
 
     /// Records epoch changes. Readers ignore the segments and base backups that end in a skipped range.
-    pub(super) async fn record_jumps(&self, new: &[Jump]) -> Result<()> {
+    pub(super) async fn record_jumps(&self, new: &[EpochGap]) -> Result<()> {
         if new.is_empty() {
             return Ok(());
         }
@@ -97,7 +97,7 @@ impl Store {
     }
 
     /// Replaces a segment that ends in discarded transactions by its valid part.
-    pub(super) async fn truncate(&self, range: SegmentRange, jump: Jump) -> Result<()> {
+    pub(super) async fn truncate(&self, range: SegmentRange, jump: EpochGap) -> Result<()> {
         let segment = &locate(&self.lineage, &self.cluster, range).await?;
         if range.after.seq < jump.after.seq {
             let position = Index::read(&self.lineage, &self.cluster, range).await?.before;
@@ -116,9 +116,9 @@ impl Store {
 }
 
 /// The epoch changes that the archiver has seen.
-pub(super) async fn jumps(lineage: &Lineage, cluster: &str) -> Result<BTreeSet<Jump>> {
+pub(super) async fn jumps(lineage: &Lineage, cluster: &str) -> Result<BTreeSet<EpochGap>> {
     let name = record_name(cluster);
-    Ok(Box::pin(lineage.record::<BTreeSet<Jump>>(&name))
+    Ok(Box::pin(lineage.record::<BTreeSet<EpochGap>>(&name))
         .await?
         .unwrap_or_default())
 }
@@ -140,7 +140,7 @@ fn inspect(file: File, head: Head, complete_at: Option<UnixMillis>) -> Result<Ap
             )));
         }
         position.advance(gtid);
-        jumps.extend(Jump::between(entry.previous, gtid));
+        jumps.extend(EpochGap::between(entry.previous, gtid));
         to = entry
             .heartbeat
             .unwrap_or(UnixMillis(scanner.clock.0 + HEARTBEAT_GAP_MS));

@@ -118,7 +118,7 @@ impl NewKey {
             self.secret
         );
         Ok(cluster
-            .store(secret, BTreeMap::from([(SECRET_ENTRY.to_owned(), key)]))
+            .write_secret(secret, BTreeMap::from([(SECRET_ENTRY.to_owned(), key)]))
             .await?)
     }
 }

@@ -55,7 +55,7 @@ impl<'a> Iterator for Words<'a> {
     fn next(&mut self) -> Option<Word<'a>> {
         let lexer = self.lexer.as_mut()?;
         let token = lexer.next();
-        if lexer.has_executable_comment || lexer.unsure && token.is_some() {
+        if lexer.has_executable_comment || lexer.is_ambiguous && token.is_some() {
             self.lexer = None;
             return Some(Word::Unreadable);
         }

@@ -48,7 +48,7 @@ pub(super) fn scan(text: &[u8], dialect: Dialect) -> Scan<'_> {
         }
     }
     let mut found = scanner.found;
-    found.is_ambiguous |= lexer.unsure || (dialect.charset == Charset::MultiByte && !text.is_ascii());
+    found.is_ambiguous |= lexer.is_ambiguous || (dialect.charset == Charset::MultiByte && !text.is_ascii());
     found.empty = scanner.last1.kind == Kind::Semicolon && !found.is_multi_statement && found.verb == 0;
     found.hint = lexer.comment.and_then(hint::parse);
     found.digest = scanner.digest_builder.finish();

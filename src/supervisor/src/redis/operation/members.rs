@@ -37,7 +37,7 @@ pub(super) async fn add(session: &mut Session<'_>, new: &JoinRequest) -> Result<
     if new.erase.as_ref() == Some(&server_at(&observations, address)?.id) {
         let keys = non_member_keys(&observations, address).map_err(OperationError::refused)?;
         session.ensure_may_continue().await?;
-        session.client.peer(address).await?.empty().await?;
+        session.client.peer(address).await?.flush_and_reset().await?;
         session
             .host
             .warn(format!("{address} is empty: its {keys} keys are gone"));

@@ -78,7 +78,11 @@ async fn round(
     let (mut done, mut keys) = (0, 0);
     for migration in migrations {
         session.ensure_may_continue().await?;
-        let mut migrator = match session.client.mover(&migration.from, &migration.to, observations).await {
+        let mut migrator = match session
+            .client
+            .slot_migrator(&migration.from, &migration.to, observations)
+            .await
+        {
             Ok(migrator) => migrator,
             Err(error) => return interrupted(session, &error, done, total),
         };

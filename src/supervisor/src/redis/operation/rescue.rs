@@ -43,7 +43,7 @@ pub(super) async fn verify_arrival(session: &Session<'_>, at_risk: AtRiskKeys) -
         return Ok(());
     }
     let observations = Box::pin(session.client.poll_with_retries(&session.addresses())).await;
-    let existence = Box::pin(session.client.exist(&at_risk.keys, &observations)).await;
+    let existence = Box::pin(session.client.keys_exist(&at_risk.keys, &observations)).await;
     report(session, &at_risk, &existence)
 }
 

@@ -18,7 +18,7 @@ pub async fn run(session: &mut Session<'_>, task: &Task) -> Result<HealthReport,
         // A former leader that is frozen or partitioned still holds the migration lock.
         let observations = session.poll().await;
         session.ensure_may_continue().await?;
-        if let Err(error) = Box::pin(session.client.disconnect_movers(&observations)).await {
+        if let Err(error) = Box::pin(session.client.disconnect_migrators(&observations)).await {
             session.host.note(chain(&error));
         }
     }
@@ -123,7 +123,9 @@ async fn revert(
     observations: &Observations,
 ) -> Result<(), StepError> {
     let slots: Vec<u16> = migration.slots.iter().collect();
-    let mut migrator = client.mover(&migration.from, &migration.to, observations).await?;
+    let mut migrator = client
+        .slot_migrator(&migration.from, &migration.to, observations)
+        .await?;
     match migrator.roll_back(&slots).await {
         Err(StepError::Irreversible(_)) if offline => migrator.roll_back_offline(&slots).await,
         outcome => outcome.map(drop),
