@@ -30,7 +30,7 @@ pub(super) fn running_servers(api: &Api) -> Result<Seaweedfs> {
     }
     let seen = status(api)?.volume_servers;
     ensure!(
-        seen.iter().filter(|it| it.answers).count() == store.volumes.len(),
+        seen.iter().filter(|it| it.is_responsive).count() == store.volumes.len(),
         "volume servers: {seen:?}"
     );
     Ok(store)
@@ -43,8 +43,8 @@ fn await_all_copies(api: &Api, heal: Duration) -> Result<()> {
         let is_current = status.at_unix_ms >= fresh && status.volumes.is_some();
         ensure!(is_current, "the supervisors have no current list of volumes");
         let is_about_copies = |code: &str| code.starts_with("volumes.") || code == "masters.new";
-        let is_whole = !status.troubles.iter().any(|it| is_about_copies(&it.code.to_string()));
-        ensure!(is_whole && status.running.is_empty(), "{:?}", status.troubles);
+        let is_whole = !status.findings.iter().any(|it| is_about_copies(&it.code.to_string()));
+        ensure!(is_whole && status.running.is_empty(), "{:?}", status.findings);
         Ok(())
     })
 }

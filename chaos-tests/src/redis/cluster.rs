@@ -162,7 +162,7 @@ impl Cluster {
     pub fn finds(&self, code: &str) -> Result<String> {
         let mut said = None;
         until(code, || {
-            let troubles = self.control.leader()?.1.troubles;
+            let troubles = self.control.leader()?.1.findings;
             said = troubles.into_iter().find(|trouble| trouble.code.as_str() == code);
             Ok(said.is_some())
         })?;

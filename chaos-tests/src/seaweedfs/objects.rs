@@ -83,7 +83,7 @@ impl Store {
             ensure!(
                 holders == wanted,
                 "it is at {holders:?}; {:?}",
-                self.status().map(|it| it.troubles)
+                self.status().map(|it| it.findings)
             );
             let has_files = |nth: &usize| self.servers[*nth].file(volume, "dat").exists();
             ensure!(holders.iter().all(has_files), "a copy has no files");

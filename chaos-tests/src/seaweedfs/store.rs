@@ -270,7 +270,7 @@ impl Store {
     /// Waits until the leading supervisor reports a finding with this code.
     pub fn told(&self, code: &str) -> Result<()> {
         until(code, || {
-            Ok(self.status()?.troubles.iter().any(|it| it.code.as_str() == code))
+            Ok(self.status()?.findings.iter().any(|it| it.code.as_str() == code))
         })
     }
 

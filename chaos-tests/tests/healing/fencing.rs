@@ -88,7 +88,7 @@ fn min_replicas_follows_the_replica() -> Result<()> {
     writer.lost_nothing()?;
     let (_, status) = cluster.control.leader()?;
     ensure!(
-        status.troubles.iter().all(|it| it.code.as_str() != "node.unattended"),
+        status.findings.iter().all(|it| it.code.as_str() != "node.unattended"),
         "{status:#?}"
     );
     Ok(())
@@ -163,7 +163,7 @@ fn a_master_hands_over_before_its_disk_is_full() -> Result<()> {
     ensure!(said.contains(&small.address()), "{said}");
     fs::remove_file(&ballast)?;
     until("the warning to end", || {
-        let troubles = cluster.control.leader()?.1.troubles;
+        let troubles = cluster.control.leader()?.1.findings;
         Ok(!troubles
             .iter()
             .any(|it| it.code.as_str() == "disk.filling" && it.problem.contains(&small.address())))

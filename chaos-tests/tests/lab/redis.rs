@@ -77,7 +77,7 @@ fn is_whole(status: &RedisStatus) -> bool {
     // How full the disk is under the lab is not the lab's affair.
     status.served == SLOTS
         && status
-            .troubles
+            .findings
             .iter()
             .all(|trouble| trouble.code.as_str() == "disk.filling")
 }
@@ -110,7 +110,7 @@ async fn two_of_three_redis_masters_are_replaced_without_being_asked() {
     alone.redis_until("every slot served again", |status| {
         status.served == SLOTS
             && status
-                .troubles
+                .findings
                 .iter()
                 .any(|trouble| trouble.code.as_str() == "node.down")
     });

@@ -202,7 +202,7 @@ fn wait_healthy(lab: &Lab) {
             .iter()
             .filter(|shard| shard.serves && shard.successor.is_some());
         ensure!(replicated.count() == 3, "{redis:?}");
-        let answering = store.volume_servers.iter().filter(|server| server.answers);
+        let answering = store.volume_servers.iter().filter(|server| server.is_responsive);
         ensure!(answering.count() == 4, "{store:?}");
         let servers = servers(lab)?;
         ensure!(servers.iter().all(|server| server.pid.is_some()), "{servers:?}");

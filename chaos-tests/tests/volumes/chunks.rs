@@ -82,7 +82,7 @@ fn a_scrub_reports_objects_whose_chunks_are_gone() -> Result<()> {
     ensure!(
         store
             .status()?
-            .troubles
+            .findings
             .iter()
             .all(|it| it.code.as_str() != "objects.broken")
     );

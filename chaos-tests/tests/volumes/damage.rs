@@ -125,7 +125,7 @@ fn a_flipped_bit_is_found_and_mended() -> Result<()> {
     until("no trouble", || {
         Ok(store
             .status()?
-            .troubles
+            .findings
             .iter()
             .all(|it| it.code.as_str() != "volumes.corrupt"))
     })?;

@@ -34,7 +34,7 @@ fn under_agent(store: &mut Store, wrapper: &[&str], flags: &[&str]) -> Result<Li
 
 fn reports(store: &Store, code: &str) -> Result<()> {
     until(code, || {
-        Ok(store.status()?.troubles.iter().any(|it| it.code.as_str() == code))
+        Ok(store.status()?.findings.iter().any(|it| it.code.as_str() == code))
     })
 }
 

@@ -290,7 +290,7 @@ fn the_volumes_of_a_deleted_bucket_are_not_lost() -> Result<()> {
     let is_told = || {
         Ok(store
             .status()?
-            .troubles
+            .findings
             .iter()
             .any(|it| it.code.as_str() == "volumes.lost"))
     };
@@ -320,7 +320,7 @@ fn a_server_that_is_stopping_counts_as_gone() -> Result<()> {
     store.servers[0].signal(rustix::process::Signal::TERM)?;
     let mut codes = Vec::new();
     until("its departure", || {
-        codes = store.status()?.troubles.into_iter().map(|it| it.code).collect();
+        codes = store.status()?.findings.into_iter().map(|it| it.code).collect();
         Ok(codes
             .iter()
             .any(|code| code.as_str() == "servers.gone" || code.as_str() == "servers.unheard"))

@@ -203,7 +203,11 @@ fn pause_and_maintenance_hold_repairs_back() -> Result<()> {
     let server = &store.servers[a].address;
     let waits_for = |text: &str| {
         until(text, || {
-            Ok(store.status()?.held_back.iter().any(|it| it.waiting_for.contains(text)))
+            Ok(store
+                .status()?
+                .deferred_actions
+                .iter()
+                .any(|it| it.waiting_for.contains(text)))
         })
     };
     waits_for("resume")?;

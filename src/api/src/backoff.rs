@@ -11,7 +11,7 @@ const LONGEST: Duration = Duration::from_secs(1);
 /// A link that lasted this long resets the backoff. It exceeds the longest pause on purpose. A supervisor keeps only a
 /// peer's newest link, so two processes with one ID displace each other at every attempt, and would do so a hundred
 /// times a second if each attempt counted as a success.
-const STEADY: Duration = Duration::from_secs(2);
+const STABLE_UPTIME: Duration = Duration::from_secs(2);
 
 /// Exponential backoff with jitter in the upper half of each pause, so that peers that disconnect together do not
 /// reconnect together.
@@ -25,19 +25,19 @@ impl Backoff {
         Self(FIRST)
     }
 
-    /// The pause after an attempt. `lived` is how long the link was up, if it was established.
-    pub fn after(&mut self, lived: Option<Duration>) -> Duration {
-        self.longest_after(lived).mul_f64(rand::rng().random_range(0.5..1.0))
+    /// The pause after an attempt. `uptime` is how long the link was up, if it was established.
+    pub fn after(&mut self, uptime: Option<Duration>) -> Duration {
+        self.longest_after(uptime).mul_f64(rand::rng().random_range(0.5..1.0))
     }
 
     /// Whether an established link ended so quickly that it was probably closed deliberately.
     #[must_use]
-    pub fn is_short(lived: Duration) -> bool {
-        lived < STEADY
+    pub fn is_short(uptime: Duration) -> bool {
+        uptime < STABLE_UPTIME
     }
 
-    fn longest_after(&mut self, lived: Option<Duration>) -> Duration {
-        if lived.is_some_and(|lived| !Self::is_short(lived)) {
+    fn longest_after(&mut self, uptime: Option<Duration>) -> Duration {
+        if uptime.is_some_and(|uptime| !Self::is_short(uptime)) {
             self.0 = FIRST;
         }
         let pause = self.0;
@@ -61,7 +61,7 @@ mod tests {
         let mut backoff = Backoff::new();
         let pauses: Vec<_> = (0..7).map(|_| backoff.longest_after(None).as_millis()).collect();
         assert_eq!(pauses, [50, 100, 200, 400, 800, 1000, 1000]);
-        assert_eq!(backoff.longest_after(Some(STEADY)), FIRST);
+        assert_eq!(backoff.longest_after(Some(STABLE_UPTIME)), FIRST);
     }
 
     #[test]
@@ -78,7 +78,7 @@ mod tests {
     fn a_pause_is_half_of_its_length_at_least() {
         let mut backoff = Backoff::new();
         for _ in 0..100 {
-            let pause = backoff.after(Some(STEADY));
+            let pause = backoff.after(Some(STABLE_UPTIME));
             assert!((FIRST / 2..FIRST).contains(&pause), "{pause:?}");
         }
     }

@@ -19,7 +19,7 @@ mod marker;
 mod redact;
 
 pub use marker::{Key, MARKER_BYTES, leading_marker};
-use redact::{Redactor, View};
+use redact::{Redaction, Redactor};
 
 /// The maximum number of keys in one search, which is how many of a router's sessions can wait for a result at once.
 pub const KEYS_MAX: usize = 1024;
@@ -105,24 +105,24 @@ pub async fn forward_redacted(
             _ => return Err(io::Error::other("the server sends no binlog")),
         };
         let is_whole = packet.left == 0 && packet.len < PACKET_MAX;
-        let passes = match redactor.view(event, is_whole) {
-            View::Whole => {
+        let is_forwarded = match redactor.view(event, is_whole) {
+            Redaction::Unchanged => {
                 output.bytes.extend(header(packet.len, packet.seq));
                 output.bytes.extend_from_slice(&head);
                 true
             }
-            View::Redacted(event) => {
+            Redaction::Redacted(event) => {
                 output.bytes.extend(header(event.len() + 1, 0));
                 output.bytes.push(0);
                 output.bytes.extend_from_slice(&event);
                 false
             }
-            View::Nothing => false,
+            Redaction::Omitted => false,
         };
-        read = read.saturating_add(packet.rest(&mut from, passes, &mut output).await?);
+        read = read.saturating_add(packet.rest(&mut from, is_forwarded, &mut output).await?);
         if read > bytes_max {
             let text = format!("more than {bytes_max} bytes of binlog were written since");
-            output.bytes.extend(refusal(&text));
+            output.bytes.extend(error_packet(&text));
             return output.flush().await;
         }
         output.flush_if_full().await?;
@@ -131,7 +131,7 @@ pub async fn forward_redacted(
 
 /// The error packet (ER_UNKNOWN_ERROR) that an agent sends instead of a binlog, or of its remainder.
 #[must_use]
-pub fn refusal(why: &str) -> Vec<u8> {
+pub fn error_packet(why: &str) -> Vec<u8> {
     let start = b"\xff\x51\x04#HY000";
     [&header(start.len() + why.len(), 0), &start[..], why.as_bytes()].concat()
 }
@@ -152,24 +152,24 @@ impl Packet {
         Ok(Self { len, seq, left: len })
     }
 
-    /// Reads the rest of the event, including continuation packets, and forwards it if `passes`. Returns the event's
+    /// Reads the rest of the event, including continuation packets, and forwards it if `is_forwarded`. Returns the event's
     /// total length.
     async fn rest<R: AsyncRead + Unpin>(
         mut self,
         from: &mut BufReader<R>,
-        passes: bool,
+        is_forwarded: bool,
         output: &mut Output<'_, impl AsyncWrite + Unpin, impl Fn() -> bool>,
     ) -> io::Result<u64> {
-        let mut all = 0_u64;
+        let mut total_bytes = 0_u64;
         loop {
-            all = all.saturating_add(self.len as u64);
+            total_bytes = total_bytes.saturating_add(self.len as u64);
             while self.left > 0 {
                 let buffered = from.fill_buf().await?;
                 let piece = buffered.get(..self.left).unwrap_or(buffered);
                 if piece.is_empty() {
                     return Err(io::ErrorKind::UnexpectedEof.into());
                 }
-                if passes {
+                if is_forwarded {
                     output.bytes.extend_from_slice(piece);
                 }
                 let len = piece.len();
@@ -178,10 +178,10 @@ impl Packet {
                 output.flush_if_full().await?;
             }
             if self.len < PACKET_MAX {
-                return Ok(all);
+                return Ok(total_bytes);
             }
             self = Self::begin(from).await?;
-            if passes {
+            if is_forwarded {
                 output.bytes.extend(header(self.len, self.seq));
             }
         }

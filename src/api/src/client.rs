@@ -31,7 +31,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
 #[derive(Clone)]
 pub struct Client {
     http: reqwest::Client,
-    bases: Vec<String>,
+    base_urls: Vec<String>,
     token: String,
     cluster: Option<String>,
     /// The idempotency key of its requests.
@@ -41,18 +41,18 @@ pub struct Client {
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Client")
-            .field("bases", &self.bases)
+            .field("bases", &self.base_urls)
             .finish_non_exhaustive()
     }
 }
 
 impl Client {
-    /// A client for supervisors at `bases` (for example `https://127.0.0.1:7001`), whose certificates the roots in `ca_pem` signed.
+    /// A client for supervisors at `base_urls` (for example `https://127.0.0.1:7001`), whose certificates the roots in `ca_pem` signed.
     ///
     /// # Errors
     /// If there is no base URL or the roots are unusable.
-    pub fn new(bases: Vec<String>, token: impl Into<String>, ca_pem: &[u8]) -> Result<Self, ClientError> {
-        if bases.is_empty() {
+    pub fn new(base_urls: Vec<String>, token: impl Into<String>, ca_pem: &[u8]) -> Result<Self, ClientError> {
+        if base_urls.is_empty() {
             return Err(ClientError::NoSupervisor);
         }
         let tls = error::tls(ca_pem)?;
@@ -62,13 +62,13 @@ impl Client {
             .connect_timeout(CONNECT_TIMEOUT)
             .build()
             .map_err(ClientError::Setup)?;
-        let bases = bases
+        let base_urls = base_urls
             .into_iter()
             .map(|base| base.trim_end_matches('/').to_owned())
             .collect();
         Ok(Self {
             http,
-            bases,
+            base_urls,
             token: token.into(),
             cluster: None,
             key: None,
@@ -77,7 +77,7 @@ impl Client {
 
     /// Scopes all requests of this client to one cluster.
     #[must_use]
-    pub fn of_cluster(mut self, name: String) -> Self {
+    pub fn with_cluster(mut self, name: String) -> Self {
         self.cluster = Some(name);
         self
     }
@@ -130,12 +130,12 @@ impl Client {
     pub async fn watch_events(&self, after: Option<u64>) -> Result<EventStream, ClientError> {
         let path = self.path("/v1/events/stream", &[("after", after)]);
         let mut tried = Vec::new();
-        for base in &self.bases {
+        for base in &self.base_urls {
             let request = self.http.get(format!("{base}{path}")).bearer_auth(&self.token);
             match request.send().await {
                 Ok(answer) if answer.status().is_success() => return Ok(EventStream::new(answer)),
                 Ok(answer) => return Err(error::refused(answer).await),
-                Err(error) => tried.push((base.clone(), error::chain(&error))),
+                Err(error) => tried.push((base.clone(), error::root_cause(&error))),
             }
         }
         Err(ClientError::Unreachable { tried })

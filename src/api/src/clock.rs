@@ -12,18 +12,18 @@ impl Clock {
     #[must_use]
     pub fn now(self) -> Moment {
         let time = clock_gettime(ClockId::Boottime);
-        Moment::from_micros(parts(time.tv_sec, 1_000_000) + parts(time.tv_nsec, 1) / 1000)
+        Moment::from_micros(scaled(time.tv_sec, 1_000_000) + scaled(time.tv_nsec, 1) / 1000)
     }
 
     /// The wall-clock time, for display and audit.
     #[must_use]
     pub fn unix(self) -> UnixMillis {
         let time = clock_gettime(ClockId::Realtime);
-        UnixMillis(parts(time.tv_sec, 1000) + parts(time.tv_nsec, 1) / 1_000_000)
+        UnixMillis(scaled(time.tv_sec, 1000) + scaled(time.tv_nsec, 1) / 1_000_000)
     }
 }
 
-fn parts(value: i64, scale: u64) -> u64 {
+fn scaled(value: i64, scale: u64) -> u64 {
     u64::try_from(value).unwrap_or_default().saturating_mul(scale)
 }
 

@@ -31,7 +31,7 @@ impl<P> Default for DialFailures<P> {
 
 impl<P: Ord + Clone> DialFailures<P> {
     /// Records a dial. `failure` is `None` if it succeeded.
-    pub fn note(&self, node: &P, failure: Option<String>, now: Moment) {
+    pub fn record(&self, node: &P, failure: Option<String>, now: Moment) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let before = all
             .remove(node)
@@ -51,10 +51,10 @@ impl<P: Ord + Clone> DialFailures<P> {
     pub fn unreachable(&self, now: Moment) -> BTreeMap<P, String> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|_, failing| now.since(failing.last) < FORGOTTEN_AFTER);
-        let lasting = all
+        let persistent = all
             .iter()
             .filter(|(_, failing)| failing.last.since(failing.first) >= FAILING_MIN);
-        lasting
+        persistent
             .map(|(node, failing)| (node.clone(), failing.why.clone()))
             .collect()
     }
@@ -69,7 +69,7 @@ mod tests {
         let (dials, m1) = (DialFailures::default(), NodeId::new("m1"));
         let at = |seconds: u64| Moment::from_micros(seconds * 1_000_000);
         for (second, fails, reported) in [(1, true, 0), (4, true, 1), (5, false, 0), (6, true, 0), (9, true, 1)] {
-            dials.note(&m1, fails.then(|| "refused".to_owned()), at(second));
+            dials.record(&m1, fails.then(|| "refused".to_owned()), at(second));
             assert_eq!(dials.unreachable(at(second)).len(), reported, "{second}");
         }
         assert!(dials.unreachable(at(20)).is_empty());

@@ -9,18 +9,20 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Enough for all connection limits together. It is no higher because `mariadbd` inherits it and reserves memory in
 /// proportion.
-const FILES: u64 = 65_536;
+const OPEN_FILES_TARGET: u64 = 65_536;
 
 /// Raises the soft limit, which is 1,024 on most systems, as far as the hard limit allows. A failure leaves it as it is.
 pub fn raise_file_limit() {
-    let now = getrlimit(Resource::Nofile);
-    let wanted = now.maximum.map_or(FILES, |most| most.min(FILES));
-    if now.current.is_none_or(|current| current >= wanted) {
+    let current_limit = getrlimit(Resource::Nofile);
+    let wanted = current_limit
+        .maximum
+        .map_or(OPEN_FILES_TARGET, |most| most.min(OPEN_FILES_TARGET));
+    if current_limit.current.is_none_or(|current| current >= wanted) {
         return;
     }
     let limit = Rlimit {
         current: Some(wanted),
-        maximum: now.maximum,
+        maximum: current_limit.maximum,
     };
     match setrlimit(Resource::Nofile, limit) {
         Ok(()) => tracing::debug!(files = wanted, "the limit of open files is raised"),

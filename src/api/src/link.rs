@@ -240,21 +240,25 @@ pub enum Purpose {
         /// Whether the agent may hold the connection for a while if it is not open yet. The router closes it itself
         /// when its epoch ends.
         #[serde(default)]
-        waits: bool,
+        #[serde(rename = "waits")]
+        may_wait: bool,
         /// The kind of login that follows. Older routers omit this.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         login: Option<LoginAs>,
-        /// Requests a binlog search. Agents that support it answer [`ProxyWelcome::Searches`]; older ones treat the
+        /// Requests a binlog search. Agents that support it answer [`ProxyWelcome::BinlogSearch`]; older ones treat the
         /// connection as a login.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        searches: bool,
+        #[serde(rename = "searches")]
+        wants_binlog_search: bool,
         /// Requests account information. Agents that support it answer [`ProxyWelcome::Accounts`]; older ones treat the
         /// connection as a login.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        accounts: bool,
+        #[serde(rename = "accounts")]
+        wants_accounts: bool,
         /// Sends [`PositionRequest`]s. Agents that support them answer [`ProxyWelcome::Positions`]; for the others it is a login.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        positions: bool,
+        #[serde(rename = "positions")]
+        wants_positions: bool,
     },
     /// A replica's IO thread.
     Replicate {
@@ -292,7 +296,8 @@ pub enum LoginAs {
     /// An application.
     Application {
         /// Whether the router first sends a PROXY header with the client's address.
-        announced: bool,
+        #[serde(rename = "announced")]
+        sends_proxy_header: bool,
     },
 }
 
@@ -316,7 +321,8 @@ pub enum ProxyWelcome {
         epoch: Epoch,
     },
     /// The peer sends a [`Search`](crate::binlog::Search), and receives the redacted binlog.
-    Searches {
+    #[serde(rename = "searches")]
+    BinlogSearch {
         /// The agent's epoch.
         epoch: Epoch,
     },

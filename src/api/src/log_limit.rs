@@ -14,7 +14,7 @@ const SOURCES_MAX: usize = 256;
 /// The sources that were logged recently.
 #[derive(Debug)]
 pub struct LogLimit<K> {
-    every: Duration,
+    interval: Duration,
     logged: Mutex<HashMap<K, LastLogged>>,
 }
 
@@ -25,11 +25,11 @@ struct LastLogged {
 }
 
 impl<K: Eq + Hash> LogLimit<K> {
-    /// Allows one message per source in each interval `every`.
+    /// Allows one message per source in each interval `interval`.
     #[must_use]
-    pub fn new(every: Duration) -> Self {
+    pub fn new(interval: Duration) -> Self {
         Self {
-            every,
+            interval,
             logged: Mutex::default(),
         }
     }
@@ -38,7 +38,7 @@ impl<K: Eq + Hash> LogLimit<K> {
     pub fn due(&self, source: K, now: Moment) -> Option<u64> {
         let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(before) = logged.get_mut(&source) {
-            if now.since(before.at) < self.every {
+            if now.since(before.at) < self.interval {
                 before.suppressed = before.suppressed.saturating_add(1);
                 return None;
             }
@@ -46,7 +46,7 @@ impl<K: Eq + Hash> LogLimit<K> {
             return Some(std::mem::take(&mut before.suppressed));
         }
         if logged.len() >= SOURCES_MAX {
-            logged.retain(|_, logged| now.since(logged.at) < self.every);
+            logged.retain(|_, logged| now.since(logged.at) < self.interval);
         }
         if logged.len() >= SOURCES_MAX {
             return None;

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 /// A router's request.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Question {
+pub enum AccountRequest {
     /// Lists the accounts.
     List,
     /// Checks whether a client knows an account's password.
@@ -34,24 +34,27 @@ pub enum Question {
 /// An agent's reply.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Answer {
+pub enum AccountReply {
     /// One batch of the accounts.
-    Accounts(Vec<Listed>),
+    Accounts(Vec<ListedAccount>),
     /// There are no more accounts.
     End,
     /// The proof is right, for this [version](Listed::version) of the account.
-    Right(Proven, u64),
+    #[serde(rename = "right")]
+    Valid(VerifiedCredential, u64),
     /// The proof is wrong, or there is no such account.
-    Wrong,
+    #[serde(rename = "wrong")]
+    Invalid,
     /// Too many wrong proofs for this account came from this router; this one was not checked.
-    Limited,
+    #[serde(rename = "limited")]
+    RateLimited,
     /// The server's accounts cannot be read, and why.
     Failed(String),
 }
 
 /// An account without its password hashes.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Listed {
+pub struct ListedAccount {
     /// Empty for the anonymous user.
     pub user: String,
     /// The host pattern, as stored.
@@ -69,14 +72,15 @@ pub struct Proof {
     /// The challenge.
     pub scramble: Vec<u8>,
     /// The response.
-    pub answer: Vec<u8>,
+    #[serde(rename = "answer")]
+    pub response: Vec<u8>,
 }
 
 /// The credential that a valid proof yields. It lets the router log in as this client, or check the password in its
 /// `credentials_file`.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Proven {
+pub enum VerifiedCredential {
     /// SHA1(password).
     Native([u8; 20]),
     /// The key that the client has signed for.
@@ -86,17 +90,17 @@ pub enum Proven {
 impl Proof {
     /// Checks it against the `plugin` and `authentication_string` of an account.
     #[must_use]
-    pub fn check(&self, plugin: &str, stored: &str) -> Option<Proven> {
-        let (scramble, answer) = (self.scramble.as_slice(), self.answer.as_slice());
+    pub fn check(&self, plugin: &str, stored: &str) -> Option<VerifiedCredential> {
+        let (scramble, response) = (self.scramble.as_slice(), self.response.as_slice());
         match plugin {
             "" | native::PLUGIN => {
                 let stored = native::parse_stage2(stored)?;
-                let stage1 = native::verify(answer.try_into().ok()?, scramble.try_into().ok()?, &stored)?;
-                Some(Proven::Native(*stage1))
+                let stage1 = native::verify(response.try_into().ok()?, scramble.try_into().ok()?, &stored)?;
+                Some(VerifiedCredential::Native(*stage1))
             }
             "ed25519" => {
                 let key = ed25519::parse_public_key(stored)?;
-                ed25519::verify(answer.try_into().ok()?, scramble, &key).then_some(Proven::Ed25519(key))
+                ed25519::verify(response.try_into().ok()?, scramble, &key).then_some(VerifiedCredential::Ed25519(key))
             }
             _ => None,
         }
@@ -109,7 +113,7 @@ impl fmt::Debug for Proof {
     }
 }
 
-impl fmt::Debug for Proven {
+impl fmt::Debug for VerifiedCredential {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Proven(…)")
     }

@@ -56,13 +56,13 @@ impl axum::serve::Listener for OpenPort {
             };
             // No connection here is ever authenticated, so one can always be evicted.
             if let Some(permit) = self.limiter.admit(from.ip()) {
-                let visit = LimitedConnection {
+                let connection = LimitedConnection {
                     stream: Evictable::new(stream, &permit),
                     _permit: permit,
                     idle: Box::pin(sleep(self.idle_max)),
                     idle_max: self.idle_max,
                 };
-                return (visit, from);
+                return (connection, from);
             }
         }
     }
@@ -154,7 +154,7 @@ mod tests {
     async fn an_idle_visit_ends() {
         let mut port = port(Duration::from_millis(20)).await;
         let _silent = TcpStream::connect(port.local_addr().unwrap()).await.unwrap();
-        let (mut visit, _) = port.accept().await;
-        assert_eq!(visit.read_u8().await.unwrap_err().kind(), io::ErrorKind::TimedOut);
+        let (mut connection, _) = port.accept().await;
+        assert_eq!(connection.read_u8().await.unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 }

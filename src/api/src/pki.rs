@@ -46,7 +46,7 @@ const ISSUED: &str = "issued";
 
 /// The default lifetime of a certificate, in days. It is long because Redis and SeaweedFS reject expired certificates,
 /// including their clients', and a site may be unattended.
-pub const DAYS: u32 = AUTHORITY_DAYS;
+pub const DEFAULT_VALIDITY_DAYS: u32 = AUTHORITY_DAYS;
 /// The default lifetime in earlier releases.
 const FORMER_DAYS: u64 = 730;
 /// The lifetime of an authority, in days.
@@ -103,7 +103,7 @@ pub enum PkiError {
 pub struct Authority {
     dir: PathBuf,
     issuer: Issuer<'static, KeyPair>,
-    ends: u64,
+    expires_at: u64,
     clusters: Vec<String>,
     days: u32,
 }
@@ -123,12 +123,12 @@ impl Authority {
             source,
         };
         let key = KeyPair::generate().map_err(failed)?;
-        let (params, life) = root(name, &key);
+        let (params, validity_period) = root(name, &key);
         let cert = params.self_signed(&key).map_err(failed)?;
         make_folder(dir)?;
         write_private(&path, &key.serialize_pem())?;
         write_private(&dir.join(CA_CERT), &cert.pem())?;
-        Ok(Self::new(dir, Issuer::new(params, key), life.ends))
+        Ok(Self::new(dir, Issuer::new(params, key), validity_period.not_after))
     }
 
     /// Opens the root in `dir`.
@@ -147,21 +147,21 @@ impl Authority {
         };
         let key = KeyPair::from_pem(&key).map_err(failed)?;
         let issuer = Issuer::from_ca_cert_pem(&cert, key).map_err(failed)?;
-        let life = CertificateDer::from_pem_slice(cert.as_bytes()).ok();
-        let ends = life
+        let validity_period = CertificateDer::from_pem_slice(cert.as_bytes()).ok();
+        let expires_at = validity_period
             .as_ref()
             .and_then(Validity::read)
-            .map_or(u64::MAX, |life| life.ends);
-        Ok(Self::new(dir, issuer, ends))
+            .map_or(u64::MAX, |validity_period| validity_period.not_after);
+        Ok(Self::new(dir, issuer, expires_at))
     }
 
-    fn new(dir: &Path, issuer: Issuer<'static, KeyPair>, ends: u64) -> Self {
+    fn new(dir: &Path, issuer: Issuer<'static, KeyPair>, expires_at: u64) -> Self {
         Self {
             dir: dir.to_owned(),
             issuer,
-            ends,
+            expires_at,
             clusters: Vec::new(),
-            days: DAYS,
+            days: DEFAULT_VALIDITY_DAYS,
         }
     }
 
@@ -198,7 +198,7 @@ impl Authority {
             source,
         };
         let mut params = leaf(role, name, &self.clusters, hosts).map_err(failed)?;
-        let life = life(self.days, self.ends);
+        let life = validity_period(self.days, self.expires_at);
         set_validity(&mut params, life);
         let key = KeyPair::generate().map_err(failed)?;
         let cert = params.signed_by(&key, &self.issuer).map_err(failed)?;
@@ -223,9 +223,10 @@ impl Authority {
 
 /// Whether a certificate should be reissued: it is due for renewal, has no expiry, or has the former default lifetime.
 #[must_use]
-pub fn is_outdated(life: Validity, now: UnixMillis) -> bool {
+pub fn is_outdated(validity_period: Validity, now: UnixMillis) -> bool {
     // Validity starts at the beginning of the day before issuance.
-    life.age(now) != Age::Young || (life.ends.saturating_sub(life.begins) + 1) / DAY_S == FORMER_DAYS + 1
+    validity_period.age(now) != Age::NotDue
+        || (validity_period.not_after.saturating_sub(validity_period.not_before) + 1) / DAY_S == FORMER_DAYS + 1
 }
 
 /// The names and key usages of a component's certificate.
@@ -256,27 +257,27 @@ fn root(name: &str, key: &KeyPair) -> (CertificateParams, Validity) {
         .push(DnType::CommonName, format!("{name} {id}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let life = life(AUTHORITY_DAYS, u64::MAX);
+    let life = validity_period(AUTHORITY_DAYS, u64::MAX);
     set_validity(&mut params, life);
     (params, life)
 }
 
 /// A validity period from the start of yesterday, to tolerate clock skew, until `days` from now. With 0 days it is
 /// already expired, for tests.
-fn life(days: u32, ends_max: u64) -> Validity {
+fn validity_period(days: u32, expires_at_max: u64) -> Validity {
     let UnixMillis(now) = Clock.unix();
     let now = now / 1000;
-    let ends = now.saturating_add(u64::from(days.min(DAYS_MAX)).saturating_mul(DAY_S));
-    let ends = ends.saturating_sub(1);
+    let expires_at = now.saturating_add(u64::from(days.min(DAYS_MAX)).saturating_mul(DAY_S));
+    let expires_at = expires_at.saturating_sub(1);
     Validity {
-        begins: (now / DAY_S).saturating_sub(1).saturating_mul(DAY_S),
-        ends: ends.min(ends_max),
+        not_before: (now / DAY_S).saturating_sub(1).saturating_mul(DAY_S),
+        not_after: expires_at.min(expires_at_max),
     }
 }
 
-fn set_validity(params: &mut CertificateParams, life: Validity) {
+fn set_validity(params: &mut CertificateParams, validity_period: Validity) {
     let at = |unix_s| date_time_ymd(1970, 1, 1) + Duration::from_secs(unix_s);
-    (params.not_before, params.not_after) = (at(life.begins), at(life.ends));
+    (params.not_before, params.not_after) = (at(validity_period.not_before), at(validity_period.not_after));
 }
 
 fn make_folder(path: &Path) -> Result<(), PkiError> {

@@ -76,7 +76,7 @@ impl PreAuthLimiter {
         };
         inner.waiting.insert(id, waiting);
         Some(PreAuthPermit {
-            all: self.clone(),
+            limiter: self.clone(),
             id,
             from,
             evicted,
@@ -93,25 +93,25 @@ impl Inner {
     /// The connection to evict for a new one from `from`. `Some(None)` if a slot is free, and `None` if the new one
     /// must be refused.
     fn victim(&self, from: IpAddr, limits: PreAuthLimits) -> Option<Option<u64>> {
-        let of = |address: IpAddr| self.waiting.iter().filter(move |(_, it)| it.from == address);
-        if of(from).count() >= limits.per_address {
-            return Some(of(from).next().map(|(id, _)| *id));
+        let connections_from = |address: IpAddr| self.waiting.iter().filter(move |(_, it)| it.from == address);
+        if connections_from(from).count() >= limits.per_address {
+            return Some(connections_from(from).next().map(|(id, _)| *id));
         }
         if self.waiting.len() < limits.total {
             return Some(None);
         }
-        let mut held: HashMap<IpAddr, (usize, u64)> = HashMap::new();
+        let mut slots_by_address: HashMap<IpAddr, (usize, u64)> = HashMap::new();
         for (id, waiting) in &self.waiting {
-            let (count, _oldest) = held.entry(waiting.from).or_insert((0, *id));
+            let (count, _oldest) = slots_by_address.entry(waiting.from).or_insert((0, *id));
             *count += 1;
         }
-        let most = held
+        let busiest = slots_by_address
             .into_iter()
             .filter(|(address, _)| self.known.contains(&from) || !self.known.contains(address))
             .max_by_key(|(address, (count, oldest))| {
                 (!self.known.contains(address), *count, std::cmp::Reverse(*oldest))
             });
-        most.map(|(_, (_, oldest))| Some(oldest))
+        busiest.map(|(_, (_, oldest))| Some(oldest))
     }
 }
 
@@ -129,7 +129,7 @@ fn host(from: IpAddr) -> IpAddr {
 /// A connection's slot, released on drop.
 #[derive(Debug)]
 pub struct PreAuthPermit {
-    all: Arc<PreAuthLimiter>,
+    limiter: Arc<PreAuthLimiter>,
     id: u64,
     from: IpAddr,
     evicted: CancellationToken,
@@ -143,7 +143,7 @@ impl PreAuthPermit {
 
     /// Marks the peer as authenticated: releases its slot and remembers its address.
     pub fn mark_authenticated(&self) {
-        let mut inner = self.all.lock();
+        let mut inner = self.limiter.lock();
         if inner.waiting.remove(&self.id).is_none() {
             return;
         }
@@ -156,7 +156,7 @@ impl PreAuthPermit {
 
 impl Drop for PreAuthPermit {
     fn drop(&mut self) {
-        self.all.lock().waiting.remove(&self.id);
+        self.limiter.lock().waiting.remove(&self.id);
     }
 }
 
@@ -229,73 +229,73 @@ mod tests {
 
     #[test]
     fn the_newest_takes_the_place_of_the_oldest_of_its_own_address() {
-        let all = limits(10, 2);
-        let held: Vec<_> = (0..4).map(|_| all.admit(from(1)).unwrap()).collect();
-        let evicted: Vec<_> = held.iter().map(|it| it.evicted.is_cancelled()).collect();
+        let limiter = limits(10, 2);
+        let slots_by_address: Vec<_> = (0..4).map(|_| limiter.admit(from(1)).unwrap()).collect();
+        let evicted: Vec<_> = slots_by_address.iter().map(|it| it.evicted.is_cancelled()).collect();
         assert_eq!(evicted, [true, true, false, false]);
-        let other = all.admit(from(2)).unwrap();
-        assert!(!held[2].evicted.is_cancelled() && !other.evicted.is_cancelled());
-        drop(held);
+        let other = limiter.admit(from(2)).unwrap();
+        assert!(!slots_by_address[2].evicted.is_cancelled() && !other.evicted.is_cancelled());
+        drop(slots_by_address);
         drop(other);
-        assert!(all.lock().waiting.is_empty());
+        assert!(limiter.lock().waiting.is_empty());
     }
 
     #[test]
     fn a_flood_from_one_address_costs_no_other_its_place() {
-        let all = limits(6, 5);
-        let honest = [all.admit(from(1)).unwrap(), all.admit(from(2)).unwrap()];
-        let flood: Vec<_> = (0..1000).map(|_| all.admit(from(9)).unwrap()).collect();
+        let limiter = limits(6, 5);
+        let honest = [limiter.admit(from(1)).unwrap(), limiter.admit(from(2)).unwrap()];
+        let flood: Vec<_> = (0..1000).map(|_| limiter.admit(from(9)).unwrap()).collect();
         assert!(honest.iter().all(|it| !it.evicted.is_cancelled()));
         assert_eq!(flood.iter().filter(|it| !it.evicted.is_cancelled()).count(), 4);
-        assert!(all.lock().waiting.len() <= 6);
+        assert!(limiter.lock().waiting.len() <= 6);
     }
 
     #[test]
     fn known_addresses_lose_no_place_to_strangers_from_many() {
-        let all = limits(3, 3);
-        all.admit(from(1)).unwrap().mark_authenticated();
-        let known = [all.admit(from(1)).unwrap(), all.admit(from(1)).unwrap()];
-        let crowd: Vec<_> = (10..100).map(|it| all.admit(from(it)).unwrap()).collect();
+        let limiter = limits(3, 3);
+        limiter.admit(from(1)).unwrap().mark_authenticated();
+        let known = [limiter.admit(from(1)).unwrap(), limiter.admit(from(1)).unwrap()];
+        let crowd: Vec<_> = (10..100).map(|it| limiter.admit(from(it)).unwrap()).collect();
         assert!(known.iter().all(|it| !it.evicted.is_cancelled()));
-        let third = all.admit(from(1)).unwrap();
+        let third = limiter.admit(from(1)).unwrap();
         assert!(crowd.iter().all(|it| it.evicted.is_cancelled()));
         assert!(
-            all.admit(from(200)).is_none(),
+            limiter.admit(from(200)).is_none(),
             "nobody who is known leaves for a stranger"
         );
         drop(third);
-        assert!(all.admit(from(200)).is_some());
+        assert!(limiter.admit(from(200)).is_some());
     }
 
     #[test]
     fn whoever_has_proven_itself_holds_no_place_and_is_never_sent_away() {
-        let all = limits(1, 1);
-        let peer = all.admit(from(1)).unwrap();
+        let limiter = limits(1, 1);
+        let peer = limiter.admit(from(1)).unwrap();
         peer.mark_authenticated();
-        let _next = all.admit(from(1)).unwrap();
+        let _next = limiter.admit(from(1)).unwrap();
         assert!(!peer.evicted.is_cancelled());
     }
 
     #[test]
     fn one_ipv6_host_is_one_address() {
-        let all = limits(100, 1);
-        let first = all.admit("2001:db8::1".parse().unwrap()).unwrap();
-        let _second = all.admit("2001:db8::ffff:2".parse().unwrap()).unwrap();
+        let limiter = limits(100, 1);
+        let first = limiter.admit("2001:db8::1".parse().unwrap()).unwrap();
+        let _second = limiter.admit("2001:db8::ffff:2".parse().unwrap()).unwrap();
         assert!(first.evicted.is_cancelled());
-        let mapped = all.admit("::ffff:10.0.0.1".parse().unwrap()).unwrap();
-        let _same = all.admit(from(1)).unwrap();
+        let mapped = limiter.admit("::ffff:10.0.0.1".parse().unwrap()).unwrap();
+        let _same = limiter.admit(from(1)).unwrap();
         assert!(mapped.evicted.is_cancelled());
     }
 
     #[tokio::test]
     async fn a_silent_stream_breaks_when_its_place_is_taken() {
-        let all = limits(1, 1);
+        let limiter = limits(1, 1);
         let (_silent, stream) = tokio::io::duplex(1);
-        let permit = all.admit(from(1)).unwrap();
+        let permit = limiter.admit(from(1)).unwrap();
         let mut stream = Evictable::new(stream, &permit);
         let newcomer = async {
             tokio::task::yield_now().await;
-            all.admit(from(1))
+            limiter.admit(from(1))
         };
         let (read, _newcomer) = tokio::join!(stream.read_u8(), newcomer);
         assert_eq!(read.unwrap_err().kind(), io::ErrorKind::ConnectionAborted);

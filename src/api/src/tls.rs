@@ -34,10 +34,10 @@ pub use error::TlsError;
 pub use files::TlsFiles;
 pub use inspect::{Expected, inspect};
 use material::Material;
-pub(crate) use operator::operator;
+pub(crate) use operator::operator_client_config;
 pub use peer::{PeerName, Role};
 use reload::{CurrentClientVerifier, CurrentKey, CurrentServerVerifier, CurrentTicketCache, CurrentTicketer};
-pub use upkeep::keep_fresh;
+pub use upkeep::reload_periodically;
 
 /// One process's TLS identity. Configurations made from it follow every [`Tls::reload`].
 #[derive(Debug)]
@@ -78,7 +78,7 @@ impl Tls {
         // The lock is not held during the read, which may stall, so a renewal may have arrived meanwhile.
         let _replacing = self.replacing.lock().unwrap_or_else(PoisonError::into_inner);
         material.renew(&self.chain());
-        let changed = !material.is(&self.current.load());
+        let changed = !material.has_same_certificates(&self.current.load());
         if changed {
             self.current.store(Arc::new(material));
             self.changes.send_replace(());
@@ -95,10 +95,10 @@ impl Tls {
     /// Resolves when the certificate that a peer presented is revoked. Its connection must then be closed.
     pub async fn revoked(&self, chain: &[CertificateDer<'_>]) {
         let mut changes = self.changes();
-        let Some(shown) = chain.first() else {
+        let Some(presented) = chain.first() else {
             return std::future::pending().await;
         };
-        while !self.current.load().trust.is_revoked(shown) {
+        while !self.current.load().trust.is_revoked(presented) {
             if changes.changed().await.is_err() {
                 return std::future::pending().await;
             }

@@ -43,7 +43,7 @@ pub struct Link<E> {
     /// Receives the translated frames.
     pub events: mpsc::Sender<E>,
     /// Counts the agent's links that are up.
-    pub linked: Arc<AtomicU64>,
+    pub links_up: Arc<AtomicU64>,
     /// Signals that this process's certificate was replaced, so that the link reconnects and presents the new one.
     pub renewed: watch::Receiver<()>,
 }
@@ -69,18 +69,19 @@ impl<E> Link<E> {
         let mut backoff = Backoff::new();
         let mut last_error = None;
         loop {
-            let mut up: Option<Instant> = None;
+            let mut connected_at: Option<Instant> = None;
             let ended = tokio::select! {
                 () = stop.cancelled() => return,
-                ended = self.once(&mut up) => ended,
+                ended = self.run_connection(&mut connected_at) => ended,
             };
-            self.linked.fetch_sub(up.is_some().into(), Ordering::Relaxed);
+            self.links_up
+                .fetch_sub(connected_at.is_some().into(), Ordering::Relaxed);
             let mut why = match ended {
                 Ok(()) => return,
                 Err(error) => chain(&error),
             };
-            let lived = up.map(|up| up.elapsed());
-            if lived.is_some_and(Backoff::is_short) {
+            let uptime = connected_at.map(|connected_at| connected_at.elapsed());
+            if uptime.is_some_and(Backoff::is_short) {
                 why.push_str("; the link closed right after it opened: does another agent run under this id?");
             }
             // Once for each reason, not once for each attempt.
@@ -90,17 +91,17 @@ impl<E> Link<E> {
             }
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = sleep(backoff.after(lived)) => {}
+                () = sleep(backoff.after(uptime)) => {}
             }
         }
     }
 
-    /// Runs one connection until it fails, and records in `up` when it was established. Returns `Ok` only when the
+    /// Runs one connection until it fails, and records in `connected_at` when it was established. Returns `Ok` only when the
     /// agent stops.
-    async fn once(&mut self, up: &mut Option<Instant>) -> Result<(), LinkError> {
+    async fn run_connection(&mut self, connected_at: &mut Option<Instant>) -> Result<(), LinkError> {
         let mut link = self.handshake_with_timeout().await?;
-        *up = Some(Instant::now());
-        self.linked.fetch_add(1, Ordering::Relaxed);
+        *connected_at = Some(Instant::now());
+        self.links_up.fetch_add(1, Ordering::Relaxed);
         tracing::info!(supervisor = self.address, "linked");
         while self.exchange(&mut link).await? == ExchangeEnd::Renewed {
             // The old connection stays open until the new one is up, so that the supervisor does not consider the node
@@ -112,8 +113,8 @@ impl<E> Link<E> {
     }
 
     async fn handshake_with_timeout(&self) -> Result<TlsStream<TcpStream>, LinkError> {
-        let greeted = timeout(HANDSHAKE_TIMEOUT, self.handshake());
-        greeted
+        let handshake = timeout(HANDSHAKE_TIMEOUT, self.handshake());
+        handshake
             .await
             .map_err(|_| LinkError::Io(io::ErrorKind::TimedOut.into()))?
     }

@@ -24,7 +24,7 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use quorate_api::BuildInfo;
 use quorate_api::link::{FromSupervisor, Hello, PROTOCOL, Peer, ToSupervisor, encode};
-use quorate_api::tls::{Tls, keep_fresh};
+use quorate_api::tls::{Tls, reload_periodically};
 use quorate_api::uplink::{Frame, Link};
 use quorate_model::backup::{Order, Report};
 use tokio::net::TcpListener;
@@ -60,7 +60,7 @@ pub fn run(config: Config, build: BuildInfo, shutdown: CancellationToken) -> Loc
                 shutdown.clone(),
             ));
         }
-        tasks.spawn(keep_fresh(tls.clone(), shutdown.clone()));
+        tasks.spawn(reload_periodically(tls.clone(), shutdown.clone()));
         let (reports, (sender, orders)) = (watch::Sender::new(None), mpsc::channel(ORDERS_MAX));
         for address in &config.supervisors {
             let own = tls.clone();
@@ -78,7 +78,7 @@ pub fn run(config: Config, build: BuildInfo, shutdown: CancellationToken) -> Loc
                 reports: reports.subscribe(),
                 translate: Box::new(move |frame| receive(&own, frame)),
                 events: sender.clone(),
-                linked: linked.clone(),
+                links_up: linked.clone(),
                 renewed: tls.changes(),
             };
             tasks.spawn(link.run(shutdown.clone()));
@@ -97,7 +97,7 @@ fn receive(tls: &Tls, frame: FromSupervisor) -> Option<Order> {
     match frame {
         FromSupervisor::BackupOrder(order) => Some(*order),
         FromSupervisor::Certificate(pem) => {
-            tls.adopt(&pem);
+            tls.install_renewal(&pem);
             None
         }
         _ => None,

@@ -95,7 +95,7 @@ pub(crate) fn print_addresses(console: Console, dir: &LabDir, inventory: &Invent
 pub(crate) async fn waiting(inventory: &Inventory) -> Option<String> {
     let view = status(inventory).await.ok()?;
     let cluster = view.clusters.first()?;
-    if let Some(held) = cluster.held_back.first() {
+    if let Some(held) = cluster.deferred_actions.first() {
         return Some(format!("{}: waiting for {}", held.what, held.waiting_for));
     }
     if let Some(late) = cluster.supervisors.iter().find(|it| !it.role.votes()) {

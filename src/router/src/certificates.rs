@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 /// Runs until `stop`.
 pub(crate) async fn reload_certificates(tls: Arc<Tls>, metrics: Arc<Metrics>, stop: CancellationToken) {
     tokio::select! {
-        () = tls::keep_fresh(tls.clone(), stop) => {}
+        () = tls::reload_periodically(tls.clone(), stop) => {}
         never = export_expiry(&tls, &metrics) => match never {},
     }
 }
@@ -21,7 +21,7 @@ async fn export_expiry(tls: &Tls, metrics: &Metrics) -> Infallible {
     let mut changes = tls.changes();
     loop {
         if let Ok(own) = tls.own() {
-            metrics.certificate_expiry.set(gauge_value(own.validity.ends));
+            metrics.certificate_expiry.set(gauge_value(own.validity.not_after));
         }
         if changes.changed().await.is_err() {
             return pending().await;

@@ -101,11 +101,15 @@ impl Certificates {
                 }
             };
             let lifetime = validities.entry(holder).or_insert(certificate.validity);
-            if certificate.validity.ends < lifetime.ends {
+            if certificate.validity.not_after < lifetime.not_after {
                 *lifetime = certificate.validity;
             }
         }
-        let authority = self.tls.authorities().into_iter().min_by_key(|lifetime| lifetime.ends);
+        let authority = self
+            .tls
+            .authorities()
+            .into_iter()
+            .min_by_key(|lifetime| lifetime.not_after);
         validities.extend(authority.map(|lifetime| ("authority".to_owned(), lifetime)));
         let mut gauged = self.gauged.lock().unwrap_or_else(PoisonError::into_inner);
         gauged.extend(validities.keys().cloned());
@@ -256,8 +260,8 @@ mod tests {
                 serial: String::new(),
                 renews: None,
                 validity: Validity {
-                    begins: 0,
-                    ends: years * YEAR_S,
+                    not_before: 0,
+                    not_after: years * YEAR_S,
                 },
             };
             let found = findings(&[certificate], &[], UnixMillis(3 * YEAR_S * 1000));

@@ -348,7 +348,7 @@ pub(crate) fn seaweedfs(status: &SeaweedfsStatus) {
     gauge!("quorate_seaweedfs_volumes_incomplete", &cluster).set(incomplete);
     gauge!("quorate_seaweedfs_volume_servers", &cluster).set(status.servers);
     for (severity, name) in [(SeverityView::Warning, "warning"), (SeverityView::Critical, "critical")] {
-        let found = status.troubles.iter().filter(|trouble| trouble.severity == severity);
+        let found = status.findings.iter().filter(|trouble| trouble.severity == severity);
         gauge!("quorate_seaweedfs_findings", "cluster" => status.name.clone(), "severity" => name)
             .set(count(found.count()));
     }
@@ -375,7 +375,7 @@ pub(crate) fn links(open: usize) {
 pub(crate) fn certificate(holder: &str, validity: Option<Validity>) {
     #[expect(clippy::cast_precision_loss, reason = "seconds stay far below 2^52")]
     let (begins, ends) = validity.map_or((f64::NAN, f64::NAN), |validity| {
-        (validity.begins as f64, validity.ends as f64)
+        (validity.not_before as f64, validity.not_after as f64)
     });
     gauge!("quorate_certificate_start_timestamp_seconds", "holder" => holder.to_owned()).set(begins);
     gauge!("quorate_certificate_expiry_timestamp_seconds", "holder" => holder.to_owned()).set(ends);

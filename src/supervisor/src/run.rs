@@ -14,7 +14,7 @@ use futures_util::future::BoxFuture;
 use quorate_api::BuildInfo;
 use quorate_api::clock::Clock;
 use quorate_api::files::raise_file_limit;
-use quorate_api::tls::{Role, Tls, keep_fresh};
+use quorate_api::tls::{Role, Tls, reload_periodically};
 use quorate_kubernetes::Kubernetes;
 use quorate_model::mariadb::ClusterSpec;
 use quorate_raft::Node;
@@ -95,7 +95,7 @@ pub fn run_with_build(
         };
         listen(links, link_context, &tasks, stop.clone()).map_err(Error::Thread)?;
         dial_peers((&config, &tls), build, &view_receiver, &controllers, &tasks, &stop);
-        tasks.spawn(keep_fresh(tls.clone(), stop.clone()));
+        tasks.spawn(reload_periodically(tls.clone(), stop.clone()));
         let node = raft.node().clone();
         let renewal = renew::renew(
             tls.clone(),

@@ -112,7 +112,7 @@ impl Oracle {
             && tier
                 .snapshot()
                 .and_then(|it| it.status)
-                .is_none_or(|it| it.troubles.iter().all(|it| it.code != FindingCode::VolumesLost));
+                .is_none_or(|it| it.findings.iter().all(|it| it.code != FindingCode::VolumesLost));
         self.unreported.run_in(tier.now, term.filter(|_| is_unreported));
         if self.unreported.elapsed() > REACTION {
             tier.fail(

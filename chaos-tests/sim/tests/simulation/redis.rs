@@ -58,7 +58,7 @@ fn owners(world: &Run) -> Vec<usize> {
 
 fn is_shard_lost(world: &Run) -> bool {
     let status = world.tier.snapshot().and_then(|it| it.status);
-    owners(world).is_empty() && status.is_some_and(|it| it.troubles.iter().any(|it| it.code.as_str() == "shard.lost"))
+    owners(world).is_empty() && status.is_some_and(|it| it.findings.iter().any(|it| it.code.as_str() == "shard.lost"))
 }
 
 fn lag_then_lose_master(world: &mut Run) {

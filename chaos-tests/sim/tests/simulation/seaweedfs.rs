@@ -130,7 +130,7 @@ fn every_empty_supervisor_knows_the_lost_volumes() {
     for at in 0..VOTERS {
         world.replace_supervisor(at);
         world.run_for(2 * SECOND);
-        let findings = world.tier.snapshot().unwrap().status.unwrap().troubles;
+        let findings = world.tier.snapshot().unwrap().status.unwrap().findings;
         check(
             &world,
             world.tier.leader() == Some(at) && findings.iter().any(|it| it.code.as_str() == "volumes.lost"),

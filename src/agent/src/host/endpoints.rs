@@ -65,7 +65,7 @@ impl Scrape {
             self.gauge(
                 "quorate_agent_certificate_expiry_timestamp_seconds",
                 "When this agent's certificate expires.",
-                own.validity.ends,
+                own.validity.not_after,
             );
         }
     }

@@ -11,7 +11,7 @@ use axum::http::StatusCode;
 use quorate_api::clock::Clock;
 use quorate_api::link::{FromSupervisor, Hello, PROTOCOL, Peer, ToSupervisor, encode};
 use quorate_api::log_limit::LogLimit;
-use quorate_api::tls::{Role, Tls, keep_fresh};
+use quorate_api::tls::{Role, Tls, reload_periodically};
 use quorate_api::uplink::{Frame, Link};
 use quorate_model::agent::{AutomationBlocker, ProcessState};
 use quorate_model::{ClusterId, UnixMillis};
@@ -174,12 +174,12 @@ impl<R: Report> Node<R> {
             return work.await;
         };
         let (frames, (sender, inbox)) = (watch::Sender::new(None), mpsc::channel(ORDERS_MAX));
-        tasks.spawn(keep_fresh(supervision.tls.clone(), stop.clone()));
+        tasks.spawn(reload_periodically(supervision.tls.clone(), stop.clone()));
         for address in &link.supervisors {
             let (tls, adopts_renewals) = (supervision.tls.clone(), supervision.adopts_renewals);
             let translate = move |frame: FromSupervisor| {
                 if adopts_renewals && let FromSupervisor::Certificate(pem) = &frame {
-                    tls.adopt(pem);
+                    tls.install_renewal(pem);
                 }
                 R::order(frame)
             };
@@ -191,7 +191,7 @@ impl<R: Report> Node<R> {
                 translate: Box::new(translate),
                 events: sender.clone(),
                 renewed: supervision.tls.changes(),
-                linked: supervision.linked.clone(),
+                links_up: supervision.linked.clone(),
             };
             tasks.spawn(link.run(stop.clone()));
         }

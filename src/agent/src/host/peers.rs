@@ -43,7 +43,7 @@ impl Peers {
             (node, error.map(|error| format!("{address}: {error}")))
         });
         for (node, failure) in JoinSet::from_iter(tries).join_all().await {
-            self.dial_failures.note(&node, failure, Clock.now());
+            self.dial_failures.record(&node, failure, Clock.now());
         }
     }
 }

@@ -10,7 +10,7 @@ use quorate_api::BuildInfo;
 use quorate_api::clock::Clock;
 use quorate_api::files::raise_file_limit;
 use quorate_api::link::{FailsafeGrant, FromSupervisor, Hello, PROTOCOL, Peer};
-use quorate_api::tls::{Role, Tls, keep_fresh};
+use quorate_api::tls::{Role, Tls, reload_periodically};
 use quorate_api::uplink::{Frame, Link};
 use quorate_mariadb::Connector;
 use quorate_mariadb::act::Source;
@@ -98,7 +98,7 @@ pub fn run_with_build(
         };
         let _stop_at_the_end = agent.stop.clone().drop_guard();
         agent.spawn(agent.signals(signals, shutdown));
-        agent.spawn(keep_fresh(agent.tls.clone(), agent.stop.clone()));
+        agent.spawn(reload_periodically(agent.tls.clone(), agent.stop.clone()));
         agent.spawn(agent.peers.clone().run(agent.stop.clone()));
         let (disk, disk_requests) = mpsc::channel(1);
         watch_disk(agent.config.server.home.clone(), disk_requests, agent.events.clone()).map_err(Error::DiskProbe)?;
@@ -319,7 +319,7 @@ impl Agent {
                 reports: frames.clone(),
                 translate: Box::new(move |frame| translate(frame, &dial_context, &peers)),
                 events: self.events.clone(),
-                linked: Arc::default(),
+                links_up: Arc::default(),
                 renewed: self.tls.changes(),
             };
             self.spawn(link.run(self.stop.clone()));
@@ -333,7 +333,7 @@ fn translate(frame: FromSupervisor, dial_context: &DialContext, peers: &Peers) -
     match frame {
         FromSupervisor::Order(order) => return Some(Event::Order(order)),
         FromSupervisor::Lease(grant) => return Some(Event::Lease(grant)),
-        FromSupervisor::Certificate(pem) => dial_context.tls.adopt(&pem),
+        FromSupervisor::Certificate(pem) => dial_context.tls.install_renewal(&pem),
         FromSupervisor::ProxyAddresses(mut addresses) => {
             addresses.remove(&dial_context.node);
             quorate_dns::prefetch(addresses.values());

@@ -2,7 +2,7 @@
 
 use mysql_async::prelude::Queryable as _;
 use quorate_api::link::{ProxyWelcome, Purpose, receive, send};
-use quorate_api::login::{Answer, Listed, Proof, Proven, Question, native};
+use quorate_api::login::{AccountReply, AccountRequest, ListedAccount, Proof, VerifiedCredential, native};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::support::Cluster;
@@ -19,13 +19,16 @@ async fn a_router_gets_no_hash_and_few_guesses() {
     admin.query_drop(twins).await.unwrap();
     let before = list(&cluster).await;
     assert!(before.iter().all(|it| !it.privileges.contains('*')), "{before:?}");
-    let version = |all: &[Listed], user: &str| all.iter().find(|it| it.user == user).unwrap().version;
+    let version = |all: &[ListedAccount], user: &str| all.iter().find(|it| it.user == user).unwrap().version;
     assert_ne!(version(&before, "ann"), version(&before, "bob"));
 
     let right = check(&cluster, "ann", "same").await;
-    assert!(matches!(right, Answer::Right(Proven::Native(it), _) if it == *native::stage1(b"same")));
+    assert!(matches!(right, AccountReply::Valid(VerifiedCredential::Native(it), _) if it == *native::stage1(b"same")));
     for (user, password) in [("ann", "other"), ("' OR ''='", "same"), ("quorate_repl", "repl-secret")] {
-        assert!(matches!(check(&cluster, user, password).await, Answer::Wrong), "{user}");
+        assert!(
+            matches!(check(&cluster, user, password).await, AccountReply::Invalid),
+            "{user}"
+        );
     }
 
     admin
@@ -41,12 +44,12 @@ async fn a_router_gets_no_hash_and_few_guesses() {
         floods += 1;
         assert!(floods < 10, "guessing is not limited");
     }
-    assert!(matches!(check(&cluster, "bob", "same").await, Answer::Right(..)));
+    assert!(matches!(check(&cluster, "bob", "same").await, AccountReply::Valid(..)));
 }
 
-async fn list(cluster: &Cluster) -> Vec<Listed> {
-    match ask(cluster, &Question::List).await {
-        Answer::Accounts(all) => all,
+async fn list(cluster: &Cluster) -> Vec<ListedAccount> {
+    match ask(cluster, &AccountRequest::List).await {
+        AccountReply::Accounts(all) => all,
         other => panic!("{other:?}"),
     }
 }
@@ -62,28 +65,28 @@ async fn is_limited(cluster: &Cluster) -> bool {
         let _ = send(stream, &guess("ann", "a guess")).await;
     }
     for stream in &mut streams {
-        if matches!(receive(stream).await, Ok(Answer::Limited)) {
+        if matches!(receive(stream).await, Ok(AccountReply::RateLimited)) {
             return true;
         }
     }
     false
 }
 
-async fn check(cluster: &Cluster, user: &str, password: &str) -> Answer {
+async fn check(cluster: &Cluster, user: &str, password: &str) -> AccountReply {
     ask(cluster, &guess(user, password)).await
 }
 
-fn guess(user: &str, password: &str) -> Question {
+fn guess(user: &str, password: &str) -> AccountRequest {
     let scramble = vec![7; 20];
-    let answer = native::answer(&native::stage1(password.as_bytes()), &scramble).to_vec();
-    Question::Check {
+    let response = native::auth_response(&native::stage1(password.as_bytes()), &scramble).to_vec();
+    AccountRequest::Check {
         user: user.to_owned(),
         host: "localhost".to_owned(),
-        proof: Proof { scramble, answer },
+        proof: Proof { scramble, response },
     }
 }
 
-async fn ask(cluster: &Cluster, question: &Question) -> Answer {
+async fn ask(cluster: &Cluster, question: &AccountRequest) -> AccountReply {
     let mut stream = dial(cluster).await;
     send(&mut stream, question).await.unwrap();
     receive(&mut stream).await.unwrap()
@@ -91,8 +94,8 @@ async fn ask(cluster: &Cluster, question: &Question) -> Answer {
 
 async fn dial(cluster: &Cluster) -> impl AsyncRead + AsyncWrite + Unpin + use<> {
     let mut hello = cluster.router.hello(1, true);
-    if let Purpose::Client { accounts, .. } = &mut hello.purpose {
-        *accounts = true;
+    if let Purpose::Client { wants_accounts, .. } = &mut hello.purpose {
+        *wants_accounts = true;
     }
     let (stream, welcome) = cluster.router.dial("m1", &cluster.door("m1"), &hello).await;
     assert!(matches!(welcome, ProxyWelcome::Accounts { .. }), "{welcome:?}");

@@ -105,14 +105,16 @@ async fn last(conn: &mut Conn) -> Gtid {
 async fn ask(cluster: &Cluster, (primary, epoch): (&str, u64), search: Search) -> String {
     let mut hello = cluster.router.hello(epoch, true);
     if let ProxyHello {
-        purpose: Purpose::Client { searches, .. },
+        purpose: Purpose::Client {
+            wants_binlog_search, ..
+        },
         ..
     } = &mut hello
     {
-        *searches = true;
+        *wants_binlog_search = true;
     }
     let (mut stream, welcome) = cluster.router.dial(primary, &cluster.door(primary), &hello).await;
-    assert!(matches!(welcome, ProxyWelcome::Searches { .. }), "{welcome:?}");
+    assert!(matches!(welcome, ProxyWelcome::BinlogSearch { .. }), "{welcome:?}");
     send(&mut stream, &search).await.unwrap();
     let mut shown = Vec::new();
     stream.read_to_end(&mut shown).await.unwrap();

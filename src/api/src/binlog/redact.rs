@@ -16,11 +16,11 @@ const OTHER_MARKER: &[u8] = b"/*q:0000000000000000*/";
 
 /// The form in which a router receives an event.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum View {
-    Whole,
+pub(super) enum Redaction {
+    Unchanged,
     /// A redacted replacement.
     Redacted(Vec<u8>),
-    Nothing,
+    Omitted,
 }
 
 /// Tracks whether the current statement is a requested one.
@@ -42,50 +42,56 @@ impl Redactor {
     }
 
     /// Redacts the next event. If `is_whole` is false, `event` is only the start of a long row or statement event.
-    pub(super) fn view(&mut self, event: &[u8], is_whole: bool) -> View {
+    pub(super) fn view(&mut self, event: &[u8], is_whole: bool) -> Redaction {
         let Some((header, body)) = event.split_first_chunk::<HEADER_BYTES>() else {
-            return View::Nothing;
+            return Redaction::Omitted;
         };
         let inner = if self.checksums && is_whole {
             checksum::strip(body)
         } else {
             body
         };
-        let only = |body: &[u8]| {
+        let with_body = |body: &[u8]| {
             let checksum: &[u8] = if self.checksums { &[0; CHECKSUM_BYTES] } else { &[] };
-            View::Redacted([header.as_slice(), body, checksum].concat())
+            Redaction::Redacted([header.as_slice(), body, checksum].concat())
         };
         match Header::parse(header).code {
             code::FORMAT_DESCRIPTION => {
                 self.checksums = format::exceeds_fixed_part(event) && format::declares_checksums(event);
-                View::Whole
+                Redaction::Unchanged
             }
             code::GTID => {
-                let view = only(inner.get(..GtidEvent::FIXED_BYTES).unwrap_or(inner));
+                let view = with_body(inner.get(..GtidEvent::FIXED_BYTES).unwrap_or(inner));
                 self.is_wanted = false;
                 view
             }
             code::ANNOTATE_ROWS => {
                 let marker = leading_marker(inner);
-                let view = only(if marker.is_some() { OTHER_MARKER } else { b"" });
+                let view = with_body(if marker.is_some() { OTHER_MARKER } else { b"" });
                 self.is_wanted = marker.is_some_and(|marker| self.wanted.contains(&marker));
-                if self.is_wanted { View::Whole } else { view }
+                if self.is_wanted { Redaction::Unchanged } else { view }
             }
-            code::TABLE_MAP if self.is_wanted => View::Whole,
-            code::TABLE_MAP => only(&table(inner)),
+            code::TABLE_MAP if self.is_wanted => Redaction::Unchanged,
+            code::TABLE_MAP => with_body(&table(inner)),
             kind if rows::kind(kind).is_some() => {
                 let fixed = inner.get(..table_map::FIXED_BYTES).unwrap_or(inner);
-                let view = if self.is_wanted { View::Whole } else { only(fixed) };
+                let view = if self.is_wanted {
+                    Redaction::Unchanged
+                } else {
+                    with_body(fixed)
+                };
                 self.is_wanted &= !rows::ends_statement(inner);
                 view
             }
             code::QUERY => match QueryEvent::parse(inner).ok().map(|query| query.text) {
-                Some(text) if leading_marker(text).is_some_and(|marker| self.wanted.contains(&marker)) => View::Whole,
-                Some(text @ (b"COMMIT" | b"ROLLBACK")) if is_whole => only(&query(text)),
-                _ => only(&query(b"")),
+                Some(text) if leading_marker(text).is_some_and(|marker| self.wanted.contains(&marker)) => {
+                    Redaction::Unchanged
+                }
+                Some(text @ (b"COMMIT" | b"ROLLBACK")) if is_whole => with_body(&query(text)),
+                _ => with_body(&query(b"")),
             },
-            code::XID | code::INCIDENT | code::QUERY_COMPRESSED => only(b""),
-            _ => View::Nothing,
+            code::XID | code::INCIDENT | code::QUERY_COMPRESSED => with_body(b""),
+            _ => Redaction::Omitted,
         }
     }
 }
@@ -131,16 +137,24 @@ mod tests {
     #[test]
     fn ones_own_statement_is_shown_whole_and_its_neighbours_are_not() {
         let mut redactor = Redactor::new([7].into());
-        assert_eq!(redactor.view(&marked(7), true), View::Whole);
+        assert_eq!(redactor.view(&marked(7), true), Redaction::Unchanged);
         for event in rows() {
-            assert_eq!(redactor.view(&event, true), View::Whole);
+            assert_eq!(redactor.view(&event, true), Redaction::Unchanged);
         }
         for event in rows() {
-            assert_ne!(redactor.view(&event, true), View::Whole, "rows without a text follow");
+            assert_ne!(
+                redactor.view(&event, true),
+                Redaction::Unchanged,
+                "rows without a text follow"
+            );
         }
         redactor.view(&marked(7), true);
         redactor.view(&event(162, &[0; 13]), true);
-        assert_ne!(redactor.view(&rows()[3], true), View::Whole, "another transaction");
+        assert_ne!(
+            redactor.view(&rows()[3], true),
+            Redaction::Unchanged,
+            "another transaction"
+        );
     }
 
     #[test]
@@ -156,7 +170,7 @@ mod tests {
             event(16, b"12345678"),
         ]);
         for event in events {
-            if let View::Redacted(shown) = redactor.view(&event, true) {
+            if let Redaction::Redacted(shown) = redactor.view(&event, true) {
                 seen.extend(shown);
             }
         }
@@ -167,7 +181,7 @@ mod tests {
         for told in ["/*q:0000000000000000*/", "first", "other", "COMMIT"] {
             assert!(seen.contains(told), "{told}: {seen}");
         }
-        assert_eq!(redactor.view(&event(163, b"a list of GTIDs"), true), View::Nothing);
+        assert_eq!(redactor.view(&event(163, b"a list of GTIDs"), true), Redaction::Omitted);
     }
 
     #[test]
@@ -175,8 +189,8 @@ mod tests {
         let mut redactor = Redactor::new(BTreeSet::new());
         let mut format = vec![0; 70];
         format[65] = 1;
-        assert_eq!(redactor.view(&event(15, &format), true), View::Whole);
-        let View::Redacted(shown) = redactor.view(&event(160, b"textCRC4"), true) else {
+        assert_eq!(redactor.view(&event(15, &format), true), Redaction::Unchanged);
+        let Redaction::Redacted(shown) = redactor.view(&event(160, b"textCRC4"), true) else {
             panic!("shown or hidden whole")
         };
         assert_eq!(shown.len(), HEADER_BYTES + CHECKSUM_BYTES);

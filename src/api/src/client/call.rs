@@ -65,18 +65,18 @@ impl Client {
         let mut hint: Option<String> = None;
         loop {
             let mut tried = Vec::new();
-            let mut electing = None;
+            let mut transient_refusal = None;
             let first = hint.take();
             let bases = first
                 .iter()
-                .chain(self.bases.iter().filter(|base| Some(*base) != first.as_ref()));
+                .chain(self.base_urls.iter().filter(|base| Some(*base) != first.as_ref()));
             for base in bases {
                 match self.call_freshest(base, method, path, body).await {
                     Ok(answer) => return Ok(answer),
                     Err(ClientError::Unreachable { tried: mut failed }) => tried.append(&mut failed),
                     Err(ClientError::Refused(body)) if is_transient(&body) => {
                         let leader = body.leader_api.clone().filter(|leader| leader != base);
-                        electing = Some(body);
+                        transient_refusal = Some(body);
                         if leader.is_some() && leader != first {
                             hint = leader;
                             break;
@@ -85,8 +85,8 @@ impl Client {
                     Err(error) => return Err(error),
                 }
             }
-            if Instant::now() >= deadline || (electing.is_none() && hint.is_none()) {
-                return Err(electing.map_or(ClientError::Unreachable { tried }, ClientError::Refused));
+            if Instant::now() >= deadline || (transient_refusal.is_none() && hint.is_none()) {
+                return Err(transient_refusal.map_or(ClientError::Unreachable { tried }, ClientError::Refused));
             }
             if hint.is_none() {
                 sleep(ROUND_PAUSE).await;
@@ -94,7 +94,7 @@ impl Client {
         }
     }
 
-    pub(super) async fn once<T: DeserializeOwned>(
+    pub(super) async fn call_once<T: DeserializeOwned>(
         &self,
         base: &str,
         method: &Method,
@@ -104,7 +104,7 @@ impl Client {
         decode(base, self.send(base, method, path, body).await?).await
     }
 
-    /// As [`Client::once`], but a reply that may be stale counts only if no supervisor has a more current one.
+    /// As [`Client::call_once`], but a reply that may be stale counts only if no supervisor has a more current one.
     async fn call_freshest<T: DeserializeOwned>(
         &self,
         base: &str,
@@ -115,7 +115,7 @@ impl Client {
         let mut best = (base, self.send(base, method, path, body).await?);
         if *method == Method::GET && Source::of(&best.1) != Source::Current {
             let mut requests = FuturesUnordered::new();
-            for other in &self.bases {
+            for other in &self.base_urls {
                 if other != base {
                     requests.push(async move {
                         (
@@ -158,7 +158,7 @@ impl Client {
             // A read can always be retried elsewhere. A mutation can be retried only if it never arrived.
             if *method == Method::GET || error.is_connect() || error.is_builder() {
                 ClientError::Unreachable {
-                    tried: vec![(base.to_owned(), error::chain(&error))],
+                    tried: vec![(base.to_owned(), error::root_cause(&error))],
                 }
             } else {
                 ClientError::Uncertain {
@@ -174,7 +174,7 @@ async fn decode<T: DeserializeOwned>(base: &str, answer: Response) -> Result<T, 
     if answer.status() != StatusCode::OK && answer.status() != StatusCode::ACCEPTED {
         return Err(error::refused(answer).await);
     }
-    answer.json().await.map_err(|source| ClientError::Answer {
+    answer.json().await.map_err(|source| ClientError::InvalidResponse {
         base: base.to_owned(),
         source,
     })

@@ -8,7 +8,7 @@ use rustls_pki_types::pem::PemObject as _;
 use thiserror::Error;
 
 use crate::rest::{ErrorBody, ErrorCode};
-use crate::tls::operator;
+use crate::tls::operator_client_config;
 
 /// Why a call failed.
 #[derive(Debug, Error)]
@@ -44,7 +44,7 @@ pub enum ClientError {
     Refused(ErrorBody),
     /// The answer is not what this version expects.
     #[error("cannot parse the response of {base}; check that it is a supervisor of a compatible version")]
-    Answer {
+    InvalidResponse {
         /// The supervisor's base URL.
         base: String,
         /// The decoding error.
@@ -60,7 +60,7 @@ impl ClientError {
     /// Whether a change may have been made despite the error.
     #[must_use]
     pub const fn is_uncertain(&self) -> bool {
-        matches!(self, Self::Uncertain { .. } | Self::Answer { .. })
+        matches!(self, Self::Uncertain { .. } | Self::InvalidResponse { .. })
             || matches!(self.code(), Some(ErrorCode::Uncertain | ErrorCode::Timeout))
     }
 
@@ -80,7 +80,7 @@ fn list(tried: &[(String, String)]) -> String {
 }
 
 /// The innermost cause of an HTTP client error, which is the informative part.
-pub(super) fn chain(error: &reqwest::Error) -> String {
+pub(super) fn root_cause(error: &reqwest::Error) -> String {
     let mut cause = error.source();
     let mut text = if error.is_timeout() {
         "timed out".to_owned()
@@ -99,7 +99,7 @@ pub(super) async fn refused(answer: reqwest::Response) -> ClientError {
     let base = answer.url().origin().ascii_serialization();
     match answer.json().await {
         Ok(body) => ClientError::Refused(body),
-        Err(source) => ClientError::Answer { base, source },
+        Err(source) => ClientError::InvalidResponse { base, source },
     }
 }
 
@@ -113,5 +113,5 @@ pub(super) fn tls(ca_pem: &[u8]) -> Result<ClientConfig, ClientError> {
     if roots.is_empty() {
         return Err(ClientError::Roots("no certificate in it".to_owned()));
     }
-    operator(roots).map_err(ClientError::Roots)
+    operator_client_config(roots).map_err(ClientError::Roots)
 }

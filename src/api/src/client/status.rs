@@ -35,15 +35,15 @@ impl Client {
 
     async fn status_of_all(&self) -> Result<StatusView, ClientError> {
         let first: StatusView = self.read("/v1/status").await?;
-        let decides = |view: &StatusView| view.from_leader && view.has_quorum();
-        if decides(&first) {
+        let is_authoritative = |view: &StatusView| view.from_leader && view.has_quorum();
+        if is_authoritative(&first) {
             return Ok(first);
         }
         if !first.has_quorum() {
             // This supervisor may be partitioned from others that have a leader.
-            let requests: Vec<_> = self.bases.iter().map(|base| self.status_from(base)).collect();
+            let requests: Vec<_> = self.base_urls.iter().map(|base| self.status_from(base)).collect();
             let others = join_all(requests).await.into_iter().flatten();
-            let rank = |view: &StatusView| (decides(view), freshness(view), view.from_leader);
+            let rank = |view: &StatusView| (is_authoritative(view), freshness(view), view.from_leader);
             return Ok(others.fold(
                 first,
                 |best, other| if rank(&other) > rank(&best) { other } else { best },
@@ -63,7 +63,7 @@ impl Client {
 
     /// Requests the status from one more supervisor. The timeout is short because a reply is already available.
     async fn status_from(&self, base: &str) -> Option<StatusView> {
-        let requests = self.once(base, &Method::GET, "/v1/status", None::<&()>);
+        let requests = self.call_once(base, &Method::GET, "/v1/status", None::<&()>);
         tokio::time::timeout(EXTRA_STATUS_TIMEOUT, requests).await.ok()?.ok()
     }
 

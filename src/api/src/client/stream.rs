@@ -12,15 +12,15 @@ const LINE_MAX: usize = 64 * 1024;
 /// A stream of committed decisions.
 #[derive(Debug)]
 pub struct EventStream {
-    answer: reqwest::Response,
+    response: reqwest::Response,
     rest: Vec<u8>,
     ready: VecDeque<EventView>,
 }
 
 impl EventStream {
-    pub(super) const fn new(answer: reqwest::Response) -> Self {
+    pub(super) const fn new(response: reqwest::Response) -> Self {
         Self {
-            answer,
+            response,
             rest: Vec::new(),
             ready: VecDeque::new(),
         }
@@ -35,14 +35,14 @@ impl EventStream {
             if let Some(event) = self.ready.pop_front() {
                 return Ok(Some(event));
             }
-            let Some(chunk) = self.answer.chunk().await.map_err(ClientError::Stream)? else {
+            let Some(chunk) = self.response.chunk().await.map_err(ClientError::Stream)? else {
                 return Ok(None);
             };
-            self.take(&chunk);
+            self.parse_chunk(&chunk);
         }
     }
 
-    fn take(&mut self, chunk: &[u8]) {
+    fn parse_chunk(&mut self, chunk: &[u8]) {
         self.rest.extend_from_slice(chunk);
         while let Some(end) = self.rest.iter().position(|&byte| byte == b'\n') {
             let line: Vec<u8> = self.rest.drain(..=end).collect();

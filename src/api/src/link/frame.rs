@@ -17,7 +17,7 @@ use crate::log_limit::LogLimit;
 pub const FRAME_MAX: usize = 1024 * 1024;
 
 /// The minimum interval between warnings about unknown frames.
-const NOT_UNDERSTOOD_EVERY: Duration = Duration::from_secs(60);
+const UNKNOWN_FRAME_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Why a frame could not be sent or received.
 #[derive(Debug, Error)]
@@ -103,7 +103,7 @@ pub async fn receive<T: DeserializeOwned>(from: &mut (impl AsyncRead + Unpin)) -
 /// # Errors
 /// If the link breaks or a frame is too long.
 pub async fn receive_known<T: DeserializeOwned>(from: &mut (impl AsyncRead + Unpin)) -> Result<T, LinkError> {
-    static LOG_LIMIT: LazyLock<LogLimit<&str>> = LazyLock::new(|| LogLimit::new(NOT_UNDERSTOOD_EVERY));
+    static LOG_LIMIT: LazyLock<LogLimit<&str>> = LazyLock::new(|| LogLimit::new(UNKNOWN_FRAME_LOG_INTERVAL));
     loop {
         match receive(from).await {
             Err(LinkError::Malformed(why)) => {

@@ -15,14 +15,14 @@ pub const PLUGIN: &str = "client_ed25519";
 pub const SCRAMBLE_LEN: usize = 32;
 
 /// The length of a response.
-pub const ANSWER_LEN: usize = 64;
+pub const RESPONSE_LEN: usize = 64;
 
 /// The public key that the server stores.
 pub type PublicKey = [u8; 32];
 
 /// The response to a scramble.
 #[must_use]
-pub fn answer(password: &[u8], scramble: &[u8]) -> [u8; ANSWER_LEN] {
+pub fn auth_response(password: &[u8], scramble: &[u8]) -> [u8; RESPONSE_LEN] {
     let secret = expand(password);
     let public = VerifyingKey::from(&secret);
     raw_sign::<Sha512>(&secret, scramble, &public).to_bytes()
@@ -30,9 +30,11 @@ pub fn answer(password: &[u8], scramble: &[u8]) -> [u8; ANSWER_LEN] {
 
 /// Whether a response is valid.
 #[must_use]
-pub fn verify(answer: &[u8; ANSWER_LEN], scramble: &[u8], public: &PublicKey) -> bool {
-    VerifyingKey::from_bytes(public)
-        .is_ok_and(|key| key.verify_strict(scramble, &Signature::from_bytes(answer)).is_ok())
+pub fn verify(auth_response: &[u8; RESPONSE_LEN], scramble: &[u8], public: &PublicKey) -> bool {
+    VerifyingKey::from_bytes(public).is_ok_and(|key| {
+        key.verify_strict(scramble, &Signature::from_bytes(auth_response))
+            .is_ok()
+    })
 }
 
 /// The public key that the server would store for a password.
@@ -91,14 +93,14 @@ mod tests {
     #[test]
     fn a_signature_is_good_for_one_scramble() {
         let public = public_key(b"a password longer than the thirty-two bytes of a seed");
-        let answered = answer(
+        let answered = auth_response(
             b"a password longer than the thirty-two bytes of a seed",
             &[7; SCRAMBLE_LEN],
         );
         assert!(verify(&answered, &[7; SCRAMBLE_LEN], &public));
         assert!(!verify(&answered, &[8; SCRAMBLE_LEN], &public));
         assert!(!verify(
-            &answer(b"wrong", &[7; SCRAMBLE_LEN]),
+            &auth_response(b"wrong", &[7; SCRAMBLE_LEN]),
             &[7; SCRAMBLE_LEN],
             &public
         ));

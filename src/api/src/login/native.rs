@@ -22,25 +22,25 @@ pub type Stage1 = Zeroizing<[u8; 20]>;
 /// Checks a client's response against the stored hash, and returns SHA1(password) if it is valid. The comparison is
 /// constant-time.
 #[must_use]
-pub fn verify(answer: &[u8; 20], scramble: &Scramble, stage2: &Stage2) -> Option<Stage1> {
+pub fn verify(auth_response: &[u8; 20], scramble: &Scramble, stage2: &Stage2) -> Option<Stage1> {
     let mask = Sha1::new().chain_update(scramble).chain_update(stage2).finalize();
-    let stage1 = xor(answer, &mask.into());
+    let stage1 = xor(auth_response, &mask.into());
     let found: [u8; 20] = Sha1::digest(stage1.as_slice()).into();
     bool::from(found.ct_eq(stage2)).then_some(stage1)
 }
 
 /// The response to a server's scramble.
 #[must_use]
-pub fn answer(stage1: &Stage1, scramble: &[u8]) -> [u8; 20] {
+pub fn auth_response(stage1: &Stage1, scramble: &[u8]) -> [u8; 20] {
     let stage2 = Sha1::digest(stage1.as_slice());
     let mut mask: [u8; 20] = Sha1::new()
         .chain_update(scramble)
         .chain_update(stage2)
         .finalize()
         .into();
-    let answer = *xor(stage1, &mask);
+    let auth_response = *xor(stage1, &mask);
     mask.zeroize();
-    answer
+    auth_response
 }
 
 /// SHA1(password), for the passwords that the router is configured with: its own, and those of the credentials file.
@@ -107,11 +107,11 @@ mod tests {
     fn an_answer_yields_what_answers_another_scramble() {
         let secret = stage1(PASSWORD);
         let stage2: Stage2 = Sha1::digest(secret.as_slice()).into();
-        let derived = verify(&answer(&secret, &SCRAMBLE), &SCRAMBLE, &stage2).unwrap();
+        let derived = verify(&auth_response(&secret, &SCRAMBLE), &SCRAMBLE, &stage2).unwrap();
         let other = [7; 20];
-        assert_eq!(answer(&derived, &other), answer(&secret, &other));
-        assert!(verify(&answer(&stage1(b"wrong"), &SCRAMBLE), &SCRAMBLE, &stage2).is_none());
-        assert!(verify(&answer(&secret, &other), &SCRAMBLE, &stage2).is_none());
+        assert_eq!(auth_response(&derived, &other), auth_response(&secret, &other));
+        assert!(verify(&auth_response(&stage1(b"wrong"), &SCRAMBLE), &SCRAMBLE, &stage2).is_none());
+        assert!(verify(&auth_response(&secret, &other), &SCRAMBLE, &stage2).is_none());
     }
 
     #[test]

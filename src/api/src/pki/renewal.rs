@@ -24,7 +24,7 @@ pub enum Renewed {
     /// It was replaced by this pair.
     New(TlsFiles),
     /// It does not need renewal yet.
-    Good,
+    NotDue,
     /// It is revoked. Use [`Authority::issue`] if a new one is needed.
     Revoked,
 }
@@ -53,7 +53,7 @@ impl Authority {
                 let hosts: Vec<String> = given.cloned().collect();
                 Renewed::New(authority.issue(old.holder.role, &old.holder.name, &hosts)?)
             } else {
-                Renewed::Good
+                Renewed::NotDue
             };
             renewals.push(Renewal { old, now });
         }

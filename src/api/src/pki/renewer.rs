@@ -7,7 +7,7 @@ use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject as _;
 use x509_parser::parse_x509_certificate;
 
-use super::{DAY_S, LOOPBACK, PkiError, leaf, life, set_validity};
+use super::{DAY_S, LOOPBACK, PkiError, leaf, set_validity, validity_period};
 use crate::clock::Clock;
 use crate::tls::{Certificate, Validity, renewal_name};
 
@@ -20,7 +20,7 @@ pub struct Renewer {
     issuer: Issuer<'static, KeyPair>,
     /// Its distinguished name, as DER.
     name: Vec<u8>,
-    ends: u64,
+    expires_at: u64,
 }
 
 impl Renewer {
@@ -49,7 +49,7 @@ impl Renewer {
         Ok(Self {
             issuer: Issuer::from_ca_cert_der(&root, pair).map_err(|error| unusable(roots, error.to_string()))?,
             name,
-            ends: Validity::read(&root).map_or(u64::MAX, |life| life.ends),
+            expires_at: Validity::read(&root).map_or(u64::MAX, |validity| validity.not_after),
         })
     }
 
@@ -66,9 +66,11 @@ impl Renewer {
             return Ok(None);
         };
         // The same lifetime as the old certificate, whose validity began the day before it was issued.
-        let days = (old.validity.ends.saturating_sub(old.validity.begins) / DAY_S).saturating_sub(1);
-        let life = life(u32::try_from(days).unwrap_or(u32::MAX).max(DAYS_MIN), self.ends);
-        if parsed.issuer().as_raw() != self.name || !old.validity.is_due(Clock.unix()) || life.ends <= old.validity.ends
+        let days = (old.validity.not_after.saturating_sub(old.validity.not_before) / DAY_S).saturating_sub(1);
+        let validity = validity_period(u32::try_from(days).unwrap_or(u32::MAX).max(DAYS_MIN), self.expires_at);
+        if parsed.issuer().as_raw() != self.name
+            || !old.validity.is_due(Clock.unix())
+            || validity.not_after <= old.validity.not_after
         {
             return Ok(None);
         }
@@ -79,7 +81,7 @@ impl Renewer {
         let hosts = old.hosts.iter().filter(|host| !LOOPBACK.contains(&host.as_str()));
         let hosts: Vec<String> = hosts.cloned().chain([renewal_name(old.first_serial())]).collect();
         let mut params = leaf(old.holder.role, &old.holder.name, &old.clusters, &hosts).map_err(failed)?;
-        set_validity(&mut params, life);
+        set_validity(&mut params, validity);
         // The default is a hash of the key, which stays the same.
         params.serial_number = Some(SerialNumber::from_slice(&rand::random::<[u8; 16]>()));
         let key = SubjectPublicKeyInfo::from_der(parsed.public_key().raw).map_err(failed)?;
@@ -122,7 +124,7 @@ mod tests {
         let (_dir, authority, renewer) = site();
         let tls = agent(&authority, "m1");
         let (old, second) = (tls.own().unwrap(), successor(&renewer, &tls).unwrap());
-        tls.adopt(&successor(&renewer, &tls).unwrap());
+        tls.install_renewal(&successor(&renewer, &tls).unwrap());
         let new = tls.own().unwrap();
         assert!(!new.validity.is_due(Clock.unix()) && new.serial != old.serial);
         assert_eq!(
@@ -130,7 +132,7 @@ mod tests {
             (&old.holder, &old.clusters, &old.hosts)
         );
         assert_eq!(successor(&renewer, &tls), None);
-        tls.adopt(&second);
+        tls.install_renewal(&second);
         assert!(!tls.reload().unwrap());
         assert_eq!(tls.own().unwrap(), new, "each supervisor offers one");
         let by_hand = agent(&authority, "m1");
@@ -142,7 +144,7 @@ mod tests {
     fn a_renewal_is_revoked_with_the_certificate_that_it_comes_from() {
         let (_dir, authority, renewer) = site();
         let (stolen, peer) = (agent(&authority, "m1"), agent(&authority, "m2"));
-        stolen.adopt(&successor(&renewer, &stolen).unwrap());
+        stolen.install_renewal(&successor(&renewer, &stolen).unwrap());
         assert!(stolen.own().unwrap().renews.is_some());
         assert!(peer.revoked(&stolen.chain()).now_or_never().is_none());
         authority
@@ -162,9 +164,9 @@ mod tests {
             name: renewer.name.clone(),
             ..other
         };
-        tls.adopt(&successor(&forger, &tls).unwrap());
-        tls.adopt(&successor(&renewer, &agent(&authority, "m2")).unwrap());
-        tls.adopt("no certificate");
+        tls.install_renewal(&successor(&forger, &tls).unwrap());
+        tls.install_renewal(&successor(&renewer, &agent(&authority, "m2")).unwrap());
+        tls.install_renewal("no certificate");
         assert_eq!(tls.chain(), before);
         assert!(Renewer::load(&dir.path().join(CA_CERT), &other_dir.path().join(CA_KEY)).is_err());
     }

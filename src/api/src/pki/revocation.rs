@@ -70,7 +70,7 @@ impl Authority {
     ///
     /// # Errors
     /// If the directory cannot be read.
-    pub fn knows(&self, serial: &str) -> Result<bool, PkiError> {
+    pub fn has_issued(&self, serial: &str) -> Result<bool, PkiError> {
         let wanted = normalize_serial(serial);
         Ok(self.issued()?.iter().any(|it| Some(&it.serial) == wanted.as_ref()))
     }

@@ -13,7 +13,7 @@ use rcgen::{
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject as _;
 
-use super::{PkiError, life, make_folder, root, set_validity, write_private};
+use super::{PkiError, make_folder, root, set_validity, validity_period, write_private};
 use crate::clock::Clock;
 use crate::tls::{Role, Validity, cluster_name};
 
@@ -28,7 +28,7 @@ const CLUSTERS: &str = "cluster.quorate";
 #[derive(Debug)]
 pub struct RouterAuthority {
     issuer: Issuer<'static, KeyPair>,
-    ends: u64,
+    expires_at: u64,
 }
 
 impl RouterAuthority {
@@ -75,12 +75,12 @@ impl RouterAuthority {
         };
         let (pem, key) = (read(cert)?, KeyPair::from_pem(&read(key)?).map_err(failed)?);
         let issuer = Issuer::from_ca_cert_pem(&pem, key).map_err(failed)?;
-        let life = CertificateDer::from_pem_slice(pem.as_bytes()).ok();
-        let ends = life
+        let validity = CertificateDer::from_pem_slice(pem.as_bytes()).ok();
+        let expires_at = validity
             .as_ref()
             .and_then(Validity::read)
-            .map_or(u64::MAX, |life| life.ends);
-        Ok(Self { issuer, ends })
+            .map_or(u64::MAX, |validity| validity.not_after);
+        Ok(Self { issuer, expires_at })
     }
 
     /// Signs the key of a certificate signing request (PEM) for the router `name` of one cluster, and returns the
@@ -104,7 +104,7 @@ impl RouterAuthority {
         params.distinguished_name.push(DnType::CommonName, subject.as_str());
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        set_validity(&mut params, life(days, self.ends));
+        set_validity(&mut params, validity_period(days, self.expires_at));
         request.params = params;
         Ok(request.signed_by(&self.issuer).map_err(failed)?.pem())
     }
@@ -114,6 +114,6 @@ impl RouterAuthority {
 #[must_use]
 pub fn is_due(cert: &Path) -> bool {
     let read = CertificateDer::from_pem_file(cert).ok();
-    let life = read.as_ref().and_then(Validity::read);
-    life.is_none_or(|life| life.is_due(Clock.unix()))
+    let validity = read.as_ref().and_then(Validity::read);
+    validity.is_none_or(|validity| validity.is_due(Clock.unix()))
 }

@@ -25,7 +25,8 @@ pub struct NodeFindings {
     /// The node.
     pub node: String,
     /// Milliseconds since its last report; none if it never reported.
-    pub heard_ms: Option<u64>,
+    #[serde(rename = "heard_ms")]
+    pub report_age_ms: Option<u64>,
     /// Its findings, worst first.
     pub findings: Vec<FindingView>,
 }

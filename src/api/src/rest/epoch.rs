@@ -22,11 +22,13 @@ pub struct EpochView {
     /// Its initiator: `planner` or an operator.
     pub by: String,
     /// The previous primary.
-    pub deposed: Option<String>,
+    #[serde(rename = "deposed")]
+    pub previous_primary: Option<String>,
     /// The primary of this epoch.
     pub primary: Option<String>,
     /// Log index of the election: the fencing token.
-    pub token: Option<u64>,
+    #[serde(rename = "token")]
+    pub fencing_token: Option<u64>,
     /// The GTID position that the primary had to hold when it was elected.
     pub required: String,
     /// The positions that were compared.

@@ -23,7 +23,8 @@ pub struct ExplainView {
     /// The reasons for the plan.
     pub reasons: Vec<ReasonView>,
     /// The deferred actions, with what each waits for and until when.
-    pub held_back: Vec<HeldBackView>,
+    #[serde(rename = "held_back")]
+    pub deferred_actions: Vec<HeldBackView>,
     /// The audit's objections. While there are any, the plan is not executed.
     pub violations: Vec<ViolationView>,
     /// What would happen if the primary's machine were lost now.

@@ -40,7 +40,8 @@ pub struct ClusterStatus {
     /// Set while automatic action is paused.
     pub paused: Option<PauseView>,
     /// Deferred actions, and what they wait for.
-    pub held_back: Vec<HeldBackView>,
+    #[serde(rename = "held_back")]
+    pub deferred_actions: Vec<HeldBackView>,
     /// Why no write is acknowledged, bugs that stop the planner, and warnings about nodes. Empty when the cluster is
     /// healthy.
     pub alarms: Vec<String>,
@@ -90,7 +91,8 @@ pub struct NodeStatus {
     /// The reason for its state.
     pub note: String,
     /// `host:port` of its agent's proxy.
-    pub door: String,
+    #[serde(rename = "door")]
+    pub proxy_address: String,
     /// The size of its data directory's file system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_size_bytes: Option<u64>,
@@ -132,7 +134,8 @@ pub struct RebuildView {
     /// How long the copying will still take at that rate, in milliseconds.
     pub remaining_ms: Option<u64>,
     /// Why the last attempt failed, or what the rebuild is waiting for.
-    pub trouble: Option<String>,
+    #[serde(rename = "trouble")]
+    pub problem: Option<String>,
 }
 
 /// The step of a rebuild.

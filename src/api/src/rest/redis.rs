@@ -22,7 +22,8 @@ pub struct RedisStatus {
     #[serde(default)]
     pub vitals: VitalsView,
     /// The findings, worst first.
-    pub troubles: Vec<TroubleView>,
+    #[serde(rename = "troubles")]
+    pub findings: Vec<TroubleView>,
     /// Whether repairs run automatically.
     pub automatic: bool,
     /// Whether the policy is `cache`: the data of a lost shard is given up, so that its slots are served.
@@ -30,7 +31,8 @@ pub struct RedisStatus {
     pub cache: bool,
     /// Pending repairs, and what they wait for.
     #[serde(default)]
-    pub held_back: Vec<HeldBackView>,
+    #[serde(rename = "held_back")]
+    pub deferred_actions: Vec<HeldBackView>,
     /// Counts the committed changes of nodes, roles and slots; none before the first map is committed.
     #[serde(default)]
     pub generation: Option<u64>,

@@ -24,5 +24,6 @@ pub struct EndpointView {
     /// The node.
     pub node: String,
     /// `host:port` of its agent's proxy.
-    pub door: String,
+    #[serde(rename = "door")]
+    pub proxy_address: String,
 }

@@ -34,7 +34,8 @@ pub struct RouterStatus {
     /// Client connections open.
     pub connections: Option<u64>,
     /// Client connections waiting for a primary.
-    pub held: Option<u64>,
+    #[serde(rename = "held")]
+    pub waiting_connections: Option<u64>,
     /// Milliseconds since its last report to the responding supervisor.
     pub silent_ms: Option<u64>,
     /// Its build; none if it is older than 0.2.0, or not connected to the responding supervisor.

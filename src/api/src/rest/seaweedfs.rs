@@ -19,12 +19,14 @@ pub struct SeaweedfsStatus {
     pub volume_servers: Vec<VolumeServerView>,
     /// Pending repairs, and what they wait for.
     #[serde(default)]
-    pub held_back: Vec<HeldBackView>,
+    #[serde(rename = "held_back")]
+    pub deferred_actions: Vec<HeldBackView>,
     /// Repairs that the answering supervisor is carrying out.
     #[serde(default)]
     pub running: Vec<RunningView>,
     /// The findings, worst first.
-    pub troubles: Vec<TroubleView>,
+    #[serde(rename = "troubles")]
+    pub findings: Vec<TroubleView>,
     /// Whether repairs run automatically.
     pub automatic: bool,
     /// The repairs that the responding supervisor has performed since it started, newest last.
@@ -71,7 +73,8 @@ pub struct VolumeServerView {
     /// Its data centre and rack, as `center/rack`.
     pub rack: String,
     /// False while it hangs.
-    pub answers: bool,
+    #[serde(rename = "answers")]
+    pub is_responsive: bool,
     /// The number of volumes of which it has a copy.
     pub volumes: u32,
     /// The number of those that no other server has, and that would be unreadable without it.
@@ -92,7 +95,8 @@ pub struct PolicyView {
     /// Writes stop below this many copies.
     pub minimum: usize,
     /// `servers`, `racks` or `centers`.
-    pub apart: String,
+    #[serde(rename = "apart")]
+    pub failure_domain: String,
     /// Its own grace period, in seconds.
     pub grace_s: Option<u32>,
     /// Its own limit per copy, in MiB/s.
@@ -126,7 +130,8 @@ pub struct StoragePolicyRequest {
     pub minimum: Option<usize>,
     /// The failure domain: `servers` (default), `racks` or `centers`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub apart: Option<String>,
+    #[serde(rename = "apart")]
+    pub failure_domain: Option<String>,
     /// Seconds before a missing copy is replaced. Default: the cluster's `grace_s`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_s: Option<u32>,

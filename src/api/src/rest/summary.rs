@@ -174,7 +174,7 @@ impl From<&RedisStatus> for ClusterSummary {
             let cause = format!("{missing} of {SLOTS} slots are unavailable");
             summary.worsen(Health::Unavailable, cause);
         }
-        summary.with_findings(&status.troubles, status.vitals.writes_blocked)
+        summary.with_findings(&status.findings, status.vitals.writes_blocked)
     }
 }
 
@@ -184,7 +184,7 @@ impl From<&SeaweedfsStatus> for ClusterSummary {
         if status.volumes.is_none() {
             summary.worsen(Health::Unavailable, "the masters have no reachable leader");
         }
-        summary.with_findings(&status.troubles, status.vitals.writes_blocked)
+        summary.with_findings(&status.findings, status.vitals.writes_blocked)
     }
 }
 

@@ -14,7 +14,7 @@ const CLUSTER_SUFFIX: &str = ".cluster.quorate";
 /// The suffix of the DNS name in which a renewed certificate encodes the serial number of the original.
 const RENEWAL_SUFFIX: &str = ".renews.quorate";
 /// A longer lifetime is treated as having no expiry.
-const ENDLESS_S: u64 = 100 * 365 * 86_400;
+const NO_EXPIRY_SECONDS: u64 = 100 * 365 * 86_400;
 
 const ROLES: [Role; 6] = [
     Role::Supervisor,
@@ -108,16 +108,16 @@ impl Certificate {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Validity {
     /// The first second.
-    pub begins: u64,
+    pub not_before: u64,
     /// The last second.
-    pub ends: u64,
+    pub not_after: u64,
 }
 
 /// How much of a certificate's lifetime has passed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Age {
     /// Less than two thirds.
-    Young,
+    NotDue,
     /// At least two thirds, so it must be renewed.
     Due,
     /// It has expired.
@@ -137,8 +137,8 @@ impl Validity {
     fn of(parsed: &X509Certificate<'_>) -> Self {
         let seconds = |time: x509_parser::time::ASN1Time| u64::try_from(time.timestamp()).unwrap_or_default();
         Self {
-            begins: seconds(parsed.validity().not_before),
-            ends: seconds(parsed.validity().not_after),
+            not_before: seconds(parsed.validity().not_before),
+            not_after: seconds(parsed.validity().not_after),
         }
     }
 
@@ -146,15 +146,15 @@ impl Validity {
     #[must_use]
     pub const fn age(self, now: UnixMillis) -> Age {
         let now = now.0 / 1000;
-        let whole = self.ends.saturating_sub(self.begins);
-        if now > self.ends {
+        let lifetime = self.not_after.saturating_sub(self.not_before);
+        if now > self.not_after {
             Age::Expired
-        } else if whole > ENDLESS_S {
+        } else if lifetime > NO_EXPIRY_SECONDS {
             Age::NoExpiry
-        } else if now.saturating_sub(self.begins) >= whole / 3 * 2 {
+        } else if now.saturating_sub(self.not_before) >= lifetime / 3 * 2 {
             Age::Due
         } else {
-            Age::Young
+            Age::NotDue
         }
     }
 
@@ -167,13 +167,13 @@ impl Validity {
     /// The first day of validity, formatted in UTC.
     #[must_use]
     pub fn first_day(self) -> String {
-        day(self.begins)
+        day(self.not_before)
     }
 
     /// The day of expiry, formatted in UTC.
     #[must_use]
     pub fn last_day(self) -> String {
-        day(self.ends)
+        day(self.not_after)
     }
 }
 
@@ -216,17 +216,17 @@ mod tests {
     #[test]
     fn a_certificate_is_due_from_two_thirds_of_its_life_on() {
         let validity = Validity {
-            begins: 0,
-            ends: 300 * DAY_S,
+            not_before: 0,
+            not_after: 300 * DAY_S,
         };
         let at = |day: u64| validity.age(UnixMillis(day * DAY_S * 1000));
-        assert_eq!([at(199), at(200), at(300)], [Age::Young, Age::Due, Age::Due]);
+        assert_eq!([at(199), at(200), at(300)], [Age::NotDue, Age::Due, Age::Due]);
         assert_eq!(at(301), Age::Expired);
         assert_eq!(validity.last_day(), "1970-10-28");
         let endless = Validity {
-            begins: 0,
-            ends: 2 * ENDLESS_S,
+            not_before: 0,
+            not_after: 2 * NO_EXPIRY_SECONDS,
         };
-        assert_eq!(endless.age(UnixMillis(2 * ENDLESS_S * 900)), Age::NoExpiry);
+        assert_eq!(endless.age(UnixMillis(2 * NO_EXPIRY_SECONDS * 900)), Age::NoExpiry);
     }
 }

@@ -41,13 +41,13 @@ pub fn inspect(files: &TlsFiles, expected: &Expected<'_>) -> Vec<String> {
     if let Err(error) = current.verify_own() {
         problems.push(format!("tls.cert: peers will refuse it: {}", reason(&error)));
     }
-    if own.validity.begins > Clock.unix().0 / 1000 {
+    if own.validity.not_before > Clock.unix().0 / 1000 {
         problems.push(format!(
             "tls.cert: it is not valid before {}; check this machine's clock",
             own.validity.first_day()
         ));
     }
-    let missing = |host: &&str| current.key.cert.first().is_none_or(|cert| !names(cert, host));
+    let missing = |host: &&str| current.key.cert.first().is_none_or(|cert| !has_host_name(cert, host));
     if let Some(host) = expected.host.filter(missing) {
         problems.push(format!(
             "tls.cert: it lacks the name `{host}`, the API host in `peers`; issue one with `quorate pki issue … --supervisor {}={host}`",
@@ -83,7 +83,7 @@ fn reason(error: &Error) -> String {
     }
 }
 
-fn names(cert: &rustls_pki_types::CertificateDer<'_>, host: &str) -> bool {
+fn has_host_name(cert: &rustls_pki_types::CertificateDer<'_>, host: &str) -> bool {
     let parsed = ParsedCertificate::try_from(cert);
     let name = ServerName::try_from(host);
     matches!((parsed, name), (Ok(parsed), Ok(name)) if verify_server_name(&parsed, &name).is_ok())

@@ -29,7 +29,7 @@ pub(super) struct Material {
 
 impl Material {
     /// Whether both have the same certificates and revocation lists.
-    pub(super) fn is(&self, other: &Self) -> bool {
+    pub(super) fn has_same_certificates(&self, other: &Self) -> bool {
         self.key.cert == other.key.cert && self.roots == other.roots && self.revocations == other.revocations
     }
 
@@ -39,7 +39,7 @@ impl Material {
         provider: &Arc<CryptoProvider>,
         presented: &[CertificateDer<'static>],
     ) -> Result<Self, TlsError> {
-        let authorities: Vec<CertificateDer<'static>> = all(&files.ca)?;
+        let authorities: Vec<CertificateDer<'static>> = read_pem_objects(&files.ca)?;
         let mut roots = RootCertStore::empty();
         for cert in &authorities {
             roots.add(cert.clone()).map_err(|error| unusable(&files.ca, &error))?;
@@ -47,8 +47,8 @@ impl Material {
         if roots.is_empty() {
             return Err(unusable(&files.ca, &"no certificate in it"));
         }
-        let chain = all(&files.cert)?;
-        let key = PrivateKeyDer::from_pem_file(&files.key).map_err(|error| file(&files.key, &error))?;
+        let chain = read_pem_objects(&files.cert)?;
+        let key = PrivateKeyDer::from_pem_file(&files.key).map_err(|error| file_error(&files.key, &error))?;
         let key = CertifiedKey::from_der(chain, key, provider).map_err(|error| match error {
             Error::InconsistentKeys(_) => unusable(
                 &files.key,
@@ -57,7 +57,7 @@ impl Material {
             other => unusable(&files.cert, &other),
         })?;
         let list = files.revocations();
-        let revocations = list.as_deref().map(all).transpose()?.unwrap_or_default();
+        let revocations = list.as_deref().map(read_pem_objects).transpose()?.unwrap_or_default();
         // A truncated file must not make revoked certificates valid again.
         if let Some(list) = list.as_deref().filter(|_| revocations.is_empty()) {
             return Err(unusable(list, &"no list of revoked certificates in it"));
@@ -105,14 +105,14 @@ impl Material {
             return false;
         };
         let key = CertifiedKey::new(vec![first.clone()], self.key.key.clone());
-        let fits = new.renews.as_deref() == Some(old.first_serial())
+        let is_valid_renewal = new.renews.as_deref() == Some(old.first_serial())
             && (&new.holder, &new.clusters) == (&old.holder, &old.clusters)
             && key.keys_match().is_ok()
             && self.trust.verify_client((first, &[]), now()).is_ok();
-        if fits {
+        if is_valid_renewal {
             self.key = Arc::new(key);
         }
-        fits
+        is_valid_renewal
     }
 
     /// Whether peers with the same authorities accept our certificate.
@@ -130,13 +130,13 @@ impl TlsFiles {
     }
 }
 
-fn all<T: PemObject>(path: &Path) -> Result<Vec<T>, TlsError> {
+fn read_pem_objects<T: PemObject>(path: &Path) -> Result<Vec<T>, TlsError> {
     T::pem_file_iter(path)
         .and_then(Iterator::collect::<Result<Vec<_>, _>>)
-        .map_err(|error| file(path, &error))
+        .map_err(|error| file_error(path, &error))
 }
 
-fn file(path: &Path, error: &PemError) -> TlsError {
+fn file_error(path: &Path, error: &PemError) -> TlsError {
     TlsError::File {
         path: path.to_owned(),
         why: error.to_string(),

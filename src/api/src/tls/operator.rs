@@ -11,23 +11,23 @@ use super::trust::Trust;
 
 /// Trusts supervisors with a certificate from these roots. Expired ones are accepted here too, because `quorate status`
 /// and `doctor` are needed most when something is wrong.
-pub(crate) fn operator(roots: RootCertStore) -> Result<ClientConfig, String> {
+pub(crate) fn operator_client_config(roots: RootCertStore) -> Result<ClientConfig, String> {
     let provider = Arc::new(default_provider());
     let trust = Trust::new(roots, Vec::new(), &provider, (Vec::new(), false))?;
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Supervisors(trust)))
+        .with_custom_certificate_verifier(Arc::new(SupervisorVerifier(trust)))
         .with_no_client_auth();
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(config)
 }
 
 #[derive(Debug)]
-struct Supervisors(Trust);
+struct SupervisorVerifier(Trust);
 
-impl ServerCertVerifier for Supervisors {
+impl ServerCertVerifier for SupervisorVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,

@@ -20,7 +20,7 @@ impl Tls {
 
     /// Starts presenting this renewal (PEM), if the current certificate is due. An invalid renewal is logged and
     /// ignored.
-    pub fn adopt(&self, pem: &str) {
+    pub fn install_renewal(&self, pem: &str) {
         let _replacing = self.replacing.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Clock.unix();
         // Every supervisor offers one.
@@ -30,11 +30,12 @@ impl Tls {
         // The renewal must be valid and not yet due. Otherwise a wrong clock on either side would cause endless
         // renewals.
         if let Ok(renewal) = CertificateDer::from_pem_slice(pem.as_bytes())
-            && let Some(life) = Validity::read(&renewal).filter(|life| !life.is_due(now) && life.begins <= now.0 / 1000)
+            && let Some(validity) =
+                Validity::read(&renewal).filter(|validity| !validity.is_due(now) && validity.not_before <= now.0 / 1000)
             && let Some(mut material) = self.current.load().without_sessions()
             && material.renew(&[renewal])
         {
-            tracing::info!(ends = life.last_day(), "this certificate was renewed");
+            tracing::info!(ends = validity.last_day(), "this certificate was renewed");
             self.current.store(Arc::new(material));
             self.changes.send_replace(());
         } else {

@@ -35,22 +35,22 @@ struct ServerTickets {
 impl SessionTicketCache {
     /// Remembers the key exchange group that a server chose.
     pub(super) fn set_group(&self, server: ServerName<'static>, group: NamedGroup) {
-        self.edit(server, |kept| kept.group = Some(group));
+        self.edit(server, |cached| cached.group = Some(group));
     }
 
     /// The key exchange group that a server chose last.
     pub(super) fn group(&self, server: &ServerName<'_>) -> Option<NamedGroup> {
         let servers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        servers.get(&server.to_owned()).and_then(|kept| kept.group)
+        servers.get(&server.to_owned()).and_then(|cached| cached.group)
     }
 
     /// Stores a ticket. At the limit, the server's oldest one is dropped.
     pub(super) fn insert(&self, server: ServerName<'static>, ticket: Tls13ClientSessionValue) {
-        self.edit(server, |kept| {
-            if kept.tickets.len() >= TICKETS_MAX {
-                kept.tickets.pop_front();
+        self.edit(server, |cached| {
+            if cached.tickets.len() >= TICKETS_MAX {
+                cached.tickets.pop_front();
             }
-            kept.tickets.push_back(ticket);
+            cached.tickets.push_back(ticket);
         });
     }
 
@@ -125,7 +125,7 @@ mod tests {
             assert_eq!(meet(&dials, &listens), HandshakeKind::Resumed);
         }
         let name = server_name(Role::Agent, Some("m1")).unwrap();
-        let kept = |tls: &Tls| {
+        let cached = |tls: &Tls| {
             tls.current
                 .load()
                 .ticket_cache
@@ -133,9 +133,9 @@ mod tests {
                 .lock()
                 .unwrap()
                 .get(&name)
-                .map_or(0, |kept| kept.tickets.len())
+                .map_or(0, |cached| cached.tickets.len())
         };
-        assert_eq!(kept(&router), TICKETS_MAX);
+        assert_eq!(cached(&router), TICKETS_MAX);
 
         // The agent's files change: it knows no ticket of before. Then the router's: it has none.
         assert!(!agent.reload().unwrap());
@@ -146,7 +146,7 @@ mod tests {
         assert_eq!(meet(&dials, &listens), HandshakeKind::Resumed);
         authority.issue(Role::Router, "r1", &[]).unwrap();
         assert!(router.reload().unwrap());
-        assert_eq!(kept(&router), 0);
+        assert_eq!(cached(&router), 0);
         assert_eq!(meet(&dials, &listens), HandshakeKind::Full);
     }
 
@@ -155,7 +155,7 @@ mod tests {
         let purse = SessionTicketCache::default();
         for nth in 0..10 * SERVERS_MAX {
             let name = ServerName::try_from(format!("m{nth}.agent.quorate")).unwrap();
-            purse.edit(name, |kept| kept.group = Some(NamedGroup::X25519));
+            purse.edit(name, |cached| cached.group = Some(NamedGroup::X25519));
         }
         assert!(purse.0.lock().unwrap().len() <= SERVERS_MAX);
     }

@@ -61,7 +61,7 @@ impl fmt::Debug for Trust {
 #[error(
     "the certificate is {theirs}, and this is cluster `{ours}`; use one that `quorate pki` issued for that cluster"
 )]
-struct Foreign {
+struct ForeignClusterError {
     theirs: String,
     ours: String,
 }
@@ -123,16 +123,16 @@ impl Trust {
     ) -> Result<ClientCertVerified, Error> {
         let (first, others) = chain;
         let verify = |at| self.clients.verify_client_cert(first, others, at);
-        let judged = verify_ignoring_dates(now, verify)
+        let result = verify_ignoring_dates(now, verify)
             .and_then(|(verified, valid_at)| self.check_peer(first, now, valid_at).map(|()| verified));
         // The signature has been verified by now, so an unauthenticated client cannot fill the list.
-        if matches!(judged, Err(Error::InvalidCertificate(CertificateError::Revoked)))
+        if matches!(result, Err(Error::InvalidCertificate(CertificateError::Revoked)))
             && let Ok(certificate) = Certificate::read(std::slice::from_ref(first))
         {
             let mut callers = self.callers.lock().unwrap_or_else(PoisonError::into_inner);
             callers.insert(certificate.holder.to_string(), (Clock.now(), certificate));
         }
-        judged
+        result
     }
 
     /// The revoked certificates with which peers have dialled recently.
@@ -168,19 +168,19 @@ impl Trust {
         if certificate.renews.is_some() && self.is_revoked(first) {
             return Err(CertificateError::Revoked.into());
         }
-        self.admit(&certificate)?;
-        let (peer, life) = (&certificate.holder, certificate.validity);
+        self.check_cluster(&certificate)?;
+        let (peer, validity) = (&certificate.holder, certificate.validity);
         if valid_at != now
             && let Some(left_out) = self.log_limit.due(peer.to_string(), Clock.now())
         {
             if valid_at < now {
                 tracing::error!(
-                    %peer, ended = life.last_day(), left_out,
+                    %peer, ended = validity.last_day(), left_out,
                     "a peer's certificate has expired; it is still accepted: renew it (docs/runbooks/certificate-expiry.md)"
                 );
             } else {
                 tracing::error!(
-                    %peer, begins = life.first_day(), left_out,
+                    %peer, begins = validity.first_day(), left_out,
                     "a peer's certificate is not valid yet; it is still accepted: check this machine's clock"
                 );
             }
@@ -188,7 +188,7 @@ impl Trust {
         Ok(())
     }
 
-    fn admit(&self, certificate: &Certificate) -> Result<(), Error> {
+    fn check_cluster(&self, certificate: &Certificate) -> Result<(), Error> {
         let theirs = &certificate.clusters;
         let known = theirs.iter().any(|cluster| self.clusters.contains(cluster));
         if known || self.clusters.is_empty() || (theirs.is_empty() && !self.strict) {
@@ -198,7 +198,7 @@ impl Trust {
             [] => "for no cluster".to_owned(),
             some => format!("for cluster `{}`", some.join("`, `")),
         };
-        let foreign = Foreign {
+        let foreign = ForeignClusterError {
             theirs,
             ours: self.clusters.join("`, `"),
         };

@@ -17,7 +17,7 @@ const REMIND_EVERY: Duration = Duration::from_secs(24 * 3600);
 
 /// Reloads the files periodically until `stop`. If they are unusable, it logs an error and keeps the current
 /// certificates.
-pub async fn keep_fresh(tls: Arc<Tls>, stop: CancellationToken) {
+pub async fn reload_periodically(tls: Arc<Tls>, stop: CancellationToken) {
     let mut last_problem = String::new();
     let mut reminded: Option<Moment> = None;
     loop {
@@ -53,7 +53,7 @@ fn remind(tls: &Tls) {
     let Ok(own) = tls.own() else { return };
     let ends = own.validity.last_day();
     match own.validity.age(Clock.unix()) {
-        Age::Young | Age::NoExpiry => {}
+        Age::NotDue | Age::NoExpiry => {}
         Age::Due => {
             tracing::warn!(certificate = %own.holder, ends, "this certificate must be renewed: `quorate pki renew`");
         }

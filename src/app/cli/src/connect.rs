@@ -33,7 +33,7 @@ pub(super) fn client(global: &Global) -> anyhow::Result<Client> {
     let ca = read(&file(&global.ca, |lab| &lab.ca, "--ca")?)?;
     let client = Client::new(apis, token.trim(), ca.as_bytes()).map_err(problem)?;
     Ok(match &global.cluster {
-        Some(name) => client.of_cluster(name.clone()),
+        Some(name) => client.with_cluster(name.clone()),
         None => client,
     })
 }

@@ -45,7 +45,7 @@ fn print(console: Console, view: &DoctorView) {
                 None => found.push((node.node.clone(), finding)),
             }
         }
-        match node.heard_ms {
+        match node.report_age_ms {
             None => console.line(format_args!("{} has never reported", node.node)),
             Some(ms) if ms > 2_000 => {
                 console.line(format_args!("{} last reported {} ago", node.node, time::span(ms)));

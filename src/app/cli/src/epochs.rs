@@ -49,7 +49,7 @@ fn row(view: &EpochView) -> Vec<(String, Tone)> {
         (view.epoch.to_string(), Tone::Strong),
         (time::moment(view.began_unix_ms), Tone::Plain),
         (view.cause.clone(), Tone::Plain),
-        (name(&view.deposed), Tone::Plain),
+        (name(&view.previous_primary), Tone::Plain),
         (name(&view.primary), Tone::Strong),
         (after(view.elected_after_ms), Tone::Plain),
         (after(view.opened_after_ms), Tone::Plain),

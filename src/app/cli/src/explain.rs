@@ -48,7 +48,7 @@ fn print(console: Console, view: &ExplainView) {
     for reason in &view.reasons {
         console.line(format_args!("because {}: {}", reason.about, reason.because));
     }
-    view.held_back.iter().for_each(|held| print_held(console, held));
+    view.deferred_actions.iter().for_each(|held| print_held(console, held));
     // The forecast would be misleading while the leader cannot act.
     if view.may_act {
         print_forecast(console, &view.forecast);
@@ -81,7 +81,7 @@ fn print_findings(console: Console, findings: &[TroubleView], held_back: &[HeldB
 
 fn print_seaweedfs(console: Console, cluster: &SeaweedfsStatus) {
     console.line(format_args!("SeaweedFS {}", cluster.name));
-    print_findings(console, &cluster.troubles, &cluster.held_back);
+    print_findings(console, &cluster.findings, &cluster.deferred_actions);
     for step in &cluster.running {
         let of = step.expected_ms.map(|ms| format!(" of about {}", time::span(ms)));
         let so_far = time::span(step.running_ms);
@@ -91,7 +91,7 @@ fn print_seaweedfs(console: Console, cluster: &SeaweedfsStatus) {
             of.unwrap_or_default()
         ));
     }
-    for server in cluster.volume_servers.iter().filter(|server| server.answers) {
+    for server in cluster.volume_servers.iter().filter(|server| server.is_responsive) {
         let outcome = match server.only_copies {
             0 => format!("all {} of its volumes have a copy elsewhere", server.volumes),
             only => format!("{only} of its {} volumes could not be read", server.volumes),
@@ -103,7 +103,7 @@ fn print_seaweedfs(console: Console, cluster: &SeaweedfsStatus) {
 fn print_redis(console: Console, cluster: &RedisStatus) {
     let policy = if cluster.cache { "cache" } else { "store" };
     console.line(format_args!("Redis Cluster {}, policy {policy}", cluster.name));
-    print_findings(console, &cluster.troubles, &cluster.held_back);
+    print_findings(console, &cluster.findings, &cluster.deferred_actions);
     for shard in cluster.shards.iter().filter(|shard| shard.serves) {
         let outcome = match &shard.successor {
             Some(replica) => format!("{replica} takes over"),

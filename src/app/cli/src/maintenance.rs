@@ -70,7 +70,7 @@ pub(super) async fn run(console: Console, global: &Global, options: MaintenanceO
 }
 
 async fn wait_for_handover(client: Client, reply: &OperationReply, node: &str) -> Result<(), Problem> {
-    let client = client.of_cluster(format!("{}/{}", reply.engine.key(), reply.cluster));
+    let client = client.with_cluster(format!("{}/{}", reply.engine.key(), reply.cluster));
     let handover = async {
         while !client.status().await.is_ok_and(|status| has_handed_over(&status, node)) {
             sleep(POLL_INTERVAL).await;

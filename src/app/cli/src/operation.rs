@@ -94,7 +94,7 @@ impl ApiOptions {
         }
         let cluster = format!("{}/{}", engine.key(), self.only(engine, &names, addresses)?);
         Ok(Some(Supervised {
-            client: client.of_cluster(cluster.clone()),
+            client: client.with_cluster(cluster.clone()),
             cluster,
             console,
             wait: !self.no_wait,

@@ -60,7 +60,7 @@ struct Certificates {
 #[derive(Debug, Clone, Copy, clap::Args)]
 struct LifeOptions {
     /// Validity in days; `quorate doctor` warns after two thirds of it
-    #[arg(long, value_name = "DAYS", default_value_t = quorate_api::pki::DAYS, value_parser = clap::value_parser!(u32).range(1..=i64::from(DAYS_MAX)))]
+    #[arg(long, value_name = "DAYS", default_value_t = quorate_api::pki::DEFAULT_VALIDITY_DAYS, value_parser = clap::value_parser!(u32).range(1..=i64::from(DAYS_MAX)))]
     days: u32,
 }
 
@@ -274,7 +274,7 @@ fn renew(console: Console, options: &RenewOptions) -> anyhow::Result<Exit> {
                 cert: files.cert.clone(),
                 key: files.key.clone(),
             }),
-            Renewed::Good => console.remark(format_args!("{name}: good until {}", renewal.old.validity.last_day())),
+            Renewed::NotDue => console.remark(format_args!("{name}: good until {}", renewal.old.validity.last_day())),
             Renewed::Revoked => console.remark(format_args!("{name}: revoked; `quorate pki issue` makes a new one")),
         }
     }
@@ -317,7 +317,7 @@ fn revoke(console: Console, options: &RevokeOptions) -> anyhow::Result<Exit> {
     let mut serials = Vec::new();
     for which in wanted {
         let unknown =
-            matches!(&which, RevocationTarget::Serial(serial) if !usable(authority.knows(serial), &options.dir)?);
+            matches!(&which, RevocationTarget::Serial(serial) if !usable(authority.has_issued(serial), &options.dir)?);
         if unknown {
             console.remark(format_args!(
                 "{which} matches no certificate in this directory: compare it with `openssl x509 -serial` of the one you mean"

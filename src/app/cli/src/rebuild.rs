@@ -271,7 +271,7 @@ fn progress_message(console: Console, node: &NodeStatus) -> String {
         }
         Some(rebuild) if !console.live => {
             let blocker = rebuild
-                .trouble
+                .problem
                 .as_ref()
                 .filter(|_| rebuild.step == RebuildStepView::Waiting);
             let blocker = blocker.map_or_else(String::new, |why| format!(": {why}"));

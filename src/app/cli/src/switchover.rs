@@ -58,8 +58,8 @@ pub(super) async fn run(console: Console, global: &Global, options: SwitchoverOp
     let opened = watch(&client, reply.epoch).await?;
     let instead = request
         .to
-        .filter(|to| opened.primary != opened.deposed && opened.primary.as_ref() != Some(to));
-    let handed_over = opened.primary != opened.deposed && instead.is_none();
+        .filter(|to| opened.primary != opened.previous_primary && opened.primary.as_ref() != Some(to));
+    let handed_over = opened.primary != opened.previous_primary && instead.is_none();
     if console.json {
         console.document(&Outcome {
             reply,
@@ -132,7 +132,7 @@ async fn opened(client: &Client, epoch: u64) -> Result<Option<EpochView>, Client
 fn print_outcome(console: Console, opened: &EpochView) {
     let primary = opened.primary.as_deref().unwrap_or("no node");
     let after = opened.opened_after_ms.map_or_else(|| "?".to_owned(), time::span);
-    if opened.primary == opened.deposed {
+    if opened.primary == opened.previous_primary {
         console.line(format_args!(
             "aborted: {primary} serves again under epoch {}; `quorate epochs {}` shows why",
             opened.epoch, opened.epoch

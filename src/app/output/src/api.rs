@@ -35,7 +35,7 @@ pub fn problem(error: ClientError) -> anyhow::Error {
             error.to_string(),
             "--ca takes the PEM file of the root that signed the supervisors' certificates",
         ),
-        ClientError::Setup(_) | ClientError::Answer { .. } | ClientError::Stream(_) => {
+        ClientError::Setup(_) | ClientError::InvalidResponse { .. } | ClientError::Stream(_) => {
             Problem::new(error.to_string(), "compare `quorate --version` on both sides")
         }
     };

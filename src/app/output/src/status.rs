@@ -151,7 +151,7 @@ fn print_routers(console: Console, cluster: &ClusterStatus) {
                 (it.id.clone(), Tone::Strong),
                 (number(it.confirmed), if behind { Tone::Warning } else { Tone::Good }),
                 (number(it.connections), Tone::Plain),
-                (number(it.held), Tone::Plain),
+                (number(it.waiting_connections), Tone::Plain),
                 age_cell(it.silent_ms, ROUTER_STALE_MS),
                 version(it.build.as_ref()),
             ]
@@ -174,7 +174,7 @@ fn print_routers(console: Console, cluster: &ClusterStatus) {
 
 fn print_remarks(console: Console, cluster: &ClusterStatus) {
     print_forecast(console, &cluster.forecast);
-    for held in &cluster.held_back {
+    for held in &cluster.deferred_actions {
         let until = held
             .until_ms
             .map_or_else(String::new, |ms| format!(", for {} at most", time::span(ms)));

@@ -42,7 +42,7 @@ fn render(tls: &Tls, linked: u64) -> String {
         set(
             "quorate_backup_worker_certificate_expiry_timestamp_seconds",
             "When this worker's certificate expires.",
-            own.validity.ends,
+            own.validity.not_after,
         );
     }
     recorder.handle().render()

@@ -276,7 +276,7 @@ async fn receive(
                     has_changed
                 });
             }
-            Ok(FromSupervisor::Certificate(pem)) => identity.adopt(&pem),
+            Ok(FromSupervisor::Certificate(pem)) => identity.install_renewal(&pem),
             Ok(
                 FromSupervisor::Order(_)
                 | FromSupervisor::Lease(_)

@@ -199,12 +199,7 @@ impl RouterIdentity {
         (access, sends_proxy_header): (Access, bool),
         on_hello_sent: impl FnOnce(),
     ) -> Result<ProxyStream, AgentProxyError> {
-        let kind = ConnectionPurpose::Login(
-            access,
-            LoginAs::Application {
-                announced: sends_proxy_header,
-            },
-        );
+        let kind = ConnectionPurpose::Login(access, LoginAs::Application { sends_proxy_header });
         let connecting = self.connect_and_greet(endpoint, epoch, kind, Some(on_hello_sent));
         self.connect_with_timeout(endpoint, connecting)
             .await
@@ -221,7 +216,7 @@ impl RouterIdentity {
             .await
             .unwrap_or(Err(AgentProxyError::Timeout(dial_timeout)));
         let failure = result.as_ref().err().filter(|error| error.is_persistent());
-        self.dial_failures.note(
+        self.dial_failures.record(
             &endpoint.node,
             failure.map(|error| format!("{}: {error}", endpoint.door)),
             Clock.now(),
@@ -230,7 +225,7 @@ impl RouterIdentity {
             Err(AgentProxyError::Refused { code, why, .. }) if code.needs_supervisors() => Some(why.clone()),
             _ => None,
         };
-        self.refusals.note(&endpoint.node, refusal, Clock.now());
+        self.refusals.record(&endpoint.node, refusal, Clock.now());
         let is_closed = |error: &&AgentProxyError| {
             matches!(
                 error,
@@ -241,7 +236,7 @@ impl RouterIdentity {
             )
         };
         let closed = result.as_ref().err().filter(is_closed);
-        self.closed.note(
+        self.closed.record(
             &endpoint.node,
             closed.map(|error| format!("{}: {error}", endpoint.door)),
             Clock.now(),
@@ -263,9 +258,9 @@ impl RouterIdentity {
         socket::tune_proxy(&stream).map_err(AgentProxyError::Connect)?;
         let handshake = Box::pin(TlsConnector::from(self.tls.clone()).connect(name, stream));
         let mut stream = Box::new(handshake.await.map_err(AgentProxyError::Tls)?);
-        let searches = matches!(kind, ConnectionPurpose::BinlogSearch);
-        let accounts = matches!(kind, ConnectionPurpose::Accounts(_));
-        let positions = matches!(kind, ConnectionPurpose::Positions(_));
+        let wants_binlog_search = matches!(kind, ConnectionPurpose::BinlogSearch);
+        let wants_accounts = matches!(kind, ConnectionPurpose::Accounts(_));
+        let wants_positions = matches!(kind, ConnectionPurpose::Positions(_));
         let (access, login) = match kind {
             ConnectionPurpose::Login(access, login) => (access, login),
             ConnectionPurpose::Accounts(access) | ConnectionPurpose::Positions(access) => (access, LoginAs::Router),
@@ -275,11 +270,11 @@ impl RouterIdentity {
             router: self.router.clone(),
             write: access == Access::Write,
             // A reader does not wait, since it can try other nodes.
-            waits: on_hello_sent.is_some() && access == Access::Write,
+            may_wait: on_hello_sent.is_some() && access == Access::Write,
             login: Some(login),
-            searches,
-            accounts,
-            positions,
+            wants_binlog_search,
+            wants_accounts,
+            wants_positions,
         };
         let hello = ProxyHello {
             protocol: PROTOCOL,
@@ -293,7 +288,7 @@ impl RouterIdentity {
         }
         match link::receive(&mut stream).await.map_err(AgentProxyError::Link)? {
             ProxyWelcome::Admitted { epoch: agent_epoch } if agent_epoch == epoch => Ok(Admitted::ToServer(stream)),
-            ProxyWelcome::Searches { epoch: agent_epoch }
+            ProxyWelcome::BinlogSearch { epoch: agent_epoch }
             | ProxyWelcome::Accounts { epoch: agent_epoch }
             | ProxyWelcome::Positions { epoch: agent_epoch }
                 if agent_epoch == epoch =>
@@ -301,7 +296,7 @@ impl RouterIdentity {
                 Ok(Admitted::ToAgent(stream))
             }
             ProxyWelcome::Admitted { epoch: agent_epoch }
-            | ProxyWelcome::Searches { epoch: agent_epoch }
+            | ProxyWelcome::BinlogSearch { epoch: agent_epoch }
             | ProxyWelcome::Accounts { epoch: agent_epoch }
             | ProxyWelcome::Positions { epoch: agent_epoch } => Err(AgentProxyError::OtherEpoch(agent_epoch)),
             ProxyWelcome::Refused { code, epoch, why } => Err(AgentProxyError::Refused {

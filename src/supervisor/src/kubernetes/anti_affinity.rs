@@ -53,7 +53,7 @@ fn is_idle(engines: &Engines) -> bool {
     redis.all(|cluster| cluster.record.active_jobs().next().is_none())
         && stores.all(|store| {
             let no_active_work = store.status.as_ref().is_none_or(|status| {
-                status.troubles.is_empty()
+                status.findings.is_empty()
                     && (store.is_replicated || status.repairs.iter().all(|repair| repair.at_unix_ms < cooldown_start))
             });
             no_active_work && store.record.active_jobs().next().is_none()

@@ -212,7 +212,10 @@ mod tests {
             hosts: Vec::new(),
             serial: String::new(),
             renews: None,
-            validity: Validity { begins: 0, ends: 1 },
+            validity: Validity {
+                not_before: 0,
+                not_after: 1,
+            },
         };
         rules.identify(&hello, &certificate).err().map(|(code, _)| code)
     }

@@ -35,9 +35,9 @@ pub(super) fn epoch(record: &EpochRecord) -> EpochView {
         epoch: record.epoch.0,
         cause: record.cause.to_string(),
         by: record.by.clone(),
-        deposed: record.deposed.as_ref().map(ToString::to_string),
+        previous_primary: record.deposed.as_ref().map(ToString::to_string),
         primary: record.primary.as_ref().map(ToString::to_string),
-        token: record.fencing_token,
+        fencing_token: record.fencing_token,
         required: record.required.to_string(),
         positions: record
             .positions
@@ -63,7 +63,7 @@ fn pause(pause: &Pause) -> PauseView {
 pub(super) fn route(table: &RouteTable) -> RouteView {
     let endpoint = |endpoint: &Endpoint| EndpointView {
         node: endpoint.node.to_string(),
-        door: endpoint.door.clone(),
+        proxy_address: endpoint.door.clone(),
     };
     RouteView {
         epoch: table.epoch.0,
@@ -103,7 +103,7 @@ pub(super) fn explain(machine: &mut Machine, now: Moment, group: Group) -> Expla
             .chain(behind)
             .chain(reasons(&plan))
             .collect(),
-        held_back: plan.held_back.iter().map(|it| held_back(it, now, &group)).collect(),
+        deferred_actions: plan.held_back.iter().map(|it| held_back(it, now, &group)).collect(),
         violations: violations
             .map(|it| ViolationView {
                 problem: format!("{}: {}", it.invariant, it.what),

@@ -35,7 +35,7 @@ pub(super) async fn renew(
             _ = tick.tick() => {}
         }
         if let Some(pem) = peer_certificates.renewal(&tls.chain()) {
-            tls.adopt(&pem);
+            tls.install_renewal(&pem);
         }
         peer_certificates.export_metrics();
         let problem = token_store

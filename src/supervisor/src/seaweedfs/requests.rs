@@ -220,7 +220,7 @@ pub fn requested_edit(request: &StoragePolicyRequest) -> Result<PolicyEdit, Reje
         remove,
         ..
     } = *request;
-    let failure_domain = match request.apart.as_deref() {
+    let failure_domain = match request.failure_domain.as_deref() {
         None | Some("servers") => FailureDomain::Servers,
         Some("racks") => FailureDomain::Racks,
         Some("centers") => FailureDomain::Centers,
@@ -255,7 +255,7 @@ pub fn policy_view(found: &Compliance) -> PolicyView {
         is_default: found.is_default,
         copies: found.policy.copies,
         minimum: found.policy.minimum,
-        apart: found.policy.failure_domain.to_string(),
+        failure_domain: found.policy.failure_domain.to_string(),
         grace_s: found.policy.grace_s,
         rate_mib: found.policy.rate_mib,
         replication: found.rule.map(|rule| rule.to_string()),

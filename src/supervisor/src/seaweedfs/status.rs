@@ -43,7 +43,7 @@ pub(super) struct StatusCache {
 
 impl StatusCache {
     pub(super) fn findings(&self) -> &[TroubleView] {
-        self.status.as_ref().map_or(&[], |status| &status.troubles)
+        self.status.as_ref().map_or(&[], |status| &status.findings)
     }
 
     pub(super) fn maintenance_key<'a>(&'a self, address: &str, known_servers: &'a KnownServers) -> Option<&'a str> {
@@ -87,7 +87,7 @@ impl StatusCache {
         self.replace(
             cx,
             SeaweedfsStatus {
-                troubles: vec![finding],
+                findings: vec![finding],
                 members,
                 policies,
                 advisories,
@@ -131,7 +131,7 @@ impl StatusCache {
                 saturating_u32(plan.report.fully_replicated),
             ]),
             volume_servers: servers(view),
-            troubles: findings
+            findings: findings
                 .into_iter()
                 .map(finding_view)
                 .chain(failing(&plan.waiting))
@@ -142,7 +142,7 @@ impl StatusCache {
                 .into_iter()
                 .chain(notices.iter().map(finding_view))
                 .collect(),
-            held_back: waiting_views(&plan.waiting)
+            deferred_actions: waiting_views(&plan.waiting)
                 .into_iter()
                 .chain(queued(cx, view, repairs))
                 .collect(),
@@ -157,7 +157,7 @@ impl StatusCache {
     fn replace(&mut self, cx: &Context<'_>, mut status: SeaweedfsStatus) {
         let before = self.status.as_ref().map(|it| it.vitals).unwrap_or_default();
         let blocks = |it: &TroubleView| it.severity == SeverityView::Critical && BLOCKING.contains(&it.code);
-        status.vitals.writes_blocked = status.troubles.iter().any(blocks);
+        status.vitals.writes_blocked = status.findings.iter().any(blocks);
         status.vitals.write_gap_ms = before.write_gap_ms
             + if before.writes_blocked {
                 millis(cx.now.since(self.at))
@@ -203,7 +203,7 @@ fn servers(view: &ClusterView) -> Vec<VolumeServerView> {
         VolumeServerView {
             address: address.clone(),
             rack: format!("{}/{}", server.place.center, server.place.rack),
-            answers: usable.is_some(),
+            is_responsive: usable.is_some(),
             volumes: saturating_u32(server.volumes.len()),
             only_copies: saturating_u32(only.count()),
             free: usable.map_or(0, |server| server.free),

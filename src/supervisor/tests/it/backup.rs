@@ -175,7 +175,7 @@ async fn a_scheduled_backup_survives_the_loss_of_the_leader_and_the_worker() {
             .any(|it| it.code.as_str() == "backup.drill_failed")
     })
     .await;
-    let status = client.clone().of_cluster("backup".to_owned()).status().await.unwrap();
+    let status = client.clone().with_cluster("backup".to_owned()).status().await.unwrap();
     assert_eq!(status.summarize().clusters[0].state, Health::Degraded);
     assert!(status.backup.unwrap().last_backup.unwrap().succeeded);
     let jobs = client.jobs().await.unwrap().jobs;

@@ -128,7 +128,7 @@ async fn a_thief_does_not_outlast_a_revocation_by_a_renewal() {
     let (mut open, _) = greet(&stolen, link, "test", router("r1")).await.unwrap();
     while stolen.own().unwrap().renews.is_none() {
         if let FromSupervisor::Certificate(pem) = receive(&mut open).await.unwrap() {
-            stolen.adopt(&pem);
+            stolen.install_renewal(&pem);
         }
     }
     greet(&stolen, link, "test", router("r1")).await.unwrap();

@@ -54,7 +54,7 @@ async fn a_cluster_is_added_has_tokens_of_its_own_and_outlives_its_entry() {
     let why = || serde_json::json!({"why": "a test"});
     let (pause, other) = (
         serde_json::from_value(why()).unwrap(),
-        limited().of_cluster("test".to_owned()),
+        limited().with_cluster("test".to_owned()),
     );
     limited().pause(&pause).await.unwrap();
     other.pause(&pause).await.unwrap_err();

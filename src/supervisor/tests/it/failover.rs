@@ -43,7 +43,7 @@ async fn a_killed_primary_is_replaced_and_comes_back_as_a_replica() {
     let client = group.client("viewer");
     let epoch = client.epoch(2).await.unwrap();
     assert!(
-        !epoch.evidence.is_empty() && epoch.deposed.as_ref() == Some(&old),
+        !epoch.evidence.is_empty() && epoch.previous_primary.as_ref() == Some(&old),
         "{epoch:?}"
     );
     let kinds: Vec<String> = client

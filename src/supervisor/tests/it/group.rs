@@ -42,7 +42,7 @@ impl Drop for Group {
 impl Group {
     /// Prepares `count` supervisors over the nodes `m1` to `m3`; starts none.
     pub(crate) fn new(count: usize) -> Self {
-        Self::lasting(count, quorate_api::pki::DAYS)
+        Self::lasting(count, quorate_api::pki::DEFAULT_VALIDITY_DAYS)
     }
 
     /// As [`Group::new`], with certificates that last for so many days. After none they have ended.

@@ -50,7 +50,7 @@ fn redis_agent(cluster: Option<&str>, node: &str) -> Peer {
 }
 
 async fn until_declared(group: &Group) {
-    let client = group.client("viewer").of_cluster("cache".to_owned());
+    let client = group.client("viewer").with_cluster("cache".to_owned());
     let declared = async {
         while !client
             .events(None, None)

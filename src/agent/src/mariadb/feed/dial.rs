@@ -59,11 +59,12 @@ pub(crate) async fn dial(
     match timeout(ATTEMPT_TIMEOUT, attempt(dial_context, target, purpose)).await {
         Ok(Ok((stream, ProxyWelcome::Admitted { .. }))) => Ok(stream),
         Ok(Ok((_, ProxyWelcome::Refused { code, why, .. }))) => Err(DialError::Refused { code, why }),
-        Ok(Ok((_, ProxyWelcome::Searches { .. } | ProxyWelcome::Accounts { .. } | ProxyWelcome::Positions { .. }))) => {
-            Err(DialError::Io(io::Error::other(
-                "unexpected reply from the source's agent",
-            )))
-        }
+        Ok(Ok((
+            _,
+            ProxyWelcome::BinlogSearch { .. } | ProxyWelcome::Accounts { .. } | ProxyWelcome::Positions { .. },
+        ))) => Err(DialError::Io(io::Error::other(
+            "unexpected reply from the source's agent",
+        ))),
         Ok(Err(error)) => Err(DialError::Io(error)),
         Err(_) => Err(DialError::Timeout),
     }

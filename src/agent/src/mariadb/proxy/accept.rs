@@ -173,24 +173,24 @@ impl Listener {
             Purpose::Client {
                 router,
                 write,
-                waits,
+                may_wait,
                 login,
-                searches,
-                accounts,
-                positions,
+                wants_binlog_search,
+                wants_accounts,
+                wants_positions,
             } => {
-                if accounts {
+                if wants_accounts {
                     return self.accounts(tls, router, write, epoch).await;
                 }
-                if searches {
+                if wants_binlog_search {
                     return self.search(tls, router, epoch).await;
                 }
                 let router = Some(router);
                 let kind = ConnectionKind::Client { router, write, epoch };
-                if positions {
+                if wants_positions {
                     return self.positions(tls, kind).await;
                 }
-                let waiting_permit = self.waiting.try_acquire().ok().filter(|_| waits);
+                let waiting_permit = self.waiting.try_acquire().ok().filter(|_| may_wait);
                 let max_wait = waiting_permit
                     .as_ref()
                     .map_or(Duration::ZERO, |_| CLIENT_ADMISSION_TIMEOUT);
@@ -238,7 +238,7 @@ impl Listener {
         };
         match self.gate.admit(kind, None) {
             Ok(admission) => {
-                let welcome = ProxyWelcome::Searches { epoch: admission.epoch };
+                let welcome = ProxyWelcome::BinlogSearch { epoch: admission.epoch };
                 send(&mut tls, &welcome).await.map_err(to_io_error)?;
                 self.searches.serve(tls, &self.context, &admission, router).await
             }

@@ -348,7 +348,9 @@ mod tests {
 
     #[test]
     fn an_internal_account_logs_in_neither_at_first_nor_as_another_user() {
-        let login_policy = LoginPolicy::of(Some(&LoginAs::Application { announced: true }));
+        let login_policy = LoginPolicy::of(Some(&LoginAs::Application {
+            sends_proxy_header: true,
+        }));
         let old = packet(1, b"\0\0\0\0\0quorate_agent\0");
         let proxy = b"PROXY TCP4 10.0.0.1 10.0.0.2 1 2\r\n".to_vec();
         let change = |user: &[u8]| packet(0, &[b"\x11", user, b"\0\0\0"].concat());
@@ -373,7 +375,9 @@ mod tests {
     fn a_client_cannot_say_from_where_it_comes() {
         let text = b"PROXY TCP4 10.0.0.1 10.0.0.2 1 2\r\n".to_vec();
         let binary = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\x00\x02\0\0".to_vec();
-        let announced = LoginPolicy::of(Some(&LoginAs::Application { announced: true }));
+        let announced = LoginPolicy::of(Some(&LoginAs::Application {
+            sends_proxy_header: true,
+        }));
         for header in [text, binary] {
             for (login_policy, before) in [
                 (LoginPolicy::DIRECT, vec![]),

@@ -171,7 +171,7 @@ impl AdmissionGate {
         {
             let refusal = verdict.as_ref().err().filter(|(code, _)| code.needs_supervisors());
             self.refused
-                .note(router, refusal.map(|(_, why)| why.clone()), Clock.now());
+                .record(router, refusal.map(|(_, why)| why.clone()), Clock.now());
         }
         verdict.map_err(|(code, why)| Refusal { code, epoch, why })?;
         let client = matches!(kind, ConnectionKind::Client { .. });

@@ -57,8 +57,8 @@ impl LoginPolicy {
                 router: true,
                 undeclared: false,
             },
-            Some(LoginAs::Application { announced }) => Self {
-                header: *announced,
+            Some(LoginAs::Application { sends_proxy_header }) => Self {
+                header: *sends_proxy_header,
                 router: false,
                 undeclared: false,
             },
@@ -146,7 +146,9 @@ mod tests {
 
     #[test]
     fn only_routers_themselves_use_the_routers_account_and_nobody_the_others() {
-        let application = LoginPolicy::of(Some(&LoginAs::Application { announced: false }));
+        let application = LoginPolicy::of(Some(&LoginAs::Application {
+            sends_proxy_header: false,
+        }));
         let router = LoginPolicy::of(Some(&LoginAs::Router));
         for terms in [application, router, LoginPolicy::of(None), LoginPolicy::DIRECT] {
             for user in [

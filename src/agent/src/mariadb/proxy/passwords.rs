@@ -8,7 +8,7 @@ use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::link::{LinkError, receive, send};
 use quorate_api::log_limit::LogLimit;
-use quorate_api::login::{Answer, Listed, Proof, Question};
+use quorate_api::login::{AccountReply, AccountRequest, ListedAccount, Proof};
 use quorate_mariadb::accounts::{self, StoredAccount};
 use quorate_mariadb::secrets::{AGENT_USER, REPLICATION_USER, ROUTER_USER};
 use quorate_mariadb::{Session, SqlError};
@@ -33,7 +33,7 @@ const LOG_EVERY: Duration = Duration::from_secs(60);
 /// Serves routers' account listings and password checks.
 pub(crate) struct Passwords {
     context: Arc<ServerContext>,
-    /// The key for [`Listed::version`]. It is the same on all nodes, so routers' caches stay valid across a failover.
+    /// The key for [`ListedAccount::version`]. It is the same on all nodes, so routers' caches stay valid across a failover.
     key: [u8; 20],
     /// Serializes requests, so that all routers together use one server connection.
     state: Mutex<CheckState>,
@@ -84,33 +84,34 @@ impl Passwords {
         router: RouterId,
     ) -> Result<(), LinkError> {
         let answers = match receive(&mut link).await? {
-            Question::List => self.list().await,
-            Question::Check { user, host, proof } => self
+            AccountRequest::List => self.list().await,
+            AccountRequest::Check { user, host, proof } => self
                 .check((router, user), &host, &proof)
                 .await
                 .map(|answer| vec![answer]),
         };
-        for answer in answers.unwrap_or_else(|error| vec![Answer::Failed(chain(&error))]) {
+        for answer in answers.unwrap_or_else(|error| vec![AccountReply::Failed(chain(&error))]) {
             send(&mut link, &answer).await?;
         }
         Ok(())
     }
 
-    async fn list(&self) -> Result<Vec<Answer>, SqlError> {
+    async fn list(&self) -> Result<Vec<AccountReply>, SqlError> {
         let all = self.read(&mut self.state.lock().await.session, None).await?;
         let frames = all.chunks(ACCOUNTS_PER_FRAME);
-        let frames = frames.map(|some| Answer::Accounts(some.iter().map(|account| self.listed(account)).collect()));
-        Ok(frames.chain([Answer::End]).collect())
+        let frames =
+            frames.map(|some| AccountReply::Accounts(some.iter().map(|account| self.listed(account)).collect()));
+        Ok(frames.chain([AccountReply::End]).collect())
     }
 
-    fn listed(&self, account: &StoredAccount) -> Listed {
+    fn listed(&self, account: &StoredAccount) -> ListedAccount {
         // Include the user and host, or equal versions would reveal equal passwords.
         let named = (&account.user, &account.host, account.hashes().collect::<Vec<_>>());
         let digest = Sha256::new()
             .chain_update(self.key)
             .chain_update(format!("{named:?}"))
             .finalize();
-        Listed {
+        ListedAccount {
             user: account.user.clone(),
             host: account.host.clone(),
             privileges: account.without_hashes(),
@@ -118,22 +119,22 @@ impl Passwords {
         }
     }
 
-    async fn check(&self, source: (RouterId, String), host: &str, proof: &Proof) -> Result<Answer, SqlError> {
+    async fn check(&self, source: (RouterId, String), host: &str, proof: &Proof) -> Result<AccountReply, SqlError> {
         let (router, user) = &source;
         // Clients never log in with these accounts, so do not let routers test passwords against them.
         if [AGENT_USER, REPLICATION_USER, ROUTER_USER].contains(&user.as_str()) {
-            return Ok(Answer::Wrong);
+            return Ok(AccountReply::Invalid);
         }
         let mut state = self.state.lock().await;
         if state.failures.is_limited(&source, Clock.now()) {
             if let Some(left_out) = self.log_limit.due(router.clone(), Clock.now()) {
                 tracing::warn!(%router, user, left_out, "too many wrong passwords (limit: {FAILURES_MAX} a second); these logins are delayed");
             }
-            return Ok(Answer::Limited);
+            return Ok(AccountReply::RateLimited);
         }
         let found = self.read(&mut state.session, Some(user)).await?;
         let Some(account) = found.iter().find(|account| account.host == host) else {
-            return Ok(Answer::Wrong);
+            return Ok(AccountReply::Invalid);
         };
         let proven = account
             .hashes()
@@ -141,8 +142,8 @@ impl Passwords {
         if proven.is_none() {
             state.failures.count(source);
         }
-        Ok(proven.map_or(Answer::Wrong, |proven| {
-            Answer::Right(proven, self.listed(account).version)
+        Ok(proven.map_or(AccountReply::Invalid, |proven| {
+            AccountReply::Valid(proven, self.listed(account).version)
         }))
     }
 

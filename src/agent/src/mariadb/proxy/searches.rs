@@ -5,7 +5,7 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use quorate_api::binlog::{KEYS_MAX, Search, dump_after, forward_redacted, refusal};
+use quorate_api::binlog::{KEYS_MAX, Search, dump_after, error_packet, forward_redacted};
 use quorate_api::link::{LinkError, receive};
 use quorate_mariadb::active_binlog::Position;
 use quorate_mariadb::raw::RawConnection;
@@ -107,7 +107,7 @@ impl BinlogSearches {
             }
             Err(error) => {
                 let why = format!("the agent cannot read the binlog ({error})");
-                router_side.write_all(&refusal(&why)).await?;
+                router_side.write_all(&error_packet(&why)).await?;
             }
         }
         router_side.shutdown().await

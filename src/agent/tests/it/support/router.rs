@@ -60,11 +60,13 @@ impl MiniRouter {
             purpose: Purpose::Client {
                 router: self.name.as_str().into(),
                 write,
-                waits: false,
-                login: Some(LoginAs::Application { announced: false }),
-                searches: false,
-                positions: false,
-                accounts: false,
+                may_wait: false,
+                login: Some(LoginAs::Application {
+                    sends_proxy_header: false,
+                }),
+                wants_binlog_search: false,
+                wants_positions: false,
+                wants_accounts: false,
             },
         }
     }

@@ -67,7 +67,7 @@ pub(super) async fn policy(console: Console, global: &Global, mut options: Polic
         default: options.default,
         copies: options.copies,
         minimum: options.minimum,
-        apart: options.apart,
+        failure_domain: options.apart,
         grace_s: options.grace,
         rate_mib: options.rate,
         remove: options.remove,
@@ -202,7 +202,7 @@ fn show(console: Console, policies: &[PolicyView], with_default: bool) -> anyhow
                 .enumerate()
                 .flat_map(|(copies, volumes)| std::iter::repeat_n(copies, *volumes));
             json!({
-                "bucket": it.bucket, "copies": it.copies, "minimum": it.minimum, "apart": it.apart,
+                "bucket": it.bucket, "copies": it.copies, "minimum": it.minimum, "apart": it.failure_domain,
                 "grace_s": it.grace_s, "rate_mib": it.rate_mib,
                 "replication": it.replication, "copies_of_volumes": copies.collect::<Vec<_>>(),
             })
@@ -256,7 +256,7 @@ fn row(policy: &PolicyView) -> Vec<(String, Tone)> {
         (policy.bucket.clone(), Tone::Strong),
         (policy.copies.to_string(), Tone::Plain),
         (policy.minimum.to_string(), Tone::Plain),
-        (policy.apart.clone(), Tone::Plain),
+        (policy.failure_domain.clone(), Tone::Plain),
         (or_default(policy.grace_s, "s"), Tone::Plain),
         (or_default(policy.rate_mib, "MiB/s"), Tone::Plain),
         gets,

@@ -76,7 +76,7 @@ async fn conclude(console: Console, supervised: &Supervised, reply: &OperationRe
     if has_ended(reply) {
         for finding in status(supervised)
             .await?
-            .troubles
+            .findings
             .iter()
             .filter(|it| it.severity != SeverityView::Notice)
         {

@@ -40,7 +40,7 @@ pub(super) fn print_redis(console: Console, cluster: &RedisStatus) {
         shards.collect(),
     ));
     print_members(console, &cluster.members);
-    print_findings(console, &cluster.troubles, &cluster.repairs);
+    print_findings(console, &cluster.findings, &cluster.repairs);
 }
 
 pub(super) fn print_seaweedfs(console: Console, cluster: &SeaweedfsStatus) {
@@ -59,7 +59,7 @@ pub(super) fn print_seaweedfs(console: Console, cluster: &SeaweedfsStatus) {
     };
     console.line(format_args!("SeaweedFS {}: {volumes}{manual}", cluster.name));
     print_members(console, &cluster.members);
-    print_findings(console, &cluster.troubles, &cluster.repairs);
+    print_findings(console, &cluster.findings, &cluster.repairs);
 }
 
 fn print_findings(console: Console, findings: &[TroubleView], repairs: &[RepairView]) {

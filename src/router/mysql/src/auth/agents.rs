@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::link::{LinkError, receive, send};
-use quorate_api::login::{Answer, Listed, Proof, Proven, Question};
+use quorate_api::login::{AccountReply, AccountRequest, ListedAccount, Proof, VerifiedCredential};
 use quorate_model::Epoch;
 use quorate_model::mariadb::Endpoint;
 use quorate_router_core::route::{Access, Route};
@@ -69,13 +69,13 @@ impl Agents {
         endpoint: &Endpoint,
         epoch: Epoch,
         access: Access,
-    ) -> Result<Vec<Listed>, AgentRequestError> {
-        let mut stream = self.request(endpoint, epoch, access, &Question::List).await?;
+    ) -> Result<Vec<ListedAccount>, AgentRequestError> {
+        let mut stream = self.request(endpoint, epoch, access, &AccountRequest::List).await?;
         let mut all = Vec::new();
         loop {
             match receive_reply(&mut stream).await? {
-                Answer::Accounts(batch) if all.len() < ACCOUNTS_MAX => all.extend(batch),
-                Answer::End => return Ok(all),
+                AccountReply::Accounts(batch) if all.len() < ACCOUNTS_MAX => all.extend(batch),
+                AccountReply::End => return Ok(all),
                 _ => return Err(AgentRequestError::Unexpected),
             }
         }
@@ -90,8 +90,8 @@ impl Agents {
         (user, host): (&str, &str),
         proof: &Proof,
         last_error: &mut AgentRequestError,
-    ) -> Option<(Proven, u64)> {
-        let request = Question::Check {
+    ) -> Option<(VerifiedCredential, u64)> {
+        let request = AccountRequest::Check {
             user: user.to_owned(),
             host: host.to_owned(),
             proof: proof.clone(),
@@ -113,15 +113,18 @@ impl Agents {
 
     /// Only the primary can reject a proof. If it gives no verdict and is not rate limiting, a replica may accept the
     /// proof.
-    async fn check_once(&self, request: &Question) -> Result<Option<(Proven, u64)>, AgentRequestError> {
+    async fn check_once(
+        &self,
+        request: &AccountRequest,
+    ) -> Result<Option<(VerifiedCredential, u64)>, AgentRequestError> {
         let route = self.routes.borrow().clone();
         let verdict = async |endpoint, access| match receive_reply(
             &mut self.request(endpoint, route.epoch(), access, request).await?,
         )
         .await?
         {
-            Answer::Right(proven, version) => Ok(Some((proven, version))),
-            Answer::Wrong => Ok(None),
+            AccountReply::Valid(proven, version) => Ok(Some((proven, version))),
+            AccountReply::Invalid => Ok(None),
             _ => Err(AgentRequestError::Unexpected),
         };
         let primary_verdict = match route.writable() {
@@ -143,7 +146,7 @@ impl Agents {
         endpoint: &Endpoint,
         epoch: Epoch,
         access: Access,
-        request: &Question,
+        request: &AccountRequest,
     ) -> Result<ProxyStream, AgentRequestError> {
         let Admitted::ToAgent(mut stream) = self.identity.accounts(endpoint, epoch, access).await? else {
             return Err(AgentRequestError::Outdated);
@@ -153,13 +156,13 @@ impl Agents {
     }
 }
 
-async fn receive_reply(stream: &mut ProxyStream) -> Result<Answer, AgentRequestError> {
+async fn receive_reply(stream: &mut ProxyStream) -> Result<AccountReply, AgentRequestError> {
     match timeout(REPLY_TIMEOUT, receive(stream))
         .await
         .map_err(|_| AgentRequestError::Timeout)??
     {
-        Answer::Failed(why) => Err(AgentRequestError::Failed(why)),
-        Answer::Limited => Err(AgentRequestError::RateLimited),
+        AccountReply::Failed(why) => Err(AgentRequestError::Failed(why)),
+        AccountReply::RateLimited => Err(AgentRequestError::RateLimited),
         answer => Ok(answer),
     }
 }

@@ -6,7 +6,7 @@
 //! client is refused.
 
 use quorate_api::login::Proof;
-use quorate_api::login::ed25519::{self, ANSWER_LEN, SCRAMBLE_LEN};
+use quorate_api::login::ed25519::{self, RESPONSE_LEN, SCRAMBLE_LEN};
 use quorate_api::login::native::{self, Scramble, Stage2};
 use rand::Rng as _;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -73,13 +73,13 @@ impl AuthResponses {
             _ => return None,
         };
         let check_key = (account.version?, method.clone());
-        if !(1..=ANSWER_LEN).contains(&auth_response.len()) || self.checked.contains(&check_key) {
+        if !(1..=RESPONSE_LEN).contains(&auth_response.len()) || self.checked.contains(&check_key) {
             return None;
         }
         self.checked.push(check_key);
         Some(Proof {
             scramble,
-            answer: auth_response.to_vec(),
+            response: auth_response.to_vec(),
         })
     }
 }
@@ -275,7 +275,7 @@ fn check_ed25519(
     scramble: &[u8; SCRAMBLE_LEN],
     auth_response: &[u8],
 ) -> Outcome {
-    let right = <&[u8; ANSWER_LEN]>::try_from(auth_response)
+    let right = <&[u8; RESPONSE_LEN]>::try_from(auth_response)
         .is_ok_and(|auth_response| ed25519::verify(auth_response, scramble, public));
     if !right {
         return Outcome::Wrong;

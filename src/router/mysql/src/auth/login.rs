@@ -173,7 +173,7 @@ async fn exchange_auth<S: AsyncRead + AsyncWrite + Unpin>(
                 // fail, its refusal is the right error: the password for a supported method may be wrong.
                 let auth_response = secret
                     .auth_response(switch.plugin, switch.scramble)
-                    .unwrap_or_else(|_| Zeroizing::new(vec![0; ed25519::ANSWER_LEN]));
+                    .unwrap_or_else(|_| Zeroizing::new(vec![0; ed25519::RESPONSE_LEN]));
                 packets.write(&auth_response).await?;
             }
             _ => return Err(LoginError::Unexpected("neither OK, ERR nor a request to switch")),

@@ -42,14 +42,14 @@ impl Secret {
 
     /// Computes the auth response to a server's scramble.
     pub(crate) fn auth_response(&self, plugin: &str, scramble: &[u8]) -> Result<Zeroizing<Vec<u8>>, UnsupportedPlugin> {
-        let native = |stage1: &Stage1| native::answer(stage1, scramble.get(..20).unwrap_or(scramble)).to_vec();
+        let native = |stage1: &Stage1| native::auth_response(stage1, scramble.get(..20).unwrap_or(scramble)).to_vec();
         let auth_response = match (plugin, self) {
             (native::PLUGIN, Self::Empty) => Vec::new(),
             (native::PLUGIN, Self::Native(stage1)) => native(stage1),
             (native::PLUGIN, Self::Password(password)) => native(&native::stage1(password)),
             (ed25519::PLUGIN, Self::Password(password)) => {
                 let scramble = scramble.get(..ed25519::SCRAMBLE_LEN).unwrap_or(scramble);
-                ed25519::answer(password, scramble).to_vec()
+                ed25519::auth_response(password, scramble).to_vec()
             }
             _ => {
                 return Err(UnsupportedPlugin {
@@ -76,7 +76,7 @@ impl Secret {
             Self::Empty => {}
             Self::Native(stage1) => {
                 hash.update([1]);
-                hash.update(native::answer(stage1, &[0; 20]));
+                hash.update(native::auth_response(stage1, &[0; 20]));
             }
             Self::Password(password) => {
                 hash.update([2]);

@@ -154,7 +154,7 @@ impl TlsUpgrade<'_> {
         let scramble = self.hello.scramble.to_vec();
         let mut last = Proof {
             scramble,
-            answer: auth_response,
+            response: auth_response,
         };
         loop {
             let packet = server.read(HANDSHAKE_PACKET_MAX).await?;
@@ -179,7 +179,7 @@ impl TlsUpgrade<'_> {
                     self.hello.scramble.len()
                 };
                 last.scramble = switch.scramble.iter().copied().take(len).collect();
-                last.answer = reply.to_vec();
+                last.response = reply.to_vec();
             }
         }
     }
@@ -188,7 +188,7 @@ impl TlsUpgrade<'_> {
     async fn certificate_proof(&self, user: &str, accepted: &Proof) -> Option<String> {
         let accounts = self
             .accounts
-            .filter(|_| self.tls.is_self_signed() && !accepted.answer.is_empty())?;
+            .filter(|_| self.tls.is_self_signed() && !accepted.response.is_empty())?;
         let known = accounts.latest(LOOKUP_TIMEOUT).await.ok()?;
         let mut verifier = self.verifier(&known, user, accepted).await;
         if verifier.is_none() {

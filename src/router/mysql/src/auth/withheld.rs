@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use quorate_api::login::{Proof, Proven, ed25519, native};
+use quorate_api::login::{Proof, VerifiedCredential, ed25519, native};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -38,7 +38,7 @@ impl Verifier {
         &self,
         Proof {
             scramble,
-            answer: auth_response,
+            response: auth_response,
         }: &Proof,
     ) -> bool {
         let (scramble, auth_response) = (scramble.as_slice(), auth_response.as_slice());
@@ -84,8 +84,8 @@ impl VerifierCache {
                 .check((&account.user, &account.host), proof, &mut last_error)
                 .await?;
             let verifier = match proven {
-                Proven::Native(stage1) => Verifier::Native(native::stage2(&stage1.into())),
-                Proven::Ed25519(key) => Verifier::Ed25519(key),
+                VerifiedCredential::Native(stage1) => Verifier::Native(native::stage2(&stage1.into())),
+                VerifiedCredential::Ed25519(key) => Verifier::Ed25519(key),
             };
             let (new, before) = ((version, verifier), self.learned.load_full());
             let others = before.iter().copied().filter(|known| *known != new);

@@ -92,10 +92,10 @@ pub(super) fn status(
             write_gap_ms: u64::try_from(gap.as_millis()).unwrap_or(u64::MAX),
             lag: views.values().filter_map(|view| lag_bytes(view, &views)).max(),
         },
-        troubles: finding_views,
+        findings: finding_views,
         automatic: cx.record.spec.automatic,
         cache: cx.record.spec.policy == Policy::Cache,
-        held_back: repairs
+        deferred_actions: repairs
             .deferred
             .iter()
             .map(|deferred| held_back(deferred, cx.now))

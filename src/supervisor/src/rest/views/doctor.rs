@@ -75,7 +75,7 @@ fn of_mariadb(machine: &mut Machine, now: Moment, group: Group) -> DoctorView {
         .map(|node| {
             let id = NodeId::new(node.id.as_str());
             NodeFindings {
-                heard_ms: observations.silence(&id, now).map(millis),
+                report_age_ms: observations.silence(&id, now).map(millis),
                 findings: of_node(machine, &plan, now, &id, node),
                 node: node.id.clone(),
             }

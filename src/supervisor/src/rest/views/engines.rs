@@ -149,14 +149,14 @@ fn redis_findings(cluster: &RedisStatus) -> Vec<FindingView> {
     } else {
         "availability: the next failure may lose keys"
     };
-    with_impact(&cluster.troubles, impact).collect()
+    with_impact(&cluster.findings, impact).collect()
 }
 
 fn seaweedfs_findings(cluster: &SeaweedfsStatus) -> Vec<FindingView> {
     let impact = if cluster.volumes.is_none() || cluster.vitals.writes_blocked {
         "availability: writes fail"
     } else if cluster
-        .troubles
+        .findings
         .iter()
         .any(|problem| problem.code == FindingCode::VolumesLost)
     {
@@ -168,7 +168,7 @@ fn seaweedfs_findings(cluster: &SeaweedfsStatus) -> Vec<FindingView> {
         &cluster.advisories,
         "limited to the requests or failures that the problem names",
     );
-    with_impact(&cluster.troubles, impact).chain(advisories).collect()
+    with_impact(&cluster.findings, impact).chain(advisories).collect()
 }
 
 fn with_impact(problems: &[TroubleView], impact: &str) -> impl Iterator<Item = FindingView> {

@@ -42,7 +42,7 @@ fn routers(controllers: &ClusterControllers, now: Moment) -> Vec<RouterStatus> {
         id: id.to_string(),
         confirmed: None,
         connections: None,
-        held: None,
+        waiting_connections: None,
         silent_ms: Some(millis(now.since(seen.at))),
         build: None,
     });

@@ -53,7 +53,7 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
         routers: most_relevant(routers),
         forecast: forecast(&plan.forecast, group),
         paused: state.paused.as_ref().map(pause),
-        held_back: plan.held_back.iter().map(|held| held_back(held, now, group)).collect(),
+        deferred_actions: plan.held_back.iter().map(|held| held_back(held, now, group)).collect(),
         alarms: service_alarms(plan.blocked.as_ref(), group, state)
             .chain(alarms(machine, now, group))
             .chain(cut_off)
@@ -133,7 +133,7 @@ fn node_status(machine: &Machine, node: &NodeId, spec: &ClusterSpec, plan: &Plan
         lag_ms: verdict.and_then(|verdict| verdict.lag_ms),
         age_ms: verdict.and_then(|verdict| verdict.age).map(millis),
         note: verdict.map_or_else(String::new, |verdict| verdict.note.clone()),
-        door: spec.nodes.get(node).map_or_else(String::new, |node| node.door.clone()),
+        proxy_address: spec.nodes.get(node).map_or_else(String::new, |node| node.door.clone()),
         disk_size_bytes: disk.map(|it| it.size),
         disk_free_bytes: disk.map(|it| it.free),
         rebuild: machine.state().rebuilds.get(node).map(|it| rebuild(machine, node, it)),
@@ -163,7 +163,7 @@ fn rebuild(machine: &Machine, node: &NodeId, rebuild: &Rebuild) -> RebuildView {
         total: progress.map_or(0, |progress| progress.total),
         rate: progress.map_or(0, RebuildProgress::rate),
         remaining_ms: progress.and_then(RebuildProgress::remaining).map(millis),
-        trouble: progress.and_then(|progress| progress.error.clone()),
+        problem: progress.and_then(|progress| progress.error.clone()),
     }
 }
 
@@ -207,7 +207,7 @@ fn routers(machine: &Machine, now: Moment) -> Vec<RouterStatus> {
                 id: router.to_string(),
                 confirmed: report.map(|report| report.value.confirmed.0),
                 connections: report.map(|report| report.value.connections),
-                held: report.map(|report| report.value.held_connections),
+                waiting_connections: report.map(|report| report.value.held_connections),
                 silent_ms: report.map(|report| millis(now.since(report.at))),
                 build: None,
             }
@@ -218,7 +218,7 @@ fn routers(machine: &Machine, now: Moment) -> Vec<RouterStatus> {
 /// Limits the list to `ROUTERS_SHOWN`, preferring routers that are behind, hold clients or are silent.
 pub(super) fn most_relevant(mut routers: Vec<RouterStatus>) -> Vec<RouterStatus> {
     if routers.len() > ROUTERS_SHOWN {
-        routers.sort_by_key(|it| (it.confirmed, Reverse(it.held), Reverse(it.silent_ms)));
+        routers.sort_by_key(|it| (it.confirmed, Reverse(it.waiting_connections), Reverse(it.silent_ms)));
         routers.truncate(ROUTERS_SHOWN);
         routers.sort_by(|one, other| one.id.cmp(&other.id));
     }

@@ -286,7 +286,7 @@ impl Harness {
         self.controller
             .status(&self.quorum.context())
             .unwrap()
-            .troubles
+            .findings
             .iter()
             .any(|it| it.code.as_str() == code)
     }

@@ -33,7 +33,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
         router_count: _,
         forecast,
         paused,
-        held_back,
+        deferred_actions,
     } = status;
     let mut findings = of_supervisors(supervisors, *quorum);
     findings.extend(paused.as_ref().map(of_pause));
@@ -64,7 +64,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
             .filter_map(|router| of_router(router, *epoch, *phase, settled)),
     );
     findings.extend(
-        held_back
+        deferred_actions
             .iter()
             .map(|held| of_held_back(held, *phase, paused.is_some())),
     );
@@ -102,7 +102,7 @@ pub(super) fn of_node(node: &NodeStatus, stuck: Option<StuckCode>) -> Option<Fin
         lag_ms: _,
         age_ms: _,
         note,
-        door: _,
+        proxy_address: _,
         rebuild,
         maintenance,
         build: _,
@@ -110,7 +110,7 @@ pub(super) fn of_node(node: &NodeStatus, stuck: Option<StuckCode>) -> Option<Fin
         disk_free_bytes: _,
     } = node;
     let waiting = rebuild.as_ref().filter(|it| it.step == RebuildStepView::Waiting);
-    let last_error = waiting.and_then(|rebuild| rebuild.trouble.as_deref());
+    let last_error = waiting.and_then(|rebuild| rebuild.problem.as_deref());
     let (code, remedy) = condition(*state, stuck, last_error.is_some())?;
     let state_name = code.as_str().trim_start_matches("node.");
     let is_expected = maintenance.is_some() && *role != NodeRoleView::Primary;
@@ -282,7 +282,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
         id,
         confirmed,
         connections: _,
-        held,
+        waiting_connections,
         silent_ms,
         build: _,
     } = router;
@@ -295,7 +295,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
             "check its log and its network to the supervisors; a permanently lost router is removed automatically",
         ));
     }
-    let problem = match (silent_ms, confirmed, held) {
+    let problem = match (silent_ms, confirmed, waiting_connections) {
         (None, _, _) => format!("router {id} has not reported here"),
         (Some(ms), _, _) if *ms > ROUTER_SILENT_AFTER_MS => format!("router {id} has not reported for {} s", ms / 1000),
         (_, Some(confirmed), _) if phase == PhaseView::Open && *confirmed < epoch => {
@@ -312,11 +312,11 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
             ));
         }
         // Routers hold clients briefly in normal operation, so report it only while the epoch is not open.
-        (_, _, Some(held)) if *held > 0 && phase != PhaseView::Open => {
+        (_, _, Some(waiting_connections)) if *waiting_connections > 0 && phase != PhaseView::Open => {
             return Some(found(
                 FindingCode::RouterHolds,
                 SeverityView::Notice,
-                format!("clients of router {id} wait for a server: {held}"),
+                format!("clients of router {id} wait for a server: {waiting_connections}"),
                 "none: they continue as soon as there is a primary",
                 "`quorate explain` shows what that waits for",
             ));
