@@ -77,7 +77,7 @@ impl Compatibility {
     }
 
     /// Checks an entry that was appended to the log.
-    pub(crate) fn appended(&self, entry: &Entry) {
+    pub(crate) fn check_appended(&self, entry: &Entry) {
         let EntryPayload::Normal(proposal) = &entry.payload else {
             return;
         };
@@ -87,7 +87,7 @@ impl Compatibility {
     }
 
     /// Records that the entries from `index` on were removed.
-    pub(crate) fn truncated(&self, index: u64) {
+    pub(crate) fn record_truncation(&self, index: u64) {
         self.first_unsupported.send_if_modified(|first_unsupported| {
             first_unsupported
                 .take_if(|first_unsupported| first_unsupported.index >= index)
@@ -128,30 +128,30 @@ pub(crate) fn state(bytes: &[u8]) -> Result<Tier, String> {
 /// Decodes a value and fails if a field would be lost. serde by itself ignores unknown fields.
 fn decode_lossless<T: DeserializeOwned + Serialize>(written: &Value) -> Result<T, String> {
     let read = T::deserialize(written).map_err(|error| error.to_string())?;
-    let kept = serde_json::to_value(&read).map_err(|error| error.to_string())?;
-    match dropped(written, &kept) {
+    let reencoded = serde_json::to_value(&read).map_err(|error| error.to_string())?;
+    match first_dropped_field(written, &reencoded) {
         Some(field) => Err(format!("this build does not know `{field}`")),
         None => Ok(read),
     }
 }
 
-/// The path of the first field that is present in `written` and missing from `kept`.
-fn dropped(written: &Value, kept: &Value) -> Option<String> {
-    let within = |name: &str, (written, kept): (&Value, &Value)| {
-        let inner = dropped(written, kept)?;
+/// The path of the first field that is present in `written` and missing from `reencoded`.
+fn first_dropped_field(written: &Value, reencoded: &Value) -> Option<String> {
+    let within = |name: &str, (written, reencoded): (&Value, &Value)| {
+        let inner = first_dropped_field(written, reencoded)?;
         let dot = if inner.is_empty() { "" } else { "." };
         Some(format!("{name}{dot}{inner}"))
     };
-    match (written, kept) {
-        (Value::Object(written), Value::Object(kept)) => {
+    match (written, reencoded) {
+        (Value::Object(written), Value::Object(reencoded)) => {
             let mut fields = written.iter().filter(|(_, value)| !value.is_null());
-            fields.find_map(|(name, value)| match kept.get(name) {
+            fields.find_map(|(name, value)| match reencoded.get(name) {
                 Some(found) => within(name, (value, found)),
                 None => Some(name.clone()),
             })
         }
-        (Value::Array(written), Value::Array(kept)) if written.len() == kept.len() => {
-            let mut pairs = written.iter().zip(kept).enumerate();
+        (Value::Array(written), Value::Array(reencoded)) if written.len() == reencoded.len() => {
+            let mut pairs = written.iter().zip(reencoded).enumerate();
             pairs.find_map(|(at, pair)| within(&at.to_string(), pair))
         }
         (Value::Array(_), _) | (Value::Object(_), _) => Some(String::new()),
@@ -238,9 +238,9 @@ mod tests {
         understanding.found(5, "first".to_owned());
         understanding.found(7, "between".to_owned());
         assert_eq!(first_unsupported(), Some(5));
-        understanding.truncated(6);
+        understanding.record_truncation(6);
         assert_eq!(first_unsupported(), Some(5));
-        understanding.truncated(5);
+        understanding.record_truncation(5);
         assert_eq!(first_unsupported(), None);
     }
 }

@@ -38,7 +38,7 @@ pub struct Config {
     pub snapshot_every: u64,
     /// The newest command [version](crate::COMMAND_VERSION) that this node accepts. Tests lower it to simulate an older
     /// build.
-    pub understands: u16,
+    pub max_command_version: u16,
 }
 
 /// Heartbeat and election timeouts: a trade-off between detecting a lost leader quickly and tolerating stalls.
@@ -141,7 +141,7 @@ impl Config {
                 }
             }
         }
-        if self.me().is_none() {
+        if self.own_member().is_none() {
             return Err(ConfigError::NotAPeer(self.name.clone()));
         }
         let dns = rustls::pki_types::DnsName::try_from(self.tls_server_name.as_str());
@@ -154,7 +154,7 @@ impl Config {
         Ok(())
     }
 
-    pub(crate) fn me(&self) -> Option<&Member> {
+    pub(crate) fn own_member(&self) -> Option<&Member> {
         self.peers.iter().find(|peer| peer.name == self.name)
     }
 
@@ -257,7 +257,7 @@ mod tests {
             tls_server_name: "quorate-supervisor".to_owned(),
             profile: Profile::Balanced,
             snapshot_every: 512,
-            understands: crate::COMMAND_VERSION,
+            max_command_version: crate::COMMAND_VERSION,
         }
     }
 

@@ -16,11 +16,11 @@ use crate::types::{Member, RaftId};
 /// Timeout for committing a blank entry, which takes milliseconds when there is a quorum.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A member counts as alive if it responded within this many election timeouts.
-const ALIVE_ELECTIONS: u32 = 2;
+const ALIVE_ELECTION_TIMEOUTS: u32 = 2;
 
 /// Assigns an id that was never used: `VOTERS_MAX` plus the index of a newly committed blank entry.
 pub(crate) async fn join(inner: &Inner, request: JoinRequest) -> Result<JoinResponse, WireError> {
-    let raft = inner.leading().map_err(to_wire_error)?;
+    let raft = inner.require_leader().map_err(to_wire_error)?;
     let identity = inner.identity().ok_or_else(|| to_wire_error(MemberError::NotReady))?;
     check_name(inner, &request.member)?;
     let written = timeout(WRITE_TIMEOUT, raft.write_blank())
@@ -35,7 +35,7 @@ pub(crate) async fn join(inner: &Inner, request: JoinRequest) -> Result<JoinResp
 
 /// Makes a joined supervisor a voter and removes its previous ids. Idempotent.
 pub(crate) async fn admit(inner: &Inner, request: AdmitRequest) -> Result<(), WireError> {
-    inner.leading().map_err(to_wire_error)?;
+    inner.require_leader().map_err(to_wire_error)?;
     let AdmitRequest { node_id, member } = request;
     let members = inner.members();
     let known = members.iter().find(|(id, _)| *id == node_id);
@@ -50,7 +50,7 @@ pub(crate) async fn admit(inner: &Inner, request: AdmitRequest) -> Result<(), Wi
         .filter(|(id, other)| other.name == member.name && *id != node_id)
         .map(|(id, _)| *id)
         .collect();
-    if inner.is_settled(node_id) {
+    if inner.is_settled_voter(node_id) {
         return Ok(());
     }
     check_name(inner, &member)?;
@@ -77,11 +77,11 @@ fn check_name(inner: &Inner, member: &Member) -> Result<(), WireError> {
         );
         return Err(WireError::new(ErrorCode::UnknownName, message));
     }
-    let alive_for = inner.config.profile.election_max() * ALIVE_ELECTIONS;
-    let answered = inner.response_ages();
+    let alive_for = inner.config.profile.election_max() * ALIVE_ELECTION_TIMEOUTS;
+    let response_ages = inner.response_ages();
     let me = inner.identity().map(|me| me.node_id);
     let holder = inner.members().into_iter().find(|(id, other)| {
-        let alive = Some(*id) == me || answered.get(id).is_some_and(|age| *age < alive_for);
+        let alive = Some(*id) == me || response_ages.get(id).is_some_and(|age| *age < alive_for);
         // A member at the same address is this supervisor's previous process, which is dead even if it responded
         // recently.
         other.name == member.name && alive && other.raft_addr != member.raft_addr

@@ -14,7 +14,7 @@ use rand::TryRngCore;
 use rand::rngs::OsRng;
 
 use super::joining;
-use super::probe::{self, Survey};
+use super::probe::{self, PeerStatuses};
 use super::status::Formation;
 use crate::causes::chain;
 use crate::config::hex;
@@ -43,10 +43,10 @@ pub(super) async fn form_or_join(inner: &Arc<Inner>) -> Formation {
 /// The formation step of a node that has an identity but whose log was never initialised.
 pub(super) async fn resume_bootstrap(inner: &Arc<Inner>, me: &Identity) -> Formation {
     let survey = probe::survey(inner).await;
-    let mine = survey
+    let own_group_is_running = survey
         .running()
         .any(|(_, phase)| matches!(phase, Phase::Running { cluster_id, .. } if *cluster_id == me.cluster_id));
-    if mine && is_lowest(inner) {
+    if own_group_is_running && has_lowest_name(inner) {
         return Formation::Refused {
             why: format!(
                 "the group runs but the log of this supervisor, which began it, is empty: its disk has lost data; move \
@@ -66,12 +66,12 @@ pub(super) async fn resume_bootstrap(inner: &Arc<Inner>, me: &Identity) -> Forma
 }
 
 /// Assigns every peer its identity and initialises Raft, if all peers agree and this node has the lowest name.
-async fn form(inner: &Arc<Inner>, survey: &Survey, cluster_id: String) -> Formation {
+async fn form(inner: &Arc<Inner>, survey: &PeerStatuses, cluster_id: String) -> Formation {
     let digest = inner.config.peers_digest();
     let mut waiting_for = survey.obstacles(&digest);
     let voters = inner.config.initial_voters();
     if waiting_for.is_empty()
-        && !is_lowest(inner)
+        && !has_lowest_name(inner)
         && let Some((_, first)) = voters.first()
     {
         let what = "to form the group: all supervisors agree".to_owned();
@@ -81,7 +81,7 @@ async fn form(inner: &Arc<Inner>, survey: &Survey, cluster_id: String) -> Format
         return Formation::Waiting { waiting_for };
     }
     let others = voters.iter().filter(|(_, peer)| peer.name != inner.config.name);
-    let named = others.map(|(id, peer)| {
+    let form_requests = others.map(|(id, peer)| {
         let request = FormRequest {
             cluster_id: cluster_id.clone(),
             node_id: *id,
@@ -92,7 +92,7 @@ async fn form(inner: &Arc<Inner>, survey: &Survey, cluster_id: String) -> Format
             (peer.name.clone(), answer)
         }
     });
-    let waiting_for: BTreeMap<String, String> = join_all(named)
+    let waiting_for: BTreeMap<String, String> = join_all(form_requests)
         .await
         .into_iter()
         .filter_map(|(name, answer)| Some((name, answer.err()?.to_string())))
@@ -164,7 +164,7 @@ pub(super) async fn accept(inner: &Arc<Inner>, request: FormRequest) -> Result<(
         .map_err(|error| WireError::stopped(chain(&error)))
 }
 
-fn is_lowest(inner: &Inner) -> bool {
+fn has_lowest_name(inner: &Inner) -> bool {
     let voters = inner.config.initial_voters();
     voters.first().is_some_and(|(_, first)| first.name == inner.config.name)
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::probe::{self, Survey};
+use super::probe::{self, PeerStatuses};
 use super::status::Formation;
 use crate::identity::Identity;
 use crate::net::{AdmitRequest, JoinRequest, JoinResponse, Phase, path};
@@ -15,9 +15,9 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(4);
 const ADMIT_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// Requests a new id from the leader of a running group, and stores it as this disk's identity.
-pub(super) async fn request_id(inner: &Arc<Inner>, survey: &Survey) -> Formation {
+pub(super) async fn request_id(inner: &Arc<Inner>, survey: &PeerStatuses) -> Formation {
     let mut detail = "no leader is known yet".to_owned();
-    let Some(member) = inner.config.me().cloned() else {
+    let Some(member) = inner.config.own_member().cloned() else {
         return Formation::Starting;
     };
     for (peer, phase) in survey.running() {
@@ -58,7 +58,7 @@ pub(super) async fn request_admission(inner: &Arc<Inner>, me: &Identity) -> Form
         id: Some(me.node_id),
         detail,
     };
-    let Some(member) = inner.config.me().cloned() else {
+    let Some(member) = inner.config.own_member().cloned() else {
         return Formation::Starting;
     };
     let leader = match inner.leader() {
@@ -67,7 +67,7 @@ pub(super) async fn request_admission(inner: &Arc<Inner>, me: &Identity) -> Form
             let survey = probe::survey(inner).await;
             survey.running().find_map(|(_, phase)| match phase {
                 Phase::Running { cluster_id, leader, .. } if *cluster_id == me.cluster_id => leader.clone(),
-                Phase::Running { .. } | Phase::Named { .. } | Phase::Empty => None,
+                Phase::Running { .. } | Phase::IdAssigned { .. } | Phase::Empty => None,
             })
         }
     };
@@ -93,7 +93,7 @@ pub(super) async fn check_removal(inner: &Arc<Inner>, me: &Identity) -> Formatio
     let survey = probe::survey(inner).await;
     let foreign = survey.running().find_map(|(peer, phase)| match phase {
         Phase::Running { cluster_id, .. } if *cluster_id != me.cluster_id => Some((peer, cluster_id)),
-        Phase::Running { .. } | Phase::Named { .. } | Phase::Empty => None,
+        Phase::Running { .. } | Phase::IdAssigned { .. } | Phase::Empty => None,
     });
     if let Some((peer, cluster_id)) = foreign {
         return Formation::Refused {
@@ -111,7 +111,7 @@ pub(super) async fn check_removal(inner: &Arc<Inner>, me: &Identity) -> Formatio
             leader,
             ..
         } => *cluster_id == me.cluster_id && leader.is_some() && members.iter().all(|(id, _)| *id != me.node_id),
-        Phase::Named { .. } | Phase::Empty => false,
+        Phase::IdAssigned { .. } | Phase::Empty => false,
     });
     if removed {
         Formation::Removed { id: me.node_id }

@@ -30,22 +30,22 @@ impl Inner {
 
 /// Each peer's status, or the error from requesting it.
 #[derive(Debug)]
-pub(super) struct Survey {
+pub(super) struct PeerStatuses {
     pub(super) responses: Vec<(Member, Result<StatusResponse, CallError>)>,
 }
 
-pub(super) async fn survey(inner: &Inner) -> Survey {
+pub(super) async fn survey(inner: &Inner) -> PeerStatuses {
     let others = inner.config.peers.iter().filter(|peer| peer.name != inner.config.name);
     let requests = others.map(|peer| async move {
         let answer = inner.call_peer(peer, path::STATUS, &(), PROBE_TIMEOUT).await;
         (peer.clone(), answer)
     });
-    Survey {
+    PeerStatuses {
         responses: join_all(requests).await,
     }
 }
 
-impl Survey {
+impl PeerStatuses {
     /// The peers that have a log, with the phase that each reported.
     pub(super) fn running(&self) -> impl Iterator<Item = (&Member, &Phase)> {
         self.responses.iter().filter_map(|(peer, answer)| {

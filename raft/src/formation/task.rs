@@ -61,10 +61,10 @@ async fn step(inner: &Arc<Inner>) -> Formation {
     if let Err(error) = inner.run_raft().await {
         return Formation::refused(&error);
     }
-    if let Err(error) = inner.finish_change().await {
+    if let Err(error) = inner.finish_membership_change().await {
         tracing::warn!(%error, "a membership change that a former leader began is not finished yet");
     }
-    if inner.is_settled(me.node_id) {
+    if inner.is_settled_voter(me.node_id) {
         // A voter with recent contact from a leader has not been removed.
         if inner.leader().is_some() {
             return Formation::Member;

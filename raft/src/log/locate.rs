@@ -6,7 +6,7 @@
 use super::record;
 
 /// The first bytes of every record's JSON.
-const MARK: &[u8] = br#"{"v":"#;
+const RECORD_START: &[u8] = br#"{"v":"#;
 /// Maximum length of a record that the scan examines.
 const RECORD_MAX: usize = 2 * crate::config::COMMAND_BYTES_MAX;
 
@@ -15,7 +15,7 @@ pub(super) fn damaged_record(file: &[u8]) -> Option<String> {
     let mut from = 0;
     while let Some(found) = find(&file[from..]) {
         let start = from + found;
-        from = start + MARK.len();
+        from = start + RECORD_START.len();
         let Some(begin) = start.checked_sub(record::PREFIX) else {
             continue;
         };
@@ -35,8 +35,8 @@ pub(super) fn damaged_record(file: &[u8]) -> Option<String> {
 fn find(bytes: &[u8]) -> Option<usize> {
     // A record follows the space after its checksum, whereas a nested `{"v":` (a command) follows a colon.
     bytes
-        .windows(MARK.len() + 1)
-        .position(|window| window[0] == b' ' && &window[1..] == MARK)
+        .windows(RECORD_START.len() + 1)
+        .position(|window| window[0] == b' ' && &window[1..] == RECORD_START)
         .map(|at| at + 1)
 }
 

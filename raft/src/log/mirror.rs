@@ -25,14 +25,14 @@ impl Mirror {
     pub(super) fn last(&self) -> Option<LogId> {
         self.entries
             .last_key_value()
-            .map(|(_, held)| held.entry.log_id)
+            .map(|(_, stored)| stored.entry.log_id)
             .or(self.purged)
     }
 
     /// The last entry before `index`.
     pub(super) fn before(&self, index: u64) -> Option<LogId> {
         let last = self.entries.range(..index).next_back();
-        last.map(|(_, held)| held.entry.log_id).or(self.purged)
+        last.map(|(_, stored)| stored.entry.log_id).or(self.purged)
     }
 
     /// The index that the next entry must have. `None` if the log is empty, when any index is allowed.
@@ -62,12 +62,12 @@ impl Mirror {
         }
         let mut bytes = 0_usize;
         let mut found = Vec::new();
-        for held in self.entries.range(range).map(|(_, held)| held) {
-            bytes = bytes.saturating_add(held.bytes);
+        for stored in self.entries.range(range).map(|(_, stored)| stored) {
+            bytes = bytes.saturating_add(stored.bytes);
             if bytes > bytes_max && !found.is_empty() {
                 break;
             }
-            found.push(held.entry.clone());
+            found.push(stored.entry.clone());
         }
         found
     }

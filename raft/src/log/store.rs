@@ -69,13 +69,13 @@ impl LogStore {
         })
     }
 
-    /// Passes `compatibility` every stored entry after `covered`, the snapshot's last index, and every entry appended
+    /// Passes `compatibility` every stored entry after `snapshot_index`, the snapshot's last index, and every entry appended
     /// later.
     #[must_use]
-    pub fn with_compatibility(mut self, compatibility: Compatibility, covered: Option<u64>) -> Self {
-        let from = covered.map_or(0, |index| index + 1);
+    pub fn with_compatibility(mut self, compatibility: Compatibility, snapshot_index: Option<u64>) -> Self {
+        let from = snapshot_index.map_or(0, |index| index + 1);
         for entry in lock(&self.mirror).read(from.., usize::MAX) {
-            compatibility.appended(&entry);
+            compatibility.check_appended(&entry);
         }
         self.compatibility = compatibility;
         self
@@ -89,7 +89,7 @@ impl LogStore {
 
     /// Whether the log has never stored a vote or an entry.
     #[must_use]
-    pub fn is_pristine(&self) -> bool {
+    pub fn is_unused(&self) -> bool {
         let mirror = lock(&self.mirror);
         mirror.vote.is_none() && mirror.last().is_none()
     }
@@ -183,7 +183,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut edits = Vec::new();
         let mut accepted = Vec::new();
         for entry in entries {
-            self.compatibility.appended(&entry);
+            self.compatibility.check_appended(&entry);
             let position = Position::Entry(entry.log_id.index);
             let record = record::encode(position, &entry)?;
             accepted.push((entry, record.len()));
@@ -208,7 +208,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         let from = last.map_or(0, |id| id.index + 1);
         lock(&self.mirror).truncate(from);
-        self.compatibility.truncated(from);
+        self.compatibility.record_truncation(from);
         self.write_durably(vec![Edit::RemoveFrom(from)]).await
     }
 

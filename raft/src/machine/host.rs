@@ -63,18 +63,18 @@ impl MachineHost {
                 path: folder.join("snapshot"),
                 detail,
             })?;
-            host.adopt(&meta, state);
+            host.restore_snapshot(&meta, state);
         }
         Ok(host)
     }
 
     /// Index that the restored snapshot covers.
     #[must_use]
-    pub fn covered(&self) -> Option<u64> {
+    pub fn snapshot_index(&self) -> Option<u64> {
         self.last.map(|id| id.index)
     }
 
-    fn adopt(&mut self, meta: &SnapshotMeta, state: Tier) {
+    fn restore_snapshot(&mut self, meta: &SnapshotMeta, state: Tier) {
         self.state = Arc::new(state);
         self.last = meta.last_log_id;
         self.membership = meta.last_membership.clone();
@@ -184,15 +184,15 @@ impl RaftStateMachine<TypeConfig> for MachineHost {
         let state = match snapshot.decode() {
             Ok(state) => state,
             Err(why) => {
-                let covered = meta.last_log_id.map_or(0, |id| id.index);
-                return self.halt(covered, why).await;
+                let snapshot_index = meta.last_log_id.map_or(0, |id| id.index);
+                return self.halt(snapshot_index, why).await;
             }
         };
         let (store, owned) = (self.snapshots.clone(), meta.clone());
         task::spawn_blocking(move || store.save(&owned, &snapshot))
             .await
             .map_err(io::Error::other)??;
-        self.adopt(meta, state);
+        self.restore_snapshot(meta, state);
         Ok(())
     }
 

@@ -145,14 +145,14 @@ pub(crate) struct SnapshotStore {
     path: PathBuf,
     /// The last log index in the file. The lock is held during replacement, so an older snapshot never overwrites a
     /// newer one.
-    covered: Arc<Mutex<Option<u64>>>,
+    snapshot_index: Arc<Mutex<Option<u64>>>,
 }
 
 impl SnapshotStore {
     pub(crate) fn new(folder: &Path) -> Self {
         Self {
             path: folder.join(FILE),
-            covered: Arc::default(),
+            snapshot_index: Arc::default(),
         }
     }
 
@@ -174,8 +174,8 @@ impl SnapshotStore {
         let header = SnapshotHeader::parse(&bytes[..end]).map_err(damaged)?;
         let body = bytes.slice(end + 1..);
         header.check(&body).map_err(damaged)?;
-        let mut covered = self.covered.lock().unwrap_or_else(PoisonError::into_inner);
-        *covered = header.meta.last_log_id.map(|id| id.index).max(*covered);
+        let mut snapshot_index = self.snapshot_index.lock().unwrap_or_else(PoisonError::into_inner);
+        *snapshot_index = header.meta.last_log_id.map(|id| id.index).max(*snapshot_index);
         Ok(Some((header.meta, SnapshotBody(body))))
     }
 
@@ -183,8 +183,8 @@ impl SnapshotStore {
     pub(crate) fn save(&self, meta: &SnapshotMeta, body: &SnapshotBody) -> io::Result<()> {
         let line = SnapshotHeader::new(meta.clone(), body, None).to_line()?;
         let index = meta.last_log_id.map(|id| id.index);
-        let mut covered = self.covered.lock().unwrap_or_else(PoisonError::into_inner);
-        if *covered > index {
+        let mut snapshot_index = self.snapshot_index.lock().unwrap_or_else(PoisonError::into_inner);
+        if *snapshot_index > index {
             return Ok(());
         }
         let content = [&line[..], &body.0[..]].concat();
@@ -194,7 +194,7 @@ impl SnapshotStore {
                 source,
             })
         })?;
-        *covered = index;
+        *snapshot_index = index;
         Ok(())
     }
 }

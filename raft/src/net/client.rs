@@ -50,7 +50,7 @@ pub(crate) enum CallError {
     Refused { addr: String, error: Box<WireError> },
     /// The response could not be decoded.
     #[error("{addr} gave an answer that does not decode: {cause}")]
-    Garbled { addr: String, cause: String },
+    InvalidResponse { addr: String, cause: String },
 }
 
 /// The intended recipient of a call, which the receiver verifies.
@@ -76,7 +76,7 @@ pub(crate) struct Peer {
     addr: String,
     base: String,
     client: ArcSwap<Client>,
-    build: Connector,
+    connector: Connector,
     /// Tracks request tasks, which may outlive their callers.
     tracker: TaskTracker,
 }
@@ -118,18 +118,18 @@ impl Peers {
             return Ok(Arc::clone(peer));
         }
         let (host, port) = split_addr(addr).map_err(|error: ConfigError| unreachable(error.to_string()))?;
-        let build = Connector {
+        let connector = Connector {
             tls: self.tls.load_full(),
             host: host.into(),
             port,
             rpc_timeout: self.rpc_timeout,
         };
-        let client = build.client().map_err(|e| unreachable(e.to_string()))?;
+        let client = connector.client().map_err(|e| unreachable(e.to_string()))?;
         let peer = Arc::new(Peer {
             addr: addr.to_owned(),
             base: format!("https://{}:{port}", self.server_name),
             client: ArcSwap::from_pointee(client),
-            build,
+            connector,
             tracker: self.tracker.clone(),
         });
         open.insert(key, Arc::clone(&peer));
@@ -188,7 +188,7 @@ impl Peer {
         request: &Q,
         timeout: Duration,
     ) -> Result<A, CallError> {
-        let body = serde_json::to_vec(request).map_err(|error| self.garbled(error))?;
+        let body = serde_json::to_vec(request).map_err(|error| self.invalid_response(error))?;
         if timeout >= STALL_TIMEOUT {
             return self.send(path, target, body.into(), timeout).await;
         }
@@ -253,14 +253,14 @@ impl Peer {
 
     fn parse<A: DeserializeOwned>(&self, accepted: bool, bytes: &[u8]) -> Result<A, CallError> {
         if accepted {
-            return serde_json::from_slice(bytes).map_err(|error| self.garbled(error));
+            return serde_json::from_slice(bytes).map_err(|error| self.invalid_response(error));
         }
         match serde_json::from_slice(bytes) {
             Ok(error) => Err(CallError::Refused {
                 addr: self.addr.clone(),
                 error: Box::new(error),
             }),
-            Err(error) => Err(self.garbled(error)),
+            Err(error) => Err(self.invalid_response(error)),
         }
     }
 
@@ -268,7 +268,7 @@ impl Peer {
     /// it.
     fn replace(&self, failed: &Arc<Client>) {
         if Arc::ptr_eq(&self.client.load(), failed)
-            && let Ok(client) = self.build.client()
+            && let Ok(client) = self.connector.client()
         {
             self.client.compare_and_swap(failed, Arc::new(client));
         }
@@ -279,8 +279,8 @@ impl Peer {
         CallError::Timeout { addr, timeout }
     }
 
-    fn garbled(&self, error: impl std::fmt::Display) -> CallError {
-        CallError::Garbled {
+    fn invalid_response(&self, error: impl std::fmt::Display) -> CallError {
+        CallError::InvalidResponse {
             addr: self.addr.clone(),
             cause: error.to_string(),
         }

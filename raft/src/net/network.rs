@@ -114,7 +114,7 @@ impl Network {
                 tracing::debug!(peer = %self.addr, %error, "call failed");
                 RPCError::Unreachable(Unreachable::new(error))
             }
-            CallError::Garbled { .. } => RPCError::Network(NetworkError::new(error)),
+            CallError::InvalidResponse { .. } => RPCError::Network(NetworkError::new(error)),
         }
     }
 }

@@ -131,13 +131,13 @@ fn header<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {
 }
 
 async fn check_protocol(request: Request, next: Next) -> Response {
-    let spoken = header(request.headers(), HEADER_PROTOCOL);
-    if spoken == PROTOCOL {
+    let peer_protocol = header(request.headers(), HEADER_PROTOCOL);
+    if peer_protocol == PROTOCOL {
         return next.run(request).await;
     }
     WireError::new(
         ErrorCode::WrongProtocol,
-        format!("protocol `{spoken}` is not supported, expected {PROTOCOL}; upgrade the older supervisor"),
+        format!("protocol `{peer_protocol}` is not supported, expected {PROTOCOL}; upgrade the older supervisor"),
     )
     .into_response()
 }

@@ -119,7 +119,8 @@ pub(crate) enum Phase {
     /// It has no identity yet.
     Empty,
     /// It has an identity but its log is empty.
-    Named { cluster_id: String, node_id: RaftId },
+    #[serde(rename = "named")]
+    IdAssigned { cluster_id: String, node_id: RaftId },
     /// It holds a log.
     Running {
         cluster_id: String,

@@ -40,13 +40,13 @@ pub enum StartError {
          one: this supervisor rejoins under a new id",
         path.display()
     )]
-    Orphan {
+    LogWithoutIdentity {
         /// The folder.
         path: PathBuf,
     },
     /// The log was purged beyond the end of the snapshot, so entries are missing.
     #[error(
-        "the log in {} begins after entry {purged}, the snapshot ends at {covered:?}; put the snapshot back, or move \
+        "the log in {} begins after entry {purged}, the snapshot ends at {snapshot_index:?}; put the snapshot back, or move \
          the folder aside and start with an empty one: this supervisor rejoins under a new id",
         path.display()
     )]
@@ -56,7 +56,7 @@ pub enum StartError {
         /// Last purged entry.
         purged: u64,
         /// Last entry in the snapshot.
-        covered: Option<u64>,
+        snapshot_index: Option<u64>,
     },
     /// The address is taken.
     #[error("cannot listen on {addr}; choose another address or stop what uses it")]

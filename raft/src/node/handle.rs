@@ -172,7 +172,7 @@ impl Node {
     pub async fn shutdown(&self) {
         self.inner.cancel.cancel();
         self.server.shutdown();
-        if let Some(running) = self.inner.slot.get() {
+        if let Some(running) = self.inner.running.get() {
             match timeout(SHUTDOWN_TIMEOUT, running.raft.shutdown()).await {
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => tracing::warn!(%error, "Raft ended abnormally"),

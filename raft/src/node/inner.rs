@@ -20,7 +20,7 @@ use crate::net::{ErrorCode, FormRequest, Peers, Phase, StatusResponse, WireError
 use crate::types::{Member, RaftId};
 
 /// A leader that has sent nothing for this many election timeouts is no longer reported as the leader.
-const SILENCE_ELECTIONS: u32 = 2;
+const SILENT_ELECTION_TIMEOUTS: u32 = 2;
 
 /// The shared state of one Raft node.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ pub(crate) struct Inner {
     pub(crate) compatibility: Compatibility,
     pub(crate) tracker: TaskTracker,
     pub(super) identity: Arc<ArcSwapOption<Identity>>,
-    pub(super) slot: OnceLock<Running>,
+    pub(super) running: OnceLock<Running>,
     pub(super) applied: watch::Sender<Applied>,
     pub(super) leadership: watch::Sender<Leadership>,
     pub(super) form_requests: mpsc::Sender<PendingFormRequest>,
@@ -54,7 +54,7 @@ impl Inner {
     }
 
     pub(crate) fn raft(&self) -> Option<&Raft> {
-        self.slot.get().map(|running| &running.raft)
+        self.running.get().map(|running| &running.raft)
     }
 
     pub(crate) fn log_path(&self) -> PathBuf {
@@ -81,7 +81,7 @@ impl Inner {
         }
         let leader_contact = *self.leader_contact.lock().unwrap_or_else(PoisonError::into_inner);
         leader_contact.is_some_and(|(from, at)| {
-            from == leader && at.elapsed() < self.config.profile.election_max() * SILENCE_ELECTIONS
+            from == leader && at.elapsed() < self.config.profile.election_max() * SILENT_ELECTION_TIMEOUTS
         })
     }
 
@@ -118,7 +118,7 @@ impl Inner {
     pub(crate) async fn status(&self) -> StatusResponse {
         let phase = match self.identity() {
             None => Phase::Empty,
-            Some(me) if !self.is_initialized().await => Phase::Named {
+            Some(me) if !self.is_initialized().await => Phase::IdAssigned {
                 cluster_id: me.cluster_id.clone(),
                 node_id: me.node_id,
             },

@@ -27,7 +27,7 @@ impl Node {
     /// # Errors
     /// This node does not lead, the target is no voter, or it did not take over in time.
     pub async fn transfer_leadership(&self, to: RaftId) -> Result<(), MemberError> {
-        let raft = self.inner.leading()?;
+        let raft = self.inner.require_leader()?;
         if !raft.voter_ids().any(|id| id == to) {
             return Err(MemberError::UnknownId(to));
         }
@@ -47,7 +47,7 @@ impl Node {
     ///
     /// No other voter could take over.
     pub async fn step_down(&self) -> Result<(), MemberError> {
-        let raft = match self.inner.leading() {
+        let raft = match self.inner.require_leader() {
             Ok(raft) => raft,
             Err(MemberError::NotLeader { .. } | MemberError::NotReady) => return Ok(()),
             Err(error) => return Err(error),
@@ -101,7 +101,7 @@ impl Node {
     /// # Errors
     /// This node does not lead, there is no such member, or it is the last voter.
     pub async fn remove_member(&self, id: RaftId) -> Result<(), MemberError> {
-        let raft = self.inner.leading()?;
+        let raft = self.inner.require_leader()?;
         if raft.voter_ids().any(|voter| voter == id) {
             let change = ChangeMembers::RemoveVoters(BTreeSet::from([id]));
             return self.inner.change(change).await;
@@ -116,7 +116,7 @@ impl Node {
 
 impl Inner {
     /// Returns the openraft instance if this node is the leader.
-    pub(crate) fn leading(&self) -> Result<&Raft, MemberError> {
+    pub(crate) fn require_leader(&self) -> Result<&Raft, MemberError> {
         let raft = self.raft().ok_or(MemberError::NotReady)?;
         if raft.is_leader() {
             Ok(raft)
@@ -133,7 +133,7 @@ impl Inner {
 
     /// Waits until a learner has replicated the log up to this leader's current last index.
     pub(crate) async fn catch_up(&self, id: RaftId) -> Result<(), MemberError> {
-        let raft = self.leading()?;
+        let raft = self.require_leader()?;
         if self.members().iter().all(|(known, _)| *known != id) {
             return Err(MemberError::UnknownId(id));
         }
@@ -158,7 +158,7 @@ impl Inner {
 
     /// Makes `new` a voter in place of `old`, in one joint change, and forgets `old`.
     pub(crate) async fn swap_voter(&self, old: &BTreeSet<RaftId>, new: RaftId) -> Result<(), MemberError> {
-        let raft = self.leading()?;
+        let raft = self.require_leader()?;
         let mut voters: BTreeSet<RaftId> = raft.voter_ids().filter(|id| !old.contains(id)).collect();
         voters.insert(new);
         self.change(ChangeMembers::ReplaceAllVoters(voters)).await?;
@@ -179,7 +179,7 @@ impl Inner {
     ///
     /// A leader can die between the two phases of a replacement. The joint configuration then also needs a majority of
     /// the old voters, one of which has lost its disk.
-    pub(crate) fn is_settled(&self, id: RaftId) -> bool {
+    pub(crate) fn is_settled_voter(&self, id: RaftId) -> bool {
         let Some(raft) = self.raft() else {
             return false;
         };
@@ -193,8 +193,8 @@ impl Inner {
     }
 
     /// On the leader, completes a membership change that a previous leader left in a joint configuration.
-    pub(crate) async fn finish_change(&self) -> Result<(), MemberError> {
-        let Ok(raft) = self.leading() else {
+    pub(crate) async fn finish_membership_change(&self) -> Result<(), MemberError> {
+        let Ok(raft) = self.require_leader() else {
             return Ok(());
         };
         let wanted = {
@@ -215,7 +215,7 @@ impl Inner {
     /// Runs a membership change to completion even if the caller is cancelled, so that no joint configuration is left
     /// behind.
     async fn change(&self, change: ChangeMembers<RaftId, Member>) -> Result<(), MemberError> {
-        let raft = self.leading()?.clone();
+        let raft = self.require_leader()?.clone();
         let changing = self
             .tracker
             .spawn(async move { raft.change_membership(change, false).await });

@@ -35,16 +35,18 @@ pub struct NodeMetrics {
     /// On the leader: the last entry that each member is known to hold.
     pub matched: BTreeMap<RaftId, Option<u64>>,
     /// On the leader: the time since each member last responded, in milliseconds.
-    pub answered_ms: BTreeMap<RaftId, u64>,
+    #[serde(rename = "answered_ms")]
+    pub response_age_ms: BTreeMap<RaftId, u64>,
     /// The first log entry that this build does not support. If set, this supervisor must be upgraded.
-    pub not_understood: Option<UnsupportedEntry>,
+    #[serde(rename = "not_understood")]
+    pub unsupported_entry: Option<UnsupportedEntry>,
 }
 
 impl Node {
     /// This node's metrics, or `None` before it has a log.
     #[must_use]
     pub fn metrics(&self) -> Option<NodeMetrics> {
-        let running = self.inner.slot.get()?;
+        let running = self.inner.running.get()?;
         let response_ages = self.inner.response_ages();
         let metrics = running.raft.metrics();
         let now = metrics.borrow_watched();
@@ -60,11 +62,11 @@ impl Node {
             snapshot: now.snapshot.map(|id| id.index),
             purged: now.purged.map(|id| id.index),
             matched: matched.map(|(id, matched)| (*id, matched.map(|id| id.index))).collect(),
-            answered_ms: response_ages
+            response_age_ms: response_ages
                 .into_iter()
                 .map(|(id, age)| (id, u64::try_from(age.as_millis()).unwrap_or(u64::MAX)))
                 .collect(),
-            not_understood: self.inner.compatibility.first_unsupported().borrow().clone(),
+            unsupported_entry: self.inner.compatibility.first_unsupported().borrow().clone(),
         })
     }
 }

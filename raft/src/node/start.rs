@@ -45,11 +45,11 @@ pub(super) async fn start(config: Config, tls: &Tls) -> Result<(Arc<Inner>, Serv
         raft_config,
         peers: Arc::new(peers),
         formation: watch::channel(Formation::Starting).0,
-        compatibility: Compatibility::new(config.understands, cancel.clone()),
+        compatibility: Compatibility::new(config.max_command_version, cancel.clone()),
         cancel,
         tracker,
         identity: Arc::new(ArcSwapOption::from_pointee(identity)),
-        slot: OnceLock::new(),
+        running: OnceLock::new(),
         applied: watch::channel(Applied::default()).0,
         leadership: watch::channel(Leadership::forming()).0,
         form_requests,
@@ -68,7 +68,7 @@ impl Inner {
         let Some(identity) = self.identity() else {
             return Ok(());
         };
-        if self.slot.get().is_some() {
+        if self.running.get().is_some() {
             return Ok(());
         }
         let running = open_raft(self, &identity).await?;
@@ -79,10 +79,10 @@ impl Inner {
             })?;
         }
         let raft = running.raft.clone();
-        if self.slot.set(running).is_ok() {
-            let understood = self.compatibility.first_unsupported();
+        if self.running.set(running).is_ok() {
+            let first_unsupported = self.compatibility.first_unsupported();
             self.tracker
-                .spawn(gate_elections(raft.clone(), understood, self.cancel.clone()));
+                .spawn(gate_elections(raft.clone(), first_unsupported, self.cancel.clone()));
             let changes = self.leadership.clone();
             self.tracker.spawn(publish(Arc::clone(self), raft, changes));
         }
@@ -100,7 +100,7 @@ fn open_folder(config: &Config) -> Result<Option<Identity>, StartError> {
     let identity = Identity::load(&path)?;
     let log = path.join("log");
     match &identity {
-        None if log.exists() => Err(StartError::Orphan { path }),
+        None if log.exists() => Err(StartError::LogWithoutIdentity { path }),
         Some(identity) if identity.log_created && !log.exists() => Err(LogError::Missing { path: log }.into()),
         Some(_) | None => Ok(identity),
     }
@@ -114,15 +114,15 @@ async fn open_raft(inner: &Inner, identity: &Identity) -> Result<Running, StartE
     let opened = task::spawn_blocking(move || {
         let log = LogStore::open(&path, owner)?;
         let machine = MachineHost::open(&folder, applied, compatibility.clone())?;
-        let log = log.with_compatibility(compatibility, machine.covered());
+        let log = log.with_compatibility(compatibility, machine.snapshot_index());
         if let Some(purged) = log.purged()
-            && Some(purged) > machine.covered()
+            && Some(purged) > machine.snapshot_index()
         {
-            let covered = machine.covered();
+            let snapshot_index = machine.snapshot_index();
             return Err(StartError::Gap {
                 path: folder,
                 purged,
-                covered,
+                snapshot_index,
             });
         }
         Ok((log, machine))
@@ -150,8 +150,8 @@ async fn open_raft(inner: &Inner, identity: &Identity) -> Result<Running, StartE
 /// Disables elections on this node while its log contains an unsupported entry.
 async fn gate_elections(raft: Raft, mut first: watch::Receiver<Option<UnsupportedEntry>>, stop: CancellationToken) {
     loop {
-        let understands = first.borrow_and_update().is_none();
-        raft.runtime_config().elect(understands);
+        let may_campaign = first.borrow_and_update().is_none();
+        raft.runtime_config().elect(may_campaign);
         tokio::select! {
             changed = first.changed() => if changed.is_err() {
                 return;

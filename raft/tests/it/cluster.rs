@@ -80,7 +80,7 @@ fn an_older_supervisor_votes_and_copies_and_neither_applies_nor_leads() {
     lab.until_applied(old, first);
     lab.stop(old);
     let mut config = lab.config(old);
-    config.understands = 0;
+    config.max_command_version = 0;
     let tls = lab.authority.tls(SUPERVISOR);
     lab.start_with(old, &config, &tls).unwrap();
     lab.until("it says where it stopped", |lab| {

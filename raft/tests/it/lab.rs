@@ -83,7 +83,7 @@ impl Lab {
             tls_server_name: SUPERVISOR.to_owned(),
             profile: Profile::Balanced,
             snapshot_every: self.snapshot_every,
-            understands: quorate_raft::COMMAND_VERSION,
+            max_command_version: quorate_raft::COMMAND_VERSION,
         }
     }
 

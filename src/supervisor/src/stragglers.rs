@@ -39,7 +39,7 @@ impl LaggingVoters {
             return Vec::new();
         }
         let due = self.log_ends.front().copied().flatten();
-        let answers = |id| raft.answered_ms.get(id).is_some_and(|ms| *ms < GRACE_MS);
+        let answers = |id| raft.response_age_ms.get(id).is_some_and(|ms| *ms < GRACE_MS);
         let others = raft.matched.iter().filter(|(id, _)| **id != raft.id);
         let late = others.filter(|(id, matched)| **matched < due || !answers(id));
         late.map(|(id, _)| *id).collect()
@@ -61,7 +61,7 @@ mod tests {
                 last_log: Some(last_log),
                 // The second is always one entry behind.
                 matched: [(1, Some(last_log)), (2, Some(last_log - 1)), (3, Some(third))].into(),
-                answered_ms: [(2, 10), (3, 10)].into(),
+                response_age_ms: [(2, 10), (3, 10)].into(),
                 ..NodeMetrics::default()
             };
             stragglers.note(&raft);

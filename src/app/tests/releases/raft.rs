@@ -40,7 +40,7 @@ async fn start(dir: &Path, peers: &[TcpListener; 3]) -> Node {
         tls_server_name: Role::Supervisor.dns_suffix().to_owned(),
         profile: Profile::default(),
         snapshot_every: u64::from(u32::MAX),
-        understands: COMMAND_VERSION,
+        max_command_version: COMMAND_VERSION,
     };
     let tls = quorate_raft::Tls {
         client: tls.client(),

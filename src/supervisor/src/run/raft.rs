@@ -127,6 +127,6 @@ fn settings(config: &Config) -> quorate_raft::Config {
         tls_server_name: Role::Supervisor.dns_suffix().to_owned(),
         profile: config.raft_profile.into(),
         snapshot_every: SNAPSHOT_EVERY,
-        understands: quorate_raft::COMMAND_VERSION,
+        max_command_version: quorate_raft::COMMAND_VERSION,
     }
 }
