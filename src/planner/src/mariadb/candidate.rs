@@ -69,8 +69,8 @@ fn unreachable_by_replicas(
     report: &AgentReport,
     draft: &mut Draft,
 ) -> Option<Suspicion> {
-    let promotion_blocked = matches!(report.progress, Progress::Busy { .. }) && facts(report)?.waiting_commits > 0;
-    if !promotion_blocked || view.time_in_phase() <= PROMOTION_STUCK_MAX || view.state.ack_set.is_empty() {
+    let waits_for_ack = matches!(report.progress, Progress::Busy { .. }) && facts(report)?.waiting_commits > 0;
+    if !waits_for_ack || view.time_in_phase() <= PROMOTION_STUCK_MAX || view.state.ack_set.is_empty() {
         return None;
     }
     let address = &view.spec.nodes.get(candidate)?.door;
@@ -142,20 +142,20 @@ fn slow_to_apply(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draf
     if !is_slow || view.time_in_phase() < APPLYING_MAX {
         return None;
     }
-    let promotion_blocked = obstacle(view, candidate, candidate_facts)?;
+    let delay_cause = obstacle(view, candidate, candidate_facts)?;
     let ready_alternative = alternatives(view)
         .into_iter()
         .find(|(node, facts)| readiness(view, node, facts) == Readiness::Ready);
     let Some((alternative, alternative_facts)) = ready_alternative else {
         draft.wait_for(
             Action::OpeningElsewhere(view.epoch(), candidate),
-            Wait::ReadyAlternative(promotion_blocked),
+            Wait::ReadyAlternative(delay_cause),
             None,
         );
         return None;
     };
     let evidence = vec![
-        Evidence::new(candidate, Fact::SlowToApply(view.time_in_phase(), promotion_blocked)),
+        Evidence::new(candidate, Fact::SlowToApply(view.time_in_phase(), delay_cause)),
         Evidence::new(alternative, Fact::ReadyAlternative(&alternative_facts.received)),
     ];
     Some(Suspicion::new(

@@ -36,8 +36,8 @@ impl Machine {
         self.policy_changed(now, &before);
         // Epochs in the first state loaded after a start are old, and do not count against the flap budget.
         if before.index > 0 {
-            let news = self.state.history.iter().filter(|record| record.epoch > before.epoch);
-            let suspected = news.filter(|record| {
+            let new_epochs = self.state.history.iter().filter(|record| record.epoch > before.epoch);
+            let suspected = new_epochs.filter(|record| {
                 matches!(
                     record.cause,
                     Cause::PrimarySilent | Cause::ReplicationCut | Cause::DiskStalled
@@ -106,7 +106,7 @@ impl Machine {
             );
         }
         let seq = report.seq;
-        let news = is_significant(self.observed.report(&node), &report);
+        let must_replan = is_significant(self.observed.report(&node), &report);
         if self.state.phase == Phase::Elected
             && self.state.primary.as_ref() == Some(&node)
             && let Progress::Stuck { epoch, why } = &report.progress
@@ -116,7 +116,7 @@ impl Machine {
         }
         self.observed.record_report(now, report);
         // In an open epoch, positions change with every report, and planning on them can wait for the next tick.
-        if news || self.state.phase != Phase::Open {
+        if must_replan || self.state.phase != Phase::Open {
             self.decide(now, effects);
         }
         self.grant(now, &node, seq, effects);

@@ -177,16 +177,16 @@ impl BinlogSearch {
     /// Why a marker's absence between `after` and `until`, both exclusive, is inconclusive for a write to `target`;
     /// `None` if it is conclusive.
     pub(crate) fn ambiguity_between(&self, after: u64, until: u64, target: TargetTable) -> Option<&'static str> {
-        let is_relevant = |record_ambiguity: &&AmbiguousGroup| {
-            let is_within = after < record_ambiguity.seq && record_ambiguity.seq < until;
-            is_within && record_ambiguity.tables.iter().any(|table| target.may_be(*table))
+        let is_relevant = |group: &&AmbiguousGroup| {
+            let is_within = after < group.seq && group.seq < until;
+            is_within && group.tables.iter().any(|table| target.may_be(*table))
         };
-        let record_ambiguity = self.ambiguous_groups.iter().find(is_relevant);
+        let group = self.ambiguous_groups.iter().find(is_relevant);
         // If the list is full, unrecorded ambiguous groups may be anywhere above its last entry.
         let last_seq = self.ambiguous_groups.get(AMBIGUOUS_GROUPS_MAX.saturating_sub(1));
-        record_ambiguity
+        group
             .or_else(|| last_seq.filter(|last_seq| last_seq.seq < until))
-            .map(|record_ambiguity| record_ambiguity.why)
+            .map(|group| group.why)
     }
 
     fn wanted_in(&self, text: &[u8]) -> Option<Marker> {
