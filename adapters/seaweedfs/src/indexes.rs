@@ -64,7 +64,7 @@ impl Replicas<'_> {
         for (server_addr, status) in holders.iter().zip(&statuses) {
             let (mut decoder, mut digest) = (self.decoder(server_addr, status)?, Digest::new(&hasher));
             self.read_index(server_addr, END_OF_FILE, |piece| {
-                decoder.feed(piece, |entry| digest.add(entry))
+                decoder.feed(piece, |entry| digest.add(entry));
             })
             .await?;
             digests.push(digest);

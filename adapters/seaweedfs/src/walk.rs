@@ -75,7 +75,7 @@ pub(crate) async fn list(
     let (call, mut entries) = ("/filer_pb.SeaweedFiler/ListEntries", Vec::new());
     filer
         .streaming(call, request, LIST_TIMEOUT, |listed: ListEntriesResponse| {
-            entries.extend(listed.entry)
+            entries.extend(listed.entry);
         })
         .await?;
     Ok(entries)

@@ -79,12 +79,7 @@ fn a_scrub_reports_objects_whose_chunks_are_gone() -> Result<()> {
     put(deleted)?;
     call(Method::DELETE, format!("{filer}{lost}"), Vec::new())?;
     operate(&store, "storage scrub")?;
-    ensure!(
-        store
-            .status()?
-            .findings
-            .iter()
-            .all(|it| it.code.as_str() != "objects.broken")
-    );
+    let findings = store.status()?.findings;
+    ensure!(findings.iter().all(|it| it.code.as_str() != "objects.broken"));
     Ok(())
 }

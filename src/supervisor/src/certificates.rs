@@ -144,8 +144,9 @@ fn revoked(certificate: &Certificate) -> FindingView {
 }
 
 fn findings(certificates: &[Certificate], authorities: &[Validity], now: UnixMillis) -> Vec<FindingView> {
+    use SeverityView::{Critical, Warning};
     let mut findings = Vec::new();
-    let mut add_finding = |code: FindingCode, severity, problem: String, lost: &str, remedy: &str| {
+    let mut add = |code: FindingCode, severity, problem: String, lost: &str, remedy: &str| {
         findings.push(FindingView {
             code,
             severity,
@@ -160,20 +161,14 @@ fn findings(certificates: &[Certificate], authorities: &[Validity], now: UnixMil
         let (holder, day) = (&certificate.holder, certificate.validity.last_day());
         let problem = format!("the certificate of {holder} expired on {day}");
         let lost = "components still accept it; Redis and SeaweedFS with TLS, browsers and other programs refuse it";
-        add_finding(
-            FindingCode::CertificateEnded,
-            SeverityView::Critical,
-            problem,
-            lost,
-            renew,
-        );
+        add(FindingCode::CertificateEnded, Critical, problem, lost, renew);
     }
     for certificate in of(Age::Due) {
         let (holder, day) = (&certificate.holder, certificate.validity.last_day());
         let problem = format!("the certificate of {holder} expires on {day}; two thirds of its lifetime have passed");
-        add_finding(
+        add(
             FindingCode::CertificateDue,
-            SeverityView::Warning,
+            Warning,
             problem,
             "none yet; from that day, Redis and SeaweedFS with TLS refuse it",
             renew,
@@ -183,13 +178,7 @@ fn findings(certificates: &[Certificate], authorities: &[Validity], now: UnixMil
     if let Some(names) = names(&of(Age::NoExpiry)) {
         let problem = format!("these certificates never expire: {names}");
         let lost = "access: a stolen certificate stays valid indefinitely";
-        add_finding(
-            FindingCode::CertificateEndless,
-            SeverityView::Warning,
-            problem,
-            lost,
-            renew_all,
-        );
+        add(FindingCode::CertificateEndless, Warning, problem, lost, renew_all);
     }
     if let Some(names) = names(
         &certificates
@@ -199,13 +188,7 @@ fn findings(certificates: &[Certificate], authorities: &[Validity], now: UnixMil
     ) {
         let problem = format!("these certificates name no cluster: {names}");
         let lost = "access: other clusters with the same CA accept these certificates";
-        add_finding(
-            FindingCode::CertificateNoCluster,
-            SeverityView::Warning,
-            problem,
-            lost,
-            renew_all,
-        );
+        add(FindingCode::CertificateNoCluster, Warning, problem, lost, renew_all);
     }
     for lifetime in authorities {
         let (age, day) = (lifetime.age(now), lifetime.last_day());
@@ -213,13 +196,7 @@ fn findings(certificates: &[Certificate], authorities: &[Validity], now: UnixMil
             let problem = format!("the authority's own certificate expires, or has expired, on {day}");
             let lost = "none between Quorate's components; Redis, SeaweedFS and browsers refuse its certificates after that date";
             let remedy = "rotate the CA: docs/runbooks/certificate-expiry.md";
-            add_finding(
-                FindingCode::CertificateAuthority,
-                SeverityView::Warning,
-                problem,
-                lost,
-                remedy,
-            );
+            add(FindingCode::CertificateAuthority, Warning, problem, lost, remedy);
         }
     }
     findings

@@ -64,7 +64,7 @@ pub fn run_with_build(
         let tls = Tls::load(&config.tls)?;
         check_name(&config, &tls)?;
         let certificates = Certificates::new(tls.clone(), config.renewer().map_err(Error::Renewal)?);
-        let token_store = Arc::new(TokenStore::load(config.tokens_file.clone())?);
+        let tokens = Arc::new(TokenStore::load(config.tokens_file.clone())?);
         let claim = claim::DataDirLock::take(&config)?;
         start_resolver(&config);
         let (links, apis) = (bind("link", config.listen.link)?, bind("api", config.listen.api)?);
@@ -97,19 +97,13 @@ pub fn run_with_build(
         dial_peers((&config, &tls), build, &view_receiver, &controllers, &tasks, &stop);
         tasks.spawn(reload_periodically(tls.clone(), stop.clone()));
         let node = raft.node().clone();
-        let renewal = renew::renew(
-            tls.clone(),
-            certificates.clone(),
-            token_store.clone(),
-            node,
-            stop.clone(),
-        );
+        let renewal = renew::renew(tls.clone(), certificates.clone(), tokens.clone(), node, stop.clone());
         tasks.spawn(renewal);
 
         tasks.spawn(disk::measure(config.data_dir.clone(), core.clone(), stop.clone()));
 
         let signer = serve_pods(&config, &controllers, raft.node(), &core, &tasks, &stop)?;
-        let shared = (token_store, certificates, builds);
+        let shared = (tokens, certificates, builds);
         let api = Api::new(
             &config,
             shared,

@@ -216,7 +216,7 @@ impl<C: Controller> Supervisors<C> {
             self.trace.record_event(at, &());
             match timer {
                 Timer::Deliver { to, process_id, event } if self.process_id(to) == Some(process_id) => {
-                    self.feed(to, *event)
+                    self.feed(to, *event);
                 }
                 Timer::Deliver { .. } => {}
                 Timer::Tick(at) => self.tick(at),

@@ -148,7 +148,7 @@ fn a_retry_under_way_does_not_begin_the_wait_anew_and_progress_ends_it() {
         stops(&mut scene, "m2", MISSING_TABLE);
         scene.pass(2_000);
         scene.facts("m2", |facts| {
-            (facts.applier_running, facts.replication_error) = (true, None)
+            (facts.applier_running, facts.replication_error) = (true, None);
         });
         scene.pass(400);
         scene.refresh();
@@ -513,7 +513,7 @@ fn a_node_that_differs_after_every_copy_is_copied_less_and_less_often() {
     let mut waits = Vec::new();
     for copy in 0..5_u32 {
         scene.facts("m2", |facts| {
-            facts.local_change = Some("left out transactions".to_owned())
+            facts.local_change = Some("left out transactions".to_owned());
         });
         let differs = scene.now;
         while scene.plan().rebuilds().is_none() {

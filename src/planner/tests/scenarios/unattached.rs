@@ -11,7 +11,7 @@ fn cannot_be_attached(scene: &mut Scene, name: &str, silent: &[&str]) {
     let (epoch, why) = (scene.state.epoch, "the server refused (1201)".into());
     scene.streams_end(&[name]);
     scene.facts(name, |facts| {
-        (facts.io_thread, facts.applier_running) = (IoThread::No, false)
+        (facts.io_thread, facts.applier_running) = (IoThread::No, false);
     });
     scene.again(name, |report| report.progress = Progress::Stuck { epoch, why });
     scene.pass(12_000);

@@ -127,15 +127,11 @@ impl<F: Fn(String)> DirectClient<F> {
             .differing_copies(&topology, anti_entropy.required_comparisons(&topology, Clock.now()))
             .await;
         let (policies, read_error) = match config {
-            Ok(config) => (
-                effective_policies(
-                    &config.file.clone().unwrap_or_default(),
-                    false,
-                    Some(&config),
-                    &topology,
-                ),
-                config.file_error,
-            ),
+            Ok(config) => {
+                let stored = config.file.clone().unwrap_or_default();
+                let policies = effective_policies(&stored, false, Some(&config), &topology);
+                (policies, config.file_error)
+            }
             Err(error) => (Policies::new(), Some(error.to_string())),
         };
         let restrictions = Restrictions {

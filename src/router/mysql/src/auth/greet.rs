@@ -92,8 +92,7 @@ pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(
         }
         Some(_) | None => ClientStream::Plain(stream),
     };
-    let authenticated = receive(&mut stream, context, peer, (&packet, next), &hello, &mut budget).await;
-    match authenticated {
+    match receive(&mut stream, context, peer, (&packet, next), &hello, &mut budget).await {
         Ok((login, sequence)) => Ok(AuthenticatedClient {
             stream,
             login,

@@ -44,7 +44,7 @@ impl<S: Stream> Connection<S> {
                     result = PreambleOutcome::Refused(format!("{text} ({code})"));
                 }
                 End::Ok if is_wait && outcome.first_value.and_then(|it| it.number()) != Some(0) => {
-                    result = PreambleOutcome::Behind
+                    result = PreambleOutcome::Behind;
                 }
                 End::Ok => {}
             }

@@ -74,7 +74,7 @@ impl Session {
                 }
                 Ok(Response::None) => return Ok(None),
                 Ok(Response::ReplicaBehind) if self.read_router().only_replicas(&request.profile) => {
-                    replicas_behind = true
+                    replicas_behind = true;
                 }
                 // The primary was lost during the wait, perhaps with a transaction that no replica will get.
                 Ok(Response::ReplicaBehind)

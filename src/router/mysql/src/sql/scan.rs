@@ -209,7 +209,7 @@ impl<'a> Scanner<'a> {
             ISNULL => self.found.facts.add(Facts::TESTS_IS_NULL),
             TEMPORAR if previous_key == DROP => self.found.facts.add(Facts::DROPS_TEMPORARY),
             TEMPORAR if previous_key == CREATE || previous_key == REPLACE => {
-                self.found.facts.add(Facts::CREATES_TEMPORARY)
+                self.found.facts.add(Facts::CREATES_TEMPORARY);
             }
             RETURNIN if is(token.text, "RETURNING") => self.found.facts.add(Facts::RETURNING),
             _ => {}
@@ -227,7 +227,7 @@ impl<'a> Scanner<'a> {
                 self.call(functions::lookup(self.last1.text));
             }
             Kind::Quoted if !self.names_columns() => {
-                self.call(CallEffect::Writes("calls a stored or unknown function"))
+                self.call(CallEffect::Writes("calls a stored or unknown function"));
             }
             _ => {}
         }
@@ -265,7 +265,7 @@ impl<'a> Scanner<'a> {
                 self.primary("takes a value of a sequence");
             }
             CallEffect::PreviousServer(why) => {
-                self.found.previous_server_reason = self.found.previous_server_reason.or(Some(why))
+                self.found.previous_server_reason = self.found.previous_server_reason.or(Some(why));
             }
             CallEffect::TakesLock => {
                 self.found.facts.add(Facts::TAKES_USER_LOCK);

@@ -33,7 +33,7 @@ pub(in crate::sql) fn classify<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -
             Target::Variable(name) if is_any(name, &BINLOGGING) => scan.facts.add(Facts::CHANGES_BINLOGGING),
             Target::Variable(name) if is(name, "AUTOCOMMIT") => scan.facts.add(Facts::SETS_AUTOCOMMIT),
             Target::User(_) | Target::CausalReads | Target::CausalPosition => {
-                scan.facts.add(Facts::SETS_USER_VARIABLES)
+                scan.facts.add(Facts::SETS_USER_VARIABLES);
             }
             _ => {}
         }
