@@ -23,10 +23,13 @@ fn promotion_drains_arms_admits_replicas_and_writes_the_epoch_row_in_that_order(
     });
     rig.log.clear();
     rig.order(2, promote("0-2-9"));
-    assert_eq!(rig.steps(), ["StopReceiving", "Drain", "Arm", "WriteEpoch"]);
+    assert_eq!(
+        rig.steps(),
+        ["StopReceiving", "DrainRelayLog", "ArmSemiSync", "WriteEpoch"]
+    );
     let at = |wanted: &dyn Fn(&Effect) -> bool| rig.log.iter().position(wanted).unwrap();
     let led = at(&|effect| matches!(effect, Effect::Persist(durable) if durable.last_primary_epoch == Epoch(2)));
-    let arm = at(&|effect| matches!(effect, Effect::Step { step, .. } if format!("{step:?}") == "Arm"));
+    let arm = at(&|effect| matches!(effect, Effect::Step { step, .. } if format!("{step:?}") == "ArmSemiSync"));
     let door = at(
         &|effect| matches!(effect, Effect::ProxyPolicy(door) if door.state == ProxyState::Replicas { epoch: Epoch(2) }),
     );
@@ -209,7 +212,7 @@ fn an_aborted_handover_thaws_and_opens_under_the_new_epoch() {
     rig.order(2, freeze());
     rig.log.clear();
     rig.promote(2);
-    assert_eq!(rig.steps(), ["Thaw", "WriteEpoch"]);
+    assert_eq!(rig.steps(), ["Unfreeze", "WriteEpoch"]);
     assert!(matches!(rig.report.progress, Progress::Ready { epoch: Epoch(2), .. }));
     rig.serve(2, &["m2"]);
     rig.lease(2, 1500);
@@ -257,7 +260,7 @@ fn semi_sync_that_somebody_switched_off_is_switched_on_again() {
     });
     rig.facts.semi_sync_primary_on = true;
     rig.tick(2000);
-    assert_eq!(rig.steps(), ["Protect"]);
+    assert_eq!(rig.steps(), ["SetProtection"]);
 }
 
 /// Otherwise every client write is refused while Quorate's own writes succeed, so no fault is reported.
@@ -279,7 +282,7 @@ fn a_primary_that_somebody_made_read_only_is_unlocked_again() {
     rig.event(locked.clone());
     assert!(rig.steps().is_empty(), "one answer may be from before the unlocking");
     rig.event(locked);
-    assert_eq!(rig.steps(), ["Unlock"]);
+    assert_eq!(rig.steps(), ["AllowWrites"]);
 }
 
 #[test]
@@ -434,11 +437,11 @@ fn a_primary_without_protection_that_leads_on_protects_commits_before_its_epoch_
         keep_binlog_until: None,
         task: serve,
     }));
-    assert_eq!(rig.steps(), ["Protect"]);
+    assert_eq!(rig.steps(), ["SetProtection"]);
     rig.log.clear();
     rig.order(2, freeze());
     rig.order(3, promote(""));
-    assert_eq!(rig.steps(), ["Freeze", "Thaw", "Protect", "WriteEpoch"]);
+    assert_eq!(rig.steps(), ["Freeze", "Unfreeze", "SetProtection", "WriteEpoch"]);
 }
 
 /// An epoch row that no replica can acknowledge would otherwise block every other step.
@@ -459,7 +462,7 @@ fn a_primary_that_waits_for_its_epoch_row_opens_alone_once_that_is_agreed() {
         id: cancelled.unwrap(),
         result: StepResult::Failed("given up".into()),
     });
-    assert_eq!(rig.steps(), ["Protect", "WriteEpoch"]);
+    assert_eq!(rig.steps(), ["SetProtection", "WriteEpoch"]);
     assert!(
         matches!(rig.report.progress, Progress::Ready { .. }),
         "{:?}",

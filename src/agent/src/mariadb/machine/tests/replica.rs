@@ -175,7 +175,7 @@ fn a_replica_that_can_never_apply_what_the_primary_holds_receives_it_again() {
         rig.facts.applied = set("0-1-40");
         rig.facts.applier_running = false;
         rig.facts.apply_failure = Some(ReplicationError::new(1146, "Table 'a.b' doesn't exist"));
-        rig.hold_steps = vec!["Salvage", "Drain"];
+        rig.hold_steps = vec!["Salvage", "DrainRelayLog"];
         rig.event(Event::Facts {
             boot: 1,
             facts: rig.facts.clone(),
