@@ -5,9 +5,12 @@ use std::path::PathBuf;
 use clap::Args;
 use quorate_output::ColorChoice;
 
+/// The heading of [`Global`] in help texts.
+pub(crate) const HEADING: &str = "Global options";
+
 /// Options of every command.
 #[derive(Debug, Clone, Args)]
-#[command(next_help_heading = "Global options")]
+#[command(next_help_heading = HEADING)]
 pub(crate) struct Global {
     /// Run the command against the lab in this directory
     #[arg(long, global = true, env = "QUORATE_LAB", value_name = "DIR", hide_env_values = true)]

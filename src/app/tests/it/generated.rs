@@ -25,3 +25,12 @@ fn reference_pages_are_fresh() {
     }
     assert_eq!(count, 8);
 }
+
+#[test]
+fn the_global_options_are_listed_once() {
+    let fresh = tempfile::tempdir().unwrap();
+    assert_eq!(run(&["gen", text(fresh.path())]).0, 0);
+    let reference = fs::read_to_string(fresh.path().join("cli.md")).unwrap();
+    assert_eq!(reference.matches("Global options:").count(), 1);
+    assert_eq!(reference.matches("--color <WHEN>").count(), 1);
+}

@@ -1,15 +1,20 @@
-//! Commands, flags and arguments, from the generated command line reference.
+//! Commands, flags and arguments, from the `--help` of every command in the generated reference.
+//!
+//! The reference lists the global options only once, so it cannot show that each command accepts them.
 
-use anyhow::{Context as _, Result};
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context as _, Result, ensure};
 use regex::Regex;
 
 use super::Surface;
 
-pub(super) fn collect(reference: &str, surface: &mut Surface) -> Result<()> {
+pub(super) fn collect(binary: &Path, reference: &str, surface: &mut Surface) -> Result<()> {
     let heading = Regex::new(r"^  (?:(-\w), |    )(--[\w-]+)|^  ([<\[][A-Z][^ ]*)")?;
     let details = Regex::new(r"^\s+(?:- ([\w-]+)(?::|$)|.*\[possible values: ([^\]]+)\]|.*\[env: (\w+))")?;
-    for section in reference.split("\n## ").skip(1) {
-        let (command, help) = section.split_once('\n').context("a command without help")?;
+    for command in reference.lines().filter_map(|line| line.strip_prefix("## ")) {
+        let help = help(binary, command)?;
         surface.insert(format!("command {command}"));
         let usage = help.lines().find_map(|line| line.strip_prefix("Usage: "));
         collect_required(command, usage.context("a command without usage")?, surface);
@@ -34,6 +39,16 @@ pub(super) fn collect(reference: &str, surface: &mut Surface) -> Result<()> {
         }
     }
     Ok(())
+}
+
+fn help(binary: &Path, command: &str) -> Result<String> {
+    let mut process = Command::new(binary);
+    process.args(command.split(' ').skip(1)).arg("--help");
+    // The width of the reference, from which the earlier snapshots were taken.
+    let output = process.env_clear().env("COLUMNS", "110").output();
+    let output = output.with_context(|| format!("running {}", binary.display()))?;
+    ensure!(output.status.success(), "`{command} --help` failed: {output:?}");
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 /// A usage line shows required flags and arguments without square brackets.

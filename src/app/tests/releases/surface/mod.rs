@@ -32,7 +32,7 @@ pub(crate) fn of(binary: &Path, root: &Path) -> Result<Surface> {
     let read = |name: &str| fs::read_to_string(reference.path().join(name)).with_context(|| format!("reading {name}"));
 
     let mut surface = Surface::new();
-    cli::collect(&read("cli.md")?, &mut surface)?;
+    cli::collect(binary, &read("cli.md")?, &mut surface)?;
     for role in ["supervise", "agent", "route"] {
         let schema = serde_json::from_str(&read(&format!("config-{role}.schema.json"))?)?;
         schema::collect_config(role, &schema, &mut surface);
