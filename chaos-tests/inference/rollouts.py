@@ -35,7 +35,7 @@ def refused(words, *expected):
 
 
 def headline():
-    return quorate("status", codes=(0, 5)).splitlines()[0]
+    return quorate("status", codes=(0, 5)).replace("\n  ", " ").splitlines()[0]
 
 
 def a_frozen_triton_fails_no_call():

@@ -326,8 +326,8 @@ impl Lab {
         let mut last = String::new();
         for _ in 0..=steps {
             last = String::from_utf8_lossy(&self.run(arguments)?.stdout).into_owned();
-            if arguments.contains(&"doctor") {
-                // It wraps its lines.
+            if arguments.contains(&"doctor") || arguments.contains(&"status") {
+                // They wrap their lines.
                 last = last.split_whitespace().collect::<Vec<_>>().join(" ");
             }
             if last.contains(text) {

@@ -198,7 +198,10 @@ fn somebody_who_acknowledges_past_the_door_is_an_alarm() {
     };
     let alarm = || lab.must_say(&["status"], "bypasses the agent's proxy", RECOVERY);
     let calm = String::from_utf8(lab.run(&["status"]).unwrap().stdout).unwrap();
-    assert!(!calm.contains("bypasses the agent's proxy"), "{calm}");
+    assert!(
+        !calm.replace("\n  ", " ").contains("bypasses the agent's proxy"),
+        "{calm}"
+    );
     let _stranger = Reader::attach(&info, ("its socket", &back_door(&node.socket)), &place, 9001);
     alarm().unwrap();
 }

@@ -137,7 +137,8 @@ fn with_room_on_two_disks_writes_go_on_or_the_third_is_asked_for() {
     };
     let advice = format!("first free space on the disk of {other}");
     until("writes, or that advice", || {
-        let is_advised = String::from_utf8(lab.run(&["status"])?.stdout)?.contains(&advice);
+        let status = String::from_utf8(lab.run(&["status"])?.stdout)?;
+        let is_advised = status.replace("\n  ", " ").contains(&advice);
         if is_advised {
             free(&home(lab, other))?;
         }

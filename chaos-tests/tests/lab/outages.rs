@@ -253,7 +253,7 @@ async fn two_lost_replicas_are_told_as_what_they_are() {
         .wait("the truth", RECOVERY, |status| status.phase == "blocked")
         .unwrap();
     let output = alone.lab.run(&["status"]).unwrap();
-    let text = String::from_utf8_lossy(&output.stdout);
+    let text = String::from_utf8_lossy(&output.stdout).replace("\n  ", " ");
     assert_eq!(output.status.code(), Some(4), "{text}");
     assert!(text.contains("every replica is missing"), "{text}");
 }

@@ -7,11 +7,13 @@ use quorate_api::rest::{
 };
 
 use super::time;
-use crate::{Console, Tone, table};
+use crate::{Console, Page, Tone};
 
 mod backup;
 mod engines;
 mod inference;
+#[cfg(test)]
+mod width_test;
 
 /// An observation older than this is highlighted as stale.
 const STALE_MS: u64 = 2_000;
@@ -27,34 +29,38 @@ pub const fn tone(state: Health) -> Tone {
     }
 }
 
-/// The overall state in the first line, then each cluster and the supervisors.
+/// The overall state, then each cluster and the supervisors.
 pub fn print(console: Console, view: &StatusView) {
+    let mut page = Page::new(console);
+    print_tier(&mut page, view);
+    console.line(page);
+}
+
+fn print_tier(page: &mut Page, view: &StatusView) {
     let overview = view.summarize();
     let state = overview.state.to_string().to_uppercase();
-    console.line(format_args!("{state}: {}", overview.summary));
+    page.line(format_args!("{state}: {}", overview.summary));
     if overview.clusters.is_empty() {
-        console.line("no cluster to show: all were removed, or this token is for other clusters");
+        page.line("no cluster to show: all were removed, or this token is for other clusters");
     }
-    overview.clusters.iter().for_each(|it| print_holds(console, it));
-    view.clusters.iter().for_each(|it| print_cluster(console, it));
-    view.redis.iter().for_each(|it| engines::print_redis(console, it));
-    view.seaweedfs
-        .iter()
-        .for_each(|it| engines::print_seaweedfs(console, it));
-    view.inference.iter().for_each(|it| inference::print(console, it));
+    overview.clusters.iter().for_each(|it| print_holds(page, it));
+    view.clusters.iter().for_each(|it| print_cluster(page, it));
+    view.redis.iter().for_each(|it| engines::print_redis(page, it));
+    view.seaweedfs.iter().for_each(|it| engines::print_seaweedfs(page, it));
+    view.inference.iter().for_each(|it| inference::print(page, it));
     if let Some(status) = &view.backup {
-        backup::print(console, status);
+        backup::print(page, status);
     }
-    print_supervisors(console, &overview.supervisors);
+    print_supervisors(page, &overview.supervisors);
     if !view.routers.is_empty() {
         let rows = view.routers.iter().map(|it| {
             let id = (it.id.clone(), Tone::Strong);
             vec![id, age_cell(it.silent_ms, ROUTER_STALE_MS), version(it.build.as_ref())]
         });
-        console.line(table(console, &["router", "heard", "version"], rows.collect()));
+        page.table(&["router", "heard", "version"], rows.collect());
     }
     if !view.from_leader {
-        console.line(format_args!(
+        page.line(format_args!(
             "{} answered and is not the leader: this is its local view",
             view.answered_by
         ));
@@ -62,7 +68,7 @@ pub fn print(console: Console, view: &StatusView) {
 }
 
 /// A cluster's pause, and its nodes in maintenance mode.
-fn print_holds(console: Console, cluster: &ClusterSummary) {
+fn print_holds(page: &mut Page, cluster: &ClusterSummary) {
     let name = format!("{}/{}", cluster.engine.key(), cluster.name);
     let origin = |hold: &PauseView| {
         let until = hold.until_unix_ms.map(|at| format!(" until {}", time::moment(at)));
@@ -71,14 +77,14 @@ fn print_holds(console: Console, cluster: &ClusterSummary) {
     };
     if let Some(pause) = &cluster.paused {
         let end = format!("`quorate resume --cluster {}` ends it", cluster.name);
-        console.line(format_args!("{name}: PAUSED {} ({end})", origin(pause)));
+        page.line(format_args!("{name}: PAUSED {} ({end})", origin(pause)));
     }
     for (node, hold) in &cluster.maintenance {
-        console.line(format_args!("{name}: {node} in MAINTENANCE {}", origin(hold)));
+        page.line(format_args!("{name}: {node} in MAINTENANCE {}", origin(hold)));
     }
 }
 
-fn print_headline(console: Console, cluster: &ClusterStatus) {
+fn print_headline(page: &mut Page, cluster: &ClusterStatus) {
     // No duration here: the epoch may have been open for days, and the remarks show how long writes have been blocked.
     let since = if matches!(cluster.phase, PhaseView::Blocked | PhaseView::Unknown) {
         String::new()
@@ -90,7 +96,7 @@ fn print_headline(console: Console, cluster: &ClusterStatus) {
     } else {
         ""
     };
-    console.line(format_args!(
+    page.line(format_args!(
         "MariaDB cluster {}: epoch {} {}{since}, {last_known}primary {}",
         cluster.name,
         cluster.epoch,
@@ -99,29 +105,28 @@ fn print_headline(console: Console, cluster: &ClusterStatus) {
     ));
 }
 
-fn print_cluster(console: Console, cluster: &ClusterStatus) {
+fn print_cluster(page: &mut Page, cluster: &ClusterStatus) {
     // Without a quorum the alarms come first, because the tables below look normal while writes continue.
     if !cluster.quorum {
-        print_alarms(console, cluster);
+        print_alarms(page, cluster);
     }
-    console.line("");
-    print_headline(console, cluster);
+    page.line("");
+    print_headline(page, cluster);
     let nodes = cluster
         .nodes
         .iter()
         .map(|node| node_row(node, &cluster.ack_set))
         .collect();
-    console.line(table(
-        console,
+    page.table_with_notes(
         &["node", "role", "state", "gtid", "lag", "seen", "version", "note"],
         nodes,
-    ));
-    print_routers(console, cluster);
-    print_remarks(console, cluster);
+    );
+    print_routers(page, cluster);
+    print_remarks(page, cluster);
 }
 
-fn print_supervisors(console: Console, supervisors: &[SupervisorStatus]) {
-    console.line("");
+fn print_supervisors(page: &mut Page, supervisors: &[SupervisorStatus]) {
+    page.line("");
     let supervisors = supervisors.iter().map(|it| {
         let (role, tone) = member(it.role);
         vec![
@@ -133,14 +138,13 @@ fn print_supervisors(console: Console, supervisors: &[SupervisorStatus]) {
             (it.api.clone(), Tone::Plain),
         ]
     });
-    console.line(table(
-        console,
+    page.table(
         &["supervisor", "role", "heard", "term", "version", "api"],
         supervisors.collect(),
-    ));
+    );
 }
 
-fn print_routers(console: Console, cluster: &ClusterStatus) {
+fn print_routers(page: &mut Page, cluster: &ClusterStatus) {
     let routers: Vec<_> = cluster
         .routers
         .iter()
@@ -158,39 +162,37 @@ fn print_routers(console: Console, cluster: &ClusterStatus) {
         })
         .collect();
     if routers.is_empty() {
-        console.line("no router is connected");
+        page.line("no router is connected");
     } else {
-        console.line(table(
-            console,
-            &["router", "epoch", "connections", "held", "heard", "version"],
-            routers,
-        ));
+        page.table(&["router", "epoch", "connections", "held", "heard", "version"], routers);
         let shown = u64::try_from(cluster.routers.len()).unwrap_or(u64::MAX);
         if let Some(more @ 1..) = cluster.router_count.checked_sub(shown) {
-            console.line(format_args!("and {more} routers that are no further behind"));
+            page.line(format_args!("and {more} routers that are no further behind"));
         }
     }
 }
 
-fn print_remarks(console: Console, cluster: &ClusterStatus) {
-    print_forecast(console, &cluster.forecast);
+fn print_remarks(page: &mut Page, cluster: &ClusterStatus) {
+    if let Some(line) = forecast(&cluster.forecast) {
+        page.line(line);
+    }
     for held in &cluster.deferred_actions {
         let until = held
             .until_ms
             .map_or_else(String::new, |ms| format!(", for {} at most", time::span(ms)));
-        console.line(format_args!(
+        page.line(format_args!(
             "held back: {}; waits for {}{until}",
             held.what, held.waiting_for
         ));
     }
     if cluster.quorum {
-        print_alarms(console, cluster);
+        print_alarms(page, cluster);
     }
 }
 
-fn print_alarms(console: Console, cluster: &ClusterStatus) {
+fn print_alarms(page: &mut Page, cluster: &ClusterStatus) {
     for alarm in &cluster.alarms {
-        console.line(format_args!("ALARM: {alarm}"));
+        page.line(format_args!("ALARM: {alarm}"));
     }
 }
 

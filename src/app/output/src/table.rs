@@ -13,6 +13,20 @@ const COLUMNS_MAX: u16 = 100;
 #[derive(Debug)]
 pub struct EscapedTable(Table);
 
+impl EscapedTable {
+    /// Wraps the cells so that no line exceeds `columns`.
+    pub(crate) fn within(mut self, columns: u16) -> Self {
+        self.0.set_width(columns);
+        self
+    }
+
+    /// The width with every cell on one line: each column has two spaces and a border.
+    pub(crate) fn unwrapped_width(&self) -> usize {
+        let widths = self.0.column_max_content_widths().into_iter();
+        widths.map(|width| usize::from(width) + 3).sum::<usize>() + 1
+    }
+}
+
 impl Printable for EscapedTable {
     fn printable(&self) -> String {
         self.0.trim_fmt()
@@ -64,11 +78,10 @@ pub fn table(console: Console, header: &[&str], rows: Vec<Vec<(String, Tone)>>) 
 /// Labelled values without borders, wrapped to the terminal's width. Empty values are omitted.
 pub fn fields(console: Console, rows: &[(&str, String, Tone)]) -> EscapedTable {
     let mut table = Table::new();
-    let terminal = table.width().filter(|width| *width > 0);
     table
         .load_style(NOTHING)
         .set_content_arrangement(ContentArrangement::Dynamic)
-        .set_width(terminal.unwrap_or(COLUMNS_MAX).min(COLUMNS_MAX));
+        .set_width(columns());
     if console.color {
         table.enforce_styling();
     } else {
@@ -82,6 +95,12 @@ pub fn fields(console: Console, rows: &[(&str, String, Tone)]) -> EscapedTable {
         column.set_padding((0, 1));
     }
     EscapedTable(table)
+}
+
+/// The line length of wrapped text.
+pub(crate) fn columns() -> u16 {
+    let terminal = Table::new().width().filter(|width| *width > 0);
+    terminal.unwrap_or(COLUMNS_MAX).min(COLUMNS_MAX)
 }
 
 fn cell(text: &str, tone: Tone) -> Cell {

@@ -193,6 +193,8 @@ fn outages_come_first_and_are_events(lab: &Lab) {
     break_redis_and_s3(lab);
     until("both outages in the first line", || {
         let (code, out, _) = cli(lab, "status");
+        assert!(out.lines().all(|line| line.chars().count() <= 100), "{out}");
+        let out = out.replace("\n  ", " ");
         let line = out.lines().next().unwrap_or_default();
         code == 5 && line.starts_with("UNAVAILABLE: Redis cache") && line.contains("SeaweedFS store")
     });

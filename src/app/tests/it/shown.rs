@@ -163,6 +163,7 @@ fn a_supervisor_that_is_alone(lab: &Lab) {
     assert_eq!(alone["forecast"]["successor"], Value::Null);
     let (code, out, _) = ask(lab, &["status"]);
     assert_eq!(code, 6, "{out}");
+    let out = out.replace("\n  ", " ");
     let (headline, rest) = out.split_once('\n').unwrap();
     assert!(
         headline.starts_with("CRITICAL: the supervisors have no quorum"),

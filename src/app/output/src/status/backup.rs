@@ -3,15 +3,15 @@
 use quorate_api::rest::{BackupRunView, BackupStatus};
 
 use crate::time;
-use crate::{Console, Tone, table};
+use crate::{Page, Tone};
 
-pub(super) fn print(console: Console, status: &BackupStatus) {
-    console.line("");
+pub(super) fn print(page: &mut Page, status: &BackupStatus) {
+    page.line("");
     match (&status.worker, &status.repository) {
         (Some(worker), Some(repository)) if status.connected => {
-            console.line(format_args!("Backups: worker {worker} writes to {repository}"));
+            page.line(format_args!("Backups: worker {worker} writes to {repository}"));
         }
-        _ => console.line("Backups: no worker is connected"),
+        _ => page.line("Backups: no worker is connected"),
     }
     let cell = |value: Option<u64>, text: fn(u64) -> String| (value.map_or_else(|| "-".to_owned(), text), Tone::Plain);
     let rows = status.clusters.iter().map(|it| {
@@ -24,22 +24,21 @@ pub(super) fn print(console: Console, status: &BackupStatus) {
         ]
     });
     if !status.clusters.is_empty() {
-        console.line(table(
-            console,
+        page.table(
             &["cluster", "backups", "restorable from", "to", "archive lag"],
             rows.collect(),
-        ));
+        );
     }
-    console.line(format_args!("last backup: {}", outcome(status.last_backup.as_ref())));
-    console.line(format_args!(
+    page.line(format_args!("last backup: {}", outcome(status.last_backup.as_ref())));
+    page.line(format_args!(
         "last restore drill: {}",
         outcome(status.last_drill.as_ref())
     ));
     if let Some(next) = status.next_backup_unix_ms {
-        console.line(format_args!("next backup: {}", rfc3339(next)));
+        page.line(format_args!("next backup: {}", rfc3339(next)));
     }
     for finding in &status.findings {
-        console.line(format_args!(
+        page.line(format_args!(
             "{} ({}): {}",
             finding.problem, finding.code, finding.remedy
         ));

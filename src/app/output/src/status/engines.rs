@@ -5,10 +5,10 @@ use quorate_model::redis::SLOTS;
 
 use super::state;
 use crate::time;
-use crate::{Console, Tone, table};
+use crate::{Page, Tone};
 
-pub(super) fn print_redis(console: Console, cluster: &RedisStatus) {
-    console.line("");
+pub(super) fn print_redis(page: &mut Page, cluster: &RedisStatus) {
+    page.line("");
     let manual = if cluster.automatic {
         ""
     } else {
@@ -18,7 +18,7 @@ pub(super) fn print_redis(console: Console, cluster: &RedisStatus) {
         .generation
         .map(|generation| format!(" (generation {generation})"));
     let map = map.unwrap_or_default();
-    console.line(format_args!(
+    page.line(format_args!(
         "Redis Cluster {}: {} of {SLOTS} slots are served{manual}{map}",
         cluster.name, cluster.served
     ));
@@ -34,17 +34,13 @@ pub(super) fn print_redis(console: Console, cluster: &RedisStatus) {
             (shard.replicas.join(", "), Tone::Plain),
         ]
     });
-    console.line(table(
-        console,
-        &["master", "state", "slots", "replicas"],
-        shards.collect(),
-    ));
-    print_members(console, &cluster.members);
-    print_findings(console, &cluster.findings, &cluster.repairs);
+    page.table(&["master", "state", "slots", "replicas"], shards.collect());
+    print_members(page, &cluster.members);
+    print_findings(page, &cluster.findings, &cluster.repairs);
 }
 
-pub(super) fn print_seaweedfs(console: Console, cluster: &SeaweedfsStatus) {
-    console.line("");
+pub(super) fn print_seaweedfs(page: &mut Page, cluster: &SeaweedfsStatus) {
+    page.line("");
     let manual = if cluster.automatic {
         ""
     } else {
@@ -57,14 +53,14 @@ pub(super) fn print_seaweedfs(console: Console, cluster: &SeaweedfsStatus) {
         ),
         None => "no master answers".to_owned(),
     };
-    console.line(format_args!("SeaweedFS {}: {volumes}{manual}", cluster.name));
-    print_members(console, &cluster.members);
-    print_findings(console, &cluster.findings, &cluster.repairs);
+    page.line(format_args!("SeaweedFS {}: {volumes}{manual}", cluster.name));
+    print_members(page, &cluster.members);
+    print_findings(page, &cluster.findings, &cluster.repairs);
 }
 
-fn print_findings(console: Console, findings: &[TroubleView], repairs: &[RepairView]) {
+fn print_findings(page: &mut Page, findings: &[TroubleView], repairs: &[RepairView]) {
     for finding in findings {
-        console.line(format_args!(
+        page.line(format_args!(
             "{} ({}): {}",
             finding.problem, finding.code, finding.repair
         ));
@@ -76,7 +72,7 @@ fn print_findings(console: Console, findings: &[TroubleView], repairs: &[RepairV
             .failed
             .as_deref()
             .map_or_else(|| last.steps.join("; "), |why| format!("failed: {why}"));
-        console.line(format_args!(
+        page.line(format_args!(
             "{} at {}: {}: {outcome}",
             if last.failed.is_some() { "tried" } else { "repaired" },
             time::moment(last.at_unix_ms),
@@ -85,7 +81,7 @@ fn print_findings(console: Console, findings: &[TroubleView], repairs: &[RepairV
     }
 }
 
-fn print_members(console: Console, members: &[ServerView]) {
+fn print_members(page: &mut Page, members: &[ServerView]) {
     let rows = members.iter().map(|member| {
         let name = if member.name == member.address {
             member.name.clone()
@@ -108,6 +104,6 @@ fn print_members(console: Console, members: &[ServerView]) {
     });
     // Supervisors older than 0.2.0 list none.
     if !members.is_empty() {
-        console.line(table(console, &["node", "role", "state", "note"], rows.collect()));
+        page.table_with_notes(&["node", "role", "state", "note"], rows.collect());
     }
 }

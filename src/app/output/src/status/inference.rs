@@ -2,11 +2,11 @@
 
 use quorate_api::rest::{InferencePodState, InferenceStatus};
 
-use crate::{Console, Tone, table};
+use crate::{Page, Tone};
 
-pub(super) fn print(console: Console, status: &InferenceStatus) {
-    console.line("");
-    console.line(format_args!("Inference: {}", status.summary));
+pub(super) fn print(page: &mut Page, status: &InferenceStatus) {
+    page.line("");
+    page.line(format_args!("Inference: {}", status.summary));
     let rows = status.pods.iter().map(|pod| {
         let served = pod
             .models
@@ -25,10 +25,10 @@ pub(super) fn print(console: Console, status: &InferenceStatus) {
         ]
     });
     if !status.pods.is_empty() {
-        console.line(table(console, &["triton", "pool", "state", "serving"], rows.collect()));
+        page.table(&["triton", "pool", "state", "serving"], rows.collect());
     }
     for finding in &status.findings {
-        console.line(format_args!(
+        page.line(format_args!(
             "{} ({}): {}",
             finding.problem, finding.code, finding.remedy
         ));
