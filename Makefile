@@ -48,19 +48,19 @@ help: ## Show this list
 setup: ## Install what is missing: compiler, MariaDB, Redis and SeaweedFS
 	@scripts/setup.sh
 
-demo: setup ## Start all three engines, kill a server of each under load, and count lost writes (ONCE=1: tear down at the end)
+demo: setup ## Start all three engines, kill a server of each under load, and count lost writes (ONCE=1 ARGS=--verbose)
 	@[ -x "$(DEMO)" ] || echo "demo: first build, about 15 minutes on two cores; later runs take seconds"
 	@$(CARGO) build --locked $(AS_TESTED)
-	@"$(DEMO)" lab demo $(if $(ONCE),--once)
+	@"$(DEMO)" lab demo $(if $(ONCE),--once) $(ARGS)
 
-demo-platform: ## Push and roll out a pretrained model on two Tritons, then kill a MariaDB primary and a Triton, under inference load (MODEL=folder ONCE=1)
+demo-platform: ## Push and roll out a pretrained model on two Tritons, then kill a MariaDB primary and a Triton, under inference load (MODEL=folder ONCE=1 ARGS=--verbose)
 	@scripts/setup.sh --triton
 	@scripts/install-triton.sh --onnx
 	@"$(HOME)/.cache/quorate-triton/bin/python" -B scripts/demo-model/prepare.py "$(DEMO_MODELS)" $(if $(MODEL),"$$MODEL")
 	@[ -x "$(DEMO)" ] || echo "demo: first build, about 15 minutes on two cores; later runs take seconds"
 	@$(CARGO) build --locked $(AS_TESTED)
 	@"$(DEMO)" lab demo --model "$(DEMO_MODELS)/first" --model "$(DEMO_MODELS)/second" \
-		--broken-model "$(DEMO_MODELS)/broken" $(if $(ONCE),--once)
+		--broken-model "$(DEMO_MODELS)/broken" $(if $(ONCE),--once) $(ARGS)
 
 check: ## Format, lints and every test that needs no server (ONLY=clippy TEST=name)
 	@scripts/setup.sh --dev

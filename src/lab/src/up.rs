@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use futures_util::future::LocalBoxFuture;
+use quorate_api::rest::{ClusterSummary, Health};
 use quorate_output::Progress;
 use quorate_output::interrupted;
 use quorate_output::{Console, Exit, Problem};
@@ -24,6 +25,8 @@ use super::{backup, create, database, down, form, logs, platform, show};
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The timeout of one probe through the router.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long SeaweedFS may take to accept writes once its filers listen.
+const SEAWEEDFS_TIMEOUT: Duration = Duration::from_secs(60);
 /// Lines of a log shown when the lab does not come up.
 const TAIL_LINES: usize = 15;
 
@@ -189,12 +192,15 @@ async fn open(
             {
                 if inventory.seaweedfs.is_some() {
                     progress.stage("waiting for SeaweedFS");
+                    seaweedfs::prepare(dir, &inventory).await?;
+                    await_seaweedfs(&inventory, spec, progress).await;
                 }
-                return seaweedfs::prepare(dir, &inventory).await;
+                return Ok(());
             }
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+    let last_stage = anyhow::anyhow!("the last stage was: {}", progress.current());
     Err(Problem::new(
         format!(
             "the tier did not open for writes, with all its supervisors, within {} s",
@@ -205,7 +211,26 @@ async fn open(
             dir.path().join("log").display()
         ),
     )
+    .because(last_stage)
     .into())
+}
+
+/// The filers listen before the masters have a leader and the supervisors have observed a gateway. If SeaweedFS
+/// remains unavailable, the lab stays up so that it can be repaired.
+async fn await_seaweedfs(inventory: &Inventory, spec: &LabSpec, progress: &Progress) {
+    let deadline = Instant::now() + SEAWEEDFS_TIMEOUT;
+    while Instant::now() < deadline {
+        let clusters = show::status(inventory).await.map(|view| view.seaweedfs);
+        let states = clusters.iter().flatten().map(|it| ClusterSummary::from(it).state);
+        if states.filter(|state| *state != Health::Unavailable).count() >= spec.seaweedfs_clusters().len() {
+            return;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    progress.milestone(format_args!(
+        "warning: SeaweedFS is still unavailable after {} s; see `quorate doctor`",
+        SEAWEEDFS_TIMEOUT.as_secs()
+    ));
 }
 
 /// Two supervisors open the tier. Until the third has joined, the loss of one of them ends the quorum.

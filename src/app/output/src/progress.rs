@@ -47,6 +47,11 @@ impl Progress {
         self.stage = stage;
     }
 
+    /// The current stage.
+    pub fn current(&self) -> &str {
+        &self.stage
+    }
+
     /// Prints a permanent line above the spinner.
     pub fn milestone(&self, text: impl Display) {
         if self.console.json {

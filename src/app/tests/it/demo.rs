@@ -6,6 +6,7 @@ use std::time::Duration;
 use std::{env, fs};
 
 use serde_json::Value;
+use tempfile::TempDir;
 
 use crate::lab::Lab;
 use crate::{quorate, text};
@@ -47,12 +48,39 @@ fn weed() -> PathBuf {
     weed.unwrap_or_else(|| panic!("`weed` is not installed: run scripts/setup.sh --dev"))
 }
 
-#[test]
-fn the_demo_loses_no_write_of_any_engine() {
+fn home_with_weed() -> TempDir {
     let home = tempfile::tempdir().unwrap();
     fs::create_dir_all(home.path().join(".local/bin")).unwrap();
     symlink(weed(), home.path().join(".local/bin/weed")).unwrap();
-    let (out, _) = demo(home.path(), &["--json"]);
+    home
+}
+
+/// The acknowledged and lost writes in an engine's row of the summary.
+fn counts(out: &str, engine: &str) -> (u64, u64) {
+    let row = out.lines().find(|line| line.starts_with(&format!("│ {engine} ")));
+    let words = row.unwrap_or_else(|| panic!("no row for {engine}: {out}")).rsplit(' ');
+    let mut numbers = words.filter_map(|word| word.parse().ok());
+    let lost = numbers.next().unwrap();
+    (numbers.next().unwrap(), lost)
+}
+
+#[test]
+fn the_demo_fits_one_screen_and_proves_each_engine_with_many_writes() {
+    let (out, err) = demo(home_with_weed().path(), &[]);
+    let screen = err + &out;
+    // `make` prints two lines before these, and without `--once` four follow.
+    assert!(screen.lines().count() <= 24 - 6, "{screen}");
+    assert!(screen.lines().all(|line| line.chars().count() <= 100), "{screen}");
+    assert!(!screen.contains("UNAVAILABLE"), "{screen}");
+    for engine in ["MariaDB", "Redis", "SeaweedFS"] {
+        let (acknowledged, lost) = counts(&out, engine);
+        assert!(acknowledged >= 100 && lost == 0, "{screen}");
+    }
+}
+
+#[test]
+fn the_demo_loses_no_write_of_any_engine() {
+    let (out, _) = demo(home_with_weed().path(), &["--json"]);
     let result: Value = serde_json::from_str(&out).unwrap();
     for engine in [&result, &result["redis"], &result["seaweedfs"]] {
         assert!(engine["killed"].is_string(), "{result:#}");
@@ -67,10 +95,10 @@ fn the_demo_loses_no_write_of_any_engine() {
 #[test]
 fn without_weed_the_demo_says_so_and_shows_two_engines() {
     let home = tempfile::tempdir().unwrap();
-    let (out, err) = demo(home.path(), &[]);
+    let (out, err) = demo(home.path(), &["--verbose"]);
     assert!(err.contains("without SeaweedFS") && err.contains("make setup"), "{err}");
     assert!(
-        out.contains("writes lost:          0") && out.contains("Redis: "),
+        out.contains("writes lost:          0") && counts(&out, "Redis").1 == 0,
         "{out}"
     );
     assert!(!out.contains("SeaweedFS"), "{out}");

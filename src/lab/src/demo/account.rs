@@ -10,6 +10,7 @@ use quorate_output::Console;
 use serde::Serialize;
 use tokio::time::{Instant, timeout};
 
+use super::summary::Row;
 use super::writers::Outcomes;
 
 /// The timeout for reading all rows back.
@@ -24,9 +25,9 @@ pub(super) struct FailoverReport {
     pub(super) acknowledged: usize,
     /// Ids that were acknowledged but are missing. Must be empty.
     pub(super) lost: Vec<u64>,
-    /// Writes that got no reply and were committed.
+    /// Writes that have an unknown outcome and were committed.
     unknown_present: usize,
-    /// Writes that got no reply and were not committed.
+    /// Writes that have an unknown outcome and were not committed.
     unknown_absent: usize,
     /// Refused by a server.
     refused: usize,
@@ -96,14 +97,33 @@ impl FailoverReport {
         Ok(account)
     }
 
+    /// The report as a row of the summary.
+    pub(super) fn row(&self) -> Row {
+        Row {
+            engine: "MariaDB",
+            killed: format!("primary {}", self.killed),
+            write_gap_ms: self.write_gap.as_millis(),
+            acknowledged: self.acknowledged,
+            lost: self.lost.len(),
+            others: vec![
+                (self.refused, "refused"),
+                (self.unknown_present, "committed without a result"),
+                (self.unknown_absent, "interrupted and not committed"),
+            ],
+        }
+    }
+
     /// Prints the report as text.
     pub(super) fn print(&self, console: Console) {
         console.line(format_args!("killed:               {} (SIGKILL)", self.killed));
         console.line(format_args!("write gap:            {} ms", self.write_gap.as_millis()));
         console.line(format_args!("writes acknowledged:  {}", self.acknowledged));
         console.line(format_args!("writes lost:          {}", self.lost.len()));
+        if !self.lost.is_empty() {
+            console.line(format_args!("lost ids:             {:?}", self.lost));
+        }
         console.line(format_args!(
-            "outcome unknown:      {} (connection broke before the answer; {} of them are there)",
+            "outcome unknown:      {} ({} of them were committed)",
             self.unknown_present + self.unknown_absent,
             self.unknown_present
         ));

@@ -60,15 +60,25 @@ impl Inferences {
         Ok(seen)
     }
 
-    pub(super) fn print(&self, console: Console) {
+    /// The result as one line.
+    pub(super) fn summary(&self) -> String {
+        let (served, failed) = (self.served_by_version(), self.failed);
+        format!("inferences on {}: {served}; {failed} failed", self.triton)
+    }
+
+    fn served_by_version(&self) -> String {
         let served = Vec::from_iter(
             self.served
                 .iter()
                 .map(|(version, count)| format!("{count} by version {version}")),
         );
+        served.join(", ")
+    }
+
+    pub(super) fn print(&self, console: Console) {
         console.line("");
         console.line(format_args!("Triton:               {}", self.triton));
-        console.line(format_args!("inferences served:    {}", served.join(", ")));
+        console.line(format_args!("inferences served:    {}", self.served_by_version()));
         console.line(format_args!("inferences failed:    {}", self.failed));
         if let Some(error) = &self.first_error {
             console.line(format_args!("first error:          {error}"));

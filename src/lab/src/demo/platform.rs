@@ -1,6 +1,6 @@
 //! `lab demo --model`: pushes, rollouts, a MariaDB failover and the loss of a Triton under inference load.
 //!
-//! It runs the `quorate model` commands that a user would type, and prints each of them.
+//! It runs the `quorate model` commands that a user would type, and prints each of them with `--verbose`.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use futures_util::future::try_join_all;
-use quorate_output::{Console, Exit, Problem};
+use quorate_output::{Exit, Problem};
 use quorate_registry::manifest::SAMPLES_FILE;
 use quorate_supervisor::config::RaftProfile;
 use rustix::process::Signal;
@@ -19,7 +19,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::account::FailoverReport;
 use super::inference::{CLIENTS, Inferences};
-use super::{DemoOptions, lab_options, ready, show_failover, stay};
+use super::screen::Screen;
+use super::{DemoOptions, Verdict, conclude, lab_options, ready, show_failover, summary};
 use crate::up::{self, Until};
 use crate::{Inventory, LabDir, UpOptions, process};
 
@@ -30,16 +31,16 @@ const AROUND_KILL: Duration = Duration::from_secs(3);
 
 /// Runs the demo, with `first` as the initial version.
 pub(super) async fn perform(
-    console: Console,
+    screen: Screen,
     dir: &LabDir,
     first: &Path,
     options: &DemoOptions,
-) -> anyhow::Result<Exit> {
+) -> anyhow::Result<Verdict> {
     let request = first_sample(first)?;
     for model in options.model.iter().chain(&options.broken_model) {
         first_sample(model)?;
     }
-    console.remark(format_args!(
+    screen.detail(format_args!(
         "starting MariaDB, SeaweedFS, a model registry and {TRITONS} Triton servers in {} (20 to 90 s)",
         dir.path().display()
     ));
@@ -49,22 +50,16 @@ pub(super) async fn perform(
         raft_profile: RaftProfile::Tolerant,
         ..lab_options()
     };
-    let runner = up::start(console, dir, &lab, Until::ProcessExits).await?;
+    screen.step("starting the lab (20 to 90 s)").done();
+    let runner = up::start(screen.stages(), dir, &lab, Until::ProcessExits).await?;
     let program = std::env::current_exe().context("finding this program's own file")?;
     let demo = Demo {
-        console,
+        screen,
         dir,
         options,
         program,
     };
-    let exit = tokio::select! {
-        exit = Box::pin(demo.run(first, &request)) => exit?,
-        signal = quorate_output::interrupted() => return signal.map(|()| Exit::Failure),
-    };
-    if !options.once {
-        stay(console, dir, runner).await?;
-    }
-    Ok(exit)
+    conclude(screen, dir, options, runner, Box::pin(demo.run(first, &request))).await
 }
 
 /// The body of an inference request with the inputs of a model's first sample.
@@ -88,17 +83,17 @@ fn first_sample(model: &Path) -> Result<Value, Problem> {
 }
 
 struct Demo<'a> {
-    console: Console,
+    screen: Screen,
     dir: &'a LabDir,
     options: &'a DemoOptions,
     program: PathBuf,
 }
 
 impl Demo<'_> {
-    async fn run(&self, first: &Path, request: &Value) -> anyhow::Result<Exit> {
-        self.release(first, Exit::Ok).await?;
+    async fn run(&self, first: &Path, request: &Value) -> anyhow::Result<Verdict> {
+        self.release("deploying the model", first, Exit::Ok).await?;
         let (inventory, stop) = (Inventory::require(self.dir)?, CancellationToken::new());
-        self.console.remark(format_args!(
+        self.screen.detail(format_args!(
             "{CLIENTS} clients now send inference requests to each Triton, without retries"
         ));
         let tritons = inventory.platform.iter().filter(|it| it.is_triton());
@@ -110,43 +105,50 @@ impl Demo<'_> {
         });
         let (inferences, (account, broken)) = tokio::try_join!(load, changes)?;
         let routed = self.kill_triton(&inventory, request).await?;
-        if self.console.json {
-            let cluster = ready(&inventory).await?.clusters.into_iter().next();
-            let epoch = cluster.as_ref().map(|it| it.epoch);
-            let mariadb = account.document(cluster.and_then(|it| it.primary), epoch, None, None);
-            self.console.document(
-                &json!({"mariadb": mariadb, "inferences": inferences, "route": routed, "rolled_back": broken}),
-            )?;
-        } else {
-            self.command(&["status"]).status().await?;
-            self.console.line("");
-            account.print(self.console);
-            inferences.iter().chain([&routed]).for_each(|it| it.print(self.console));
-        }
         let is_clean =
             |it: &Inferences| it.failed == 0 && broken.is_none_or(|version| !it.served.contains_key(&version));
         let has_failed_over = routed.failed <= CLIENTS as u64;
-        Ok(
-            if has_failed_over && account.lost.is_empty() && inferences.iter().all(is_clean) {
-                Exit::Ok
-            } else {
-                Exit::Failure
-            },
-        )
+        let has_passed = has_failed_over && account.lost.is_empty() && inferences.iter().all(is_clean);
+        let verdict = if has_passed { Verdict::Passed } else { Verdict::Failed };
+        let (console, status) = (self.screen.console, ready(&inventory).await?);
+        if console.json {
+            let cluster = status.clusters.into_iter().next();
+            let epoch = cluster.as_ref().map(|it| it.epoch);
+            let mariadb = account.document(cluster.and_then(|it| it.primary), epoch, None, None);
+            console.document(
+                &json!({"mariadb": mariadb, "inferences": inferences, "route": routed, "rolled_back": broken}),
+            )?;
+            return Ok(verdict);
+        }
+        if self.screen.verbose || !has_passed {
+            self.command(&["status"]).status().await?;
+            console.line("");
+            account.print(console);
+            inferences.iter().chain([&routed]).for_each(|it| it.print(console));
+        }
+        let mut page = summary::page(console, &[account.row()], &status);
+        for it in inferences.iter().chain([&routed]) {
+            page.line(it.summary());
+        }
+        if let Some(version) = broken {
+            page.line(format_args!("the broken version {version} was rolled back"));
+        }
+        console.line(page);
+        Ok(verdict)
     }
 
     /// The failover and the rollouts. Also returns the number of the broken version.
     async fn change(&self) -> anyhow::Result<(FailoverReport, Option<u64>)> {
-        let account = show_failover(self.console, self.dir).await?;
+        let account = show_failover(self.screen, self.dir).await?;
         for model in self.options.model.iter().skip(1) {
-            self.release(model, Exit::Ok).await?;
+            self.release("rolling out the next version under load", model, Exit::Ok)
+                .await?;
         }
         let Some(model) = &self.options.broken_model else {
             return Ok((account, None));
         };
-        self.console
-            .remark("the next version is broken, so its rollout is expected to fail");
-        Ok((account, Some(self.release(model, Exit::Failure).await?)))
+        let step = "rolling out a broken version, which must be rolled back";
+        Ok((account, Some(self.release(step, model, Exit::Failure).await?)))
     }
 
     async fn kill_triton(&self, inventory: &Inventory, request: &Value) -> anyhow::Result<Inferences> {
@@ -165,14 +167,12 @@ impl Demo<'_> {
             format!("the route, while {} was killed", victim.id),
             CancellationToken::new(),
         );
+        self.screen.detail("only calls that the killed Triton is running may fail: they are not repeated, because one might have caused the crash");
+        let _progress = self
+            .screen
+            .step(format_args!("Triton: killing {} under callers of the route", victim.id));
         let kill = async {
             sleep(AROUND_KILL).await;
-            self.console.remark("");
-            self.console.remark(format_args!(
-                "the clients now use the route; killing Triton {} with SIGKILL",
-                victim.id
-            ));
-            self.console.remark("only calls that it is running may fail: they are not repeated, because one might have caused the crash");
             ensure!(
                 victim
                     .pid
@@ -188,39 +188,43 @@ impl Demo<'_> {
     }
 
     /// Pushes and deploys a directory, and returns its version.
-    async fn release(&self, model: &Path, expected: Exit) -> anyhow::Result<u64> {
-        let logs = format!("the logs are in {}", self.dir.path().join("log").display());
+    async fn release(&self, step: &str, model: &Path, expected: Exit) -> anyhow::Result<u64> {
+        let progress = self.screen.step(step);
+        // With `--verbose`, the commands show their own progress.
+        let _progress = (!self.screen.verbose).then_some(progress);
         let mut push = self.command(&["push", MODEL, &model.to_string_lossy()]);
-        let pushed = push
-            .arg("--json")
-            .stdout(Stdio::piped())
-            .spawn()?
-            .wait_with_output()
+        let pushed = self
+            .run_command(push.arg("--json").stdout(Stdio::piped()), "the push", Exit::Ok)
             .await?;
-        let result = String::from_utf8_lossy(&pushed.stdout);
-        ensure!(
-            pushed.status.success(),
-            Problem::new(format!("the push failed ({}) {result}", pushed.status), logs)
-        );
-        let version = serde_json::from_str::<Value>(&result)?["version"]
+        let version = serde_json::from_slice::<Value>(&pushed)?["version"]
             .as_u64()
             .context("the push returned no version")?;
-        let status = self.command(&["deploy", MODEL, &version.to_string()]).status().await?;
-        let expected = expected as i32;
-        ensure!(
-            status.code() == Some(expected),
-            Problem::new(
-                format!("the rollout of version {version} ended with {status}; expected {expected}"),
-                logs
-            )
-        );
+        let mut deploy = self.command(&["deploy", MODEL, &version.to_string()]);
+        self.run_command(&mut deploy, &format!("the rollout of version {version}"), expected)
+            .await?;
         Ok(version)
     }
 
+    /// Returns the captured stdout. Without `--verbose`, the output is printed only as the cause of an error.
+    async fn run_command(&self, command: &mut Command, what: &str, expected: Exit) -> anyhow::Result<Vec<u8>> {
+        if !self.screen.verbose {
+            command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        }
+        let output = command.spawn()?.wait_with_output().await?;
+        let (status, expected) = (output.status, expected as i32);
+        if status.code() == Some(expected) {
+            return Ok(output.stdout);
+        }
+        let logs = format!("the logs are in {}", self.dir.path().join("log").display());
+        let problem = Problem::new(format!("{what} ended with {status}; expected {expected}"), logs);
+        let printed = String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned();
+        Err(problem.because(anyhow::Error::msg(printed)).into())
+    }
+
     fn command(&self, arguments: &[&str]) -> Command {
-        self.console.remark("");
-        self.console
-            .remark(format_args!("$ quorate model {}", arguments.join(" ")));
+        self.screen.detail("");
+        self.screen
+            .detail(format_args!("$ quorate model {}", arguments.join(" ")));
         let mut command = Command::new(&self.program);
         command.arg("--lab").arg(self.dir.path()).arg("model").args(arguments);
         // These would direct the command at the user's real registry.

@@ -1,24 +1,28 @@
-//! The Redis failover: a master is killed while an application writes, and every key that a replica acknowledged is
+//! The Redis failover: a master is killed while applications write, and every key that a replica acknowledged is
 //! read back.
 
 use std::time::Duration;
 
 use anyhow::Context as _;
-use quorate_output::{Console, Problem, Progress};
+use futures_util::future::{join_all, try_join_all};
+use quorate_output::Problem;
 use quorate_redis::{Application, Client};
 use rustix::process::Signal;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use super::{AFTER_RECOVERY, RECOVERY_MAX};
+use super::load::Load;
+use super::screen::Screen;
+use super::summary::Row;
+use super::{RECOVERY_MAX, WRITERS};
 use crate::dir::LabDir;
 use crate::inventory::Inventory;
-use crate::{process, show};
+use crate::{accounts, process, show};
 
 /// Servers: three masters with a replica each.
 pub(super) const SERVERS: u16 = 6;
-/// How long the application writes before the kill.
-const BEFORE_KILL: Duration = Duration::from_secs(1);
+/// Confirmed writes before the kill, and again after it. A third of them go to the killed master's slots.
+const WRITES_MIN: usize = 500;
 /// The request timeout; longer than the router waits for a new master.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// The timeout for a replica's acknowledgement, in milliseconds.
@@ -34,54 +38,64 @@ pub(super) struct FailoverReport {
     acknowledged: usize,
     pub(super) lost: usize,
     errors: usize,
+    /// Accepted by a master, but not confirmed by its replica.
+    #[serde(skip)]
+    unconfirmed: usize,
 }
 
+/// One writer's keys.
 #[derive(Debug, Default)]
 struct Written {
+    /// Random, so that a key of an earlier run cannot stand in for a lost one.
+    prefix: String,
     /// Keys that a replica has too.
     confirmed: Vec<u64>,
+    unconfirmed: usize,
     errors: usize,
     /// Longest time that a write took.
     gap: Duration,
 }
 
 /// Kills the first master under load; none if the lab has no Redis.
-pub(super) async fn show_failover(console: Console, dir: &LabDir) -> anyhow::Result<Option<FailoverReport>> {
+pub(super) async fn show_failover(screen: Screen, dir: &LabDir) -> anyhow::Result<Option<FailoverReport>> {
     let inventory = Inventory::require(dir)?;
     let Some(address) = inventory.routers.first().and_then(|router| router.redis.clone()) else {
         return Ok(None);
     };
-    let connected = Client::default().application(&address, REQUEST_TIMEOUT).await;
-    let mut application = connected.context("connecting to Redis through the router")?;
-    let (victim, pid) = master(&inventory).await?;
-    let mut progress = Progress::new(console);
-    progress.stage("an application writes to Redis through the router");
-    let begun = Instant::now();
-    let mut writer = application.clone();
-    let writing = write(&mut writer, begun + BEFORE_KILL + AFTER_RECOVERY);
+    let mut progress = screen.step("Redis: killing a master under load");
+    let client = Client::default();
+    let connected = try_join_all((0..WRITERS).map(|_| client.application(&address, REQUEST_TIMEOUT))).await;
+    let mut applications = connected.context("connecting to Redis through the router")?;
+    let load = Load::new(WRITES_MIN);
+    let writing = async { Ok(join_all(applications.iter_mut().map(|it| write(it, &load))).await) };
     let killing = async {
-        sleep(BEFORE_KILL).await;
-        progress.milestone(format_args!(
-            "now killing the Redis master {victim} (pid {pid}) with SIGKILL"
-        ));
-        process::signal(pid, dir, Signal::KILL)
+        load.warm_up().await;
+        let (victim, pid) = master(&inventory).await?;
+        let text = format!("now killing the Redis master {victim} (pid {pid}) with SIGKILL");
+        screen.milestone(&mut progress, text);
+        if !process::signal(pid, dir, Signal::KILL) {
+            return Err(Problem::new(format!("cannot kill {victim} (pid {pid})"), "run the demo again").into());
+        }
+        load.killed();
+        anyhow::Ok(victim)
     };
-    let (written, killed) = tokio::join!(writing, killing);
-    if !killed {
-        return Err(Problem::new(format!("cannot kill {victim} (pid {pid})"), "run the demo again").into());
+    let (written, killed) = tokio::try_join!(writing, killing)?;
+    if !load.has_recovered() {
+        let limit = RECOVERY_MAX.as_secs();
+        let problem = format!("Redis confirmed no write within {limit} s after {killed} was killed");
+        return Err(Problem::new(problem, format!("the logs are in {}", dir.path().join("log").display())).into());
     }
-    let mut lost = 0;
-    for key in &written.confirmed {
-        let stored = application.read(&name(*key)).await.context("reading the keys back")?;
-        lost += usize::from(stored != Some(*key));
-    }
+    progress.stage("reading every key back");
+    let reading = applications.iter_mut().zip(&written);
+    let lost = try_join_all(reading.map(|(application, keys)| count_lost(application, keys))).await?;
     progress.done();
     Ok(Some(FailoverReport {
-        killed: victim,
-        write_gap_ms: written.gap.as_millis(),
-        acknowledged: written.confirmed.len(),
-        lost,
-        errors: written.errors,
+        killed,
+        write_gap_ms: written.iter().map(|it| it.gap.as_millis()).max().unwrap_or_default(),
+        acknowledged: written.iter().map(|it| it.confirmed.len()).sum(),
+        lost: lost.into_iter().sum(),
+        errors: written.iter().map(|it| it.errors).sum(),
+        unconfirmed: written.iter().map(|it| it.unconfirmed).sum(),
     }))
 }
 
@@ -96,45 +110,64 @@ async fn master(inventory: &Inventory) -> anyhow::Result<(String, u32)> {
         .ok_or_else(|| Problem::new("there is no Redis master to kill", "see `quorate status`").into())
 }
 
-fn name(key: u64) -> String {
-    format!("demo:{key}")
+impl Written {
+    fn name(&self, key: u64) -> String {
+        format!("demo:{}:{key}", self.prefix)
+    }
 }
 
-async fn write(application: &mut Application, until: Instant) -> Written {
-    let mut written = Written::default();
+async fn write(application: &mut Application, load: &Load) -> Written {
+    let mut written = Written {
+        prefix: accounts::random_id(),
+        ..Written::default()
+    };
     let mut last = Instant::now();
-    for key in 0.. {
-        // On a busy machine the failover can outlast `until` before any write is confirmed.
-        let overtime = if written.confirmed.is_empty() {
-            RECOVERY_MAX
+    for key in (0..u64::MAX).take_while(|_| !load.is_over()) {
+        let sent = Instant::now();
+        if application.write(&written.name(key), key).await.is_ok() {
+            written.gap = written.gap.max(last.elapsed());
+            // A key without a replica's acknowledgement may be lost with the master.
+            if application
+                .replicas(CONFIRM_MAX_MS)
+                .await
+                .is_ok_and(|replicas| replicas > 0)
+            {
+                written.confirmed.push(key);
+                load.acknowledge(sent);
+            } else {
+                written.unconfirmed += 1;
+            }
+            last = Instant::now();
         } else {
-            Duration::ZERO
-        };
-        if Instant::now() >= until + overtime {
-            break;
-        }
-        if application.write(&name(key), key).await.is_err() {
             written.errors += 1;
-            continue;
         }
-        written.gap = written.gap.max(last.elapsed());
-        let replicas = application.replicas(CONFIRM_MAX_MS).await;
-        // A key without a replica's acknowledgement may be lost with the master.
-        if replicas.is_ok_and(|replicas| replicas > 0) {
-            written.confirmed.push(key);
-        }
-        last = Instant::now();
         sleep(PAUSE).await;
     }
     written
 }
 
+async fn count_lost(application: &mut Application, written: &Written) -> anyhow::Result<usize> {
+    let mut lost = 0;
+    for key in &written.confirmed {
+        let stored = application.read(&written.name(*key)).await;
+        lost += usize::from(stored.context("reading the keys back")? != Some(*key));
+    }
+    Ok(lost)
+}
+
 impl FailoverReport {
-    /// Prints the result as one line.
-    pub(super) fn print(&self, console: Console) {
-        console.line(format_args!(
-            "Redis:                killed {}, write gap {} ms, {} writes confirmed, {} lost, {} errors",
-            self.killed, self.write_gap_ms, self.acknowledged, self.lost, self.errors
-        ));
+    /// The report as a row of the summary.
+    pub(super) fn row(&self) -> Row {
+        Row {
+            engine: "Redis",
+            killed: format!("master {}", self.killed),
+            write_gap_ms: self.write_gap_ms,
+            acknowledged: self.acknowledged,
+            lost: self.lost,
+            others: vec![
+                (self.errors, "returned an error"),
+                (self.unconfirmed, "not confirmed by a replica (WAIT)"),
+            ],
+        }
     }
 }

@@ -1,7 +1,6 @@
 //! The SeaweedFS failover: a volume server is killed while S3 clients upload through the router, and every
 //! acknowledged object is downloaded and compared.
 
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -13,7 +12,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::account::gap_around;
 use super::bucket::Bucket;
-use super::{AFTER_RECOVERY, BEFORE_KILL, RECOVERY_MAX, WRITERS};
+use super::load::Load;
+use super::screen::Screen;
+use super::summary::Row;
+use super::{RECOVERY_MAX, WRITERS};
 use crate::dir::LabDir;
 use crate::inventory::Inventory;
 use crate::seaweedfs::{VOLUMES_MIN, check};
@@ -26,6 +28,8 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(120);
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
 /// Between a writer's uploads: SeaweedFS saturates two cores at about 100 uploads a second.
 const UPLOAD_PAUSE: Duration = Duration::from_millis(50);
+/// Acknowledged uploads before the kill, and again after it.
+const WRITES_MIN: usize = 100;
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// Large enough to be stored on volume servers and not in the filers' database.
 const OBJECT_BYTES: usize = 16 * 1024;
@@ -47,14 +51,12 @@ struct Ledger {
     /// Keys, with the time of their acknowledgement.
     acknowledged: Vec<(String, Instant)>,
     errors: usize,
-    /// When the first upload that was sent after the kill was acknowledged.
-    recovered_at: Option<Instant>,
 }
 
 /// How many volume servers the demo starts. Reports the reason if that is none.
 pub(super) fn volume_servers(console: Console, dir: &LabDir) -> anyhow::Result<u16> {
     let reason = if check(VOLUMES_MIN).is_err() {
-        "`weed` is not on PATH or in ~/.local/bin; `make setup` installs it"
+        "`weed` is not on PATH or in ~/.local/bin; run `make setup`"
     } else if LabSpec::load(dir)?.is_some_and(|spec| spec.seaweedfs == 0) {
         "this lab was created without it; use a new directory"
     } else {
@@ -65,28 +67,28 @@ pub(super) fn volume_servers(console: Console, dir: &LabDir) -> anyhow::Result<u
 }
 
 /// Kills a volume server under load; `None` if the lab has no SeaweedFS.
-pub(super) async fn show_failover(console: Console, dir: &LabDir) -> anyhow::Result<Option<FailoverReport>> {
+pub(super) async fn show_failover(screen: Screen, dir: &LabDir) -> anyhow::Result<Option<FailoverReport>> {
     let inventory = Inventory::require(dir)?;
     let Some(address) = inventory.routers.first().and_then(|router| router.s3.clone()) else {
         return Ok(None);
     };
     let bucket = Bucket::new(address, inventory.accounts.app)?;
     let logs = || format!("the logs are in {}", dir.path().join("log").display());
-    let mut progress = Progress::new(console);
+    let mut progress = screen.step("SeaweedFS: killing a volume server under load");
     progress.stage("waiting for SeaweedFS to accept uploads");
     let prepared = retry(STARTUP_TIMEOUT, || prepare(&bucket)).await;
     prepared.with_context(|| format!("SeaweedFS accepts no uploads; {}", logs()))?;
 
     progress.stage(format_args!("{WRITERS} writers upload objects through the router"));
-    let killed_at = OnceLock::new();
-    let writing = async { Ok(join_all((0..WRITERS).map(|_| write(&bucket, &killed_at))).await) };
+    let load = Load::new(WRITES_MIN);
+    let writing = async { Ok(join_all((0..WRITERS).map(|_| write(&bucket, &load))).await) };
     let killing = async {
-        sleep(BEFORE_KILL).await;
-        let victim = kill_volume_server(dir, &progress).await?;
-        anyhow::Ok((victim, *killed_at.get_or_init(Instant::now)))
+        load.warm_up().await;
+        let victim = kill_volume_server(screen, dir, &mut progress).await?;
+        anyhow::Ok((victim, load.killed()))
     };
     let (ledgers, (killed, killed_at)) = tokio::try_join!(writing, killing)?;
-    if ledgers.iter().all(|ledger| ledger.recovered_at.is_none()) {
+    if !load.has_recovered() {
         let limit = RECOVERY_MAX.as_secs();
         let problem = format!("SeaweedFS acknowledged no upload within {limit} s after {killed} was killed");
         return Err(Problem::new(problem, logs()).into());
@@ -113,7 +115,7 @@ async fn prepare(bucket: &Bucket) -> reqwest::Result<()> {
 }
 
 /// Kills the volume server that has the most volumes, and returns its id.
-async fn kill_volume_server(dir: &LabDir, progress: &Progress) -> anyhow::Result<String> {
+async fn kill_volume_server(screen: Screen, dir: &LabDir, progress: &mut Progress) -> anyhow::Result<String> {
     let inventory = Inventory::require(dir)?;
     let status = show::status(&inventory).await?;
     let volumes = |address: &str| {
@@ -126,9 +128,10 @@ async fn kill_volume_server(dir: &LabDir, progress: &Progress) -> anyhow::Result
         .max_by_key(|(server, _)| volumes(&server.address))
         .ok_or_else(|| Problem::new("no SeaweedFS volume server is running", "see `quorate status`"))?;
     let id = &server.id;
-    progress.milestone(format_args!(
-        "now killing the SeaweedFS volume server {id} (pid {pid}) with SIGKILL"
-    ));
+    screen.milestone(
+        progress,
+        format_args!("now killing the SeaweedFS volume server {id} (pid {pid}) with SIGKILL"),
+    );
     if !process::signal(pid, dir, Signal::KILL) {
         return Err(Problem::new(format!("cannot kill {id} (pid {pid})"), "restart the demo").into());
     }
@@ -136,7 +139,7 @@ async fn kill_volume_server(dir: &LabDir, progress: &Progress) -> anyhow::Result
 }
 
 /// Uploads until shortly after the recovery, or until the recovery is overdue.
-async fn write(bucket: &Bucket, killed_at: &OnceLock<Instant>) -> Ledger {
+async fn write(bucket: &Bucket, load: &Load) -> Ledger {
     // Random, so that an object of an earlier run cannot stand in for a lost one.
     let prefix = accounts::random_id();
     let mut ledger = Ledger::default();
@@ -144,14 +147,11 @@ async fn write(bucket: &Bucket, killed_at: &OnceLock<Instant>) -> Ledger {
         let (key, sent) = (format!("{prefix}-{sequence}"), Instant::now());
         if bucket.put(&key, content(&key)).await.is_ok() {
             ledger.acknowledged.push((key, Instant::now()));
-            if killed_at.get().is_some_and(|at| sent > *at) {
-                ledger.recovered_at.get_or_insert_with(Instant::now);
-            }
+            load.acknowledge(sent);
         } else {
             ledger.errors += 1;
         }
-        let recovered = ledger.recovered_at.is_some_and(|at| at.elapsed() >= AFTER_RECOVERY);
-        if recovered || killed_at.get().is_some_and(|at| at.elapsed() >= RECOVERY_MAX) {
+        if load.is_over() {
             break;
         }
         sleep(UPLOAD_PAUSE).await;
@@ -193,12 +193,16 @@ where
 }
 
 impl FailoverReport {
-    /// Prints the result as one line.
-    pub(super) fn print(&self, console: Console) {
-        console.line(format_args!(
-            "SeaweedFS:            killed {}, write gap {} ms, {} writes acknowledged, {} lost, {} errors",
-            self.killed, self.write_gap_ms, self.acknowledged, self.lost, self.errors
-        ));
+    /// The report as a row of the summary.
+    pub(super) fn row(&self) -> Row {
+        Row {
+            engine: "SeaweedFS",
+            killed: format!("volume server {}", self.killed),
+            write_gap_ms: self.write_gap_ms,
+            acknowledged: self.acknowledged,
+            lost: self.lost,
+            others: vec![(self.errors, "returned an error")],
+        }
     }
 }
 

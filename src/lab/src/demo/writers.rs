@@ -23,9 +23,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) struct Outcomes {
     /// Acknowledged: id and time.
     pub(super) acknowledged: Vec<(u64, Instant)>,
-    /// Inserts that got no reply and may or may not be committed. They are never retried.
+    /// Inserts that got no reply, or an error that leaves the outcome open, and are never retried.
     pub(super) unknown: Vec<u64>,
-    /// Inserts that the server rejected.
+    /// Inserts that were rejected and changed nothing.
     pub(super) refused: Vec<u64>,
     /// Connections opened after the first.
     pub(super) reconnects: u64,
@@ -124,7 +124,7 @@ async fn insert(conn: &mut Conn, writer: u32, progress: &Progress, outcomes: &mu
             progress.latest.send_replace(Some(sent));
             true
         }
-        Ok(Err(Error::Server(_))) => {
+        Ok(Err(Error::Server(error))) if is_refusal(error.code) => {
             outcomes.refused.push(id);
             false
         }
@@ -132,5 +132,22 @@ async fn insert(conn: &mut Conn, writer: u32, progress: &Progress, outcomes: &mu
             outcomes.unknown.push(id);
             false
         }
+    }
+}
+
+/// Whether an error guarantees that nothing was changed (docs/mysql-router.md, "Errors"): too many connections, no
+/// server in time, rolled back, read-only, interrupted.
+const fn is_refusal(code: u16) -> bool {
+    matches!(code, 1040 | 1053 | 1213 | 1290 | 1317)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_outcome_or_a_killed_connection_is_not_a_refusal() {
+        assert!(is_refusal(1213));
+        assert!(!is_refusal(1180) && !is_refusal(1927));
     }
 }
