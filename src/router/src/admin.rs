@@ -1,4 +1,4 @@
-//! `/healthz`, `/readyz`, `/metrics`.
+//! The admin listener: `/healthz`, `/readyz` and `/metrics`.
 
 use std::sync::Arc;
 
@@ -28,7 +28,9 @@ pub(crate) struct Admin {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) inference: Option<Arc<quorate_router_inference::Route>>,
     pub(crate) dial_failures: Arc<DialFailures>,
+    /// Refusals by agents' proxies that have newer state than this router's route table.
     pub(crate) refusals: Arc<DialFailures>,
+    /// Agents' proxies that respond but are not open for clients.
     pub(crate) closed: Arc<DialFailures>,
     pub(crate) accounts: Option<Accounts>,
     pub(crate) tls: Arc<Tls>,

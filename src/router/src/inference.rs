@@ -1,4 +1,5 @@
-//! Starts the inference route: within a full router, or alone in a pod, where it must not wait for a certificate.
+//! Starts the inference route, which is the router's proxy to Triton servers: within a full router, or alone in a pod,
+//! where it must not wait for a certificate.
 
 use std::sync::Arc;
 
@@ -67,7 +68,8 @@ impl InferenceResources {
     }
 }
 
-/// Serves only `inference` until `shutdown`. It reports to the supervisors once `enrolled` has returned the configuration with its id.
+/// Serves only `inference` until `shutdown`. It reports to the supervisors once `enrolled` resolves, which is when they
+/// have issued its certificate and id.
 ///
 /// It sends no report on MariaDB, so no failover waits for it.
 ///

@@ -1,4 +1,7 @@
 //! The composition root: creates the router's components and starts their tasks.
+//!
+//! The driver is the task that applies route tables to the epoch state machine. In a takeover (a restart that keeps the
+//! sockets), the old process is the predecessor and the new one the successor.
 
 mod engines;
 
@@ -168,6 +171,7 @@ impl Components {
         let (to_disk, for_disk) = watch::channel(None);
         let (written, on_disk) = watch::channel(Epoch::ZERO);
         let (fault, disk_fault) = watch::channel(None);
+        // Filled by `probe_alternatives`, which tests whether this router reaches nodes other than the primary.
         let alternatives = watch::Sender::default();
         let mut driver = Driver {
             machine: EpochMachine::new(config.router.clone(), config.cluster.clone()),

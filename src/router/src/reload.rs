@@ -116,7 +116,8 @@ fn merged(current: &Config, wanted: Config) -> (Config, Vec<&'static str>) {
     (next, needs_restart.collect())
 }
 
-/// Several entries are matched by `listen`, not by position: reordering the list must not point a listener at another cluster.
+/// Merges the `redis` sections of the configuration (`RedisSide`). Several entries are matched by `listen`, not by
+/// position: reordering the list must not point a listener at another cluster.
 fn merged_redis(current: &[RedisSide], wanted: &[RedisSide]) -> OneOrMany<RedisSide> {
     let is_single = current.len() == 1 && wanted.len() == 1;
     let merge = |(index, old): (usize, &RedisSide)| {

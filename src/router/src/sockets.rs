@@ -1,4 +1,5 @@
-//! The listening sockets, newly bound or inherited in a takeover.
+//! The listening sockets, newly bound or inherited in a takeover. There the old process lists its sockets in an
+//! `Offer`, and the new one receives them as `ClaimedSockets`.
 
 use std::io;
 use std::net::SocketAddr;

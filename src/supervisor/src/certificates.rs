@@ -56,7 +56,7 @@ impl Certificates {
         }
     }
 
-    /// The renewed certificate as PEM, if the verified one is due and this supervisor renews certificates.
+    /// The renewed certificate as PEM, if the verified one is due for renewal and this supervisor renews certificates.
     pub(crate) fn renewal(&self, verified: &[CertificateDer<'_>]) -> Option<String> {
         let renewed = self.renewer.as_ref()?.renew(verified.first()?);
         renewed.unwrap_or_else(|error| {

@@ -1,8 +1,9 @@
 //! Assesses whether the supervisors have a quorum, and explains why not.
 //!
-//! Inputs: this node's Raft state and the peers' last reports. Rule: there is a quorum if a working leader is known,
-//! and a majority of the voters is linked, receives its log and has a writable disk. The result feeds the status,
-//! findings and metrics; the right to act comes from `Authority`.
+//! Inputs: this node's Raft state and the peers' last reports, as kept by a cluster's or the tier's state machine
+//! (`machine`). Rule: there is a quorum if a working leader is known, and a majority of the voters is linked, receives
+//! its log and has a writable disk. The result feeds the status, findings and metrics; the right to act comes from
+//! `Authority`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -189,7 +190,8 @@ impl Group {
         linked
     }
 
-    /// The group and the plan for display. The plan is qualified where this supervisor's state may be stale.
+    /// The group and the plan for display. The plan is marked as blocked or replaced where this supervisor's state may
+    /// be stale.
     pub(crate) fn assess(self, machine: &mut Machine, now: Moment) -> (Self, Voters, Arc<Plan>) {
         let plan = machine.cached_plan(now);
         let (mut group, voters) = self.with_reachability(machine, now);

@@ -16,7 +16,7 @@ use self::findings::Problem;
 pub(crate) const AUTHOR: &str = "inference";
 /// Routers report every second.
 const CURRENT_FOR: Duration = Duration::from_secs(5);
-/// Without any report for this long, the route is taken to be removed.
+/// Without any report for this long, the routers' inference proxy is assumed to have been removed.
 const FORGET_AFTER: Duration = Duration::from_mins(15);
 /// All routers see the same servers, so a sample of them is enough.
 const ROUTERS_MAX: usize = 64;

@@ -1,4 +1,4 @@
-//! MariaDB: one [`machine`] per cluster decides, and one task per machine executes its effects.
+//! MariaDB: one state [`machine`] per cluster decides, and the main event loop (`core`) executes their effects.
 
 pub(crate) mod controllers;
 pub(crate) mod core;

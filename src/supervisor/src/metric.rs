@@ -211,7 +211,7 @@ pub(crate) fn paused(cluster: &str, is_paused: bool) {
     cluster_gauge("quorate_paused", cluster).set(flag(is_paused));
 }
 
-/// Sets the gauges of one MariaDB cluster.
+/// Sets the gauges of one MariaDB cluster, from its state machine and the state of the Raft group.
 pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     let (group, voters, plan) = group.assess(machine, now);
     let (machine, state) = (&*machine, machine.state());

@@ -1,7 +1,7 @@
 //! The REST API for operators.
 //!
 //! ```text
-//!   request ─► timeout ─► token ─► role ─► handler ─► read the machine | request a change | watch Raft's state
+//!   request ─► timeout ─► token ─► role ─► handler ─► read a state machine | request a change | watch Raft's state
 //! ```
 //!
 //! Every supervisor serves reads, except those that need the leader's view. A follower answers these, and all changes,

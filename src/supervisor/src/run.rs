@@ -82,6 +82,7 @@ pub fn run_with_build(
         };
         let controllers = start_clusters(&config, &environment)?;
         let (core, inputs) = mpsc::channel(INPUTS_MAX);
+        // What this supervisor observes of each cluster, from the main event loop (`Core`) to its peers.
         let (views, view_receiver) = watch::channel(Views::new());
         let builds = Builds::new(build.clone());
         let link_context = LinkContext {
@@ -173,7 +174,7 @@ fn dial_peers(
     }
 }
 
-/// Starts mirroring state to Kubernetes, and returns the signer of routers' certificates. Both need a `kubernetes`
+/// Starts publishing state to Kubernetes, and returns the signer of routers' certificates. Both need a `kubernetes`
 /// section.
 fn serve_pods(
     config: &Config,
@@ -239,14 +240,15 @@ fn rules(config: &Config, controllers: &ClusterControllers) -> AdmissionRules {
     }
 }
 
-/// Creates the machines of the tier and of the MariaDB clusters, and starts the threads of the other clusters.
+/// Creates the state machines of the tier and of the MariaDB clusters, and starts the threads of the other clusters.
 fn start_clusters(config: &Config, environment: &Environment) -> Result<ClusterControllers, Error> {
     let profile = quorate_raft::Profile::from(config.raft_profile);
     let settings = Settings {
         me: config.me(),
         supervisors: config.peers.len(),
         nonce: rand::random(),
-        // Twice the leader's own lease, which tolerates a delayed heartbeat on a busy machine but not a lost quorum.
+        // How long a leader may act after a quorum's acknowledgement: twice Raft's own leader lease, which tolerates a
+        // delayed heartbeat on a busy machine but not a lost quorum.
         authority: profile.election_max().saturating_mul(2),
     };
     let engines = Engines::start(config, &settings, environment).map_err(Error::Thread)?;

@@ -7,6 +7,7 @@
 //!                    └──► members, inventory, journal ──► Raft
 //! ```
 //! Only `observer`, `executor`, `checks`, `lock` and `local` do IO. `direct` runs the same operations without a quorum.
+//! `journal` records events, and `frontends` tracks the health of masters, filers and gateways.
 
 mod active_jobs;
 mod checks;

@@ -1,8 +1,9 @@
 //! The decisions that belong to no cluster: the log format, the supervisors' health and the removal of records. No IO.
 //!
-//! Inputs: Raft events, the peers' views and declarations, and operators' requests. Rule: the log format is raised once
-//! all supervisors have supported it for the rollback window, which a new tier skips. Invariant: a cluster's record is
-//! removed only if a majority has declared its configuration and no declaration contains the cluster.
+//! Inputs: Raft events, the peers' views (periodic reports of their health) and declarations, and operators' requests.
+//! Rule: the log format is raised once all supervisors have supported it for the rollback window, which a new tier
+//! skips. Invariant: a cluster's record is removed only if a majority has declared its configuration and no declaration
+//! contains the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,7 +31,7 @@ const ROUTER_TTL: Duration = Duration::from_secs(60);
 /// An operator's request that concerns the tier.
 #[derive(Debug, Clone)]
 pub(crate) enum TierRequest {
-    /// An audit event.
+    /// An event that only records an operator's action.
     Note { what: String, why: String },
     /// Delete the record of a Redis or SeaweedFS cluster that is no longer configured.
     Remove {
@@ -48,7 +49,7 @@ pub(crate) struct TierMachine {
     proposals: Proposals<Option<RequestId>>,
     health: Health,
     peers: BTreeMap<SupervisorId, Timestamped<VoterView>>,
-    /// The Redis and SeaweedFS clusters in each supervisor's file, including this one's.
+    /// The Redis and SeaweedFS clusters in each supervisor's configuration file, including this one's.
     declared: BTreeMap<SupervisorId, BTreeSet<(EngineKind, String)>>,
     routers: BTreeMap<RouterId, Timestamped<RouterReport>>,
     pub(crate) inference: Inference,

@@ -1,4 +1,4 @@
-//! Starts the Redis, S3 and inference listeners.
+//! Starts the Redis, S3 and inference listeners, one for each configuration section (such as an `S3Side`).
 
 use std::sync::Arc;
 

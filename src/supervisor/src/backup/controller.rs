@@ -34,7 +34,7 @@ pub(crate) struct BackupController {
     worker_tracker: WorkerTracker,
     findings: Findings,
     jobs: Jobs,
-    /// The last backup after which every cluster was restorable.
+    /// The last backup after which every cluster was restorable (`is_covered`).
     covered_by: Option<JobId>,
     /// Since when some cluster has not been serving.
     outage_since: Option<Moment>,

@@ -1,4 +1,5 @@
-//! Selects the jobs for the worker's order, and commits their progress and results.
+//! Selects the jobs for the worker's order, and commits their progress and results. A `Note` is the text of the event
+//! that a change records.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Checks an operator's job against the tier's state.
+//! Checks an operator's job against the tier's state. `NewTier` is the restore of all clusters into a new deployment.
 
 use quorate_model::backup::{Backup, Order, Routine, Scope, Task};
 use quorate_model::cluster::EngineKind;

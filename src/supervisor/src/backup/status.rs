@@ -12,7 +12,7 @@ use quorate_planner::backup::{Problem, findings, is_restoring, next_backup};
 use super::Context;
 use super::worker::active;
 
-/// The findings, with their grace periods applied.
+/// The findings. A new one is only a notice until it has lasted for its `grace` time.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     /// Worst first.

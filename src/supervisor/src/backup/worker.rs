@@ -48,6 +48,7 @@ impl WorkerTracker {
         }
     }
 
+    /// For how long the active worker has not been reporting; zero while it reports.
     pub(super) fn absence(&self, now: Moment) -> Duration {
         self.absent_since.map_or(Duration::ZERO, |since| now.since(since))
     }

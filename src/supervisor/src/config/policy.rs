@@ -1,4 +1,4 @@
-//! The `policy` section of a MariaDB cluster.
+//! The `policy` section of a MariaDB cluster. A setting with `patience` in its name is a timeout.
 
 use std::time::Duration;
 

@@ -47,7 +47,7 @@ impl RedisConfig {
     }
 }
 
-/// Grace periods before automatic repairs, in seconds. Outages are repaired without one.
+/// How long automatic repairs wait after a finding appears, in seconds. Outages are repaired without waiting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct RedisGrace {

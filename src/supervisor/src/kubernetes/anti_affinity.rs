@@ -11,8 +11,8 @@ use quorate_model::{Moment, SupervisorId};
 use crate::engines::Engines;
 use crate::mariadb::controllers::ClusterControllers;
 
-/// For about this long after a SeaweedFS repair, only the leader knows which volumes are in their cooldown, unless the
-/// record is replicated.
+/// After a SeaweedFS repair, its volume is not repaired again for about this long. Only the leader knows of that
+/// cooldown, unless the record is replicated.
 const REPAIR_COOLDOWN_MS: u64 = 11 * 60 * 1000;
 
 /// The voter that should take over the leadership. None if that would reduce connectivity, or during a failover, pause,

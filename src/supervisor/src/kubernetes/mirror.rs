@@ -222,7 +222,8 @@ impl Mirror {
         Ok(())
     }
 
-    /// Publishes new journal entries. The journal buffers them while the API server is unavailable.
+    /// Publishes new entries of a cluster's journal, its list of committed decisions. The journal buffers them while
+    /// the API server is unavailable.
     async fn publish(
         &self,
         journal: &VecDeque<JournalEntry>,
@@ -318,7 +319,7 @@ impl Mirror {
         Some(())
     }
 
-    /// Runs a closure on the core task, with access to the controllers.
+    /// Runs a closure on the main event loop (`Core`), with access to the controllers.
     async fn inspect<T: Send + 'static>(
         &self,
         inspect: impl FnOnce(&mut ClusterControllers, Moment) -> Option<T> + Send + 'static,

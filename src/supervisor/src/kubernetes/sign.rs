@@ -17,7 +17,7 @@ use crate::config::RouterCertificatesConfig;
 /// How often the API server's keys are fetched, and the delay after a failure.
 const KEYS_REFRESH_INTERVAL: Duration = Duration::from_secs(600);
 const KEYS_RETRY: Duration = Duration::from_secs(30);
-/// The lifetime of a certificate, in days, if the API server could not confirm that its pod still exists.
+/// The lifetime of a certificate, in days, if no `TokenReview` could confirm that its pod still exists.
 const UNREVIEWED_DAYS: u32 = 2;
 /// Longest DNS label, and so the longest router id.
 const NAME_MAX: usize = 63;

@@ -1,4 +1,5 @@
-//! Computes the labels, readiness changes and events to publish to Kubernetes. It does no I/O.
+//! Computes the labels, readiness changes and events to publish to Kubernetes. It does no I/O. The events come from a
+//! cluster's journal, its list of committed decisions.
 
 use std::collections::BTreeMap;
 

@@ -21,7 +21,7 @@ pub(crate) struct LinkContext {
     pub(crate) certificates: Arc<Certificates>,
     /// The peers' builds.
     pub(crate) builds: Arc<Builds>,
-    /// The admission rules for peers.
+    /// The rules for accepting a peer's link.
     pub(crate) rules: AdmissionRules,
     /// The input queue of the main event loop (`Core`).
     pub(crate) core: mpsc::Sender<Input>,

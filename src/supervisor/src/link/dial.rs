@@ -1,4 +1,5 @@
-//! Outgoing links to the other supervisors. They carry this supervisor's views, votes and declarations.
+//! Outgoing links to the other supervisors. They carry this supervisor's declarations, its views (which agents it
+//! reaches, and its own health) and its votes (the Redis and SeaweedFS repairs that it confirms).
 
 use std::collections::BTreeMap;
 use std::io;

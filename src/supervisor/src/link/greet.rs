@@ -1,4 +1,4 @@
-//! Authorizes a link by checking the peer's hello against its certificate and the configuration.
+//! Authorizes a link by checking the peer's hello, its first message, against its certificate and the configuration.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -34,7 +34,8 @@ const PRE_AUTH_LIMITS: PreAuthLimits = PreAuthLimits {
     total: 512,
     per_address: 256,
 };
-/// Timeout for the TLS handshake and the greeting. It bounds how long a silent peer holds a slot.
+/// Timeout for the TLS handshake and the greeting (the peer's `Hello` and the `Welcome` reply). It bounds how long a
+/// silent peer counts against `PRE_AUTH_LIMITS`.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause after a failed accept, which usually means that file descriptors have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -185,8 +186,8 @@ async fn run(
     {
         return;
     }
-    // Welcome the peer only after the core has the new link. The peer then closes its old one, which the core must not
-    // mistake for its failure.
+    // Welcome the peer only after the main event loop (`core`) has the new link. The peer then closes its old one,
+    // which that loop must not mistake for the peer's failure.
     let welcome = Welcome::Accepted {
         supervisor: context.rules.me.clone(),
     };

@@ -44,7 +44,7 @@ pub(super) enum Sources {
     },
     /// To a router, with its connection ID.
     Routes(Arc<Subscribers>, u64, watch::Receiver<PublishedMaps>),
-    /// To a router without a MariaDB cluster.
+    /// To a router without a MariaDB cluster, which gets only the slot maps of the Redis Clusters.
     Maps(watch::Receiver<PublishedMaps>),
     /// To a Redis agent: the orders of its cluster, by node.
     Redis(watch::Receiver<BTreeMap<String, redis::AgentOrder>>),
@@ -56,7 +56,7 @@ pub(super) enum Sources {
     Nothing,
 }
 
-/// The queues of a new session; the core gets the writing end of an agent's.
+/// The queues of a new session; the main event loop (`core`) gets the writing end of an agent's.
 pub(super) fn queues(role: Role, id: u64, cluster: &ClusterId, context: &LinkContext) -> (Option<Outbox>, Sources) {
     let engines = &context.rules.engines;
     match role {

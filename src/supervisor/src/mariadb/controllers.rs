@@ -1,4 +1,5 @@
-//! One independent controller per MariaDB cluster, so that no cluster waits for another.
+//! One independent controller per MariaDB cluster, so that no cluster waits for another. A supervisor's "file" is its
+//! configuration file, and a `spec` is a cluster's declaration.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -80,7 +81,7 @@ pub(crate) struct ClusterControllers {
 #[derive(Debug)]
 pub(crate) struct Declared {
     pub(crate) spec: ClusterSpec,
-    /// None if the file does not have the cluster, and `spec` is the committed one.
+    /// A hash of the declaration. None if the file does not have the cluster, and `spec` is the committed one.
     pub(crate) digest: Option<String>,
     /// The routers that may link, if they are listed.
     pub(crate) routers: Option<BTreeSet<String>>,
@@ -176,7 +177,7 @@ impl ClusterControllers {
         self.all.get_mut(cluster)
     }
 
-    /// Records another supervisor's view if its cluster is unknown here.
+    /// Records another supervisor's periodic report on a cluster (`VoterView`) if that cluster is unknown here.
     pub(crate) fn record_peer_view(&mut self, view: &VoterView, now: Moment) {
         if !self.all.contains_key(&view.cluster) {
             self.undeclared.retain(|_, seen| now.since(seen.at) < SILENT_AFTER);

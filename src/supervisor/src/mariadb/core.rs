@@ -1,4 +1,4 @@
-//! The task that owns the state machines: it feeds them events and executes their effects.
+//! The main event loop, or core task. It owns the state machines, feeds them events and executes their effects.
 
 mod lead;
 mod perform;
@@ -89,8 +89,8 @@ pub(crate) enum Input {
 /// A closure that runs on the core task with access to the machines.
 pub(crate) type Inspect = Box<dyn FnOnce(&mut ClusterControllers, Moment) + Send>;
 
-/// This supervisor's view of each cluster, for its peers. The number distinguishes a new view from one already sent.
-/// The tier's view has the empty id.
+/// This supervisor's view of each cluster (which agents it reaches, and its own health), for its peers. The number
+/// distinguishes a new view from one already sent. The tier's view has the empty id.
 pub(crate) type Views = BTreeMap<ClusterId, (u64, VoterView)>;
 
 /// The key of a connection. Agent and router names are unique only within their cluster.

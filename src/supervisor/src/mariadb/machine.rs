@@ -56,9 +56,10 @@ const CACHED_PLAN_AGE_MAX: Duration = Duration::from_millis(50);
 pub struct Settings {
     /// This supervisor's id.
     pub me: SupervisorId,
-    /// The cluster as this supervisor's file declares it. A leader commits it once a majority declares the same.
+    /// The cluster as this supervisor's configuration file declares it. A leader commits it once a majority declares
+    /// the same.
     pub spec: ClusterSpec,
-    /// The digest of that declaration; none if the file lacks the cluster, in which case `spec` is the committed one.
+    /// A hash of that declaration; none if the file lacks the cluster, in which case `spec` is the committed one.
     pub spec_digest: Option<String>,
     /// How many supervisors there are.
     pub supervisors: usize,
@@ -77,8 +78,10 @@ pub struct Machine {
     heartbeats: BTreeMap<NodeId, HeartbeatStats>,
     /// When recent failovers without proof of death began, newest last.
     unproven_failovers: VecDeque<Moment>,
-    /// When this supervisor last sent its view, and whether all agents were reporting then.
+    /// When this supervisor last sent its view (a summary of its observations) to its peers, and whether all agents
+    /// were reporting then.
     last_view: Option<(Moment, bool)>,
+    /// Whether this supervisor leads, and when a quorum last acknowledged it.
     authority: Authority,
     /// When all leases granted under an earlier, longer `lease_ttl` have expired.
     longer_leases_until: Moment,

@@ -1,9 +1,10 @@
 //! The controller of one Redis Cluster, a state machine without I/O.
 //!
-//! Inputs: polls, the committed record, the other supervisors' votes, agents' reports and the results of actions. Rule:
-//! each poll is examined, updates the set of lagging replicas and produces this supervisor's vote; the leader then
-//! starts the repairs that nothing holds back. Invariant: the latest poll is reassessed whenever the record or the
-//! leadership changes, so that no step is planned under an outdated record.
+//! Inputs: polls, the committed record and map (the cluster's nodes and their slots), the other supervisors' votes (the
+//! repair steps that they confirm), agents' reports and the results of actions. Rule: each poll is examined, updates
+//! the set of lagging replicas and produces this supervisor's vote; the leader then starts the repairs that nothing
+//! holds back. Invariant: the latest poll is reassessed whenever the record or the leadership changes, so that no step
+//! is planned under an outdated record.
 
 mod history;
 mod jobs;
@@ -40,6 +41,7 @@ pub struct RedisController {
     latest: Option<AssessedPoll>,
     repairs: Repairs,
     jobs: Jobs,
+    /// Commits the map and the cluster's events.
     journal: Journal,
     availability: Availability,
     /// The last order, and the term in which it was made.
@@ -56,6 +58,7 @@ struct AssessedPoll {
     members: Members,
     at: Moment,
     unix_ms: u64,
+    /// The number of repair batches that had ended when the poll began.
     generation: u64,
 }
 
@@ -247,7 +250,7 @@ impl RedisController {
         }
         let mut lagging = self.polls.lagging(&known, members, &polled.observations, cx.now);
         if polled.health.members.is_none() {
-            // An incomplete poll is not evidence for a readmission.
+            // An incomplete poll is not evidence that a lagging replica has caught up.
             lagging.extend(known);
         }
         let names = |nodes: &BTreeSet<NodeId>| {
@@ -313,7 +316,8 @@ impl RedisController {
         self.out.push(Effect::Poll(Poll {
             generation: self.repairs.generation(),
             urgent: health.steps().next().is_some(),
-            // Other repairs name the nodes whose views are wrong, and those would change with each sample.
+            // Other repairs name the nodes whose `CLUSTER NODES` lists are wrong, and those would change with each
+            // sample.
             all_views: health.steps().any(|step| !matches!(step, Step::TakeOver { .. })),
             probed_shards: cx.term.map(|_| health.shards.clone()),
             committed_map: committed_map(cx).map(|map| map.published()),

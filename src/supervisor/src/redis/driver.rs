@@ -48,7 +48,7 @@ pub(crate) struct RedisDriver {
     warnings: LogLimit<&'static str>,
 }
 
-/// Builds the spec, controller and driver of one cluster, for the runner.
+/// Builds the declaration, controller and driver of one cluster, for the event loop that runs them (`Runner`).
 pub(crate) fn build(name: &str, cluster: &RedisConfig, config: &Config) -> (Spec, RedisController, RedisDriver) {
     let driver = RedisDriver {
         name: name.to_owned(),

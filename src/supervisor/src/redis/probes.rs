@@ -1,5 +1,5 @@
-//! Probes the servers with test writes, and reads their settings and their agents' notices. This runs separately from
-//! the polls, which a paused master must not slow down.
+//! Probes the servers with test writes, reads their settings, and finds their agents and disk usage in `CLIENT LIST`.
+//! This runs separately from the polls, which a paused master must not slow down.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -23,7 +23,7 @@ const AT_ONCE: usize = 32;
 /// The client and the shards to probe. `None` unless this supervisor leads.
 pub(super) type Targets = Option<(Client, Vec<Shard>)>;
 
-/// The probe results. Refused writes and missing agents count only when found twice in a row, because a handover
+/// The probe results. Refused writes and missing agents count only when found twice in a row, because a switchover
 /// briefly pauses writes and an agent connects shortly after its server starts.
 #[derive(Debug, Default)]
 pub(super) struct Probes {

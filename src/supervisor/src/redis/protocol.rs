@@ -1,4 +1,4 @@
-//! The messages between the Redis controller and its driver.
+//! The messages between the Redis controller, which decides, and its driver, which does the I/O.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -84,7 +84,7 @@ pub enum Action {
         task: Task,
         /// The addresses that answer.
         seeds: Vec<String>,
-        /// The committed restrictions.
+        /// The committed lists of lagging replicas and of nodes in maintenance mode, which must not be promoted.
         eligibility: Eligibility,
         /// Whether an earlier attempt may have been interrupted.
         resumed: bool,
@@ -139,7 +139,7 @@ pub enum Failure {
 /// An operation that was planned against the live cluster.
 #[derive(Debug, Clone)]
 pub struct Request {
-    /// The plan. A failure is passed on too, because the runner answers a repeated request with its first result.
+    /// The plan. A failure is passed on too, because a repeated request is answered with its first result.
     pub preview: Result<Preview, OperationError>,
     /// A dry run is allowed while a job is running.
     pub dry_run: bool,

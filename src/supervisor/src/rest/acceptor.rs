@@ -24,7 +24,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 type Tls = RustlsAcceptor<NoDelayAcceptor>;
 
-/// A connection's peer address and pre-authentication slot. Handlers find it in the request's extensions.
+/// A connection's peer address, and its permit under `PRE_AUTH_LIMITS`. Handlers find it in the request's extensions.
 #[derive(Debug)]
 pub(super) struct ConnectionInfo {
     pub(super) from: SocketAddr,

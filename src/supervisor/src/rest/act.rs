@@ -36,8 +36,8 @@ pub(super) async fn switchover(
     Body(body): Body<SwitchoverRequest>,
 ) -> ActionAnswer {
     let cluster = api.cluster(&caller, body.cluster.as_deref())?;
-    // Refuse if full disks threaten the quorum: a supervisor could stop halfway, after the old primary has been given
-    // up.
+    // Refuse if full disks threaten the quorum: a supervisor could stop halfway, after the old primary has been
+    // deposed.
     let group = api.group();
     let at_risk = api.inspect(cluster.clone(), move |machine, now| {
         let (group, _) = group.with_reachability(machine, now);

@@ -117,7 +117,7 @@ impl Api {
         answered.await.map_err(|_| ApiError::stopping())
     }
 
-    /// Requests a change from a MariaDB cluster's machine.
+    /// Requests a change from a MariaDB cluster's state machine.
     pub(super) async fn request_change(
         &self,
         cluster: ClusterId,
@@ -166,7 +166,7 @@ impl Api {
         ApiError::denied(denied, self.leader())
     }
 
-    /// The runner of the backups.
+    /// The handle of the backup controller.
     pub(super) fn backups(&self) -> Result<&Handle<BackupController>, ApiError> {
         self.engines.backup.as_ref().ok_or_else(|| {
             let hint =

@@ -1,4 +1,5 @@
-//! The lag, request rate and write gaps of every cluster, for the page's graphs. They are kept in memory only.
+//! The lag, request rate and write gaps (time without writes) of every cluster, for the web UI's graphs. They are kept
+//! in memory only.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -66,7 +67,7 @@ impl Reading {
     pub(super) fn of_mariadb(machine: &mut Machine, now: Moment, unix: UnixMillis) -> Self {
         let plan = machine.cached_plan(now);
         let of = |role| plan.nodes.values().filter(move |node| node.role == role);
-        // Sequence numbers jump with each epoch.
+        // `HISTORY_DOMAIN` is the GTID domain of replicated writes. Its sequence numbers jump with each epoch.
         let commits = of(NodeRole::Primary).filter_map(|node| node.gtid.seq(HISTORY_DOMAIN));
         let mut gaps = BTreeMap::new();
         let mut superseded = unix;

@@ -32,7 +32,8 @@ pub(super) async fn hash_body(request: Request, next: Next) -> Result<Response, 
     Ok(next.run(Request::from_parts(parts, Body::from(bytes))).await)
 }
 
-/// `api-KEY~REQUEST`, as two hashes. Different callers never share a KEY, and the runner refuses a known KEY with another REQUEST.
+/// `api-KEY~REQUEST`, as two hashes. Different callers never share a KEY, and a known KEY with another REQUEST is
+/// refused.
 pub(super) fn operation_key(parts: &Parts, caller: &str) -> Result<Option<OperationId>, ApiError> {
     let (Some(header), Some(BodyHash(body))) = (parts.headers.get(IDEMPOTENCY_KEY), parts.extensions.get::<BodyHash>())
     else {

@@ -1,8 +1,8 @@
 //! The path that an operator's request takes in every engine.
 //!
 //! A handler resolves the cluster, validates the reason with [`Envelope::new`], submits, and responds with the
-//! [`Outcome`]. Only the submission differs: MariaDB's machine has its own requests and log entries, and the other
-//! engines have a runner.
+//! [`Outcome`]. Only the submission differs: MariaDB's state machine has its own requests and log entries, and the
+//! other engines share a generic event loop, the runner.
 
 use std::time::Duration;
 

@@ -50,7 +50,7 @@ pub(super) async fn status(caller: Viewer, State(api): State<Arc<Api>>) -> Answe
     Ok(Json(views::with_overview(status, engines, &group, &api)))
 }
 
-/// Lag, request rate and write gaps of the last five minutes, as this supervisor sampled them.
+/// Lag, request rate and time without writes in the last five minutes, as this supervisor sampled them.
 #[utoipa::path(get, path = "/v1/history", tag = "read", security(("bearer" = [])), responses(
     (status = 200, body = HistoryView), (status = 401, body = ErrorBody)))]
 pub(super) async fn history(caller: Viewer, State(api): State<Arc<Api>>) -> Json<HistoryView> {

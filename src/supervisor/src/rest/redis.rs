@@ -129,7 +129,7 @@ async fn submit<const ROLE: u8>(api: &Api, caller: &Caller<ROLE>, operation: Ope
     );
     let planning = async {
         if !snapshot.is_replicated {
-            // The runner refuses the request.
+            // The cluster's record is not in Raft yet, so `submit_to_runner` refuses the request.
             return Err(OperationError::no_quorum());
         }
         let client = client(config).await?;

@@ -214,7 +214,7 @@ fn held_back(deferred: &HeldBack, now: Moment, group: &Group) -> HeldBackView {
     }
 }
 
-/// The planner's failover forecast, corrected for a missing quorum.
+/// The planner's forecast of what would happen if the primary failed now, corrected for a missing quorum.
 fn forecast(forecast: &Forecast, group: &Group) -> ForecastView {
     let silence_threshold_ms = forecast.silence_threshold.map(millis);
     if group.is_excluded_from_quorum() {

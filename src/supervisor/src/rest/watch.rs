@@ -59,7 +59,7 @@ pub(super) async fn events(
     Ok(respond(&api, pages.flatten().map(Ok)))
 }
 
-/// The journals that a query selects.
+/// The event lists that a query selects.
 pub(super) fn sources(api: &Api, caller: &Viewer, query: &EventQuery) -> Result<EventSources, ApiError> {
     Ok(EventSources {
         clusters: api.select(caller, query.cluster.as_deref())?,

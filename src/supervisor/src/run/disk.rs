@@ -12,12 +12,12 @@ use tokio_util::sync::CancellationToken;
 
 use crate::mariadb::core::Input;
 
-/// Interval between probes. The failover forecast depends on their results.
+/// Interval between probes. The status uses their results to show whether a failover is possible.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// A write that takes longer counts as a hang; it would also delay a failover.
 const HANGS_AFTER: Duration = Duration::from_secs(3);
 
-/// Reports the disk's free space, or that it hangs, until `stop`.
+/// Reports the disk's free space, or that it hangs, to the main event loop (`core`) until `stop`.
 pub(super) async fn measure(dir: PathBuf, core: mpsc::Sender<Input>, stop: CancellationToken) {
     let work = async {
         loop {

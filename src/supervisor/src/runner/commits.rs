@@ -14,7 +14,7 @@ const QUEUE_MAX: usize = 256;
 /// Requests are refused from this queue length on, which leaves room for the controller.
 const REQUESTS_MAX: usize = 128;
 
-/// An entry that waits for the proposal slot.
+/// An entry that waits until no proposal is in flight.
 #[derive(Debug)]
 pub(super) enum Queued<C: Controller> {
     Record(RecordChange<C::Engine>),

@@ -1,4 +1,5 @@
-//! The interface between the runner and one engine's decisions.
+//! The interface between one engine's decisions (the controller) and the runner, the event loop that calls it. The
+//! driver does the controller's IO with the servers.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -23,7 +24,7 @@ pub trait Controller: Debug + Sized + Send + 'static {
     type Action: Debug + Send;
     /// The result of an action.
     type Outcome: Debug + Send;
-    /// One element of the vote that supervisors exchange.
+    /// One element of a vote, which lists the repairs that a supervisor confirms from its own observations.
     type Vote: Debug + Clone + Send + Sync;
     /// An engine-specific operation.
     type Request: Debug + Send;
@@ -74,7 +75,7 @@ pub struct Context<'a, C: Controller> {
     pub leads: bool,
     /// Any supervisor is known to lead.
     pub has_leader: bool,
-    /// [`Effect::Propose`] is accepted: this supervisor leads, or the record is local.
+    /// [`Effect::Propose`] is accepted: this supervisor leads, or the record is local (not in the Raft log yet).
     pub may_record: bool,
     /// The record is in the Raft log. Otherwise it is in this supervisor's memory, and proposals apply at once.
     pub is_replicated: bool,

@@ -1,4 +1,5 @@
-//! Compares the supervisors' configurations. Only a majority changes a spec, so leaders with different files cannot undo each other.
+//! Compares the supervisors' configurations. Only a majority changes a declaration, so leaders with different files
+//! cannot undo each other.
 
 use quorate_model::cluster::EngineKind;
 use quorate_model::{Finding, FindingCode, Severity, SupervisorId};
@@ -12,7 +13,7 @@ pub(crate) fn majority<T: PartialEq>(declared: impl Iterator<Item = T>, supervis
     Some(all.swap_remove(at))
 }
 
-/// The finding `config.differs`, if any supervisors are configured `differing` this one.
+/// The finding `config.differs`, if the configuration of any supervisors (`differing`) differs from this one's.
 pub(crate) fn config_differs_finding<'a>(
     engine: EngineKind,
     name: &str,

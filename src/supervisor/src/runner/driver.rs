@@ -24,7 +24,7 @@ pub(crate) trait Driver<C: Controller>: Send + 'static {
     fn export(&self, status: &C::Status);
 }
 
-/// A running action's connection to the runner.
+/// A running action's connection to its cluster's event loop.
 #[derive(Debug)]
 pub(crate) struct Execution<C: Controller> {
     /// Cancelled by the controller, at the end of leadership, and at shutdown.

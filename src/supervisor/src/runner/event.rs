@@ -1,4 +1,4 @@
-//! The inputs and outputs of a runner.
+//! The inputs and outputs of a runner, which runs one cluster's controller. The driver does the IO with the servers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,10 +41,10 @@ pub enum Event<C: Controller> {
     Declared {
         /// The supervisor.
         voter: SupervisorId,
-        /// None if its file does not have this cluster.
+        /// Its declaration; none if its configuration does not have this cluster.
         spec: Option<<C::Engine as Engine>::Spec>,
     },
-    /// Another supervisor votes.
+    /// Another supervisor reports the repairs that it confirms.
     Vote(RepairVote<C::Vote>),
     /// An agent reports.
     Report {

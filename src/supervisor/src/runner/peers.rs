@@ -1,4 +1,5 @@
-//! What one cluster's runner exchanges with other supervisors and with agents.
+//! What this supervisor exchanges about one cluster with other supervisors and with agents. A vote lists the repair
+//! steps that a supervisor confirms from its own observations.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -20,7 +20,7 @@ pub enum ProposalOutcome {
     Replied(Reply),
     /// It never entered the log; it may be proposed again.
     NotProposed(String),
-    /// It may be in the log. Reported only when this leader's term ends; the next term settles it.
+    /// It may be in the log. Reported only when this leader's term ends; the next term decides whether it is committed.
     Unknown(String),
 }
 
@@ -55,7 +55,7 @@ pub(crate) enum Completion<T> {
     Failed(T, Denied),
 }
 
-/// One proposer's slot.
+/// One proposer's proposal in flight, if any.
 #[derive(Debug)]
 pub(crate) struct Proposals<T> {
     key_prefix: String,
@@ -67,7 +67,7 @@ pub(crate) struct Proposals<T> {
 }
 
 impl<T> Proposals<T> {
-    /// `scope` separates the keys of proposers that can write to the same journal.
+    /// `scope` separates the keys of proposers that can write to the same cluster.
     pub(crate) fn new(settings: &Settings, scope: &str, now: Moment) -> Self {
         Self {
             key_prefix: format!("{}-{:x}-{scope}", settings.me, settings.nonce),
@@ -94,7 +94,7 @@ impl<T> Proposals<T> {
         self.in_flight.is_none() && now >= self.not_before
     }
 
-    /// Occupies the slot, and returns the command for Raft.
+    /// Marks a proposal as in flight, and returns the command for Raft.
     pub(crate) fn start(&mut self, now: Moment, draft: CommandDraft, data: T) -> Command {
         self.count += 1;
         let key = draft
@@ -112,6 +112,7 @@ impl<T> Proposals<T> {
             at: self.unix(now),
             by: draft.by,
             change: draft.change,
+            // A field that only the simulated later release of the upgrade tests has.
             #[cfg(feature = "next")]
             news: None,
         }
@@ -147,7 +148,7 @@ impl<T> Proposals<T> {
         Some((index, self.in_flight.take()?))
     }
 
-    /// Frees the slot at the end of a term.
+    /// Forgets the proposal in flight at the end of a term.
     pub(crate) fn reset(&mut self) -> Option<T> {
         self.not_before = Moment::ZERO;
         self.in_flight.take().map(|proposal| proposal.data)

@@ -16,6 +16,7 @@ const REPEAT_PAUSE: Duration = Duration::from_millis(50);
 /// Proposes until the outcome is known or the term ends. Retries are safe, because the state machine deduplicates by
 /// key.
 pub(crate) async fn commit(node: &Node, term: u64, command: &Command) -> ProposalOutcome {
+    // The `next` feature simulates a later release for upgrade tests; `news` is a field that only it writes.
     #[cfg(feature = "next")]
     let command = &Command {
         news: (node.state().format >= quorate_model::FORMAT).then(|| "of the next version".to_owned()),

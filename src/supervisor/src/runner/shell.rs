@@ -1,4 +1,5 @@
-//! Connects a runner to Raft, the links and its driver. Each cluster has its own thread, so its planning delays no other cluster.
+//! Connects a runner (one cluster's logic, without IO) to Raft, the links and its driver, which does the IO with the
+//! servers. Each cluster has its own thread, so its planning delays no other cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,7 +37,7 @@ const QUEUE_MAX: usize = 64;
 /// The same as the main thread's: unoptimised builds keep large futures on the stack.
 const STACK_BYTES: usize = 8 * 1024 * 1024;
 
-/// This supervisor's latest vote on each cluster, with a sequence number.
+/// This supervisor's latest vote on each cluster (the repairs that it confirms), with a sequence number.
 pub(crate) type Votes<S> = BTreeMap<String, (u64, RepairVote<S>)>;
 
 /// Leadership as the main event loop (`Core`) has confirmed it.

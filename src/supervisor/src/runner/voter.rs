@@ -35,7 +35,7 @@ pub(crate) struct Health {
     pub(crate) raft_status: RaftStatus,
 }
 
-/// A state machine that exchanges views with the other supervisors.
+/// A state machine that exchanges views, periodic reports of health and connectivity, with the other supervisors.
 pub(crate) trait Voter {
     fn authority(&self) -> &Authority;
 

@@ -1,4 +1,5 @@
-//! What the jobs in the Raft record mean for planning: the servers that get no copies, and the rate of copies.
+//! What the jobs in the Raft record mean for planning: the servers that get no new copies, and the rate limit for
+//! copying.
 
 use quorate_model::cluster::{Job, JobState};
 use quorate_model::seaweedfs::{Goal, Task};

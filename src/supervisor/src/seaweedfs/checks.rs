@@ -1,4 +1,5 @@
-//! Runs checks of copies: all servers in parallel, and one copy at a time on each.
+//! Runs checks of copies: all servers in parallel, and one copy at a time on each. A `Tail` check compares the ends of
+//! a copy's data and index files, and an `Objects` check reads every object.
 
 use futures_util::future::join_all;
 use quorate_api::chain;

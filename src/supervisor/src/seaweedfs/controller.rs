@@ -1,8 +1,9 @@
 //! The sans-IO controller of one SeaweedFS cluster: routes each input to the component that it concerns.
 //!
-//! Inputs: observations, action outcomes, votes, agent reports and changes of the Raft record. Rule: every supervisor
-//! plans on each survey, unless running servers are missing from the masters' list. Invariant: only the leader changes
-//! the cluster, it merges the record before it plans, and it starts repairs only from a current view.
+//! Inputs: observations, action outcomes, votes (the volume servers that other supervisors find hung), agent reports
+//! and changes of the Raft record. Rule: every supervisor plans on each survey, unless running servers are missing from
+//! the masters' list. Invariant: only the leader changes the cluster, it merges the record before it plans, and it
+//! starts repairs only from a current view, which is a survey with its plan.
 
 use quorate_api::rest::SeaweedfsStatus;
 use quorate_model::seaweedfs::{AgentOrder, AgentReport, Change, FenceProposal, Seaweedfs};
@@ -38,7 +39,9 @@ pub struct SeaweedfsController {
     view: Option<ClusterView>,
     planner_state: PlannerState,
     members: Members,
+    /// The health of masters, filers and gateways.
     frontends: FrontendHealth,
+    /// Stores which volumes exist.
     inventory: Inventory,
     fencing: Fencing,
     policies: PolicySync,

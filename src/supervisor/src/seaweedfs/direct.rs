@@ -1,4 +1,8 @@
-//! The same operations without a quorum, for the command line. They use the controller's planner, audit and locks, and keep no record.
+//! The same operations without a quorum, for the command line. They use the controller's planner, audit and locks, and
+//! keep no record.
+//!
+//! A `Tail` check compares the ends of a copy's data and index files. A `Forecast` is the predicted effect of a policy
+//! edit.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};

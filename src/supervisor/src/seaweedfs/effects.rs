@@ -12,17 +12,26 @@ use crate::runner::ActionId;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Purpose {
     Repair(VolumeId),
+    /// Update the filers' settings.
     Configure,
     Fence,
+    /// Create volumes without the masters.
     Allocate,
+    /// Make the masters create a volume.
     Grow,
+    /// Make the masters skip volume ids that were used.
     SkipIds,
+    /// Compare the ends of copies' data and index files.
     CheckTails,
     CheckObjects,
+    /// Search for objects with missing chunks.
     FindBroken,
+    /// Scrub a volume in which an earlier leader found a corrupt copy.
     Verify(VolumeId),
     Scrub(JobId),
+    /// Find collections whose bucket or directory no longer exists.
     FindDeleted,
+    /// Write this supervisor's local files.
     Save,
 }
 

@@ -40,7 +40,7 @@ pub(crate) struct SeaweedfsDriver {
     allocated: Cell<VolumeId>,
 }
 
-/// Builds a cluster's spec, controller and driver. It reads the local files and opens no connection.
+/// Builds a cluster's declaration, controller and driver. It reads the local files and opens no connection.
 pub(crate) fn build(
     name: &str,
     cluster: &SeaweedfsConfig,

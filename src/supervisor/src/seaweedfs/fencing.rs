@@ -1,9 +1,10 @@
 //! Keeps writes away from hung or full volume servers, and from volumes whose copies have moved
 //! (docs/decisions/seaweedfs-hangs.md).
 //!
-//! Inputs: pings, votes, topologies, disk space and the committed fences. Rule: every second the leader sets the
-//! masters' read-only marks that the failure detector requires, and lifts the others. Invariant: a new leader lifts no
-//! mark before it has restored the committed fences and completed two rounds of pings.
+//! Inputs: pings, votes (the servers that other supervisors find hung), topologies, disk space and the committed
+//! fences. Rule: every second the leader sets the masters' read-only marks that the failure detector requires, and
+//! lifts the others. Invariant: a new leader lifts no mark before it has restored the committed fences and completed
+//! two rounds of pings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! The health of masters, filers and S3 gateways. One reply may be late, so a server counts as failed only after two
-//! consecutive failed polls.
+//! The health of masters, filers and S3 gateways, together called frontends. One reply may be late, so a server counts
+//! as failed only after two consecutive failed polls.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -75,6 +75,7 @@ pub(super) struct FrontendHealth {
     pub(super) gateways: ServerGroup,
     /// Gateways that this supervisor has reached. Others may have registered an address that only they can reach.
     reached: BTreeSet<String>,
+    /// The masters' maintenance scripts.
     scripts: Option<String>,
     pub(super) gateway_version: Option<(u32, u32)>,
 }

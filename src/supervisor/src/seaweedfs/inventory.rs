@@ -11,7 +11,8 @@ use super::effects::{Effects, Purpose, is_automatic, is_pending};
 use super::survey::ClusterView;
 use super::{Action, Context, LocalState};
 
-/// The interval between deltas. Only one is in flight, so another cluster's failover waits for at most one small entry.
+/// The interval between commits of changes to the list of volumes. Only one is in flight, so another cluster's failover
+/// waits for at most one small entry.
 const DELTA_EVERY: Duration = Duration::from_millis(50);
 const GROW_EVERY: Duration = Duration::from_secs(2);
 /// The delay after the masters have refused to create a volume.

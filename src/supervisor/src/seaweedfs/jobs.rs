@@ -1,8 +1,9 @@
-//! Repair, scrub and drain jobs.
+//! Repair, scrub and drain jobs. A drain moves all volumes off a server.
 //!
-//! Inputs: the jobs in the Raft record, the current view and the running repairs. Rule: a job only changes which steps
-//! are planned and permitted, so any leader can continue it from the record. It fails after two minutes without
-//! progress. Invariant: a scrub's checkpoint advances only once the corruption found so far is committed.
+//! Inputs: the jobs in the Raft record, the current view (the latest survey with its plan) and the running repairs.
+//! Rule: a job only changes which steps are planned and permitted, so any leader can continue it from the record. It
+//! fails after two minutes without progress. Invariant: a scrub's checkpoint advances only once the corruption found so
+//! far is committed.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -61,7 +62,7 @@ impl Jobs {
         })
     }
 
-    /// Adopts new jobs, and returns whether there were any.
+    /// Starts tracking new jobs, and returns whether there were any.
     pub(super) fn adopt(&mut self, cx: &Context<'_>, view: &ClusterView) -> bool {
         let mut any = false;
         for job in running(cx).filter(|_| cx.leads && !view.listed.servers.is_empty()) {
@@ -282,7 +283,8 @@ fn scrub_progress(cx: &Context<'_>, search_summary: Option<&str>, scrubber: &Scr
 
 fn repair_progress(view: &ClusterView, repairs: &Repairs, scrubber: &Scrubber) -> Progress {
     let plan = &view.plan;
-    // Comparisons that have ended need no confirmation, and routine ones never stop while clients write.
+    // A `Reconcile` step compares a volume's copies. One that has ended needs no confirmation, and periodic ones
+    // (`plan.routine`) never stop while clients write.
     let ended = repairs
         .unconfirmed()
         .filter(|step| !matches!(step, Step::Reconcile { .. }));

@@ -1,4 +1,5 @@
-//! Events: automatic changes, and the beginning and end of incidents. The latest also appear in the status, for older clients.
+//! Records events: automatic changes, and the beginning and end of incidents. The latest also appear in the status, for
+//! older clients.
 
 use std::collections::VecDeque;
 
@@ -58,7 +59,8 @@ impl Journal {
         }
     }
 
-    /// Records the beginning and end of incidents. Only a complete survey ends one.
+    /// Records the beginning and end of incidents, from the findings in the status (`TroubleView`). Only a complete
+    /// survey ends one.
     pub(super) fn track(
         &mut self,
         cx: &Context<'_>,

@@ -152,7 +152,7 @@ impl Members {
         }
     }
 
-    /// SeaweedFS does not report `-minFreeSpace`, so it comes from the server's agent, or else from the spec.
+    /// SeaweedFS does not report `-minFreeSpace`, so it comes from the server's agent, or else from the declaration.
     pub(super) fn disks(&self, cx: &Context<'_>) -> BTreeMap<String, Disk> {
         let assumed = |(address, (free, total)): (&String, &(u64, u64))| {
             (

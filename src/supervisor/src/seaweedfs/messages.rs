@@ -1,4 +1,4 @@
-//! The messages between the controller, its driver and the API.
+//! The messages between the controller, its driver (which does the IO) and the API.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -60,7 +60,7 @@ pub struct Frontends {
     pub gateway_version: Option<(u32, u32)>,
 }
 
-/// The controller's instructions for the observer.
+/// The controller's instructions for the driver's polling.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PollTargets {
     /// The known volume servers, with their gRPC ports.
@@ -145,7 +145,7 @@ pub struct ChangeReport {
 }
 
 /// The state that a supervisor also keeps on its own disk, for the time before the record is replicated and for a
-/// rollback.
+/// downgrade.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LocalState {
     /// The highest volume id.

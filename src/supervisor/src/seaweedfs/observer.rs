@@ -175,6 +175,7 @@ impl<'a> Observer<'a> {
         })
     }
 
+    /// Polls the servers other than volume servers: masters, filers and gateways.
     async fn poll_frontends(&self) -> Infallible {
         let client = self.client;
         loop {

@@ -1,9 +1,9 @@
-//! Writes the committed policies to the filers, imports edits made there, and adjusts the rules to the available
-//! servers.
+//! Writes the committed replication policies to the filers, imports edits made there, and adjusts the rules in
+//! `filer.conf` to the available servers.
 //!
-//! Inputs: the Raft record, the filers' settings and the current view. Rule: a committed edit wins until it has reached
-//! the policy file. Any other difference between file and record is an external edit, and is imported. Invariant: every
-//! rule change passes the audit, and an edit stays pending until the filers have it.
+//! Inputs: the Raft record, the filers' settings and the latest survey (`view`). Rule: a committed edit wins until it
+//! has reached the policy file. Any other difference between file and record is an external edit, and is imported.
+//! Invariant: every rule change passes the audit, and an edit stays pending until the filers have it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -37,6 +37,7 @@ const APPROVALS_MAX: usize = 64;
 pub(super) struct Repairs {
     /// Steps stay here until a survey shows their result.
     started: BTreeMap<VolumeId, StartedStep>,
+    /// The load that running steps put on each server.
     slots: RepairSlots,
     busy_since: Moment,
     is_due: bool,

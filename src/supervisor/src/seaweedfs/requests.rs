@@ -1,4 +1,5 @@
-//! Plans operators' requests. A dry run returns the same plan without the commit.
+//! Plans operators' requests. A dry run returns the same plan without the commit. A drain moves all volumes off a
+//! server.
 
 use std::time::Duration;
 
@@ -246,7 +247,7 @@ pub fn requested_edit(request: &StoragePolicyRequest) -> Result<PolicyEdit, Reje
     policy_edit(request.bucket.as_deref(), settings)
 }
 
-/// A policy as the API and the command line show it.
+/// A policy and how far its volumes comply with it, as the API and the command line show them.
 #[must_use]
 pub fn policy_view(found: &Compliance) -> PolicyView {
     let most = found.copies.iter().copied().max().unwrap_or_default();

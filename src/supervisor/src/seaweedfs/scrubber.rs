@@ -1,4 +1,7 @@
 //! Schedules the checks for torn and corrupt copies. Only the leader runs them, because they load the servers' disks.
+//!
+//! A tail check compares the ends of a copy's data and index files, and an object check reads every object. A search
+//! finds broken objects, those with missing chunks.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

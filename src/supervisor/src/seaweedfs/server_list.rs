@@ -10,7 +10,8 @@ use quorate_seaweedfs::{grpc_address, http_address};
 use super::frontends::{FrontendHealth, ServerGroup};
 use super::survey::ClusterView;
 
-/// Lists all known servers. `view` is none while no master answers.
+/// Lists all known servers. `view` is the latest survey, and none while no master answers. `health` has the masters,
+/// filers and gateways.
 pub(super) fn list(
     view: Option<&ClusterView>,
     known_servers: &KnownServers,

@@ -1,4 +1,7 @@
 //! The status for the API. It is assembled once per survey.
+//!
+//! A `TroubleView` is the API's form of a finding, and `vitals` are the values for the graphs. A finding code that ends
+//! in `Unheard` means that those servers do not respond.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

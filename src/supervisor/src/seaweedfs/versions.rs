@@ -1,4 +1,4 @@
-//! Known bugs and limits of the running SeaweedFS release, for `doctor`.
+//! Known bugs and limits of the running SeaweedFS release, for `quorate doctor`.
 
 use quorate_api::rest::{SeverityView, TroubleView};
 use quorate_model::{Finding, FindingCode, Severity};
@@ -70,6 +70,7 @@ fn outdated(version: (u32, u32)) -> Option<Finding> {
     })
 }
 
+/// A finding (`TroubleView`) that lists the `BUGS` of this release.
 pub(super) fn advisory(version: (u32, u32)) -> Option<TroubleView> {
     let open = BUGS.iter().filter(|(fixed, _)| version < *fixed);
     let (target, _) = open.clone().next_back()?;

@@ -32,6 +32,7 @@ fn failover(cluster: &str, attempts: &[&EpochRecord]) -> Option<Span> {
         .flat_map(|(epoch, end)| phases(cluster, epoch, end));
     Some(Span {
         id: Some(last.epoch.0),
+        // `deposed` is the previous primary.
         from: first.deposed.as_ref().map(ToString::to_string),
         to: last.primary.as_ref().map(ToString::to_string),
         by: Some(first.by.clone()),

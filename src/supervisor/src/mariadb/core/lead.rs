@@ -1,5 +1,5 @@
-//! Passes Raft's state, leadership and quorum acknowledgements to the machines, and transfers the leadership away from
-//! a poorly connected leader.
+//! Passes Raft's state, leadership and quorum acknowledgements to the state machines of the clusters and the tier, and
+//! transfers the leadership away from a poorly connected leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -154,8 +154,8 @@ impl Core {
             .map(|(_, id, name)| (id, name))
     }
 
-    /// The next voter in turn, if only Raft reaches this leader. Peer views also travel over links, so there are none
-    /// to compare.
+    /// The next voter in turn, if only Raft reaches this leader. The peers' connectivity reports also travel over
+    /// links, so there are none to compare.
     fn next_if_isolated(&mut self) -> Option<(u64, String)> {
         let now = Clock.now();
         let is_isolated =
@@ -206,8 +206,8 @@ impl Core {
 
     pub(super) fn applied(&mut self, tier: &Arc<Tier>) -> Result<(), Error> {
         let known = |id: &ClusterId| tier.clusters.contains_key(id) || tier.removed.contains_key(id);
-        // The file may add or omit clusters. If it has none of the known ones, the data directory belongs to another
-        // tier.
+        // The configuration may add or omit clusters. If it has none of the known ones, the data directory belongs to
+        // another tier.
         if let Some(found) = tier.clusters.keys().next()
             && !self.declared.iter().any(known)
         {

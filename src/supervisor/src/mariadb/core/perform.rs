@@ -1,4 +1,4 @@
-//! Executes the effects of the state machines.
+//! Executes the effects of the state machines, on the main event loop (`Core`).
 
 use quorate_api::tls::{PeerName, Role};
 use quorate_model::{ClusterId, Command, NodeId};
@@ -37,6 +37,7 @@ impl Core {
                 }
                 Err(error) => error!(%cluster, %error, "the route table cannot be sent; routers keep the last one"),
             },
+            // This supervisor's observations, which the links send to the other supervisors.
             Effect::View(view) => {
                 self.views.send_modify(|views| {
                     let number = views.get(cluster).map_or(0, |(number, _)| number + 1);

@@ -1,7 +1,8 @@
 //! Compares the supervisors' connectivity to agents and routers, and describes network faults.
 //!
 //! Raft elects a leader by the links between supervisors alone, so the leader may be partitioned from the databases.
-//! Routers may be partitioned from them too.
+//! Routers may be partitioned from them too. Each supervisor sends its peers a view, which lists the time since each
+//! agent last reported to it (`silence`).
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -132,7 +133,7 @@ impl Machine {
         partitioned.map(|(voter, node, _)| (*voter, *node)).collect()
     }
 
-    /// Whether this supervisor is a follower and misses an agent that reports to a peer. Its verdict on that node is
+    /// Whether this supervisor is a follower and misses an agent that reports to a peer. Its assessment of that node is
     /// then unreliable.
     pub(crate) fn is_partitioned_from(&self, node: &NodeId, now: Moment) -> bool {
         let is_recent = |silence: Duration| silence < CONNECTED_WITHIN;

@@ -9,8 +9,8 @@ use quorate_planner::{audit, plan};
 use super::{Effect, Machine};
 
 impl Machine {
-    /// Plans and acts, if this supervisor has authority. A plan that fails the audit is kept only for `explain`: it
-    /// yields no proposal, order, lease or route.
+    /// Plans and acts, if this supervisor is a leader that a quorum has recently acknowledged. A plan that fails the
+    /// audit is kept only for `quorate explain`: it yields no proposal, order, lease or route.
     pub(super) fn decide(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         if !self.may_act(now) {
             return;

@@ -1,7 +1,7 @@
-//! Decides whether to commit the cluster declaration in this supervisor's file.
+//! Decides whether to commit the cluster declaration (`spec`) in this supervisor's configuration file.
 //!
-//! Rule: a majority of the supervisors must have the same declaration, and it must include the primary, the deposed
-//! primary and every ack set member.
+//! Rule: a majority of the supervisors must have the same declaration, compared by hash (`spec_digest`), and it must
+//! include the primary, the previous primary (`deposed`) and every ack set member.
 
 use quorate_model::cluster::EngineKind;
 use quorate_model::{Finding, FindingCode, NodeId, Severity};

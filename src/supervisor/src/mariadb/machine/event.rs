@@ -50,7 +50,7 @@ pub enum Event {
     Report(Box<AgentReport>),
     /// A router reports.
     RouterReport(RouterReport),
-    /// Another supervisor's view.
+    /// Another supervisor's view: which agents it reaches, and its own health.
     VoterView(VoterView),
     /// The space on the disk that holds this supervisor's log.
     Disk(DiskSpace),
@@ -71,12 +71,12 @@ pub enum Event {
     Request(OperatorRequest),
     /// Time passed; every 20 to 50 ms.
     Tick {
-        /// Wall time, for audit.
+        /// Wall time, for the timestamps of committed changes.
         unix: UnixMillis,
     },
 }
 
-/// An action for the core task to execute.
+/// An action for the main event loop to execute.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
     /// Propose to Raft. The outcome returns as [`Event::ProposalDone`].

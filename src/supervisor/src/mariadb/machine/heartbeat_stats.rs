@@ -1,4 +1,5 @@
-//! Derives an agent's adaptive silence threshold from the intervals between its reports.
+//! Derives an agent's adaptive silence threshold, the time without a report after which it is suspected, from the
+//! intervals between its reports.
 //!
 //! The threshold is the mean plus six standard deviations, within the policy's floor and cap.
 

@@ -41,7 +41,8 @@ impl Machine {
         }
     }
 
-    /// The time from which one `lease_wait` outlasts every earlier grant, including those under a longer `lease_ttl`.
+    /// The time from which one `lease_wait` (the wait that is sure to outlast a lease) covers every earlier grant,
+    /// including those under a longer `lease_ttl`.
     fn lease_wait_start(&self, leader_since: Moment) -> Moment {
         let wait = u64::try_from(self.policy().lease_wait().as_micros()).unwrap_or(u64::MAX);
         leader_since.max(Moment::from_micros(

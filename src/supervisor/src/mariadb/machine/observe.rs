@@ -1,5 +1,6 @@
-//! Records reports, link changes and peer views, and sends this supervisor's view. Every voter observes, so a new
-//! leader already has its own evidence.
+//! Records reports, link changes and peer views, and sends this supervisor's view. A view lists the time since each
+//! agent last reported (`silence`), and the sender's own health. Every voter observes, so a new leader already has its
+//! own evidence.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -127,8 +128,9 @@ impl Machine {
         self.departed_routers.remove(&router);
         self.last_router_report = Some(now);
         let confirmed = report.confirmed;
-        // Plan immediately only for a router that awaits admission, or a named one that an opening epoch may wait for.
-        // The rest wait for the next tick, because ten thousand routers may confirm at once.
+        // Plan immediately only for a router that is not yet in the committed list (`Admission::Named`), or a listed
+        // one whose confirmation a new epoch may be waiting for. The rest wait for the next tick, because ten thousand
+        // routers may confirm at once.
         let may_change_plan = match &self.state.routers {
             Admission::Named(names) => self.state.phase != Phase::Open || !names.contains(&router),
             Admission::Any => false,
@@ -155,7 +157,8 @@ impl Machine {
         }
     }
 
-    /// Drops the reports of silent routers, which would otherwise accumulate.
+    /// Drops the reports of routers that have been silent for the `router_patience` timeout, which would otherwise
+    /// accumulate.
     fn forget_routers(&mut self, now: Moment) {
         let timeout = self.policy().router_patience;
         self.observed.routers.retain(|_, entry| now.since(entry.at) <= timeout);

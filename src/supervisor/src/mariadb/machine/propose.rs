@@ -9,7 +9,8 @@ use quorate_model::{Change, Moment, OperationId, UnixMillis};
 use super::{Denied, Done, Effect, Machine, OperatorRequest, ProposalOutcome};
 use crate::runner::{CommandDraft, Completion};
 
-/// How many recent journal entries are searched for a proposal's own entry.
+/// How many recent entries of the journal, the cluster's list of committed changes, are searched for a proposal's own
+/// entry.
 const JOURNAL_SEARCH_DEPTH: usize = 16;
 
 /// The proposal in flight.

@@ -81,7 +81,7 @@ pub enum Request {
         /// The operator's reason.
         why: String,
     },
-    /// Record an audit entry for an action outside the replicated state.
+    /// Record an entry in the cluster's history for an action outside the replicated state.
     Note {
         /// The action.
         what: String,
@@ -95,7 +95,7 @@ pub enum Request {
 pub enum Done {
     /// It is committed.
     Committed {
-        /// Its key in the journal.
+        /// Its key in the cluster's history of committed changes.
         operation: OperationId,
         /// The epoch after it.
         epoch: Epoch,

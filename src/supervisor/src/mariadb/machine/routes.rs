@@ -1,4 +1,7 @@
 //! Publishes route tables when they change, numbered so that all routers order them alike.
+//!
+//! A table has `lazy_confirmation` when there are too many routers for a failover to wait until each confirms it. Its
+//! `standby` nodes are the replicas that serve no reads.
 
 use std::time::Duration;
 
@@ -23,7 +26,7 @@ pub(super) struct Published {
     table: RouteTable,
     count: u64,
     at: Moment,
-    /// When its primary was first seen to be deposed.
+    /// When the planned table first lacked this one's primary.
     deposed_at: Option<Moment>,
 }
 

@@ -160,7 +160,7 @@ fn describe(error: &OperationError) -> String {
     format!("{} ({})", error.what, error.remedy)
 }
 
-/// Turns a planned operation into the start of a job.
+/// Checks a planned operation and turns it into the start of a job.
 pub(super) fn admit(record: &Record<Redis>, request: &Request, members: &Members) -> Result<Prepared<Redis>, Denied> {
     if let Some(job) = record.active_jobs().next().filter(|_| !request.dry_run) {
         return Err(Denied::PreconditionFailed {

@@ -1,4 +1,5 @@
-//! Commits a cluster's map, and the events for its takeovers, repairs and outages. No repair waits for these commits.
+//! Commits a cluster's map (its nodes, slots and recent repairs), and the events for its takeovers, repairs and
+//! outages. No repair waits for these commits.
 
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ const MAP_COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 const SUCCESSOR_MAX: Duration = Duration::from_secs(3);
 /// A shorter interruption is an ordinary failover, which has its own event.
 const OUTAGE_MIN: Duration = Duration::from_secs(1);
-/// A repair that repeats gets one event in this time, so that it does not displace the audit trail.
+/// A repair that repeats gets one event in this time, so that it does not displace other events from the bounded list.
 const REPEAT_AFTER: Duration = Duration::from_secs(600);
 /// The number of failed steps that are remembered for `REPEAT_AFTER`.
 const RECENT_MAX: usize = 64;
@@ -159,7 +160,8 @@ impl Journal {
     }
 }
 
-/// Whether a routine event may be added. A flapping node must not displace the audit trail.
+/// Whether an event of `ROUTINE_KINDS`, the frequent and minor ones, may be added. A flapping node must not displace
+/// the other events.
 pub(super) fn may_add_routine_event(cx: &Cx<'_>) -> bool {
     let recent = cx
         .record

@@ -1,4 +1,5 @@
-//! Schedules automatic repairs: votes for them, commits losses, audits them, and runs one batch at a time.
+//! Schedules automatic repairs: votes for them, commits the approval of any data loss, audits them, and runs one batch
+//! at a time. A vote tells the other supervisors which steps this one also finds necessary.
 //!
 //! Rule: promotions run in a batch of their own. A batch that moves keys is cancelled for a failover, and any batch for
 //! a pause, unless it repairs a torn slot whose target has the newer keys. Invariant: a batch starts only on the
@@ -20,7 +21,7 @@ use crate::runner::{ActionId, Effect};
 
 /// The delay after a failed repair, so that servers and logs are not flooded.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
-/// The delay after a failed bar, which is shorter because it races with Redis's election.
+/// The delay after a failure to bar a replica, which is shorter because that races with Redis's election.
 const BAR_RETRY_AFTER: Duration = Duration::from_millis(300);
 /// A vote or commit that arrives later than this after a poll waits for the next one.
 const POLL_AGE_MAX: Duration = Duration::from_millis(200);
@@ -44,8 +45,9 @@ pub(super) struct Repairs {
     pending: PendingRepairs,
     running: Option<(ActionId, Vec<RedisFinding>)>,
     is_cancelled: bool,
+    /// The number of batches that have ended. A poll carries its value from when the poll began.
     generation: u64,
-    /// The last batch's repairs, each with the time at which its grace period restarts if the next poll still proposes
+    /// The last batch's repairs, each with the time from which its delay counts again if the next poll still proposes
     /// it.
     attempted: Vec<(Vec<Step>, Moment)>,
     running_bar: Option<ActionId>,
@@ -103,7 +105,8 @@ impl Repairs {
         self.scan_for_stranded_keys(cx, polled, out);
     }
 
-    /// This supervisor's vote: the repairs that are due, and a bar for each `lagging` replica that the leader should record.
+    /// This supervisor's vote: the repairs that are due, and a step that bars each `lagging` replica that the leader
+    /// should record.
     pub(super) fn vote(&self, cx: &Cx<'_>, polled: &AssessedPoll, lagging: &BTreeSet<NodeId>) -> Vec<Step> {
         let repairs =
             due(&polled.health, &self.pending, cx.record.spec.grace, cx.now).flat_map(RedisFinding::next_steps);

@@ -1,4 +1,5 @@
-//! A Redis Cluster as the API shows it.
+//! A Redis Cluster as the API shows it. A `TroubleView` is the API's form of a finding, and a `VitalsView` has the
+//! values for the graphs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,6 +19,7 @@ use super::history::History;
 use super::repairs::{DeferredRepair, Repairs};
 use super::{AssessedPoll, Cx, committed_map};
 
+/// What each reachable node reported about itself and the cluster.
 type Views<'a> = BTreeMap<&'a NodeId, &'a View>;
 
 /// For how long this supervisor has seen writes blocked.

@@ -42,7 +42,8 @@ impl fmt::Display for Measured<'_> {
     }
 }
 
-/// Returns the refusal if a target would run out of memory. One that evicts keys only gets a warning, because a cache is normally full.
+/// Returns the refusal if a target would run out of memory. One that evicts keys only gets a warning, because a cache
+/// is normally full.
 pub(super) async fn refusal(
     session: &Session<'_>,
     migrations: &[SlotMigration],

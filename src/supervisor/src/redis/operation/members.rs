@@ -20,6 +20,7 @@ const JOIN_POLLS_MAX: usize = 100;
 /// The most polls of a new replica that has not started its first synchronization, ten seconds in total.
 const SYNC_POLLS_MAX: u32 = 50;
 
+/// What the server at `address` reported about itself and the cluster.
 pub(super) fn server_at<'a>(observations: &'a Observations, address: &str) -> Result<&'a View, OperationError> {
     match observations.get(address) {
         Some(Observation::Reachable(view)) => Ok(view),
@@ -64,7 +65,7 @@ pub(super) async fn add(session: &mut Session<'_>, new: &JoinRequest) -> Result<
     finish(session).await
 }
 
-/// Whether slots must be migrated before `node` leaves. A dead node has nothing that could move.
+/// Whether `node` must first be vacated: its slots migrated to other masters. A dead node has nothing that could move.
 pub(super) fn needs_vacating(observations: &Observations, node: &NodeId) -> bool {
     vacate(observations, node).map_or_else(
         |_| reachable_views(observations).any(|view| view.id == *node),

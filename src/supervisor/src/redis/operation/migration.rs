@@ -20,6 +20,7 @@ pub(super) async fn migrate(
     session: &mut Session<'_>,
     remaining: Remaining<'_>,
 ) -> Result<HealthReport, OperationError> {
+    // Copies of the keys that were in transit when a node failed.
     let mut at_risk = AtRiskKeys::default();
     let ended = Box::pin(rounds(session, remaining, &mut at_risk)).await;
     let accounted = rescue::verify_arrival(session, at_risk).await;

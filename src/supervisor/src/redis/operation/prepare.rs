@@ -179,6 +179,7 @@ impl Snapshot<'_> {
         };
         let to = self.node(&request.to).await?;
         let migrations = planner::reshard(&self.observations, &to, &wanted).map_err(OperationError::refused)?;
+        // One of the target's own slots, by which a resumed job finds its successor if the target has failed over.
         let anchor_slot = self
             .report
             .shards
@@ -348,7 +349,7 @@ impl Snapshot<'_> {
             }
             (preview.lines, preview.details) = (measured.iter().map(ToString::to_string).collect(), json!(measured));
         }
-        // A rollback may use the reserve, and has its own check.
+        // A rollback may use the memory that other migrations must leave free, and has its own check.
         if !matches!(preview.task, Task::Rollback { .. }) {
             preview.refusal =
                 capacity::refusal(self.session, migrations, &self.observations, &mut preview.lines).await?;

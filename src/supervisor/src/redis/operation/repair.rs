@@ -1,4 +1,4 @@
-//! Repairs a cluster round by round, without grace periods.
+//! Repairs a cluster round by round, without the delays that precede automatic repairs.
 
 use std::collections::BTreeSet;
 

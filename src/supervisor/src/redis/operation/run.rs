@@ -28,6 +28,7 @@ pub async fn run(session: &mut Session<'_>, task: &Task) -> Result<HealthReport,
             let repaired = Box::pin(repair(session, *policy)).await;
             repaired.and_then(|(report, is_done)| is_done.then_some(report).ok_or_else(not_converging))
         }
+        // `anchor_slot` is one of the target's own slots, which identifies its shard after a failover.
         Task::Reshard {
             migrations,
             anchor_slot,

@@ -46,7 +46,7 @@ impl OperationHost for () {}
 /// because it knows the replicas' lag.
 #[derive(Debug, Clone, Default)]
 pub struct SupervisorContext {
-    /// The committed restrictions.
+    /// The committed lists of lagging replicas and of nodes in maintenance mode, which must not be promoted.
     pub eligibility: Eligibility,
     /// Whether an earlier attempt may have left the work half done.
     pub resumed: bool,
@@ -63,7 +63,7 @@ pub struct Session<'a> {
     pub(super) seeds: BTreeSet<String>,
     /// Stops the operation at the next point where no slot is open.
     pub stop: CancellationToken,
-    /// None for a direct command.
+    /// None for a command that runs in the CLI, without the supervisors.
     pub supervision: Option<SupervisorContext>,
 }
 
@@ -131,7 +131,7 @@ impl<'a> Session<'a> {
         self.supervision.as_ref().is_some_and(|it| it.resumed)
     }
 
-    /// Fails if the operation was cancelled or has lost its authority.
+    /// Fails if the operation was cancelled, or its supervisor is no longer the confirmed leader.
     pub(super) async fn ensure_may_continue(&self) -> Result<(), OperationError> {
         if self.stop.is_cancelled() {
             return Err(OperationError::cancelled());

@@ -1,4 +1,5 @@
-//! Validates requests and turns them into tasks. The worker checks what depends on the repository or on an engine.
+//! Validates backup requests and turns them into tasks. The worker checks what depends on the repository or on an
+//! engine. `Find` searches the archived binlogs, and `NewTier` restores all clusters into a new deployment.
 
 use quorate_api::rest::{BackupFindRequest, ErrorCode, RestoreRequest, RestoreScope};
 use quorate_model::UnixMillis;

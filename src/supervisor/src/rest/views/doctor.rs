@@ -1,4 +1,5 @@
-//! Assembles the doctor's findings from the agents' reports, the supervisors' health and the status.
+//! Assembles the findings of `quorate doctor` from the agents' reports, the supervisors' health and the status. The
+//! `known` module derives those that follow from the status.
 
 use std::cmp::Reverse;
 
@@ -145,7 +146,7 @@ fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
     findings
 }
 
-/// Clusters that are in another supervisor's file and not in this one's.
+/// Clusters that are in another supervisor's configuration and not in this one's.
 pub(in crate::rest) fn add_undeclared<'a>(
     doctor: &mut DoctorView,
     clusters: impl Iterator<Item = (&'a ClusterId, &'a SupervisorId)>,
@@ -162,7 +163,7 @@ pub(in crate::rest) fn add_undeclared<'a>(
     extend(doctor, findings);
 }
 
-/// Clusters that were removed and are still in this supervisor's file.
+/// Clusters that were removed and are still in this supervisor's configuration.
 pub(in crate::rest) fn add_removed(doctor: &mut DoctorView, clusters: impl Iterator<Item = ClusterId>) {
     let findings = clusters.map(|cluster| {
         found(

@@ -1,4 +1,5 @@
-//! Status, summaries and findings of Redis and SeaweedFS clusters and of backups, from their runners' snapshots.
+//! Status, summaries and findings of Redis and SeaweedFS clusters and of backups, from their controllers' latest
+//! snapshots. A `TroubleView` is a finding in one engine's status.
 
 use quorate_api::rest::{
     BackupStatus, ClusterSummary, EngineView, FindingView, Health, RedisStatus, SeaweedfsStatus, ServerView,

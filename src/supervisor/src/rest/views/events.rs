@@ -1,4 +1,4 @@
-//! Merges the journals of all clusters into one list in log order.
+//! Merges the journals of all clusters, their bounded lists of committed events, into one list in log order.
 
 use std::collections::VecDeque;
 

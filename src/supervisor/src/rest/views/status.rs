@@ -1,4 +1,7 @@
-//! The status of a cluster. The components' builds are filled in afterwards, by [`crate::builds::Builds`].
+//! The status of a MariaDB cluster. The components' builds are filled in afterwards, by [`crate::builds::Builds`].
+//!
+//! An alarm is a one-line description of a critical problem, and the forecast is what would happen if the primary
+//! failed now.
 
 use std::cmp::Reverse;
 
@@ -192,7 +195,7 @@ const fn condition(verdict: &NodeVerdict) -> NodeStateView {
 /// The maximum number of routers in one response.
 const ROUTERS_SHOWN: usize = 100;
 
-/// The routers that are admitted by name or, if any router is admitted, those that have reported.
+/// The routers in the committed list (`Admission::Named`) or, if agents accept any router, those that have reported.
 fn routers(machine: &Machine, now: Moment) -> Vec<RouterStatus> {
     let seen = &machine.observations().routers;
     let routers: Vec<&RouterId> = match &machine.state().routers {
@@ -225,7 +228,7 @@ pub(super) fn most_relevant(mut routers: Vec<RouterStatus>) -> Vec<RouterStatus>
     routers
 }
 
-/// A router that has not reported for this long is absent. In a large fleet, each reports every three seconds.
+/// A router that has not reported for this long is absent. Where there are many, each reports every three seconds.
 pub(super) const ROUTER_SILENT_AFTER_MS: u64 = 5_000;
 
 /// Describes a router that is silent and has not confirmed the current epoch.

@@ -1,6 +1,7 @@
-//! Derives findings from the status, so that the doctor reports every problem that the status shows.
+//! Derives findings from the status, so that `quorate doctor` reports every problem that the status shows.
 //!
-//! The status is destructured without `..`, so a new field does not compile until it is handled here.
+//! The status is destructured without `..`, so a new field does not compile until it is handled here. Its `forecast` is
+//! what would happen if the primary failed now, and its `alarms` are one-line descriptions of critical problems.
 
 use quorate_api::rest::{
     ClusterStatus, FindingView, HeldBackView, MemberRole, NodeRoleView, NodeStateView, NodeStatus, PauseView,
@@ -71,8 +72,8 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
     findings
 }
 
-/// Detects sequence numbers of a later epoch. They normally identify a transaction's epoch, but an imported binlog can
-/// raise them.
+/// Detects sequence numbers of a later epoch in the GTID domain of replicated writes (`HISTORY_DOMAIN`). They normally
+/// identify a transaction's epoch, but an imported binlog can raise them.
 fn later_epoch_sequence_numbers(status: &ClusterStatus) -> Option<FindingView> {
     let is_primary = |node: &&NodeStatus| Some(&node.id) == status.primary.as_ref();
     let position: GtidSet = status.nodes.iter().find(is_primary)?.gtid.parse().ok()?;
