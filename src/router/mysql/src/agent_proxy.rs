@@ -1,7 +1,8 @@
 //! Connects to an agent's proxy port: TCP, mutual TLS with exactly the node that the route table names, and an epoch
 //! check.
 //!
-//! A connection is returned only if the agent admitted it under the requested epoch.
+//! A connection is returned only if the agent accepted it under the requested epoch. Its `Access` is `Write` for a
+//! connection to the primary and `Read` for a read-only one.
 
 use std::io;
 use std::sync::Arc;
@@ -57,11 +58,11 @@ pub struct RouterIdentity {
 /// The purpose of a connection.
 enum ConnectionPurpose {
     Login(Access, LoginAs),
-    /// A binlog search. An older agent treats it as the router's own login.
+    /// A binlog search for the outcome of interrupted writes. An older agent treats it as the router's own login.
     BinlogSearch,
     /// A request about accounts. An older agent treats it as the router's own login.
     Accounts(Access),
-    /// Position requests. An older agent treats them as the router's own login.
+    /// Requests for the server's GTID position. An older agent treats them as the router's own login.
     Positions(Access),
 }
 

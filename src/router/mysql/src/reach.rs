@@ -45,6 +45,7 @@ async fn round(identity: &RouterIdentity, table: &RouteTable) -> Option<BTreeSet
         .writable
         .as_ref()
         .filter(|it| unreachable.contains_key(&it.node))?;
+    // `standby` lists the nodes that currently serve no reads.
     let others = table
         .readable
         .iter()

@@ -78,7 +78,7 @@ pub struct Tunnel {
     pub proxies: TrustedProxies,
     /// Offered to clients, and terminated here.
     pub tls: Option<Arc<ClientTls>>,
-    /// For the proof of a self-signed certificate; none without `service`.
+    /// Provides the password hashes with which clients verify a self-signed certificate; none without `service`.
     pub accounts: Option<Accounts>,
 }
 

@@ -37,7 +37,8 @@ const CONNECTION_ADMIN: u64 = 1 << 32;
 pub(crate) enum Method {
     /// `mysql_native_password` with an empty hash: no password.
     NoPassword,
-    /// `mysql_native_password`; without a hash only an agent can check it.
+    /// `mysql_native_password`, with the stored hash SHA1(SHA1(password)). Without the hash, only an agent can check a
+    /// login.
     Native(Option<Stage2>),
     /// `ed25519`; without a public key only an agent can check it.
     Ed25519(Option<PublicKey>),

@@ -1,4 +1,5 @@
-//! Requests to the agents, which never disclose password hashes: listing the accounts and verifying a client's proof.
+//! Requests to the agents, which never disclose password hashes: listing the accounts, and verifying a client's `Proof`
+//! (a scramble and the client's response to it).
 
 use std::fmt;
 use std::sync::Arc;
@@ -81,10 +82,11 @@ impl Agents {
         }
     }
 
-    /// Verifies a proof. Returns the proven secret and the account's version, or `None` if the proof is wrong.
+    /// Verifies a proof. Returns the verified credential and the version of the account's passwords, or `None` if the
+    /// proof is wrong.
     ///
-    /// Retries until there is a verdict, even through a failover, so the caller must set a timeout. `last_error` receives the
-    /// reason for each retry.
+    /// Retries until an agent accepts or rejects it, even through a failover, so the caller must set a timeout.
+    /// `last_error` receives the reason for each retry.
     pub(super) async fn check(
         &self,
         (user, host): (&str, &str),
@@ -111,8 +113,8 @@ impl Agents {
         }
     }
 
-    /// Only the primary can reject a proof. If it gives no verdict and is not rate limiting, a replica may accept the
-    /// proof.
+    /// Only the primary can reject a proof. If the request to it fails for a reason other than rate limiting, a replica
+    /// may accept the proof.
     async fn check_once(
         &self,
         request: &AccountRequest,

@@ -15,6 +15,7 @@ use super::lockout::Lockout;
 pub struct HandshakeContext {
     pub accounts: Accounts,
     pub(crate) credentials: Option<Credentials>,
+    /// Reports failed logins to the primary, which enforces `max_password_errors`.
     pub(crate) lockout: Option<Lockout>,
     pub(crate) tls: Option<Arc<ClientTls>>,
     /// The capabilities offered beyond those of the connection phase, with MariaDB's extended flags in the upper half.
@@ -32,7 +33,7 @@ impl HandshakeContext {
         self.config.load().limits.handshake()
     }
 
-    /// The timeout for getting accounts and verdicts from the agents.
+    /// The timeout for getting accounts and password checks from the agents.
     pub(crate) fn lookup_timeout(&self) -> Duration {
         self.config.load().limits.hold_wait()
     }

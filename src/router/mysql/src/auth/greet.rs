@@ -1,6 +1,6 @@
 //! The server side of the handshake with a client: greeting, TLS and authentication.
 //!
-//! The MariaDB server has the final verdict. After this handshake the session logs in as the client and forwards the
+//! The MariaDB server makes the final decision. After this handshake the session logs in as the client and forwards the
 //! server's OK or ERR with the next sequence number, so locked accounts, missing databases and connection limits give
 //! the same errors as without a router.
 

@@ -23,7 +23,8 @@ use super::server_error::ServerError;
 use super::switch::AuthSwitch;
 use super::withheld::Verifier;
 
-/// A dummy hash for users who do not exist, so that their responses are compared too.
+/// A dummy for the stored hash, SHA1(SHA1(password)), of users who do not exist, so that their responses are compared
+/// too.
 const DUMMY_HASH: Stage2 = [0x5a; 20];
 
 /// The identity and credentials that a client presents.
@@ -59,7 +60,8 @@ struct AuthResponses {
 }
 
 impl AuthResponses {
-    /// The proof for a method whose hash only the agents have, unless they have already checked it.
+    /// The scramble and response that an agent must check for a method whose hash only the agents have. `None` if they
+    /// were already checked.
     fn take_unchecked_proof(&mut self, account: &Account, method: &Method) -> Option<Proof> {
         let (scramble, auth_response) = match method {
             Method::Native(None) => self
@@ -201,8 +203,8 @@ async fn try_method<S: AsyncRead + AsyncWrite + Unpin>(
             let (scramble, auth_response) = match responses.native.take() {
                 Some(given) => given,
                 None => {
-                    // Like a server, reuse the greeting's scramble: the client keeps it for the certificate proof and
-                    // COM_CHANGE_USER.
+                    // Like a server, reuse the greeting's scramble: the client keeps it to verify a self-signed
+                    // certificate and for COM_CHANGE_USER.
                     let scramble = *presented.scramble;
                     (
                         scramble,

@@ -14,7 +14,8 @@ use zeroize::Zeroizing;
 pub(crate) enum Secret {
     /// The account has no password.
     Empty,
-    /// SHA1(password), recovered from the client's auth response.
+    /// SHA1(password), known as the stage 1 hash, recovered from the client's auth response. The server stores its SHA1
+    /// (stage 2).
     Native(Stage1),
     /// The password itself, from a file.
     Password(Arc<Zeroizing<Vec<u8>>>),

@@ -1,6 +1,10 @@
-//! TLS for tunnelled clients. The agent must read the stream, so the router terminates it; the server still checks the login.
+//! TLS for tunnelled clients. The agent must read the stream, so the router terminates it; the server still checks the
+//! login.
 //!
-//! The server never sees the client's TLS request, so the two sides number the login's packets differently.
+//! The server never sees the client's TLS request, so the two sides number the login's packets differently. With a
+//! self-signed certificate, the router adds a *certificate proof* to the login's OK: a hash of the account's verifier
+//! (its password hash or public key), the scramble and the certificate's fingerprint, by which the client verifies the
+//! certificate.
 
 use std::io;
 use std::time::Duration;
@@ -33,7 +37,8 @@ const TLS_REQUEST_HEADER: [u8; HEADER_LEN] = [32, 0, 0, 1];
 const SSL_BIT: u8 = SSL.to_le_bytes()[1];
 /// `caching_sha2_password` sends this before its OK, and expects no reply.
 const FAST_AUTH_SUCCESS: [u8; 2] = [1, 3];
-/// Wait for a password hash. After it the login completes without a proof, which most clients do not need.
+/// Timeout for looking up a password hash. After it the login completes without a certificate proof, which most clients
+/// do not need.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Forwards the greeting with TLS added, and returns it if the client requests TLS. Any other bytes are forwarded unchanged.

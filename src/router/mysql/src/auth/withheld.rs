@@ -1,7 +1,7 @@
 //! Verifies passwords for an account whose hashes only the agents have.
 //!
-//! The first login with a password needs a request to an agent. The resulting verifier is cached and checks later
-//! logins locally, even while no agent is reachable.
+//! The first login with a password sends its `Proof`, the scramble and the client's response, to an agent. The
+//! resulting verifier is cached and checks later logins locally, even while no agent is reachable.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -96,8 +96,8 @@ impl VerifierCache {
         timeout(limit, Box::pin(request)).await.map_err(|_| last_error)
     }
 
-    /// The verdict from the cache, if there is one: a verifier accepts the proof, or all of the account's passwords are
-    /// cached and none does.
+    /// The result from the cache, if it is conclusive: a verifier accepts the proof, or all of the account's passwords
+    /// are cached and none does.
     fn cached_verdict(&self, account: &Account, proof: &Proof) -> Option<Option<Verifier>> {
         let learned = self.learned.load();
         let known = || {

@@ -38,7 +38,7 @@ const USER_LIMITS: [u16; 2] = [1203, 1226];
 #[derive(Debug)]
 pub(crate) struct SessionIdentity {
     pub(crate) login: Login,
-    /// Connections with other privileges are not shared with it.
+    /// Identifies the account's grants at login. Connections with other grants are not shared with this session.
     pub(crate) privilege_version: PrivilegeVersion,
     /// The client's address and the listener's, for the PROXY header.
     pub(crate) addresses: (SocketAddr, SocketAddr),
@@ -49,6 +49,7 @@ pub(crate) struct SessionIdentity {
 pub(crate) struct Target<'a> {
     pub(crate) server: &'a Arc<Server>,
     pub(crate) epoch: Epoch,
+    /// `Write` for a connection to the primary, `Read` for a read-only one.
     pub(crate) access: Access,
     /// The session's default database.
     pub(crate) database: Option<&'a str>,
@@ -109,7 +110,8 @@ impl Connector {
         backend.return_to(&self.pool);
     }
 
-    /// Lets an unpinned session keep its connection. Half of a server's connections stay available for sharing.
+    /// Takes a reservation, which lets an unpinned session keep its connection between statements. Half of a server's
+    /// connections stay available for sharing.
     pub(crate) fn reserve(&self) -> Option<Reservation> {
         self.reservations.take(self.config.load().pool.max_backends / 2)
     }
@@ -214,7 +216,7 @@ impl Connector {
         }
     }
 
-    /// `connected` is called when only the agent's admission is outstanding.
+    /// `connected` is called when only the reply of the agent's proxy is outstanding.
     async fn dial(
         &self,
         identity: &SessionIdentity,

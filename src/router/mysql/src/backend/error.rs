@@ -42,7 +42,8 @@ impl ConnectError {
     }
 
     /// Whether more concurrent dials could make the failure worse. A proxy's refusal or an ended epoch is no sign of
-    /// overload, and counting it would shrink the dial window just after an epoch opens, when it is needed most.
+    /// overload, and counting it would lower the limit on concurrent dials just after an epoch opens, when they are
+    /// needed most.
     pub(crate) const fn may_be_overload(&self) -> bool {
         !matches!(
             self,

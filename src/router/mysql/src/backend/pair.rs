@@ -40,7 +40,7 @@ impl Backends {
         self.slot(side).as_deref_mut()
     }
 
-    /// The connection on one side; its absence counts as a loss.
+    /// The connection to the primary or the replica. A missing one is reported as closed.
     pub(crate) fn connection(&mut self, side: Side) -> Result<&mut Connection<ProxyStream>, ConnectionLost> {
         let backend = self.get_mut(side).ok_or(ConnectionLost::Closed)?;
         Ok(&mut backend.connection)
@@ -82,14 +82,14 @@ impl Backends {
         *self.slot(side) = Some(Box::new(backend));
     }
 
-    /// Takes the connection on one side away from the session.
+    /// Takes the connection to the primary or the replica away from the session.
     pub(crate) fn detach(&mut self, side: Side, state: &mut SessionState) -> Option<Box<Backend>> {
         self.session_info.set_backend(side, None);
         state.detached(side);
         self.slot(side).take()
     }
 
-    /// Closes the connection on one side.
+    /// Closes the connection to the primary or the replica.
     pub(crate) fn close(&mut self, side: Side, state: &mut SessionState) {
         self.detach(side, state);
     }
@@ -116,7 +116,7 @@ impl Backends {
                 .is_some_and(|backend| backend.connection.is_idle_and_clean())
     }
 
-    /// Returns the connection on one side to the pool, if it is releasable.
+    /// Returns the connection to the primary or the replica to the pool, if it is releasable.
     pub(crate) fn release(&mut self, side: Side, state: &mut SessionState, connector: &Connector) {
         // The order matters: a KILL registers itself and then reads the session's threads, so it is checked after the
         // detach.
@@ -155,7 +155,7 @@ impl Backends {
         }
     }
 
-    /// Resolves with the side to close when the primary's connection is lost, or the epoch of an idle replica's has ended.
+    /// Resolves with the connection to close when the primary's is lost, or the epoch of an idle replica's has ended.
     pub(crate) async fn unusable(&mut self) -> Side {
         let replica = self.replica.as_deref();
         let replica = replica.filter(|it| !it.connection.state.in_transaction());

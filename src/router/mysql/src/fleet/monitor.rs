@@ -1,9 +1,9 @@
 //! Polls every server's position over a connection of the router's service account.
 //!
 //! ```text
-//!   route table changed ──► Fleet::follow ──► one watcher per node: connect ──► poll, sleep, poll, …
-//!                                               ▲            │ the connection broke, or the position went back
-//!                                               └── backoff ◄┘ forget the server's position
+//!   route table changed ──► apply_route ──► one watcher per node: connect ──► poll, sleep, poll, …
+//!                                             ▲            │ the connection broke, or the position went back
+//!                                             └── backoff ◄┘ forget the server's position
 //! ```
 //! Without a service account no lag is known, so no reads go to replicas.
 

@@ -25,7 +25,8 @@ pub(crate) enum Grant<K: Key, B: Pooled> {
     Dial(Dial<K, B>),
 }
 
-/// A permit to open a connection now. Dropping it releases the permit and leaves the dial window unchanged.
+/// A permit to open a connection now. Dropping it releases the permit and leaves the limit on concurrent dials
+/// unchanged.
 #[derive(Debug)]
 pub(crate) struct Dial<K: Key, B: Pooled> {
     /// `None` once the dial's outcome has been reported.
@@ -62,8 +63,8 @@ impl<K: Key, B: Pooled> Dial<K, B> {
         }
     }
 
-    /// Reports that the handshake is done and only the proxy's admission is pending, so that another handshake may
-    /// start.
+    /// Reports that the handshake is done and only the reply of the agent's proxy is pending, so that another handshake
+    /// may start.
     pub(crate) fn awaiting_admission(&mut self) {
         if let Some(server_pool) = self.server_pool.as_ref().filter(|_| !self.awaiting_admission) {
             self.awaiting_admission = true;
@@ -88,7 +89,7 @@ impl<K: Key, B: Pooled> Dial<K, B> {
     }
 
     /// Reports that the server has too many connections, perhaps from other routers. The pool is capped at its current
-    /// size until the next sweep.
+    /// size until its next periodic cleanup.
     pub(crate) fn server_full(mut self) {
         if let Some(server_pool) = self.server_pool.take() {
             server_pool.dial_ended(DialOutcome::Failed, self.awaiting_admission, true);

@@ -2,12 +2,12 @@
 //!
 //! Every connection, idle or in use, holds one of its server's `max_backends` permits ([`Permit`]). A session gets, in
 //! this order: a matching idle connection; a free permit to dial; the permit of an idle connection that does not match,
-//! which is closed; or a position in a FIFO queue. Sessions held back by the dial window (see
+//! which is closed; or a position in a FIFO queue. Sessions delayed by the limit on concurrent dials (see
 //! [`slow_start`](super::slow_start)) join the same queue, so after a failover the first connections serve all sessions
-//! in turn. While any session waits, [`Permit::is_wanted`] makes the others release their connections after each
+//! in turn. While any session waits, [`Permit::has_waiters`] makes the others release their connections after each
 //! statement.
 //!
-//! Invariant: no pooled connection outlives its epoch. [`Pool::idle_connection_ttl`] drops them when it ends, and none is accepted
+//! Invariant: no pooled connection outlives its epoch. [`Pool::keep`] drops them when it ends, and none is accepted
 //! later.
 
 use std::collections::BTreeMap;
@@ -43,7 +43,7 @@ pub(crate) struct Pool<K: Key, B: Pooled> {
 }
 
 impl<K: Key, B: Pooled> Pool<K, B> {
-    /// An empty pool. `min_epoch` is [`Connections::min_epoch`](quorate_router_core::connections::Connections::floor).
+    /// An empty pool. `min_epoch` is the oldest epoch that has not ended, from `Connections::epoch_floor`.
     pub(crate) fn new(
         config: LiveConfig,
         min_epoch: watch::Receiver<Epoch>,

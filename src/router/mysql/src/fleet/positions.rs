@@ -54,7 +54,8 @@ pub(crate) struct FleetView {
     pub(crate) elected: Option<Arc<Server>>,
     /// Replicas that may be read.
     pub(crate) replicas: Vec<Arc<Server>>,
-    /// The supervisors name no primary, or report it as lost by listing it in `standby_count` too.
+    /// The supervisors name no primary, or report it as lost by also listing it among the nodes that serve no reads
+    /// (`standby`).
     pub(crate) primary_lost: bool,
     /// How many nodes serve no reads, a lost primary included.
     pub(crate) standby_count: usize,

@@ -66,7 +66,7 @@ impl ReadIndex {
     pub(crate) fn sampled(&self, epoch: Epoch, sent: Moment, sequence: u64, now: Moment) {
         self.update(epoch, |state| {
             (state.sent, state.sequence, state.outage) = (sent, sequence, None);
-            // One stall must not make heavy reads look light.
+            // Cap the sample, so that one stall does not make slow reads count as light reads.
             let took = now.since(sent).min(state.round_trip * 4 + Duration::from_millis(1));
             state.round_trip = (state.round_trip * 7 + took) / 8;
         });
@@ -100,7 +100,7 @@ impl ReadIndex {
         });
     }
 
-    /// Ignores a watcher that has not noticed the end of its epoch yet.
+    /// Ignores a monitor task that has not noticed the end of its epoch yet.
     fn update(&self, epoch: Epoch, change: impl FnOnce(&mut IndexState)) {
         self.state.send_modify(|state| {
             if matches!(state.phase, (current, _, true) if current == epoch) {

@@ -1,7 +1,7 @@
 //! The pool's state for one server: permits, idle connections, dials and waiters.
 //!
-//! Invariant after each change, with the lock held: if a session waits, then all permits are taken or the dial window
-//! is full, and no idle connection matches one of the first [`WAITERS_SCANNED`] waiters.
+//! Invariant after each change, with the lock held: if a session waits, then all permits are taken or the limit on
+//! concurrent dials is reached, and no idle connection matches one of the first [`WAITERS_SCANNED`] waiters.
 //!
 //! Connections are dropped and waiters notified after the lock is released, because both can re-enter this module.
 

@@ -1,4 +1,5 @@
-//! The resolver's interface to the current primary and its binlog.
+//! The interface to the current primary and its binlog, for the resolver: the task that determines whether interrupted
+//! writes committed.
 
 use std::future::Future;
 use std::io;
@@ -35,7 +36,7 @@ pub(crate) enum Binlog<S> {
     FromServer(S),
 }
 
-/// The limits of a resolution.
+/// The limits of an outcome lookup.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Limits {
     /// How long an outcome query may wait for its verdict.

@@ -1,4 +1,5 @@
-//! The resolver's SQL queries to the primary: running threads, the binlog position and table definitions.
+//! SQL queries to the primary for determining whether interrupted writes committed: running threads, the binlog
+//! position and table definitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -198,7 +199,7 @@ pub(super) struct TableNames {
 }
 
 impl TableNames {
-    /// Reads all names. Needed only if the search found an ambiguous group.
+    /// Reads all names. Needed only if the binlog has an event group that may contain a write without its marker.
     pub(super) async fn read<S: AsyncRead + AsyncWrite + Unpin>(connection: &mut S) -> Result<Self, QueryError> {
         let sql = "SELECT TABLE_NAME, TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') FROM information_schema.TABLES";
         let mut names = Self::default();

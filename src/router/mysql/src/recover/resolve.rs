@@ -1,6 +1,6 @@
 //! The resolver task, which determines from the current primary's binlog whether interrupted writes committed. Each
-//! request (a *question*) is an `OutcomeQuery`. The task runs one scan at a time for all waiting sessions, and answers
-//! `Unprovable` when a question times out.
+//! request is an `OutcomeQuery`. The task runs one scan at a time for all waiting sessions, and returns `Unprovable`
+//! when a query times out.
 
 use std::time::Duration;
 
@@ -13,9 +13,9 @@ use super::primary::{Limits, Primary};
 use super::resolver_batch::{Pending, round};
 use super::verdict::{OutcomeQuery, Verdict};
 
-/// The most questions in one scan. Further senders wait.
+/// The most queries in one scan. Further senders wait.
 const QUESTIONS_MAX: usize = 1024;
-/// The interval between rounds while questions are pending.
+/// The interval between rounds while queries are pending.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The initial backoff after the primary could not be queried; it doubles up to [`POLL_INTERVAL`]. It is short because the
 /// agent's proxy opens a few milliseconds after the route table changes, and clients are waiting.
@@ -41,7 +41,7 @@ impl Resolver {
         Self { questions }
     }
 
-    /// Waits for the verdict. Dropping the future withdraws the question.
+    /// Waits for the verdict. Dropping the future withdraws the query.
     pub(crate) async fn resolve(&self, question: OutcomeQuery) -> Verdict {
         let (answer, receiver) = oneshot::channel();
         let shutting_down = || Verdict::Unprovable {
@@ -54,7 +54,7 @@ impl Resolver {
     }
 }
 
-/// Runs rounds while questions are pending, and otherwise sleeps.
+/// Runs rounds while queries are pending, and otherwise sleeps.
 async fn serve<P: Primary>(primary: P, limits: Limits, mut asked: mpsc::Receiver<ResolveRequest>) {
     let mut pending: Vec<Pending> = Vec::new();
     let to_pending = |ResolveRequest { question, answer }| Pending {

@@ -1,11 +1,11 @@
-//! One round of the resolver: decides the pending questions (each an `OutcomeQuery`) that can be decided, and keeps the
-//! rest.
+//! One round of determining whether interrupted writes committed: decides the pending outcome queries that can be
+//! decided, and keeps the rest.
 //!
 //! Inputs: the primary's thread list, binlog position and binlog, and the replicas' position. Rule: a write's outcome
 //! is final once the binlog has reached the next epoch or, in the same epoch, its server thread is gone. It is
-//! committed if its marker is in that epoch and on a replica, and not committed if the binlog has neither its marker
-//! nor an ambiguous group. Invariant: `Committed` implies durable, and `NotCommitted` implies that the write can never
-//! commit.
+//! committed if its marker is in that epoch and on a replica. It is not committed if the binlog has neither its marker
+//! nor an ambiguous event group, one that could contain the write without the marker. Invariant: `Committed` implies
+//! durable, and `NotCommitted` implies that the write can never commit.
 
 use std::io;
 
@@ -28,7 +28,7 @@ use super::queries::{
 use super::verdict::{LookupKind, OutcomeQuery, Verdict};
 use crate::auth::rows::QueryError;
 
-/// A question that has no verdict yet.
+/// An outcome query that has no verdict yet.
 #[derive(Debug)]
 pub(super) struct Pending {
     pub(super) question: OutcomeQuery,
@@ -51,7 +51,7 @@ const OTHER_FORM: &str = "it is logged in another form than expected";
 /// Runs one round against the primary, which is open in `epoch` or a later one.
 ///
 /// # Errors
-/// The primary could not be queried. All questions stay pending.
+/// The primary could not be queried. All outcome queries stay pending.
 pub(super) async fn round<P: Primary>(
     primary: &P,
     epoch: Epoch,
@@ -103,13 +103,13 @@ pub(super) async fn round<P: Primary>(
         Some(_) => TableNames::read(&mut control).await.map_err(failed)?,
         None => TableNames::default(),
     };
-    // There is no await below, so cancelling the round cannot lose a question.
+    // There is no await below, so cancelling the round cannot lose a query.
     for mut entry in std::mem::take(pending) {
         let question = &entry.question;
         let verdict = match &scanned {
             _ if !is_ready(question) && running.is_some() => Err(THREAD_STILL_ACTIVE.to_owned()),
             _ if !is_ready(question) => Err(NO_PROCESS_PRIVILEGE.to_owned()),
-            // A failed scan is final only for the questions that needed its start position. The others can retry from a
+            // A failed scan is final only for the queries that needed its start position. The others can retry from a
             // later one.
             Err(why) if Some(question.after) == lowest => Ok(Verdict::Unprovable { why: why.clone() }),
             Err(why) => Err(why.clone()),
@@ -126,7 +126,7 @@ pub(super) async fn round<P: Primary>(
     Ok(())
 }
 
-/// Searches the binlog for the markers of `questions`, from the earliest position that any of them needs. Also returns
+/// Searches the binlog for the queries' markers, from the earliest position that any of them needs. Also returns
 /// whether the scan succeeded.
 async fn search_for<P: Primary>(
     questions: &[OutcomeQuery],
@@ -146,7 +146,7 @@ async fn search_for<P: Primary>(
     (search, scanned)
 }
 
-/// Answers every question with `Unprovable`.
+/// Answers every query with `Unprovable`.
 fn give_up(pending: &mut Vec<Pending>, why: &str) {
     for entry in std::mem::take(pending) {
         drop(entry.answer.send(Verdict::Unprovable { why: why.to_owned() }));
@@ -163,7 +163,7 @@ async fn connect<P: Primary>(primary: &P, failed_over: bool) -> Result<(P::Strea
     Ok((control, Some(dump)))
 }
 
-/// The verdict for one question, or the reason why there is none yet.
+/// The verdict for one query, or the reason why there is none yet.
 fn decide(
     binlog_search: &BinlogSearch,
     question: &OutcomeQuery,

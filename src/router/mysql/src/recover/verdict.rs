@@ -1,4 +1,5 @@
-//! The resolver's request and response types: did this write commit, and with which result?
+//! The request and response types for looking up an interrupted write in the binlog: did it commit, and with which
+//! result?
 
 use quorate_api::binlog::Key;
 use quorate_model::Epoch;

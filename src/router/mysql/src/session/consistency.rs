@@ -68,8 +68,9 @@ impl ReplicaRead {
     }
 }
 
-/// Whether running a read on the primary is cheaper than getting a read index and waiting for a replica. A statement's duration
-/// includes one round trip, and the index costs another. Shapes that have not run yet count as heavy.
+/// Whether running a read on the primary is cheaper than getting a read index and waiting for a replica. A statement's
+/// duration includes one round trip, and the index costs another. A statement whose digest has no estimate yet is not
+/// light.
 pub(crate) fn is_light(estimate: Option<Duration>, threshold: Duration, round_trip: Duration) -> bool {
     let limit = threshold.saturating_add(round_trip.saturating_mul(2));
     !threshold.is_zero() && estimate.is_some_and(|estimate| estimate < limit)

@@ -103,7 +103,7 @@ pub(crate) struct StatementProfile {
     /// How it appears in the binlog when it has a marker.
     pub(crate) binlog_form: BinlogForm,
     pub(crate) facts: Facts,
-    /// See [`Classification::reads_data`].
+    /// See [`Classification::accesses_data`].
     pub(crate) reads_data: bool,
     /// Sets characteristics of the next transaction.
     pub(crate) sets_next_transaction: bool,
@@ -286,7 +286,7 @@ fn resource_change(verdict: &Classification<'_>) -> ResourceChange {
         _ if facts.has(Facts::ONE_LOCK_CALL) => ResourceChange::ReleaseLock,
         _ if facts.has(Facts::OPENS_HANDLER) => ResourceChange::OpenHandler,
         _ if facts.has(Facts::CLOSES_HANDLER) => ResourceChange::CloseHandler,
-        // For writes, see `SessionResources::ran`.
+        // For writes, see `SessionResources::record_statement`.
         Class::Read | Class::ReadPrimary | Class::ReadOnPreviousServer | Class::Session | Class::SetGlobal
             if facts.has(Facts::CALLS_ROUTINE) =>
         {

@@ -18,6 +18,7 @@ pub(crate) struct Request {
     pub(crate) len: usize,
     /// Whether all of it is in the buffer, and stays there until the reply.
     pub(crate) fully_buffered: bool,
+    /// The statement's routing requirements and effects.
     pub(crate) profile: StatementProfile,
     pub(crate) encoding: Encoding,
 }
@@ -55,7 +56,8 @@ impl Request {
         }
     }
 
-    /// The encoding of a text query: marked if it is a traceable write, fully buffered and short enough.
+    /// The encoding of a text query: with a marker if it is a write whose marker reaches the binlog, fully buffered and
+    /// short enough.
     pub(crate) const fn text_encoding(&self, profile: &StatementProfile) -> Encoding {
         if self.fully_buffered && profile.is_marked() && self.len < MARKED_BYTES_MAX {
             Encoding::Marked

@@ -1,5 +1,5 @@
-//! Counts a session's connection-scoped resources (user locks, handlers, text-prepared statements), so that a pin can
-//! end when the last one is released.
+//! Counts a session's connection-scoped resources (user locks, open `HANDLER`s, statements prepared with SQL
+//! `PREPARE`), so that a pin can end when the last one is released.
 //!
 //! Only a successful statement that provably acquires or releases one resource is counted. If a statement may have
 //! acquired one invisibly, the count is unreliable and the pin stays.
@@ -9,7 +9,7 @@ use super::pins::Pin;
 use super::resource_change::ResourceChange;
 use crate::sql::verdict::Facts;
 
-/// The most text-prepared statements tracked by name. Beyond that, their pin stays.
+/// The most SQL `PREPARE` statements tracked by name. Beyond that, their pin stays.
 const TEXT_STATEMENTS_MAX: usize = 64;
 
 /// One session's resource counts.

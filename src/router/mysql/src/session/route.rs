@@ -1,7 +1,8 @@
 //! Decides whether a statement runs on the primary or a replica; `EXPLAIN ROUTE` uses the same function.
 //!
-//! Inputs: the statement's `StatementProfile`, and the session's transaction state and pins. Rule: transaction state outranks
-//! hints, and hints outrank the classifier. Invariant: no hint sends a write to a replica.
+//! Inputs: the statement's routing requirements and effects (`StatementProfile`), and the session's transaction state
+//! and pins. Rule: transaction state outranks hints, and hints outrank the classifier. Invariant: no hint sends a write
+//! to a replica.
 
 use super::needs::{Effect, HintTarget, InReadOnlyTransaction, Placement, StatementProfile};
 use super::pins::{Pin, Pins};

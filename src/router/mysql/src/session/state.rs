@@ -61,7 +61,7 @@ pub(crate) struct SessionState {
     pub(crate) last_replica_switch: Option<Moment>,
     /// Where a cursor is open, or long data waits for its execution.
     pub(crate) cursor_side: Option<Side>,
-    /// Prepended to every traceable write.
+    /// Prepended to every write that can be found in the binlog by it.
     pub(crate) marker: Marker,
     /// Proves that a marker is this session's.
     pub(crate) marker_key: Key,
@@ -200,7 +200,7 @@ impl SessionState {
         digest::text(command.text(), self.dialect).into()
     }
 
-    /// A statement's profile in this session.
+    /// A statement's routing requirements and effects in this session.
     pub(crate) fn profile(&self, text: &[u8], verdict: &Classification<'_>) -> StatementProfile {
         let profile = StatementProfile::of(text, verdict);
         match self.required_placement(&profile, text) {
@@ -280,14 +280,14 @@ impl SessionState {
         }
     }
 
-    /// Whether the connection on this side has state that cannot be restored on another.
+    /// Whether the connection to the primary or the replica has state that cannot be restored on another.
     pub(crate) fn is_bound_to(&self, side: Side) -> bool {
         side == Side::Primary && (!self.pins.is_empty() || !self.journal.transaction_characteristics().is_empty())
             || self.cursor_side == Some(side)
             || self.needs_same_connection && self.last_side == side
     }
 
-    /// The connection on this side was closed or returned to the pool.
+    /// The connection to the primary or the replica was closed or returned to the pool.
     pub(crate) fn detached(&mut self, side: Side) {
         if side == Side::Primary {
             self.last_insert_id.connection_lost();

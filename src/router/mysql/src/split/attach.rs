@@ -1,4 +1,4 @@
-//! Attaches the server that a request needs, and holds the request while there is none.
+//! Attaches a connection to the server that a request needs to the session, and holds the request while there is none.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -19,7 +19,8 @@ use crate::session::request::Request;
 use crate::session::route::{RouteDecision, Side};
 
 impl Session {
-    /// Attaches a server, and returns its side and the sequence number to wait for. None if the client has received an error.
+    /// Attaches a server, and returns its role and the sequence number to wait for. None if the client has received an
+    /// error.
     pub(super) async fn attach(
         &mut self,
         decision: &RouteDecision,
@@ -126,7 +127,7 @@ impl Session {
         self.abandon_replay(&Failure::Retry { why }).await.map(|_| false)
     }
 
-    /// Connects for as long as the ticket allows. False if the client has received an error.
+    /// Connects until the hold expires. False if the client has received an error.
     async fn connect_primary(&mut self, ticket: &HoldGuard) -> Result<bool, SessionEnd> {
         let mut problem = None;
         let connected = loop {

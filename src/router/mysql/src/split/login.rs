@@ -42,6 +42,7 @@ impl Session {
             .tls
             .as_ref()
             .filter(|_| self.client.stream.is_tls());
+        // This hash of the password and the certificate's fingerprint lets the client verify a self-signed certificate.
         let proof =
             tls.and_then(|tls| tls.fingerprint_proof(&self.identity.login.secret.stored_hash()?, &self.scramble));
         let ok = OkFields {

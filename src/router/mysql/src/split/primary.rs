@@ -1,4 +1,4 @@
-//! Connects the resolver to the primary that is currently open.
+//! Connects the resolver, which looks up interrupted writes in the binlog, to the primary that is currently open.
 
 use std::io;
 use std::sync::Arc;

@@ -1,7 +1,8 @@
 //! Returns a session's connections to the pool, without losing state that only the server knows about.
 //!
-//! Servers report neither user locks nor sequence values. A connection that may have either stays with its session, within the
-//! connector's limit of reservations. See docs/decisions/session-state.md.
+//! Servers report neither user locks nor sequence values. A connection that may have either stays with its session if
+//! it gets a reservation; their number is limited, so that other connections remain to be shared. See
+//! docs/decisions/session-state.md.
 
 use std::time::Duration;
 
@@ -51,7 +52,7 @@ pub(super) struct Release<'a> {
 }
 
 impl Release<'_> {
-    /// Releases the connection on one side, unless the session needs it.
+    /// Releases the connection to the primary or the replica, unless the session needs it.
     pub(super) async fn run(mut self, side: Side, trigger: ReleaseTrigger) {
         let replica = self.backends.get(side).filter(|_| side == Side::Replica);
         let prepared = match replica.map(|backend| backend.server.load.clone()) {

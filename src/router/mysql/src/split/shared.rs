@@ -41,6 +41,7 @@ pub struct ReadWriteListener {
     pub(super) clock: Clock,
     pub(super) fleet: Arc<Fleet>,
     pub(super) registry: Arc<Registry>,
+    /// Looks up interrupted writes in the binlog.
     pub(super) resolver: Resolver,
     pub(super) digests: Digests,
     pub(super) costs: DurationEstimates,

@@ -136,6 +136,7 @@ pub fn start(
         refresh_interval: service.refresh(),
     };
     deps.tasks.spawn(refresher.run(source, deps.stop.clone()));
+    // The resolver looks up interrupted writes in the primary's binlog.
     let resolver = Resolver::start(
         OpenPrimary {
             router_identity: deps.router_identity.clone(),

@@ -71,6 +71,8 @@ fn decide<'a>(text: &'a [u8], dialect: Dialect, scan: &mut Scan<'a>) -> Decision
     statement(scan.verb, &mut lexer, scan)
 }
 
+// A keyword's `key` is its first eight letters, case-folded and packed into an integer; `constant` computes it at
+// compile time.
 const ALTER: u64 = constant("ALTER");
 const ANALYZE: u64 = constant("ANALYZE");
 const BACKUP: u64 = constant("BACKUP");

@@ -97,7 +97,8 @@ const FALSE: u64 = constant("FALSE");
 const DEFAULT: u64 = constant("DEFAULT");
 
 impl<S: Sink> DigestBuilder<S> {
-    /// Takes the next token; `key` is the [`key`] of its text.
+    /// Takes the next token. `key` is the [`key`] of its text: the first eight bytes, case-folded and packed into an
+    /// integer.
     #[inline]
     pub(super) fn push(&mut self, token: &Token<'_>, key: u64) {
         match token.kind {

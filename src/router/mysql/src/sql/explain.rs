@@ -92,6 +92,7 @@ fn inner<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decision<'a> {
     while let Some(token) = lexer.next() {
         match token.kind {
             Kind::Open => {}
+            // `key` packs the verb's first eight letters into the integer by which verbs are compared.
             Kind::Word => return statement(key(token.text), lexer, scan),
             _ => break,
         }

@@ -94,8 +94,8 @@ pub(super) fn lookup(word: &[u8]) -> CallEffect {
     CallEffect::Writes("calls a stored or unknown function")
 }
 
-/// Classifies a system variable by the server that must read it. Names are compared by [`key`] where eight letters
-/// suffice.
+/// Classifies a system variable by the server that must read it. Where eight letters suffice, names are compared by
+/// [`key`], which packs them into an integer.
 pub(super) fn system_variable(name: &[u8]) -> CallEffect {
     const LAST_INS: u64 = constant("LAST_INS");
     const IDENTITY: u64 = constant("IDENTITY");

@@ -8,7 +8,7 @@
 //! The classifier does not track transactions. The server's status flags report whether one is open, so that a `COMMIT`
 //! inside a prepared statement or a procedure is noticed. Any statement whose text is inconclusive goes to the primary.
 //!
-//! Start at [`classify::classify`]; its result types are in [`verdict`].
+//! Start at [`classify::classify`]. The module [`verdict`] has its result types, and is unrelated to binlog verdicts.
 
 #![cfg_attr(
     not(test),

@@ -18,7 +18,8 @@ pub(super) struct Scan<'a> {
     pub(super) primary: Option<&'static str>,
     /// The first reason why a read must run where the previous statement ran.
     pub(super) previous_server_reason: Option<&'static str>,
-    /// The key of the first word, ignoring leading parentheses.
+    /// The key of the first word, ignoring leading parentheses. A word's key is its first eight letters, case-folded
+    /// and packed into an integer.
     pub(super) verb: u64,
     /// How often the word `FROM` occurs.
     pub(super) from_count: u32,

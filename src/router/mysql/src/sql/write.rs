@@ -6,6 +6,7 @@ use super::scan::Scan;
 use super::verdict::{Class, Facts, Verb, WriteKind};
 use super::word::constant;
 
+// Verbs are compared by their first eight letters, packed into an integer.
 const UPDATE: u64 = constant("UPDATE");
 const DELETE: u64 = constant("DELETE");
 const REPLACE: u64 = constant("REPLACE");

@@ -20,7 +20,8 @@ pub(crate) struct Snapshot {
     pub(crate) version: String,
     /// By user, in the server's order; the anonymous ones under the empty name.
     pub(super) accounts: HashMap<String, Vec<Arc<Account>>>,
-    /// The verifiers of accounts listed without hashes, by user and host.
+    /// Cached verifiers (password hashes or public keys) of the accounts that an agent listed without them, by user and
+    /// host.
     pub(super) verifier_caches: HashMap<(String, String), Arc<VerifierCache>>,
     /// When the read began.
     pub(super) begun: Instant,
@@ -51,7 +52,8 @@ impl Snapshot {
         }
     }
 
-    /// Returns the verifier that accepts `proof` for an account listed without hashes, or `None` if the proof is wrong.
+    /// Returns the verifier that accepts `proof`, a scramble and the client's response to it, for an account listed
+    /// without hashes. `None` if the response is wrong.
     pub(in crate::auth) async fn verifier(
         &self,
         account: &Account,

@@ -23,7 +23,7 @@ pub(super) struct Node {
     server: Mariadb,
 }
 
-/// The server that a resolver queries.
+/// The server whose binlog is searched for the outcome of writes.
 pub(super) struct TestPrimary {
     pub(super) socket: PathBuf,
     pub(super) replicated: u64,

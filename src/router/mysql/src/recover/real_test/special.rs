@@ -1,4 +1,5 @@
-//! Checks that unprovable outcomes are reported as such, and that the resolver waits for unfinished writes.
+//! Checks that unprovable outcomes are reported as such, and that the resolver, which looks up interrupted writes in
+//! the binlog, waits for unfinished ones.
 
 use std::time::Duration;
 

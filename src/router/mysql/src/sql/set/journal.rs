@@ -8,7 +8,7 @@ impl SetAssignment<'_> {
         self.value.iter().any(|byte| matches!(byte, b'\\' | b'"' | 0x80..))
     }
 
-    /// The journal key. A later effect with the same key makes this one obsolete.
+    /// The journal key. A later assignment with the same key makes this one obsolete.
     pub(crate) fn key(&self) -> String {
         let named = |prefix: &str, name: &[u8]| {
             let name = name.trim_ascii().to_ascii_lowercase();

@@ -113,6 +113,7 @@ fn for_statement<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decision<'a>
     else {
         return UNKNOWN;
     };
+    // `key` packs the verb's first eight letters into the integer by which verbs are compared.
     match statement(key(verb.text), lexer, scan) {
         (Class::Write(WriteKind::Dml(_) | WriteKind::DmlReturning(_)), _) if is_untraceable => {
             (Class::Write(WriteKind::Other), "changes data under SET STATEMENT")

@@ -1,9 +1,9 @@
-//! A streaming parser for the reply to one command, which translates it into the client's dialect.
+//! A streaming parser for the reply to one command, which translates it into the client's protocol variant.
 //!
 //! [`Reply::advance`] takes the bytes read so far, consumes as many as it can up to the end of the reply, and lists the
-//! client's output in a [`ClientOutput`]. Rows and definitions of any size are streamed. Only the packets that end a result,
-//! the column count and the prepare-OK must be complete. The caller therefore retains at most [`BUFFERED_PACKET_MAX`] unconsumed
-//! bytes, and nearly always fewer than 5.
+//! client's output in a [`ClientOutput`]. Rows and definitions of any size are streamed. Only the packets that end a
+//! result, the column count and the prepare-OK must be complete. The caller therefore retains at most
+//! [`BUFFERED_PACKET_MAX`] unconsumed bytes, and nearly always fewer than 5.
 //!
 //! ```text
 //!         ┌────────────────────────── MORE_RESULTS ◄──────────────────────────┐
