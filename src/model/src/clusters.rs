@@ -12,7 +12,8 @@ use crate::redis::{Map, MapUpdate, Redis};
 use crate::seaweedfs::Seaweedfs;
 use crate::{Change, ClusterId, Command, Epoch, OperationId, Refusal, Reply, UnixMillis};
 
-/// The first [format](crate::FORMAT) with [`Change::RedisMapped`].
+/// The first [log format](crate::FORMAT) with [`Change::RedisMapped`], which stores a Redis cluster's topology (its
+/// *map*).
 const FORMAT_OF_MAPS: u32 = 2;
 
 /// The replicated state. Changed only by [`Tier::apply`] and [`Tier::record_new_leader`].
@@ -39,7 +40,7 @@ pub struct Tier {
     /// The backup record, under [`backup::NAME`](crate::backup::NAME).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub backup_records: Records<Backup>,
-    /// The latest events that no cluster's journal has, oldest first.
+    /// The latest events that belong to no cluster's event log, oldest first.
     #[serde(default, skip_serializing_if = "is_default")]
     pub events: Shared<VecDeque<JournalEntry>>,
 }

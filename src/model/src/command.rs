@@ -92,8 +92,8 @@ pub enum Change {
         /// The observations that justify it.
         evidence: Vec<Evidence>,
     },
-    /// Sets whether commits wait for an acknowledgement while the ack set is empty. They must wait again before a
-    /// replica joins it.
+    /// Sets whether commits wait for an acknowledgement while the ack set is empty, which is called *protection*. They
+    /// must wait again before a replica joins it.
     Protection {
         /// The epoch.
         epoch: Epoch,
@@ -174,7 +174,7 @@ pub enum Change {
         /// The operator's reason.
         why: String,
     },
-    /// The node map of a Redis cluster changes. The command's `cluster` is its name.
+    /// The stored topology of a Redis cluster changes. The command's `cluster` is its name.
     RedisMapped {
         /// The update.
         update: MapUpdate,

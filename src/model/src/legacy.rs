@@ -53,7 +53,8 @@ impl DataMark {
     }
 }
 
-/// The wire form of a [`StuckReason`]. Older peers read and write only `why`.
+/// The wire form of a [`StuckReason`], the reason why an agent cannot execute its order. Older peers read and write
+/// only `why`.
 #[derive(Serialize, Deserialize)]
 struct StuckFields {
     why: String,

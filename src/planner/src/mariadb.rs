@@ -10,8 +10,10 @@
 //!            routes, verdict, forecast ── every phase
 //! ```
 //!
-//! Each module has one concern, reads a `View` and writes to a `Draft`. `readiness` estimates how soon a candidate could
-//! open, and `versions` has the rules for rolling upgrades. The invariants I1 to I20 are in docs/protocol.md.
+//! Each module has one concern, reads a `View` (the inputs) and writes to a `Draft`. `safe` proves that a candidate has
+//! every acknowledged write, `needs` finds replicas that need a rebuild, and `verdict` derives each node's status.
+//! `readiness` estimates how soon a candidate could open, and `versions` has the rules for rolling upgrades. The
+//! invariants I1 to I20 are in docs/protocol.md.
 //!
 //! Decisions contain no sentences. They return the types in `explain`, which `text` renders for operators and the log.
 

@@ -70,8 +70,8 @@ pub use servers::{
 pub use text::describe_rules;
 pub use withheld::{volumes_to_fence, volumes_to_unfence};
 
-/// Checks all volumes, and whether each bucket meets its policy. `anti_entropy` must have been updated with the same
-/// topology.
+/// Checks all volumes, and whether each bucket meets its policy. `anti_entropy_state` must have been updated with the
+/// same topology.
 #[must_use]
 pub fn examine(topology: &Topology, policies: &Policies, anti_entropy_state: &AntiEntropyState) -> HealthReport {
     examine_with(topology, policies, anti_entropy_state, &Restrictions::default())
@@ -98,6 +98,7 @@ pub fn examine_with(
     };
     let (mut under_replicated, mut surplus, mut torn, mut on_draining) =
         (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    // Volumes with a problem other than their number of copies: a duplicate id, erasure coding, or a wrong placement.
     let mut irregular: BTreeMap<Irregular, Vec<VolumeId>> = BTreeMap::new();
     for id in volumes {
         if let Some(kind) = Irregular::of(topology, id) {

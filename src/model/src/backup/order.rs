@@ -17,7 +17,7 @@ pub struct Order {
     pub index: u64,
     /// The [instance](super::Report::instance) of the active worker. Any other worker must stay idle.
     pub instance: u64,
-    /// Identifies this incarnation of the tier in the repository. Digits and `-`; later ones sort higher.
+    /// Identifies this deployment's backups in the repository. Digits and `-`; later ones sort higher.
     pub lineage: String,
     /// The settings.
     pub spec: Spec,

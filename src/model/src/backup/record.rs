@@ -13,7 +13,7 @@ pub const ATTEMPTS_MAX: usize = 4;
 /// Job results that are kept.
 const RESULTS_MAX: usize = 8;
 
-/// Backups, as an engine of the runner.
+/// The [`Engine`] of the backup record, which lets backups use the same jobs, pauses and events as a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Backup;
 

@@ -72,7 +72,7 @@ pub struct Restore {
 /// A state in the repository.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestorePoint {
-    /// The tier incarnation that wrote it; none lets the worker choose.
+    /// The lineage that contains it; none lets the worker choose.
     pub lineage: Option<String>,
     /// The position in that lineage.
     pub target: Target,

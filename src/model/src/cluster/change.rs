@@ -53,7 +53,7 @@ pub enum RecordChange<E: Engine> {
     Resumed,
     /// A node enters or leaves maintenance.
     Maintenance {
-        /// The node, as its controller names it.
+        /// The node's identifier, in the form that its engine uses.
         node: String,
         /// Whether it enters.
         on: bool,

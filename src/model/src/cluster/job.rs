@@ -42,7 +42,7 @@ pub struct Job<J> {
 pub enum JobState {
     /// In progress.
     Running,
-    /// The controller stops at the next safe point.
+    /// Cancellation was requested; the job stops at its next safe point.
     Cancelling,
     /// Completed.
     Succeeded,

@@ -53,7 +53,7 @@ pub struct Origin<'a> {
 }
 
 impl Origin<'_> {
-    /// Appends an event to a bounded journal.
+    /// Appends an event to a bounded event log.
     pub(crate) fn log(&self, events: &mut VecDeque<JournalEntry>, note: Note) {
         let detail = EventDetail {
             node: None,

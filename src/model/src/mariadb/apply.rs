@@ -355,6 +355,7 @@ impl State {
         ))
     }
 
+    /// Sets whether commits wait for an acknowledgement while the ack set is empty.
     fn set_protection(&mut self, epoch: Epoch, on: bool) -> Result<(EventKind, String), Refusal> {
         self.require(epoch, Phase::Open)?;
         if !self.ack_set.is_empty() || self.unprotected != on {

@@ -1,6 +1,7 @@
 //! The kinds of a MariaDB cluster's events.
 
-/// The kind of an event. Journals and the REST API carry its name, because other engines and newer releases have more.
+/// The kind of an event. Event logs and the REST API carry its name, because other engines and newer releases have
+/// more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EventKind {
     /// The declaration has changed.

@@ -34,6 +34,7 @@ impl Gtid {
         Self {
             domain: HISTORY_DOMAIN,
             server: id,
+            // The last number before epoch 1: each epoch has a range of `SEQ_STRIDE` sequence numbers.
             seq: SEQ_STRIDE - 1,
         }
     }

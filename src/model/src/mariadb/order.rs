@@ -36,8 +36,8 @@ pub struct Order {
 #[serde(rename_all = "snake_case", tag = "be")]
 pub enum Task {
     /// Stop taking part in older epochs, then report positions. A primary is killed and restarted behind the boot gate.
-    /// A replica closes its tunnel and stops receiving. A stopped server starts behind the boot gate and salvages its
-    /// relay logs.
+    /// A replica closes its connection to the primary and stops receiving. A stopped server starts behind the boot gate
+    /// and salvages its relay logs.
     Revoke,
     /// A primary freezes commits for a switchover. The freeze ends after `limit` unless another order arrives.
     Freeze {

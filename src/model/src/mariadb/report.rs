@@ -13,8 +13,8 @@ use crate::{DiskSpace, Epoch, Finding, FindingCode, Incarnation, NodeId};
 
 /// An agent's view of its node, sent periodically and on every change.
 ///
-/// It is level-triggered, so a lost report only causes delay. Its facts are never older than its progress: the
-/// positions in a report with [`Progress::Revoked`] were read after replication was disconnected.
+/// It is level-triggered, so a lost report only causes delay. Its [`ServerFacts`] are never older than its progress:
+/// the positions in a report with [`Progress::Revoked`] were read after replication was disconnected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AgentReport {
     /// The node.

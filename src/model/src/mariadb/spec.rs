@@ -23,7 +23,7 @@ pub struct ClusterSpec {
 }
 
 impl ClusterSpec {
-    /// Describes the differences from the declaration `before`, for the journal.
+    /// Describes the differences from the declaration `before`, for the event log.
     pub(crate) fn describe_change(&self, before: Option<&Self>) -> String {
         let mut parts = vec![format!("{} nodes declared", self.nodes.len())];
         if let Some(before) = before {

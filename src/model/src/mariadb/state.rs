@@ -9,9 +9,9 @@ use crate::mariadb::{
 };
 use crate::{Cause, Epoch, Incarnation, NodeId, OperationId, UnixMillis, legacy};
 
-/// Epochs kept with their evidence; older ones are in the journal only.
+/// Epochs kept with their evidence; older ones are only in the event log.
 pub const HISTORY_MAX: usize = 64;
-/// Journal entries kept; the log before them is in the supervisors' own logs.
+/// Events kept; older ones are in the supervisors' own logs.
 pub const JOURNAL_MAX: usize = 1024;
 
 /// The requester recorded for the planner's own changes.
@@ -41,8 +41,8 @@ pub struct State {
     /// Commits do not wait for an acknowledgement: the ack set is empty, and the policy or an operator allows it.
     #[serde(default)]
     pub unprotected: bool,
-    /// The log index of the last `Protection` change. The primary must accept an order this recent before a replica
-    /// joins the empty set.
+    /// The log index of the last `Protection` change, which set whether commits wait for an acknowledgement. The
+    /// primary must accept an order this recent before a replica joins the empty set.
     #[serde(default)]
     #[serde(rename = "protected_from")]
     pub protection_index: u64,
@@ -227,7 +227,7 @@ pub struct JournalEntry {
     pub detail: Option<EventDetail>,
 }
 
-/// The structured part of a journal entry.
+/// The structured part of an event.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventDetail {
     /// The node that the event is about.

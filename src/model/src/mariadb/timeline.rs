@@ -26,8 +26,8 @@ pub struct Term {
 }
 
 impl Term {
-    /// The start of the block that only this term's primary has used. From here on, any `server_id` is valid, because a
-    /// session can set its own.
+    /// The start of the range of sequence numbers (a *block*) that only this term's primary has used. From here on, any
+    /// `server_id` is valid, because a session can set its own.
     fn exclusive_from(&self) -> u64 {
         self.epoch.first_seq().max(next_block(self.first.saturating_sub(1)))
     }

@@ -36,8 +36,8 @@ pub struct HealthReport {
     /// The findings, most severe first.
     #[serde(rename = "troubles")]
     pub findings: Vec<RedisFinding>,
-    /// Every node, for the committed map. `None` if the poll is too incomplete or inconsistent to draw conclusions
-    /// from.
+    /// Every node, for the topology that is stored in Raft. `None` if the poll is too incomplete or inconsistent to
+    /// draw conclusions from.
     #[serde(skip)]
     pub members: Option<Members>,
 }

@@ -149,7 +149,7 @@ impl Record<Redis> {
         }
     }
 
-    /// The policy of a running `running_fix_policy` job. Such a job permits failovers despite a pause or `repair: manual`.
+    /// The policy of a running `fix` job. Such a job permits failovers despite a pause or `repair: manual`.
     #[must_use]
     pub fn running_fix_policy(&self) -> Option<Policy> {
         self.active_jobs().find_map(|job| match job.task {
@@ -158,7 +158,7 @@ impl Record<Redis> {
         })
     }
 
-    /// The policy for lost shards: that of a running `running_fix_policy` job, or else the configured one.
+    /// The policy for lost shards: that of a running `fix` job, or else the configured one.
     #[must_use]
     pub fn policy(&self) -> Policy {
         self.running_fix_policy().unwrap_or(self.spec.policy)

@@ -4,8 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The number of a primary's term. It only increases. Every order, permit, lease and tunnel carries one, and the
-/// receiver refuses an epoch below the highest that it has promised (I2 in docs/protocol.md).
+/// The number of a primary's term. It only increases. Every order, lease and connection through an agent's proxy
+/// carries one, and the receiver refuses an epoch below the highest that it has promised (I2 in docs/protocol.md).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Epoch(pub u64);

@@ -1,4 +1,12 @@
 //! The stable codes of findings. Each is serialised as its dotted name, which is part of the public interface.
+//!
+//! The names cannot change, and some need a key. `unheard`: not reporting or not registered. `strayed`: has a local
+//! change. `stray`: not a cluster member. `astray`: replicates from an outdated address. `ghost`: an obsolete node ID.
+//! `alone`: has no replica. `back`: has returned but is still flagged as failed. `hesitates`: still reports the cluster
+//! as down. `quiet`: does not answer. `cut`: not replicating. `unattended`: runs without an agent. `twice`: a duplicate
+//! identity. `asleep`: waits for MariaDB's retry after a full disk. `stranger`: an unexpected semi-sync client.
+//! `own_altered`: Quorate's own table was altered. `room`: spare capacity. `names`: the filers' metadata store.
+//! `unsettled`: copies disagree on their replication.
 
 use std::cmp::Ordering;
 use std::fmt;

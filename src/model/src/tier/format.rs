@@ -10,7 +10,7 @@
 //! | format | has |
 //! |---|---|
 //! | 1 | MariaDB clusters |
-//! | 2 | the maps of Redis Clusters |
+//! | 2 | the topology of Redis Clusters |
 //! | 3 | the format itself in the tier; records of Redis and SeaweedFS clusters, and of backups; node maintenance; typed events |
 
 /// The newest format that this build supports.

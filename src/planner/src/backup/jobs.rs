@@ -22,7 +22,7 @@ enum Queue {
     List,
 }
 
-/// None if the job must run alone.
+/// None if the job must run alone, as the restore of a whole new tier does.
 fn queue(task: &Task) -> Option<Queue> {
     match task {
         Task::Restore(_) | Task::Find(_) => (task.routine() != Some(Routine::NewTier)).then_some(Queue::Restore),
@@ -46,7 +46,7 @@ pub fn blocker(record: &Record<Backup>, job: &Job<Task>) -> Option<JobId> {
     found.map(|it| it.id)
 }
 
-/// The result of an active job, if it has ended. `absence` is the time since the active worker last reported.
+/// The result of an active job, if it has ended. `absence` is the age of the active worker's last report.
 #[must_use]
 pub fn outcome(
     record: &Record<Backup>,
@@ -61,6 +61,7 @@ pub fn outcome(
         return Some(bounded(reported.clone()));
     }
     let is_cancelling = job.state == JobState::Cancelling;
+    // `activations` has the log index of each change of the active worker, and a job's id is the index of its start.
     let restarts = record.state.activations.iter().filter(|index| **index > job.id).count();
     let abort = if is_cancelling && blocker(record, job).is_some() {
         Abort::CancelledInQueue

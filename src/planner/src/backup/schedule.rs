@@ -17,7 +17,7 @@ pub fn is_restoring(state: &State, report: &Report) -> bool {
     report.awaiting_restore && never_succeeded(Routine::NewTier) && never_succeeded(Routine::Backup)
 }
 
-/// Whether every cluster has a backup, and every binlog archive a base.
+/// Whether every cluster has a backup, and every binlog archive a base backup to start from.
 #[must_use]
 pub fn is_covered(report: &Report) -> bool {
     let mut clusters = report.clusters.iter();

@@ -1,8 +1,9 @@
-//! The election proof after an operator has declared nodes permanently lost.
+//! The proof that an election is safe, after an operator has declared nodes permanently lost.
 //!
-//! This proof can lose acknowledged writes, so it always needs an operator's consent. Rule: every declared node must
-//! report a final position or be declared lost, and the candidate must cover those positions. A lost node that returns
-//! with more transactions has diverged, and its rebuild exports the difference as SQL.
+//! This proof can lose acknowledged writes, so it always needs an operator's consent. Rule: every declared node must be
+//! declared lost or report a final position (its received GTIDs after it was revoked), and the candidate must have
+//! reached those positions. A lost node that returns with more transactions has diverged, and its rebuild exports the
+//! difference as SQL.
 
 use quorate_model::NodeId;
 use quorate_model::mariadb::{Evidence, GtidSet, Rebuild};

@@ -237,7 +237,7 @@ fn removal_reason<'a>(view: &View<'a>, node: &'a NodeId) -> Option<RemovalCause<
     fault(view, node).or_else(|| to_rebuild.then_some(RemovalCause::ToBeRebuilt))
 }
 
-/// The member's fault, if any. Faults that may be transient count only after `replica_patience`.
+/// The member's fault, if any. Faults that may be transient count only after the policy's timeout, `replica_patience`.
 fn fault<'a>(view: &View<'a>, node: &'a NodeId) -> Option<RemovalCause<'a>> {
     let timeout = view.policy().replica_patience;
     let exceeds_timeout = |since: Duration| since > timeout && view.time_in_phase() > timeout;

@@ -18,7 +18,7 @@ use super::view::View;
 /// Once the flap budget is spent, an outage must last this long before a failover. A short stall then causes none, and
 /// a real outage still ends within seconds.
 const FLAPPING_WAIT: Duration = Duration::from_secs(3);
-/// The wait also exceeds the policy's `silence_cap` by at least this much.
+/// The wait also exceeds `silence_cap`, the policy's longest failure detection timeout, by at least this much.
 const FLAPPING_MARGIN: Duration = Duration::from_secs(1);
 
 /// Begins the next epoch, or records why it is deferred.

@@ -143,6 +143,7 @@ pub(crate) fn base_forecast<'a>(view: &View<'a>) -> Forecast<'a> {
 /// What would delay or endanger the promotion of `node`. `hung` is a server that must be restarted to acknowledge.
 fn caveats<'a>(view: &View<'a>, node: &'a NodeId, facts: &'a ServerFacts, hung: Option<&'a NodeId>) -> Vec<Caveat<'a>> {
     let primary = view.state.primary.as_ref().and_then(|primary| view.report(primary));
+    // One of Quorate's own tables on the primary was altered.
     let altered = primary.and_then(|report| report.finding(FindingCode::TableOwnAltered));
     let caveats = [
         hung.map(Caveat::AcknowledgerHangs),

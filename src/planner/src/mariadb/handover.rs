@@ -105,6 +105,7 @@ pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
     let Some(since) = unreachable_since(view, primary) else {
         if let Some(router) = silent_router(view, primary) {
             let what = Action::HandoverDespiteSilentRouter(primary);
+            // `router_patience` is how long a router may be silent before it is no longer admitted.
             let grace_period = view.policy().router_patience;
             let waiting = Wait::SilentRouter(router, grace_period);
             draft.wait_for(what, waiting, None);

@@ -159,6 +159,7 @@ fn unconfirmed<'a>(view: &View<'a>) -> Option<Vec<&'a RouterId>> {
     let Admission::Named(committed) = &view.state.routers else {
         return None;
     };
+    // `router_patience` is how long a router may be silent before it is no longer admitted.
     let recent = |at: Moment| view.now.since(at) <= view.policy().router_patience.max(Duration::from_secs(1));
     let reporting = view
         .observed

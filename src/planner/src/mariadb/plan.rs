@@ -56,6 +56,7 @@ pub fn plan(state: &State, observed: &Observations, now: Moment) -> Plan {
         lease,
         reasons: draft.reasons,
         held_back: draft.held_back,
+        // Each node's role and condition, for status output.
         nodes: verdict::verdicts(&view),
         blocked: service::blocked(&view).map(Into::into),
         forecast: forecast::forecast(&view).into(),

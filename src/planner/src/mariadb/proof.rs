@@ -1,4 +1,5 @@
-//! The types of the safety proofs that [`super::safe`] builds.
+//! The types of the safety proofs that [`super::safe`] builds. Each shows that a candidate has every acknowledged
+//! write.
 
 use quorate_model::NodeId;
 use quorate_model::mariadb::{Evidence, GtidSet, Progress, ServerState};
@@ -23,7 +24,7 @@ pub(crate) struct SafetyProofs<'a> {
     pub(crate) missing: Vec<MissingProof<'a>>,
 }
 
-/// The final position of an ack-set member, or why it is not known.
+/// The final position of an ack set member, its received GTIDs after it was revoked, or why it is not known.
 pub(crate) fn member_position<'a>(view: &View<'a>, member: &'a NodeId) -> Result<&'a GtidSet, UnknownPosition<'a>> {
     let epoch = view.epoch();
     let Some(report) = view.report(member) else {

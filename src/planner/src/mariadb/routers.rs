@@ -1,8 +1,8 @@
-//! Maintains the set of admitted routers, which must confirm each epoch.
+//! Maintains the set of admitted routers: those that agents accept connections from, and that must confirm each epoch.
 //!
-//! Rule: a router is committed before agents admit it, and removed only after the primary has stopped admitting it.
-//! Above `routers_named_max`, any router is admitted. Invariant: the read fence covers every router that may have a
-//! connection (I9 in docs/protocol.md).
+//! Rule: a router is committed before agents admit it. After the timeout `router_patience` without a report it is
+//! removed, but only once the primary has stopped admitting it. Above `routers_named_max`, any router is admitted.
+//! Invariant: the read fence covers every router that may have a connection (I9 in docs/protocol.md).
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -94,7 +94,7 @@ fn is_ahead(state: &State, report: &AgentReport) -> bool {
     report.promised > state.epoch || (is_serving && state.phase != Phase::Open)
 }
 
-/// The node's verdict, without the parts that depend on the log.
+/// The node's role and condition, without the parts that depend on the log.
 fn as_reported(view: &View<'_>, node: &NodeId) -> NodeVerdict {
     let from_log = verdict(view, node);
     let running = view.fresh_report(node).filter(|report| facts(report).is_some());

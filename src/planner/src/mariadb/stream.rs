@@ -51,6 +51,7 @@ pub(crate) fn replication_setup_error<'a>(view: &View<'a>, node: &NodeId) -> Opt
 /// Whether no other member can acknowledge. A node with a local change or an older version then does so until one can:
 /// it stores received transactions safely, and without it all writes would wait.
 pub(crate) fn is_only_acknowledger(view: &View<'_>, node: &NodeId) -> bool {
+    // `replica_patience` is how long a replica may be unavailable before it leaves the ack set.
     let starting = view.time_in_phase() < view.policy().replica_patience;
     !view
         .state

@@ -15,8 +15,8 @@ use super::explain::{Action, Fact, Wait};
 use super::reachability::{UNREACHABLE_GRACE, is_reachable_alternative, unreachable_since};
 use super::view::{View, facts};
 
-/// After this multiple of `stuck_commit`, commits that every member has received are waiting for a lost
-/// acknowledgement. Replicas never resend one.
+/// After this multiple of the policy's `stuck_commit` timeout, commits that every member has received are waiting for a
+/// lost acknowledgement. Replicas never resend one.
 const LOST_ACK_FACTOR: u32 = 5;
 
 /// A stream counts as silent after this fraction of the threshold, which already includes the heartbeat interval of 250

@@ -22,7 +22,7 @@ const STUCK_AFTER: Duration = Duration::from_secs(2);
 /// An older lag reading is stale.
 const LAG_READING_AGE_MAX: Duration = Duration::from_secs(2);
 
-/// The verdict for every declared node.
+/// The role and condition of every declared node.
 pub(crate) fn verdicts(view: &View<'_>) -> BTreeMap<NodeId, NodeVerdict> {
     view.spec
         .nodes
@@ -31,7 +31,7 @@ pub(crate) fn verdicts(view: &View<'_>) -> BTreeMap<NodeId, NodeVerdict> {
         .collect()
 }
 
-/// The verdict for one node.
+/// The role and condition of one node.
 pub(crate) fn verdict(view: &View<'_>, node: &NodeId) -> NodeVerdict {
     let Some(report) = view.report(node) else {
         let is_primary = view.state.primary.as_ref() == Some(node);
@@ -61,7 +61,7 @@ pub(crate) fn verdict(view: &View<'_>, node: &NodeId) -> NodeVerdict {
     }
 }
 
-/// The detail of a node's condition, as in its verdict.
+/// The detail of a node's condition, as in its assessment.
 pub(crate) fn note<'a>(view: &View<'a>, node: &'a NodeId) -> NodeNote<'a> {
     view.report(node)
         .map_or(NodeNote::NeverReported, |report| condition(view, node, report).1)
@@ -240,7 +240,7 @@ fn rebuilding<'a>(view: &View<'a>, progress: &'a RebuildProgress) -> NodeNote<'a
     NodeNote::Rebuilding(progress)
 }
 
-/// The agent's finding that commits are waiting for MariaDB's own retry after a full disk.
+/// The agent's `commits.asleep` finding: commits are waiting for MariaDB's own retry after a full disk.
 pub(crate) fn disk_full_wait(report: &AgentReport) -> Option<&Finding> {
     report.finding(FindingCode::CommitsAsleep)
 }

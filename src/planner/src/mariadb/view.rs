@@ -1,4 +1,7 @@
-//! The planner's inputs, and the derived facts that several of its modules share.
+//! The planner's inputs, and the derived values that several of its modules share.
+//!
+//! An agent's *silence* is the time since its last report. A *stream* is a replica's replication connection to the
+//! primary.
 
 use std::time::Duration;
 

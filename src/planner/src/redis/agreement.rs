@@ -59,21 +59,25 @@ fn grace_period(report: &HealthReport, grace: Grace, finding: &RedisFinding) -> 
         // A cluster that is being formed receives its slots one master at a time.
         FindingCode::SlotsUnowned => grace.unassigned,
         FindingCode::NodeReplaced => REPLACED_NODE_GRACE,
-        // A stale node ID is the evidence for admitting the empty server that replaces it, so it is forgotten early
-        // only if no replacement is pending.
+        // A stale node ID (`NodeGhost`) is the evidence for admitting the empty server that replaces it, so it is
+        // forgotten early only if no replacement is pending.
         FindingCode::NodeGhost
             if !lacks_replica && report.findings.iter().all(|it| it.code != FindingCode::NodeReplaced) =>
         {
             REPLACED_NODE_GRACE
         }
+        // A master without slots or keys, which can become the missing replica.
         FindingCode::MasterEmpty if all_served && lacks_replica => grace.unassigned,
+        // Running nodes do not know or cannot reach each other.
         FindingCode::NodeUnknown if all_served => FORGOTTEN_NODE_GRACE,
+        // A master has no replica.
         FindingCode::MasterAlone => SPARE_REPLICA_GRACE,
         FindingCode::ReplicaBarred => READMISSION_GRACE,
         FindingCode::SlotOpen => grace.open_slot,
         FindingCode::ShardLost => LOST_SHARD_GRACE,
         FindingCode::ShardOneHost => MISPLACED_REPLICA_GRACE,
-        // Its master has no second copy until the replica learns the new address.
+        // A replica uses an outdated address of its master, which has no second copy until it learns the new one. Or a
+        // node in maintenance mode still serves or can be elected.
         FindingCode::ReplicaAstray | FindingCode::MaintenancePending => OUTAGE_GRACE,
         _ if finding.severity == Severity::Critical => OUTAGE_GRACE,
         _ => grace.harmless,

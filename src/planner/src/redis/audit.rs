@@ -32,7 +32,7 @@ pub enum Violation {
     OnlyCopy,
 }
 
-/// Checks a step that the controller is about to execute.
+/// Checks a step that the supervisor is about to execute.
 ///
 /// # Errors
 /// The first rule that it breaks.

@@ -162,8 +162,9 @@ fn ineligibility(cluster: &ClusterView<'_>, master: &NodeId, view: &View) -> Opt
     if replication.barred && replication.behind_bytes.is_none() {
         return Some(Ineligibility::Barred);
     }
-    // A slot migration or an agent has seen a later offset than any poll. A migration marks only the replica that it
-    // waits for, so one mark applies to all replicas.
+    // A slot migration or an agent has seen a later offset than any poll, and has marked a replica with the bytes that
+    // it must still receive (`awaited_bytes`). A migration marks only the replica that it waits for, so one mark
+    // applies to all replicas.
     let marked = cluster
         .views
         .values()

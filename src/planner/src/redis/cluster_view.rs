@@ -1,4 +1,4 @@
-//! Combines the views of all reachable nodes into one view of the cluster.
+//! Combines the views (`CLUSTER NODES` and `INFO`) of all reachable nodes into one view of the cluster.
 //!
 //! Rule: a slot belongs to the master that most views name, and the higher config epoch breaks ties. Nodes outside the
 //! majority's connected component are set apart as non-members. Invariant: a node is not declared dead only because

@@ -67,8 +67,9 @@ pub fn create(addresses: &[String], observations: &Observations, masters: usize)
     Ok(steps)
 }
 
-/// Leaves a cluster that is being formed to [`create`]. The usual repairs would give the remaining slots to the wrong servers, and
-/// make replicas of future masters, which `create` then refuses.
+/// Leaves a cluster that is being formed to [`create`]. The usual repairs would give the remaining slots to the wrong
+/// servers, and make replicas of future masters, which `create` then refuses. `committed` is the topology that is
+/// stored in Raft.
 pub fn await_creation(report: &mut HealthReport, observations: &Observations, committed: Option<&Map>) {
     let is_unfinished = |members: &Members| {
         let owned: usize = members.values().map(|member| member.slots.len()).sum();

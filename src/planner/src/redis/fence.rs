@@ -8,8 +8,8 @@ use quorate_model::redis::{FailureFlag, NodeId, Observation, Observations};
 
 use super::cluster_view::ClusterView;
 
-/// Whether at least half of the nodes are reachable, and none of them has replaced `own_line` or is about to. `observations`
-/// covers the whole cluster.
+/// Whether at least half of the nodes are reachable, and none of them has replaced this master or is about to.
+/// `observations` covers the whole cluster.
 #[must_use]
 pub fn may_write_alone(own: &NodeId, observations: &Observations) -> bool {
     let cluster = ClusterView::new(observations);

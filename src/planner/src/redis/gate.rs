@@ -56,7 +56,8 @@ pub enum UnsafeToStart {
     ReplicasMayHaveData(NoCandidate),
 }
 
-/// Whether the server of `own_line` may start. `has_data` is whether it has any data. `observations` covers the other nodes.
+/// Whether the agent's own server may start. `has_data` is whether it has any data. `observations` covers the other
+/// nodes.
 #[must_use]
 pub fn decide_start(own: &NodeId, has_data: bool, observations: &Observations) -> StartDecision {
     let cluster = ClusterView::new(observations);
@@ -105,8 +106,8 @@ pub fn decide_start(own: &NodeId, has_data: bool, observations: &Observations) -
     }
 }
 
-/// The steps that clear the `fail` flag of the returned master `own_line` on nodes that still have it set. `observations` covers
-/// the whole cluster.
+/// The steps that clear the `fail` flag of a returned master on nodes that still have it set, as the `MasterBack`
+/// finding reports. `observations` covers the whole cluster.
 #[must_use]
 pub fn clear_fail_flag(own: &NodeId, observations: &Observations) -> Vec<Step> {
     let concerns = |step: &&Step| matches!(step, Step::Forget { node, .. } | Step::Meet { node, .. } if node == own);
@@ -147,7 +148,7 @@ pub fn is_replaced(own: &NodeLine, observations: &Observations) -> bool {
 }
 
 /// Whether all slots of a stopped server's shard have since moved to other shards. Starting it would delete keys that
-/// may have no other copy. `known_nodes` is its `nodes.conf`.
+/// may have no other copy. `known` is its `nodes.conf`.
 #[must_use]
 pub fn is_shard_reassigned(known: &NodeTable, observations: &Observations) -> bool {
     let cluster = ClusterView::new(observations);
@@ -229,7 +230,7 @@ pub enum SafeToKill {
     ShardIsEmpty,
 }
 
-/// Chooses the action for the frozen server of `own_line`. `observations` covers the other nodes.
+/// Chooses the action for the agent's own frozen server. `observations` covers the other nodes.
 #[must_use]
 pub fn frozen_action(own: &NodeId, observations: &Observations) -> FrozenAction {
     let cluster = ClusterView::new(observations);

@@ -44,7 +44,7 @@ pub enum Ineligibility {
     UnawareOfSlots,
     /// It is barred from elections, and this observer has not measured its lag.
     Barred,
-    /// It has not reached an offset that a slot migration or an agent has marked.
+    /// It has not reached an offset that a slot migration or an agent saw on its master.
     BelowAwaitedOffset,
     /// It is known to lag, and has forgotten its offset.
     ForgotOffset,

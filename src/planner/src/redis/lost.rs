@@ -69,7 +69,8 @@ fn bar_if(cluster: &ClusterView<'_>, shard: &Shard, may_lack: impl Fn(&View) -> 
 pub(super) fn unbar(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Diagnosis> {
     // A link that drops all packets is still reported as up. A healthy one is acknowledged every second.
     let is_replicating = |view: &View| view.replication.is_in_sync() && cluster.unacknowledged_s(view) <= 1;
-    // An awaited offset beyond the master's own belongs to an earlier replication ID and is ignored.
+    // `awaited_bytes` is what the replica must still receive before it may be readmitted. An offset beyond the master's
+    // own belongs to an earlier replication ID and is ignored.
     let master_offset = cluster.views.get(&shard.master)?.replication.offset;
     let is_below_awaited_offset = |view: &View| {
         (1..=master_offset.saturating_sub(view.replication.offset)).contains(&view.replication.awaited_bytes)

@@ -49,6 +49,7 @@ fn conflicts_with_maintenance(cluster: &ClusterView<'_>, code: &FindingCode, ste
     match step {
         Step::Forget { node: forgotten, .. } => forgotten == node && is_unreachable,
         Step::Replicate { node: moved, master } if moved == node => !follows(master),
+        // `ReplicaAstray` only corrects the address from which an existing replica replicates.
         Step::Replicate { master, .. } => is_unreachable && follows(master) && *code != FindingCode::ReplicaAstray,
         Step::Meet { .. } => is_unreachable && *code == FindingCode::NodeReplaced,
         Step::TakeOverLossy { node: successor, from }

@@ -1,4 +1,5 @@
-//! Derives the members of the committed map from a poll, and validates the map's addresses.
+//! Derives the members of the committed map, the cluster topology that is stored in Raft, from a poll, and validates
+//! the map's addresses.
 
 use quorate_model::redis::{Member, Members, NodeId, NodeLine, Observation, Role};
 

@@ -1,6 +1,6 @@
 //! Decides which repairs run now, and what each of the others waits for.
 //!
-//! Inputs: the committed record, a health report, and the other supervisors' votes. Rule: a repair is held, in this
+//! Inputs: the committed record, a health report, and the other supervisors' votes. Rule: a repair is deferred, in this
 //! order, by `repair: manual` or a pause, by its grace period, by missing votes, and by a missing approval. Invariant:
 //! a step that loses data runs only after it is committed in the record.
 
@@ -57,7 +57,7 @@ impl WaitReason {
         } else if !record.spec.automatic {
             Some(Self::Manual)
         } else {
-            // Redis holds its own elections during a pause.
+            // Redis runs its own elections during a pause, so replicas must still be barred from them.
             (record.paused.is_some() && !all(|step| matches!(step, Step::SetBarred { .. }))).then_some(Self::Paused)
         }
     }

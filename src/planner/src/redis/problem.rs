@@ -1,4 +1,6 @@
-//! The problems that the checks can find, each with its facts, its code and its severity.
+//! The problems that the checks can find, each with its details, its code and its severity.
+//!
+//! `FindingCode` names are fixed by the public interface. Each means the problem that `classify` maps to it.
 
 use quorate_model::redis::{NodeId, SlotSet};
 use quorate_model::{FindingCode, Severity};

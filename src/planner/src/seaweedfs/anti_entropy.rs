@@ -137,7 +137,7 @@ impl AntiEntropyState {
         (!is_complete).then_some(Step::Reconcile { volume, holders })
     }
 
-    /// Makes the comparison of all copies due whose servers report different numbers.
+    /// Makes a comparison due for all copies whose servers report different counters.
     pub(super) fn expedite(&mut self) {
         for group in self.groups.values_mut().flatten() {
             group.is_complete &= group.mismatch.is_none();

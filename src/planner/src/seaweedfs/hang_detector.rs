@@ -172,7 +172,7 @@ impl HangDetector {
         silent.map(|(server, _)| server.clone()).collect()
     }
 
-    /// Records the servers whose own disk reports show them as [`exhausted`](super::exhausted).
+    /// Records the servers whose own disk reports show them as [out of space](super::out_of_space).
     pub fn set_exhausted(&mut self, exhausted: BTreeSet<String>) {
         self.exhausted = exhausted;
     }

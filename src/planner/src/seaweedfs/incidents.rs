@@ -16,7 +16,8 @@ const STABLE_TEXT_CODES: [FindingCode; 8] = [
     FindingCode::GatewaysHang,
     FindingCode::GatewaysOne,
 ];
-/// Findings whose text may change with every poll.
+/// Findings whose text may change with every poll. `MastersUnheard`: the masters cannot be polled. `FilersNames`: the
+/// filers' metadata store is unavailable.
 const VARYING_TEXT_CODES: [FindingCode; 6] = [
     FindingCode::VolumesLost,
     FindingCode::BucketUnwritable,

@@ -1,9 +1,9 @@
 //! One planning round: decides which repairs are due, and why the others wait.
 //!
-//! Inputs: a [`PlanInput`] and the [`PlannerState`] of earlier rounds. Rule: required comparisons go first, then repairs by
-//! severity, then routine comparisons. A step is due unless a [`WaitReason`] reason applies. Invariant: no step is due for a
-//! volume that has a running one, no copy of an unverified volume is removed, and the due copies fit on their targets'
-//! disks.
+//! Inputs: a [`PlanInput`] and the [`PlannerState`] of earlier rounds. Rule: required comparisons of copies go first,
+//! then repairs by severity, then periodic (`routine`) comparisons. A step is due unless a [`WaitReason`] applies.
+//! Invariant: no step is due for a volume that has a running one, no copy of an unverified volume is removed, and the
+//! due copies fit on their targets' disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

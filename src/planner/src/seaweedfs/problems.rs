@@ -1,6 +1,7 @@
 //! The possible problems of a SeaweedFS cluster, each with its details, code and severity.
 //!
-//! `text` turns a problem into a [`Finding`].
+//! `text` turns a problem into a [`Finding`]. `FindingCode` names are fixed by the public interface. Each means the
+//! problem that `classify` maps to it.
 
 use std::collections::BTreeSet;
 

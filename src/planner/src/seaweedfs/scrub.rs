@@ -1,8 +1,9 @@
 //! Schedules the checks of each copy, and keeps their results.
 //!
 //! Inputs: the topology, check results and completed steps. Rule: a new copy may have lost its files and a newly
-//! read-only one may be torn, so both get a tail check, which needs only the index. Flipped bits show only when an
-//! object is read, so all objects are read once a week. Invariant: a failed check never clears known damage.
+//! read-only one may be torn, so both get a *tail check*, which compares the ends of the data and index files. Flipped
+//! bits show only when an object is read, so all objects are read once a week. Invariant: a failed check never clears
+//! known damage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

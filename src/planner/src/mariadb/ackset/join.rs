@@ -86,7 +86,8 @@ pub(crate) fn propose(
     });
 }
 
-/// Whether the replica's stream is active, and has not been idle within the last `replica_patience`.
+/// Whether the replica's stream is active, and has not been idle within the policy's replica timeout,
+/// `replica_patience`.
 fn is_stream_steady(view: &View<'_>, node: &NodeId) -> bool {
     let last_idle_at = view.observed.last_idle_at.get(node);
     let was_recently_idle = last_idle_at.is_some_and(|at| view.now.since(*at) <= view.policy().replica_patience);

@@ -1,4 +1,4 @@
-//! Restores protection after the ack set became empty.
+//! Restores protection, the wait of each commit for an acknowledgement, after the ack set became empty.
 //!
 //! Rule: commits first wait for an acknowledgement again, then a replica receives the primary's whole binlog, and then
 //! it joins. Invariant: the first member has every write that was committed unprotected, so its position is valid proof

@@ -254,6 +254,7 @@ fn ack_set_changed(
     }
 }
 
+/// Checks a change of protection, which sets whether commits wait for an acknowledgement while the ack set is empty.
 fn protection(input: &AuditInput<'_>, epoch: Epoch, on: bool, violations: &mut Violations) {
     let state = input.state;
     let phase_matches =

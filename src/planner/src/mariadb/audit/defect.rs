@@ -1,4 +1,7 @@
 //! What the audit can find wrong with a plan: one variant for each check.
+//!
+//! A *safety proof* shows from node positions that a candidate has every acknowledged write. The *required position* is
+//! the one that a primary must hold, as committed at its election.
 
 use quorate_model::mariadb::{Admission, GtidSet, Phase};
 use quorate_model::{Cause, Epoch, NodeId};
@@ -92,7 +95,7 @@ pub enum Defect {
     MemberDirectorySwapped(NodeId),
     /// The primary joins its own ack set.
     PrimaryJoinsAckSet(NodeId),
-    /// Commit protection changes while a replica may acknowledge.
+    /// The wait of commits for an acknowledgement is switched on or off while a replica may acknowledge.
     ProtectionChangeOutOfTurn,
     /// The node joins an empty ack set without all earlier commits.
     FirstMemberLacksWrites(NodeId),

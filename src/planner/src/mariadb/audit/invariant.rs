@@ -29,7 +29,7 @@ pub enum Invariant {
     I12,
     /// A waiting commit ends only by acknowledgement or by the death of the server.
     I13,
-    /// An elected node has the previous `required` position.
+    /// An elected node has the position that the previous election required of its primary.
     I14,
     /// A primary serves only in an open epoch, with its epoch row acknowledged and a valid lease.
     I15,

@@ -1,7 +1,7 @@
 //! Audits an election by deriving its safety proof again from the committed state and the reports.
 //!
 //! Invariant: the elected node has every acknowledged write, unless an operator accepted the loss (I4, I5 and I14 in
-//! docs/protocol.md).
+//! docs/protocol.md). `required` is the GTID position that a primary must hold, as committed at its election.
 
 use quorate_model::mariadb::{AgentReport, GtidSet, Progress, ProxyState, ServerFacts, ServerState};
 use quorate_model::{Cause, Change, NodeId};

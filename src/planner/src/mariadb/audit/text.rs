@@ -1,4 +1,7 @@
 //! The text of the audit's violations.
+//!
+//! In these messages, "agreed" means committed to Raft, "the gate" is the boot gate, and "a barrier" is the primary's
+//! binlog position, which a remaining ack set member must reach before another leaves.
 
 use std::fmt;
 

@@ -41,7 +41,7 @@ pub(crate) enum JoinWait<'a> {
     CatchUp(u64),
 }
 
-/// The justification of a change to the ack set or to protection.
+/// The justification of a change to the ack set, or to protection (whether commits wait for an acknowledgement).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AckSetChange<'a> {
     OpensUnprotected(RemovalCause<'a>),

@@ -26,7 +26,7 @@ pub(crate) enum FormingWait<'a> {
     Registration(&'a NodeId),
 }
 
-/// Why a node's final position is not known.
+/// Why a node's final position, its received GTIDs after it was revoked, is not known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum UnknownPosition<'a> {
     MemberNeverReported(&'a NodeId),
@@ -54,7 +54,7 @@ pub(crate) enum UnknownPosition<'a> {
     NotFinal(&'a NodeId, Duration),
 }
 
-/// A condition that a safety proof still lacks.
+/// A condition that is still missing for a proof that a candidate has every acknowledged write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MissingProof<'a> {
     PositionOrConsent(&'a NodeId, UnknownPosition<'a>),

@@ -8,7 +8,7 @@ use quorate_model::{Epoch, Incarnation, NodeId};
 use super::node::Obstacle;
 use crate::mariadb::proof_kind::ProofKind;
 
-/// An observation that supports a suspicion.
+/// An observation that supports a suspected failure of the primary or the elected candidate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fact<'a> {
     ServerNotRunning,

@@ -49,7 +49,7 @@ pub(crate) enum RebuildWait<'a> {
     Maintenance,
 }
 
-/// Why a safety proof may still depend on a node's data directory.
+/// Why a node's data directory may still be needed to prove that a candidate has every acknowledged write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ProofDependency<'a> {
     IsPrimary(&'a NodeId),
