@@ -41,7 +41,8 @@ pub struct Config {
     pub max_command_version: u16,
 }
 
-/// Heartbeat and election timeouts: a trade-off between detecting a lost leader quickly and tolerating stalls.
+/// A preset of heartbeat and election timeouts: a trade-off between detecting a lost leader quickly and tolerating
+/// stalls.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Profile {

@@ -48,7 +48,7 @@ impl fmt::Display for Member {
 /// The payload of a log entry: a command and the version of its encoding.
 ///
 /// The command stays JSON until it is applied, so a voter of an older build can store and replicate a command that it
-/// does not support; see [`Compatibility`](crate::Understanding).
+/// does not support; see [`Compatibility`](crate::Compatibility).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
     /// Version of the command's encoding.

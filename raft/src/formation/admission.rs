@@ -1,4 +1,5 @@
-//! The leader's side of joining: assigns a new id to a supervisor that lost its disk, then makes it a voter.
+//! The leader's side of joining the Raft group: assigns a new id to a supervisor that lost its disk, then makes it a
+//! voter.
 //!
 //! Rule: the name must be configured, and no live member at another address may hold it. The new id is derived from a
 //! committed log index. Invariant: no id is assigned twice, even by different leaders.

@@ -23,10 +23,12 @@ use crate::net::{CallError, ErrorCode, FormRequest, Phase, WireError, path};
 use crate::node::Inner;
 use crate::types::{Member, RaftId};
 
-/// Timeout of a `FormRequest`. The peer must first finish its own status survey and fsync its identity.
+/// Timeout of a `FormRequest`, which assigns a peer its identity. The peer must first finish querying its own peers,
+/// and fsync that identity.
 const FORM_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The formation step of a node without an identity: forms a group or joins a running one.
+/// One attempt by a node without an identity (a cluster id and a Raft id on its disk) to form a group or join a running
+/// one. Returns its progress.
 pub(super) async fn form_or_join(inner: &Arc<Inner>) -> Formation {
     let survey = probe::survey(inner).await;
     if survey.running().next().is_some() {
@@ -40,7 +42,7 @@ pub(super) async fn form_or_join(inner: &Arc<Inner>) -> Formation {
     form(inner, &survey, hex(&cluster)).await
 }
 
-/// The formation step of a node that has an identity but whose log was never initialised.
+/// One attempt by a node that has an identity but whose log was never initialised. Returns its progress.
 pub(super) async fn resume_bootstrap(inner: &Arc<Inner>, me: &Identity) -> Formation {
     let survey = probe::survey(inner).await;
     let own_group_is_running = survey

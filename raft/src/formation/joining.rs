@@ -11,7 +11,8 @@ use crate::node::Inner;
 
 /// Timeout of a join request, for which the leader commits a blank entry.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(4);
-/// Timeout of an admission request, for which the leader waits for this node to catch up and changes the membership.
+/// Timeout of the request to become a voter, for which the leader waits for this node to catch up and changes the
+/// membership.
 const ADMIT_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// Requests a new id from the leader of a running group, and stores it as this disk's identity.
@@ -88,7 +89,7 @@ pub(super) async fn request_admission(inner: &Arc<Inner>, me: &Identity) -> Form
 }
 
 /// Checks whether the group has removed this id or belongs to another cluster. Called when no leader is in contact or
-/// this id is not a settled voter.
+/// this id is not a voter in the final, non-joint configuration.
 pub(super) async fn check_removal(inner: &Arc<Inner>, me: &Identity) -> Formation {
     let survey = probe::survey(inner).await;
     let foreign = survey.running().find_map(|(peer, phase)| match phase {

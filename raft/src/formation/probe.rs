@@ -1,4 +1,4 @@
-//! Queries the formation status of every configured peer.
+//! Queries every configured peer's progress in forming or joining the Raft group.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The message that passes a peer's bootstrap request to the formation task.
+//! The message that passes a peer's bootstrap request to the formation task, which forms or joins the Raft group.
 
 use tokio::sync::oneshot;
 

@@ -1,5 +1,5 @@
-//! The formation task. It runs one step at a time until this node is a member, and then checks periodically for
-//! removal.
+//! The formation task, which bootstraps the Raft group or joins it. It runs one step at a time until this node is a
+//! member, and then checks periodically for removal.
 
 use std::sync::Arc;
 use std::time::Duration;

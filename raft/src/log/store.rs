@@ -1,4 +1,5 @@
-//! Implements openraft's log storage traits.
+//! Implements openraft's log storage traits. Reads come from `Mirror`, the in-memory copy of the log, and writes go to
+//! the writer thread. `Compatibility` tracks the entries that this build cannot apply.
 
 use std::fmt::Debug;
 use std::io;

@@ -1,4 +1,4 @@
-//! Applies committed entries and publishes the state.
+//! Applies committed entries to `Tier`, the replicated state of a deployment, and publishes the result.
 
 use std::io;
 use std::path::Path;

@@ -50,6 +50,7 @@ where
     type Future = Pin<Box<dyn Future<Output = io::Result<(Self::Stream, Self::Service)>> + Send>>;
 
     fn accept(&self, stream: TcpStream, service: S) -> Self::Future {
+        // Completes if the limit on concurrent handshakes aborts this one.
         let evicted = stream.peer_addr().map(|from| self.shared.handshakes.begin(from.ip()));
         let accepted = self.tls.accept(stream, service);
         let name = Arc::clone(&self.name);

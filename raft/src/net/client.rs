@@ -32,7 +32,7 @@ pub(crate) enum Purpose {
     Log,
     /// Snapshots.
     Snapshot,
-    /// Status, formation, admission.
+    /// Status queries, bootstrapping and joining.
     Control,
 }
 

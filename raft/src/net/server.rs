@@ -1,4 +1,5 @@
-//! The Raft listener. It verifies a request's intended recipient and passes the request to openraft or to formation.
+//! The Raft listener. It verifies a request's intended recipient and passes the request to openraft, or to `formation`,
+//! which bootstraps the group (`form`), assigns new ids (`join`) and adds voters (`admit`).
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};

@@ -112,7 +112,7 @@ impl IntoResponse for WireError {
     }
 }
 
-/// A supervisor's formation phase, as reported to its peers.
+/// A supervisor's progress in forming or joining the Raft group, as reported to its peers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "phase")]
 pub(crate) enum Phase {

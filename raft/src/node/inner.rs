@@ -1,4 +1,5 @@
-//! The state shared by the node handle, the listener and the formation task.
+//! The state shared by the node handle, the listener and the formation task, which bootstraps the Raft group or joins
+//! it.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};

@@ -1,4 +1,5 @@
-//! Node startup: validates the settings, opens the data directory, listens, and starts formation.
+//! Node startup: validates the settings, opens the data directory, listens, and starts formation, the task that
+//! bootstraps the Raft group or joins it.
 
 use std::fs;
 use std::net::TcpListener;
@@ -23,7 +24,8 @@ use crate::log::{LogError, LogStore};
 use crate::machine::{Applied, MachineHost, Raft};
 use crate::net::{self, NetworkFactory, Peers, Server, Tls};
 
-/// Capacity of the queue of `FormRequest`s. A peer sends one per attempt.
+/// Capacity of the queue of `FormRequest`s, with which a bootstrapping peer assigns this node its ids. A peer sends one
+/// per attempt.
 const FORM_REQUESTS_MAX: usize = 8;
 
 pub(super) async fn start(config: Config, tls: &Tls) -> Result<(Arc<Inner>, Server), StartError> {

@@ -1,4 +1,4 @@
-//! The agents: each starts, gates, fences and reports on one server. See [`redis`] and [`seaweedfs`] for those engines.
+//! The agents: each starts, fences and reports on one server. See [`redis`] and [`seaweedfs`] for those engines.
 //!
 //! The MariaDB agent runs `mariadbd` as a child process, proxies all connections to it, and enforces the boot gate and
 //! the lease. All decisions are made in [`machine`], which does no I/O; the rest of the crate executes them.
@@ -13,6 +13,9 @@
 //!
 //! Start with [`machine::Machine`]. Then read `mariadb/shell.rs`, which executes its effects, and `mariadb/run.rs`, which
 //! assembles an agent.
+//!
+//! In the diagram, *facts* are the state read from the server, *probes* are test writes, and *steps* are SQL
+//! operations.
 
 mod error;
 mod host;

@@ -8,6 +8,8 @@
 //!
 //! [`decision`] is pure; the other modules observe and act. The agent needs no supervisor, but obeys the last order that it
 //! has received from one.
+//!
+//! A *handover* is a planned failover to a replica. A *frozen* server is one stopped by a signal or a debugger.
 
 mod acl;
 mod addresses;

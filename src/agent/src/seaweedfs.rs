@@ -1,9 +1,10 @@
 //! The SeaweedFS agent: runs one `weed` process, and keeps it from stalling the others.
 //!
-//! A frozen volume server keeps its connections open: writes through it wait for up to two minutes, and the master
-//! considers it healthy for 80 seconds. The agent therefore kills and restarts it, which loses nothing that has reached
-//! the kernel. `timeouts` and `relay` close connections to lost machines, `masters` and `members` those to unresponsive
-//! servers. Before a planned stop, `drain` moves the S3 routers away from a gateway or filer.
+//! A volume server that is frozen (stopped by a signal) keeps its connections open: writes through it wait for up to
+//! two minutes, and the master considers it healthy for 80 seconds. The agent therefore kills and restarts it, which
+//! loses nothing that has reached the kernel. `timeouts` and `relay` close connections to lost machines, `masters` and
+//! `members` those to unresponsive servers. Before a planned stop, `drain` moves the S3 routers away from a gateway or
+//! filer.
 
 mod blocklist;
 mod command_line;

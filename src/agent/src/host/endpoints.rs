@@ -87,6 +87,7 @@ pub(crate) async fn serve(
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(move || async move { readiness() }))
         .route("/metrics", get(metrics));
+    // `OpenPort` adds a connection limit and an idle timeout.
     let served = axum::serve(OpenPort::new(listener), app).with_graceful_shutdown(stop.cancelled_owned());
     if let Err(error) = served.await {
         tracing::error!(%error, "the health listener ended");

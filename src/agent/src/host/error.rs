@@ -43,7 +43,7 @@ pub enum ServeError {
         /// What it must be for.
         wanted: String,
     },
-    /// The record of ACL users is unreadable.
+    /// The file that stores the ACL users is unreadable.
     #[error("cannot read the ACL users in `{}`; restore the file, or delete it to copy the users from the other nodes", path.display())]
     AclFile {
         /// The file.

@@ -1,5 +1,8 @@
 //! Health endpoints and metrics of the MariaDB agent. They use only local facts, and liveness does not depend on
 //! replication.
+//!
+//! `AdmissionGate` counts the connections on the proxy port, and `Donor` sends copies of the data for rebuilds. `facts`
+//! is the state last read from the server.
 
 use std::sync::Arc;
 

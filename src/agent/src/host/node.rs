@@ -45,6 +45,7 @@ pub(crate) trait Report: Clone + Default + PartialEq + Send + Sync + 'static {
     fn peer(&self, cluster: &str) -> Peer;
     fn into_frame(self, server: ProcessState, order_index: Option<u64>) -> ToSupervisor;
     fn order(frame: FromSupervisor) -> Option<Self::Order>;
+    /// The pause or other setting in `order` that forbids this node's automatic actions at `now`, if any.
     fn hold(&self, order: &Self::Order, now: UnixMillis) -> Option<AutomationBlocker>;
     /// Records the engine's own metrics.
     fn collect(&self, scrape: &Scrape);

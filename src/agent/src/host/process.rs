@@ -13,7 +13,8 @@ use tokio::time::timeout;
 
 use super::error::ServeError;
 
-/// How long a process must be stopped to count as frozen. Clients do not time out during shorter stops.
+/// How long a process must be stopped, by a signal or a debugger, to count as frozen. Clients do not time out during
+/// shorter stops.
 const FROZEN_MIN: Duration = Duration::from_millis(500);
 /// Time between SIGTERM and SIGKILL.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);

@@ -112,6 +112,7 @@ pub(crate) async fn fetch_rows(
     loop {
         match receive(&mut from).await? {
             PrimaryMessage::Locked { position, left_out } => {
+                // Apply the relay log up to the position at which the tables were locked.
                 drain(&mut session, &position, QUERY_TIMEOUT).await?;
                 missing = left_out;
             }

@@ -1,5 +1,8 @@
 //! Starts a MariaDB agent: validates the configuration, binds the listeners, prepares the server, and runs the state
 //! machine.
+//!
+//! `AdmissionGate` decides which connections the proxy accepts, `Donor` sends copies of the data for rebuilds, and
+//! `observe_now` triggers an early read of the server's state.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -274,6 +277,7 @@ impl Agent {
         })
     }
 
+    /// Starts the replica's side of replication: the relay, and the responder to failsafe lease requests.
     fn feed(
         &self,
         listener: TcpListener,

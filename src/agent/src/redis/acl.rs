@@ -1,4 +1,8 @@
-//! The agent persists ACL changes and copies them from other nodes. Redis does neither (docs/decisions/redis-failover.md).
+//! The agent persists ACL changes and copies them from other nodes. Redis does neither
+//! (docs/decisions/redis-failover.md).
+//!
+//! A user's *version* is the time of its last change, in milliseconds. Each agent publishes its versions in the name of
+//! a client connection, where the other agents read them.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -74,7 +78,7 @@ pub(super) async fn run(users: Option<&mut UserSync<'_>>) -> Infallible {
 }
 
 impl<'a> UserSync<'a> {
-    /// Reads the record before the server starts. Starting without it could restore revoked access.
+    /// Reads the stored changes before the server starts. Starting without them could restore revoked access.
     pub(super) fn load(client: &'a Client, data_dir: &'a DataDir) -> Result<Self, ServeError> {
         let path = data_dir.dir().join(FILE);
         let stored = read(&path).map_err(|source| ServeError::AclFile { path, source })?;

@@ -68,7 +68,8 @@ impl Agent {
         self.client.poll(std::slice::from_ref(&self.data_dir.address)).await
     }
 
-    /// Carries out a takeover or a handover and records it for the supervisors. Returns the outcome for the log.
+    /// Carries out a takeover or a handover (a planned failover) and records it for the supervisors. Returns the
+    /// outcome for the log.
     pub(super) async fn promote(&self, step: &Step, cause: TakeoverCause, observations: &Observations) -> String {
         let outcome = match Box::pin(self.client.execute(step, observations)).await {
             Ok(()) => {

@@ -1,5 +1,5 @@
-//! Monitors the server's disk: reports to the supervisors when it is filling, and hands a master over before it is
-//! full.
+//! Monitors the server's disk and reports to the supervisors when it is filling. Before it is full, a master makes a
+//! *handover*: a planned failover to a replica.
 
 use std::convert::Infallible;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Keeps the agent's own replica out of Redis's elections while the order excludes it. A restart clears the bar on the server, and
-//! the supervisors may be down.
+//! Bars the agent's own replica from Redis's elections while the order excludes it, because it is in maintenance mode
+//! or may lack acknowledged writes. A restart clears that setting on the server, and the supervisors may be down.
 
 use std::convert::Infallible;
 use std::future::pending;

@@ -1,4 +1,8 @@
-//! Replaces a master that has exited or is frozen. Its agent is the first to know, and needs no quorum.
+//! Replaces a master that has exited or is *frozen*: stopped by a signal or a debugger. Its agent is the first to know,
+//! and needs no quorum.
+//!
+//! A master that exits and is not replaced is marked as *ahead* of its replicas, in a file, until it runs again.
+//! Replicas *drain* by reading the rest of the stream that the dead master sent.
 
 use std::convert::Infallible;
 use std::time::Duration;

@@ -25,8 +25,8 @@ pub(super) fn arguments() -> [String; 4] {
     ["--min-replicas-to-write", "0", "--min-replicas-max-lag", "2"].map(str::to_owned)
 }
 
-/// Holds the connection that shows supervisors that the server has an agent. With `fence_writes`, also maintains the write
-/// fence.
+/// Keeps open the named connection that shows supervisors that the server has an agent. With `fence_writes`, also
+/// maintains the write fence.
 pub(super) async fn maintain(client: &Client, data_dir: &DataDir, fence_writes: bool) -> Infallible {
     let mut has_warned = false;
     loop {

@@ -30,7 +30,8 @@ pub(super) fn restore_nodes_conf(data_dir: &DataDir) {
     }
 }
 
-/// Removes a torn tail from the AOF. This must precede the start and any decision that depends on the AOF's length.
+/// Removes a partially written command from the end of the AOF. This must precede the start and any decision that
+/// depends on the AOF's length.
 pub(super) fn cut_torn_tail(data_dir: &DataDir) {
     match data_dir.cut_torn_tail() {
         Ok(copies) => {
@@ -93,7 +94,8 @@ pub(super) async fn record_aof_end(client: &Client, data_dir: &DataDir) -> Infal
     let (mut recorded, mut previous_end) = (None, None);
     loop {
         sleep(RECORD_AOF_END_EVERY).await;
-        // Read the end first: if a rewrite finishes in between, the record must not demand another one.
+        // Read the end first: if a rewrite finishes in between, the recorded end must not demand another one. An AOF is
+        // superseded if it predates the last full synchronization.
         let (end, is_superseded) =
             blocking_io(data_dir, |data_dir| (data_dir.aof_end(), data_dir.is_aof_superseded())).await;
         let is_off = async { client.peer(&data_dir.address).await?.is_aof_off().await };
@@ -103,7 +105,7 @@ pub(super) async fn record_aof_end(client: &Client, data_dir: &DataDir) -> Infal
         } else {
             previous_end
         };
-        // If the disk is full, the previous record remains and is still valid.
+        // If the disk is full, the previously recorded end remains and is still valid.
         if let Some(to_record) = to_record.filter(|_| to_record > recorded)
             && blocking_io(data_dir, move |data_dir| data_dir.record_aof_end(to_record).is_ok()).await
         {

@@ -75,7 +75,8 @@ async fn supervise(agent: &Agent, mut signals: StopSignals) -> Result<ExitStatus
             (false, _) => Exit::Crashed,
         };
         agent.node.set_state(ProcessState::Exited);
-        // Also after a stop without a handover: the next start must know whether the replicas lack writes.
+        // This also runs after a planned stop without a failover: the next start must know whether the replicas lack
+        // writes.
         is_restart = Box::pin(failover::after_exit(agent, exit)).await;
         if is_restart {
             continue;
@@ -121,6 +122,7 @@ async fn run_process(agent: &Agent, is_restart: bool, signals: &mut StopSignals)
     let stopping = async {
         signals.received().await;
         agent.node.set_state(ProcessState::Stopping);
+        // A master keeps serving while the replica that will replace it synchronizes.
         Box::pin(successor::wait(agent)).await;
     };
     tokio::select! {

@@ -1,4 +1,4 @@
-//! The planned stop of a Redis server: a master hands over first.
+//! The planned stop of a Redis server. A master first makes a *handover*: a planned failover to a replica.
 
 use std::process::ExitStatus;
 use std::time::Duration;

@@ -144,6 +144,7 @@ impl Report for AgentReport {
         Some(*order)
     }
 
+    /// The pause or other setting in `order` that forbids automatic promotions, if any.
     fn hold(&self, order: &AgentOrder, now: UnixMillis) -> Option<AutomationBlocker> {
         order.automation_hold(now)
     }

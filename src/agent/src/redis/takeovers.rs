@@ -46,7 +46,7 @@ impl Takeovers {
         let replication = replicas_of(from, observations)
             .find(|it| it.id == *node)
             .map(|it| &it.replication);
-        // A handover waits for the replica to catch up.
+        // A handover, which is a planned failover, waits for the replica to catch up.
         let replication = replication.filter(|_| matches!(step, Step::TakeOver { .. }));
         self.node.update(|report| {
             let next = report.takeovers.last().map_or(0, |last| last.at.0.saturating_add(1));

@@ -1,29 +1,30 @@
-//! Decides when a SeaweedFS agent may restart its server. The planner's `abandoned` and `FailureDetector` decide which
-//! peers it disconnects.
+//! Decides when a SeaweedFS agent may restart its server. The planner's `masters_to_disconnect` and `FailureDetector`
+//! decide which peers it disconnects.
 //!
-//! Inputs: the trigger, and any hold in the supervisors' order: a pause, maintenance mode or `repair: manual`. Rule: a
-//! hold defers the restart, except after a suspension, and for a changed file under `repair: manual`. Invariant: no
-//! hold prevents the restart that fences a resumed filer or gateway.
+//! Inputs: the trigger, and any *blocker* in the supervisors' order: a pause, maintenance mode or `repair: manual`.
+//! Rule: a blocker defers the restart, except after a suspension, and for a changed file under `repair: manual`.
+//! Invariant: no blocker prevents the restart that fences a resumed filer or gateway.
 
 use quorate_model::agent::AutomationBlocker;
 
 /// A reason to restart the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trigger {
-    /// The server is frozen.
+    /// The server is stopped by a signal or a debugger.
     Frozen,
     /// A file that it reads only at startup has changed.
     FileChanged,
-    /// A filer or gateway was suspended together with its agent.
+    /// A filer or gateway was suspended together with its agent, as in a paused container.
     Suspended,
     /// A gateway is stuck on a lost filer.
     StuckGateway,
 }
 
-/// Decides on a restart, given the order's [`restart_blocker`](quorate_model::seaweedfs::AgentOrder::hold).
+/// Decides on a restart, given the order's [`restart_blocker`](quorate_model::seaweedfs::AgentOrder::restart_blocker).
 ///
 /// # Errors
-/// Returns the hold if the restart must wait for its end.
+///
+/// Returns the blocker if the restart must wait for its end.
 pub const fn may_restart(trigger: Trigger, hold: Option<AutomationBlocker>) -> Result<(), AutomationBlocker> {
     match (trigger, hold) {
         // After a suspension the restart is a fence: the server would apply old requests over newer ones.

@@ -32,7 +32,7 @@ enum Mode {
 }
 
 impl Durability {
-    /// Repairs torn files and sets the sync mode of each directory. Call it before the server starts.
+    /// Repairs partially written files and sets the sync mode of each directory. Call it before the server starts.
     pub(super) fn prepare(directories: &[PathBuf], interval: Option<Duration>, node: &Node<AgentReport>) -> Self {
         // This must come first: it relies on the sync attribute with which the files were written.
         torn::repair(directories);

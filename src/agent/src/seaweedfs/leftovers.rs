@@ -1,4 +1,4 @@
-//! A filer's agent deletes old days of the change log and abandoned multipart uploads.
+//! A filer's agent deletes abandoned multipart uploads, and old days of the filer's metadata change log.
 
 use std::convert::Infallible;
 use std::time::Duration;

@@ -15,8 +15,8 @@ use super::blocklist::Blocker;
 /// The interval between polls of the masters.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 
-/// Maintains the blocklist of masters for the server that `command` starts. Returns at once if it has fewer than two
-/// masters, or `limit` is zero.
+/// Maintains the blocklist, the masters whose connections are closed, for the server that `command` starts. Returns at
+/// once if it has fewer than two masters, or `limit` is zero.
 pub(super) async fn monitor(
     command: &[String],
     limit: Duration,

@@ -1,4 +1,5 @@
-//! Returns objects to listings after a filer without [these guards](super::directory_deletes) has deleted their directory.
+//! Restores missing directory rows, so that their objects appear in listings again. A filer without [the protection
+//! against concurrent uploads](super::directory_deletes) can delete a directory that is not empty.
 
 use std::io;
 use std::time::Duration;

@@ -67,7 +67,7 @@ impl<'a> WatchedFiles<'a> {
     }
 }
 
-/// Returns once the server is frozen.
+/// Returns once the server is frozen: stopped by a signal or a debugger.
 pub(super) async fn wait_until_frozen(node: &Node<AgentReport>, pid: Option<u32>) {
     let (mut detector, mut logged) = (FreezeDetector::new(pid), None);
     while !(detector.is_frozen() && is_allowed(node, Trigger::Frozen, &mut logged)) {

@@ -149,6 +149,7 @@ impl Report for AgentReport {
         Some(*order)
     }
 
+    /// The pause or other setting in `order` that forbids automatic restarts of this node, if any.
     fn hold(&self, order: &AgentOrder, now: UnixMillis) -> Option<AutomationBlocker> {
         order.restart_blocker(&self.node, &self.address, now)
     }

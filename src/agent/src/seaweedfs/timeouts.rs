@@ -43,7 +43,7 @@ pub(super) fn can_duplicate_sockets() -> bool {
 }
 
 /// Maintains the timeouts of the server's sockets until it exits. Connections and connection attempts whose peer
-/// acknowledges nothing for `limit` are closed, and so are all connections to a peer on the blocklist.
+/// acknowledges nothing for `limit` are closed, and so are all connections to a hung peer that is on the blocklist.
 pub(super) async fn enforce(pid: u32, limit: Duration, blocklist: &Blocklist) {
     let Some(server) = i32::try_from(pid).ok().and_then(Pid::from_raw) else {
         return;

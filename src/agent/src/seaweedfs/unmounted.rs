@@ -21,7 +21,7 @@ const POLL_EVERY: Duration = Duration::from_secs(30);
 /// How long the files are kept for a repair to reuse. A copy that could not be deleted is checked again after the same
 /// time.
 const RETENTION: Duration = Duration::from_hours(24);
-/// The extension of a marker file whose modification time records since when a copy has been unmounted.
+/// The extension of an empty file whose modification time records since when a copy has been unmounted.
 const MARKER: &str = "quorate-unmounted";
 /// The extensions of the files that `-dir.idx` moves to another directory.
 const INDEXES: [&str; 2] = ["idx", "sdx"];
@@ -74,7 +74,7 @@ fn data_files(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     files.filter(|file| file.extension().is_some_and(|it| it == "dat"))
 }
 
-/// Updates a copy's marker, and returns the copy if it has been unmounted for long enough.
+/// Updates a copy's timestamp file, and returns the copy if it has been unmounted for long enough.
 fn due(file: PathBuf, topology: &Topology, address: &str) -> Option<(VolumeId, PathBuf)> {
     let stem = file.file_stem()?.to_str()?;
     let (collection, volume) = stem.rsplit_once('_').unwrap_or(("", stem));

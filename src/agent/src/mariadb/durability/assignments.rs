@@ -46,6 +46,7 @@ pub(super) struct Assignments {
     depth: u32,
     /// Number of `@` before the current name.
     at_signs: u8,
+    /// Whether an assignment disables the binlog or selects the local GTID domain, which is not replicated.
     pub(super) unlogged: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Holds a reply until the ack set has every commit that the reply can report.
+//! The reply barrier: delays a reply until the ack set has every commit that the reply can report.
 //!
 //! If a semi-sync wait is interrupted, MariaDB commits the whole commit group and returns OK to all of its sessions. So
 //! the agent compares the end of the binlog and the server's commit position with the acknowledgements that it has
@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 
 /// Timeout for reading the commit position. An acknowledgement releases replies without it.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Pause after a failed query, and between polls for a reply that is still held.
+/// Delay after a failed query, and between polls for a reply that is still waiting.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 /// Tracks the acknowledged part of a primary's binlog, and delays replies to clients until it includes their commits.

@@ -4,7 +4,7 @@
 //!  command ─► lexer ─► statement ─► refused if it disables the binlog (unlogged)
 //!                          │
 //!  reply ───► replies ◄────┘        which commits can this reply report?
-//!                └─► barrier        held until the ack set has them
+//!                └─► barrier        delayed until the ack set has them
 //! ```
 
 mod assignments;

@@ -6,7 +6,8 @@ use super::lexer::{Lexer, Token};
 /// Whether a command's reply can imply a commit.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum CommitEffect {
-    /// Nothing. Such replies are never held, so that an operator can still list and kill sessions.
+    /// It cannot. Such replies never wait for a replica's acknowledgement, so that an operator can still list and kill
+    /// sessions.
     #[default]
     NoCommit,
     /// It may have committed. Even a SELECT can, through a view or a stored function.

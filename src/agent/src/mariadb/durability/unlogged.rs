@@ -1,4 +1,5 @@
-//! The policy for sessions that disable the binlog, and the record that one did.
+//! The policy for *unlogged* writes, made by sessions that disable the binlog, and the flag file that shows that one
+//! did.
 
 use std::fs::File;
 use std::io;
@@ -21,7 +22,7 @@ const MARKER: &str = "quorate-unlogged-writes";
 #[derive(Debug)]
 pub(crate) struct UnloggedWrites {
     pub(crate) allowed: bool,
-    /// Wakes the doctor after the first use.
+    /// Wakes the periodic health check after the first use.
     pub(crate) recorded: Notify,
     datadir: PathBuf,
 }

@@ -50,7 +50,7 @@ impl DialError {
     }
 }
 
-/// Connects, sends the hello message, and waits for admission.
+/// Connects, sends the hello message, and waits for the other agent to accept or refuse the connection.
 pub(crate) async fn dial(
     dial_context: &DialContext,
     target: &SourceEndpoint,

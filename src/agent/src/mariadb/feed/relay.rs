@@ -30,8 +30,8 @@ use crate::mariadb::proxy::Buffer;
 const RETRY_AFTER: Duration = Duration::from_millis(5);
 /// Delay after an attempt that failed for another reason.
 const RETRY_AFTER_FAILURE: Duration = Duration::from_millis(50);
-/// How long the I/O thread's connection is held while the primary is dialled; below the thread's 2 s timeout. If
-/// refused, the thread would retry only after a second.
+/// How long the I/O thread's connection is kept waiting while the primary is dialled; below the thread's 2 s timeout.
+/// If refused, the thread would retry only after a second.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1700);
 /// A stream is idle once no data has followed the last read for this long.
 const IDLE_AFTER: Duration = Duration::from_millis(8);
@@ -122,7 +122,7 @@ impl Relay {
                 }
                 if !acknowledged {
                     acknowledged = true;
-                    // Trigger an observation: the epoch opens once a replica reports that it has the epoch row.
+                    // Read the server's state now: the epoch opens once a replica reports that it has the epoch row.
                     self.stream.observe_now.notify_one();
                 }
             }

@@ -15,7 +15,7 @@ pub(crate) struct StreamStatus {
     open: AtomicUsize,
     last_byte: AtomicU64,
     events: mpsc::Sender<Event>,
-    /// Notified when the stream becomes idle, which is the time to observe the received position.
+    /// Notified when the stream becomes idle, which is the time to read the received position from the server.
     pub(super) observe_now: Arc<Notify>,
 }
 

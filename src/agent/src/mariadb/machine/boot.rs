@@ -5,6 +5,9 @@
 //! to `keep_binlog_until`; if no order supplies that in time, MariaDB truncates the transactions that it had not committed.
 //! Invariants: every start is behind the boot gate (I11 in docs/protocol.md), and a server is stopped only with SIGKILL
 //! (I13).
+//!
+//! A *boot* is one numbered run of the server process, and a *step* one SQL operation on it. An *observation* (`facts`)
+//! is the state read from it. One position *covers* another if it includes all of its transactions.
 
 use std::time::Duration;
 
@@ -99,8 +102,8 @@ impl Machine {
         })
     }
 
-    /// Restarts a dead server after a delay, and salvages a gated one; both are safe behind the boot gate. The delay
-    /// lets the supervisors observe the death and the final binlog position.
+    /// Restarts a dead server after a delay, and salvages one that has just started; both are safe behind the boot
+    /// gate. The delay lets the supervisors observe the death and the final binlog position.
     pub(super) fn boot_when_due(&mut self) {
         match &self.server {
             Server::Down(down) if self.now >= down.start_at => self.start_server(),

@@ -1,4 +1,6 @@
 //! The state machine's outputs.
+//!
+//! A *boot* is one numbered run of the server process, and its *facts* are the state read from it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! The state machine's inputs.
+//!
+//! A *boot* is one numbered run of the server process, and a *step* one SQL operation on it. An *observation* (`facts`)
+//! is the state read from it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -105,7 +108,7 @@ pub enum Event {
         /// The lease's duration, counted from the request; zero is a refusal.
         ttl: Duration,
     },
-    /// The doctor's current findings, which replace the previous ones.
+    /// The current findings of the periodic health check, which replace the previous ones.
     Findings(Vec<Finding>),
     /// The settings that must be the same on every node, by name.
     SharedSettings(BTreeMap<String, String>),

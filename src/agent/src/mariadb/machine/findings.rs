@@ -1,5 +1,5 @@
-//! The findings that the state machine adds to the doctor's: disk faults, blocked commits, and semi-sync clients that
-//! bypass the proxy.
+//! The findings that the state machine adds to those of the periodic health check (`doctor`): disk faults, blocked
+//! commits, and semi-sync clients that bypass the proxy (`SemiSyncStranger`).
 
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ impl UnknownSemiSyncClients {
 }
 
 impl Machine {
-    /// The doctor's findings and those of the machine.
+    /// The findings of the health check and those of the state machine.
     pub(super) fn all_findings(&self) -> Vec<Finding> {
         // A deposed primary is killed only once the promise is on disk, which may hang. Until then it correctly has a
         // primary's variables.
@@ -132,6 +132,7 @@ impl Machine {
     }
 }
 
+/// Commits are blocked because server threads still sleep in MariaDB's disk-full wait.
 fn disk_wait_finding() -> Finding {
     Finding {
         code: FindingCode::CommitsAsleep,

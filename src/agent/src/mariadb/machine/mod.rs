@@ -16,6 +16,9 @@
 //! - `lease`, `failsafe`: when clients may be served, and the leases granted to a primary (I9, I10).
 //! - `proxy`: which connections are admitted and which acknowledgements are forwarded (I3, I8).
 //! - `probe`, `stop`, `findings`, `report`: write probes, the planned stop, and reports to the supervisors.
+//!
+//! A *boot* is one run of the server process, and a *step* one SQL operation on it. An *observation* (`facts`) is the
+//! state read from it. To *drain* is to apply the whole relay log.
 
 mod boot;
 mod durable;
@@ -124,9 +127,10 @@ pub struct Machine {
     exited: bool,
     /// The policy last sent to the proxy. `relay` is the same for the relay.
     proxy: ProxyPolicy,
-    /// The last epoch in which the running server was an attached replica.
+    /// The last epoch in which the running server replicated from a primary.
     last_replica_epoch: Option<Epoch>,
-    /// Nodes that were just cut off, and how many more observations must arrive before reports omit them.
+    /// Nodes that were just removed from the ack set, and how many more observations must arrive before reports omit
+    /// them.
     recently_removed_ackers: Option<(BTreeSet<NodeId>, u8)>,
     relay: Option<SourceEndpoint>,
     /// While this is set, a rebuild may be using the data directory, and the server is not started.

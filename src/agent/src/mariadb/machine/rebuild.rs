@@ -4,6 +4,8 @@
 //! Rule: the server is killed and the copy starts. Any other order cancels the rebuild, which leaves the old directory
 //! in place unless it was already exchanged. Invariant: no server starts while a rebuild may be using the data
 //! directory.
+//!
+//! `boot` numbers the runs of the server process. `Placing` is the stage that verifies the copy and installs it.
 
 use std::time::Duration;
 

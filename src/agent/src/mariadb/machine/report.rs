@@ -1,4 +1,7 @@
 //! Builds the agent's report to the supervisors and decides when to send it.
+//!
+//! `facts` is the state last read from the server, and `boot` numbers its runs. A *step* is one SQL operation on it. A
+//! `Detached` server receives from no primary, and an `attached` one has started replicating.
 
 use std::time::Duration;
 

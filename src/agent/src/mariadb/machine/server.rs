@@ -1,4 +1,4 @@
-//! The state of the server process, and its role in the current boot.
+//! The state of the server process, and its role in the current *boot*: one run of the process, from start to exit.
 
 use std::collections::BTreeSet;
 
@@ -49,7 +49,7 @@ pub(super) struct Up {
     pub(super) boot: u64,
     /// SIGKILL was sent.
     pub(super) killed: bool,
-    /// The latest observation.
+    /// The state last read from the server.
     pub(super) facts: ServerFacts,
     /// When it arrived.
     pub(super) observed_at: Moment,
@@ -64,11 +64,11 @@ pub(super) enum Role {
     Gated,
     /// Not receiving, and its received position is known and final.
     Detached,
-    /// Replicating, or possibly so: this is set before the attempt to attach.
+    /// Replicating, or possibly so: this is set before the attempt to start replication.
     Replica {
         epoch: Epoch,
         source: NodeId,
-        /// When the attachment succeeded.
+        /// When replication from `source` was started successfully.
         attached: Option<Moment>,
     },
     /// Primary, or possibly so: this is set before the attempt to arm semi-sync.
@@ -97,7 +97,7 @@ pub(super) struct Primary {
     pub(super) local_domain_position: GtidSet,
 }
 
-/// A step under way.
+/// An operation on the server that is under way.
 #[derive(Debug)]
 pub(super) struct PendingStep {
     pub(super) id: u64,

@@ -1,4 +1,4 @@
-//! The machine's intervals.
+//! The intervals of the agent's state machine.
 
 use std::time::Duration;
 
@@ -21,11 +21,11 @@ pub struct Settings {
     pub revoke_kill_after: Duration,
     /// Delay before a dead server is restarted without an order, which is safe behind the boot gate.
     pub restart_after: Duration,
-    /// Pause before a failed step or start is tried again.
+    /// Delay before a failed SQL operation or server start is tried again.
     pub retry_after: Duration,
     /// How long a planned stop waits for a handover before it kills the server.
     pub handover_wait: Duration,
-    /// How often each write probe writes.
+    /// The interval between test writes, to the disk and through the commit path.
     pub probe_every: Duration,
 }
 

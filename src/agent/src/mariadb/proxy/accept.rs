@@ -1,4 +1,7 @@
 //! Accepts connections on the agent's proxy port, authenticates them, and dispatches them by purpose.
+//!
+//! `AdmissionGate` decides whether the node's state and epoch allow a connection. It issues a permit, which it cancels
+//! when they no longer do. `reply_barrier` delays replies until a replica has acknowledged their commits.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -69,7 +72,7 @@ pub(crate) struct Listener {
     pub(crate) routers: Option<BTreeSet<String>>,
     pub(crate) events: mpsc::Sender<Event>,
     pub(crate) tasks: TaskTracker,
-    /// Serves copies of the server's data.
+    /// Sends copies of the server's data, for rebuilds and base backups.
     pub(crate) donor: Arc<Donor>,
     /// Limits the router connections that wait for the proxy to open; see [`waiting_limit`].
     pub(crate) waiting: Semaphore,
@@ -246,7 +249,7 @@ impl Listener {
         }
     }
 
-    /// Serves an accounts request. It is admitted like a client connection.
+    /// Serves a router's request to list accounts or check a password. It is admitted like a client connection.
     async fn accounts(
         &self,
         mut tls: TlsStream<TcpStream>,
@@ -272,7 +275,8 @@ impl Listener {
         }
     }
 
-    /// Serves position requests. They are admitted like a client connection.
+    /// Serves a router's requests for the committed or received GTID position. They are admitted like a client
+    /// connection.
     async fn positions(&self, mut tls: TlsStream<TcpStream>, kind: ConnectionKind) -> io::Result<()> {
         let admission = match self.gate.admit(kind, None) {
             Ok(admission) => admission,

@@ -1,4 +1,9 @@
-//! Relays a client connection. The client cannot acknowledge commits, disable replication, or see OK before a replica has its commit.
+//! Relays a client connection. The client cannot acknowledge commits, disable replication, or see OK before a replica
+//! has its commit.
+//!
+//! The connection's *permit* is valid while the node's state and lease allow it. The *reply barrier* delays a reply
+//! until the ack set has its commits. A command is *unlogged* if it disables the binlog. An *outdated* router is too
+//! old to check passwords with this agent.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,7 +24,7 @@ use crate::mariadb::durability::{Durability, REFUSAL, Replies};
 /// Maximum size of a `COM_BINLOG_DUMP` packet, which holds a file name and a few numbers.
 const REQUEST_MAX: usize = 4096;
 
-/// Relays until either side closes, the admission is cancelled, or the lease expires. After that no data is forwarded,
+/// Relays until either side closes, the permit is cancelled, or the lease expires. After that no data is forwarded,
 /// even if it was already read, so an agent that was frozen cannot serve stale results.
 pub(super) async fn relay(
     client: impl AsyncRead + AsyncWrite + Unpin,
@@ -135,7 +140,7 @@ async fn relay_session(
 }
 
 /// Forwards commands to the server until the connection ends, a command is denied, or the client requests the binlog. A
-/// binlog request is held back, and the proxy's own statements are sent in its place.
+/// binlog request is withheld, and the proxy's own statements are sent in its place.
 async fn forward_commands(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),
@@ -200,7 +205,7 @@ async fn read_whole_packet(mut packet: Vec<u8>, from: &mut (impl AsyncRead + Unp
     Ok(packet)
 }
 
-/// Forwards replies to the client, holding each at the durability barrier. After a binlog request, returns the next
+/// Forwards replies to the client, each once the reply barrier releases it. After a binlog request, returns the next
 /// bytes instead, because they may be replies to the proxy's own statements.
 async fn forward_replies(
     from: &mut (impl AsyncRead + Unpin),

@@ -58,7 +58,7 @@ pub(super) struct CommandScanner {
     login_seen: bool,
     /// The first command has been seen, so the login is complete.
     login_complete: bool,
-    /// The login was that of an [outdated](super::outdated) router.
+    /// The login was that of an [outdated](super::outdated) router, one too old to check passwords with this agent.
     pub(super) outdated_router: bool,
     /// The current packet belongs to a command that is too long to buffer.
     streaming: bool,

@@ -12,7 +12,8 @@ use tokio_rustls::server::TlsStream;
 use super::gate::ConnectionPermit;
 use crate::mariadb::machine::Event;
 
-/// Sends lease requests and delivers grants to the state machine until the admission is cancelled.
+/// Sends lease requests and delivers grants to the state machine, until a change of the proxy's state cancels the
+/// connection's permit.
 pub(super) async fn request_leases(
     agent: TlsStream<TcpStream>,
     admission: &ConnectionPermit,

@@ -1,4 +1,4 @@
-//! Admission control for the agent's proxy port.
+//! Decides which connections the agent's proxy port admits, and issues each a cancellable permit.
 //!
 //! Inputs: the proxy state and lease deadline from the state machine, and each connection's kind and epoch. Rule: a
 //! connection needs the proxy's exact epoch and a state that allows its kind; a state change cancels every connection
@@ -141,8 +141,8 @@ impl AdmissionGate {
         self.changes.send_replace(());
     }
 
-    /// Sets whether the server is stuck. A stuck replica refuses new readers itself, because without a quorum the route
-    /// table cannot exclude it.
+    /// Sets whether the server is stuck: it does not answer, or its disk takes no writes. A stuck replica refuses new
+    /// readers itself, because without a quorum the route table cannot exclude it.
     pub(crate) fn set_stuck(&self, stuck: bool) {
         self.lock().stuck = stuck;
     }
@@ -305,7 +305,7 @@ impl AdmissionGate {
     }
 }
 
-/// The admission of one connection. Dropping it unregisters the connection.
+/// The permit of one admitted connection. Dropping it unregisters the connection.
 #[derive(Debug)]
 pub(super) struct ConnectionPermit {
     gate: Arc<AdmissionGate>,
@@ -327,7 +327,7 @@ impl ConnectionPermit {
         }
     }
 
-    /// Reports this connection's router as outdated for as long as the result is kept.
+    /// Reports this connection's router as too old to check passwords, for as long as the result is kept.
     pub(super) fn track_outdated(&self) -> Option<OutdatedLogin<'_>> {
         let router = match &self.gate.lock().connections.get(&self.id)?.kind {
             ConnectionKind::Client { router, .. } => router.clone()?,

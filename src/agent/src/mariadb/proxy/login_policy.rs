@@ -65,7 +65,8 @@ impl LoginPolicy {
         }
     }
 
-    /// Whether a login as `user` is that of an [outdated](super::outdated) router.
+    /// Whether a login as `user` is that of an [outdated](super::outdated) router, one too old to check passwords with
+    /// this agent.
     pub(super) fn is_outdated_router(self, user: &[u8]) -> bool {
         self.undeclared && user == ROUTER_USER.as_bytes()
     }

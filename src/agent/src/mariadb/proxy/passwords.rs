@@ -19,8 +19,8 @@ use tokio::sync::Mutex;
 
 use crate::mariadb::server::ServerContext;
 
-/// Maximum failed checks per user and router in one [`WINDOW`]. It is high because after a password change hundreds of
-/// clients may still try the old password, and the first client with the new one waits behind them.
+/// Maximum failed checks per user and router in one rate-limit [`WINDOW`]. It is high because after a password change
+/// hundreds of clients may still try the old password, and the first client with the new one waits behind them.
 const FAILURES_MAX: u32 = 100;
 const WINDOW: Duration = Duration::from_secs(1);
 /// Timeout of a login or query on the server.
@@ -119,6 +119,7 @@ impl Passwords {
         }
     }
 
+    /// Verifies `proof`, the client's authentication response, against the account's stored password hashes.
     async fn check(&self, source: (RouterId, String), host: &str, proof: &Proof) -> Result<AccountReply, SqlError> {
         let (router, user) = &source;
         // Clients never log in with these accounts, so do not let routers test passwords against them.

@@ -1,4 +1,5 @@
-//! Answers routers' position requests, for which their own account lacks the privileges.
+//! Answers routers' requests for the server's committed or received GTID sequence number, which causal reads need. The
+//! routers' own account lacks the privileges to read it.
 
 use std::time::Duration;
 

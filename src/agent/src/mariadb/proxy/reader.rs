@@ -36,7 +36,7 @@ const SEMI_SYNC_REQUESTED: u8 = b'+';
 pub(super) struct Request {
     /// The complete `COM_BINLOG_DUMP` packet.
     packet: Vec<u8>,
-    /// A random marker that separates the replies to the proxy from earlier replies to the client.
+    /// A random text that separates the replies to the proxy from earlier replies to the client.
     marker: String,
 }
 
@@ -46,7 +46,7 @@ impl Request {
         Self { packet, marker }
     }
 
-    /// The proxy's three statements. The first raises the marker as an error, the second saves and clears
+    /// The proxy's three statements. The first raises the sentinel as an error, the second saves and clears
     /// `@rpl_semi_sync_slave`, and the third returns the saved value as an error message.
     pub(super) fn statements(&self) -> Vec<u8> {
         let signal = "SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT=";
@@ -77,6 +77,7 @@ pub(super) struct ServerReplies<'a, R> {
     pub(super) from: &'a mut R,
     pub(super) bytes: Vec<u8>,
     pub(super) buffer: Buffer,
+    /// Delays a reply until the ack set has the commits that it can report.
     pub(super) barrier: &'a ReplyBarrier,
 }
 
@@ -90,7 +91,7 @@ impl<R: AsyncRead + Unpin> ServerReplies<'_, R> {
         Ok(())
     }
 
-    /// Forwards the replies to the client's earlier commands, and consumes the marker reply `marker_reply`.
+    /// Forwards the replies to the client's earlier commands, and consumes `marker_reply`.
     async fn forward_until_marker(
         &mut self,
         marker_reply: &[u8],

@@ -15,7 +15,8 @@ use super::packets::AckFilter;
 use super::pump::{Buffer, pump};
 use crate::mariadb::durability::ReplyBarrier;
 
-/// Relays until either side closes or the admission is cancelled.
+/// Relays until either side closes, or a change of the proxy's state cancels the connection's permit. Reports each
+/// acknowledged position to `barrier`, which delays clients' replies until their commits are acknowledged.
 pub(super) async fn relay(
     replica: TlsStream<TcpStream>,
     server: UnixStream,
@@ -63,7 +64,7 @@ async fn forward_to_primary(
                 ack_filter.filter_packets(chunk, can_ack, &mut out).map_err(io::Error::other)?;
             }
         }
-        // Advance the barrier first, so that it does not hold the replies that this acknowledgement releases.
+        // Update the barrier first, so that it does not delay the replies that this acknowledgement releases.
         barrier.acknowledge(ack_filter.acked);
         to.write_all(&out).await?;
     }

@@ -18,6 +18,7 @@ const COM_STMT_BULK_EXECUTE: u8 = 0xfa;
 /// A complete command that the server will answer.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SentCommand {
+    /// Whether its reply can report a commit.
     pub(super) effect: CommitEffect,
     /// Sequence number of the reply's first packet.
     pub(super) sequence: u8,

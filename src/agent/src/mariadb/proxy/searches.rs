@@ -45,7 +45,7 @@ impl BinlogSearches {
         }
     }
 
-    /// Serves one search while the connection's admission is valid.
+    /// Serves one search for as long as the proxy's state and lease allow the connection.
     pub(super) async fn serve(
         &self,
         router_side: impl AsyncRead + AsyncWrite + Unpin,
@@ -94,7 +94,7 @@ impl BinlogSearches {
         }
         let limit = self.limit(router);
         let _turn = limit.acquire().await;
-        // The router returns OK for a commit that it finds.
+        // The router returns OK for a commit that it finds, so wait until the ack set has every commit so far.
         context.durability.reply_barrier.wait(Position::START, None).await;
         let (sql, command) = dump_after(after);
         let binlog = async { server?.send_command(&sql, &command).await };

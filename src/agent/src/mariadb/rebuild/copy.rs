@@ -1,4 +1,4 @@
-//! Receives a copy of another node's data.
+//! Receives a copy of the data of another node, the *donor*.
 
 use std::fs;
 use std::io;

@@ -1,4 +1,4 @@
-//! The errors of a rebuild attempt.
+//! The errors of a rebuild attempt. The *donor* is the node whose data is copied.
 
 use std::io;
 use std::path::PathBuf;

@@ -68,6 +68,7 @@ pub(crate) fn recover(home: &Path) -> io::Result<()> {
         sync(home)?;
         sync(&work)?;
     }
+    // The note describes the replaced directory, and names the incarnation that replaces it.
     let Some(note) = QuarantineNote::read(&work)? else {
         return Ok(());
     };

@@ -1,8 +1,10 @@
 //! Runs the rebuild that the state machine requests, retrying until it succeeds or is cancelled.
 //!
-//! Rule: the copy is prepared, given a new `server_id`, and sealed with its identity before it replaces the data
-//! directory. The replacement itself is never cancelled. Invariant: the old directory is quarantined, and is marked as
-//! deletable only if it is known to have no unique transactions.
+//! Rule: the copy is prepared, given a new `server_id`, and marked complete with an identity file before it replaces
+//! the data directory. The replacement itself is never cancelled. Invariant: the old directory is quarantined, and is
+//! marked as deletable only if it is known to have no unique transactions.
+//!
+//! The *donor* is the node whose data is copied. *Lost* transactions are those that only the old directory has.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -205,6 +207,7 @@ impl RebuildWorker {
             state,
             limit: START_TIMEOUT,
         };
+        // Starts a server on the copy to set its GTID position, and stops it again.
         reporter.during(RebuildStep::Placing, adopt(adoption)).await?;
 
         let recording = self.record_errant_transactions(job, &tools, state, replaced.as_ref(), &identity);
@@ -228,7 +231,8 @@ impl RebuildWorker {
         let work = work_dir(&self.home());
         let (old, source_state) = (self.context.launch.layout.datadir(), state.clone());
         let found = tokio::task::spawn_blocking(move || find_lost(&old, &source_state)).await;
-        // The comparison reads only the binlog, so check for marks of changes that the binlog lacks.
+        // The comparison reads only the binlog, so check whether the directory is flagged as having changes that the
+        // binlog lacks.
         let divergence = self.context.connector.local_log().divergence().await;
         let mark = divergence.ok().flatten().as_deref().and_then(DataMark::decode);
         let is_unlogged = mark == Some(DataMark::UnloggedCommits) || self.context.durability.unlogged.occurred();

@@ -52,7 +52,7 @@ pub(crate) struct BinlogWatch {
 #[derive(Debug)]
 struct Log {
     file: File,
-    /// The offset at which this boot's messages start. Its lock serialises the reads.
+    /// The offset at which the current server process's messages start. Its lock serialises the reads.
     from: Mutex<u64>,
     /// The prefix of the binlog file names. The server uses the same message for its other logs.
     binlog: String,
@@ -61,7 +61,7 @@ struct Log {
 }
 
 impl BinlogWatch {
-    /// Starts following the log of the next boot at offset `from`. Creates the file if no server has yet.
+    /// Starts following the log of the next server process at offset `from`. Creates the file if no server has yet.
     pub(super) fn follow(&self, path: &Path, from: u64, index: &Path) -> io::Result<()> {
         let log = Log {
             file: OpenOptions::new().read(true).append(true).create(true).open(path)?,
@@ -112,7 +112,7 @@ impl BinlogWatch {
         if is_disabled {
             self.is_disabled.store(true, Ordering::Release);
         }
-        // Count only new skip messages: a term as primary may have cleared the mark for an earlier one.
+        // Count only new skip messages: a term as primary may have cleared the divergence mark for an earlier one.
         let known = usize::try_from(scanned_len.saturating_sub(from)).unwrap_or_default();
         let mut windows = bytes.windows(SKIPPED.len());
         let last = windows.rposition(|window| window == SKIPPED.as_bytes());

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use super::ServerContext;
 use super::kill::KillRequest;
 
-/// Timeout of one login. Existing sessions are observed several times within it.
+/// Timeout of one login. The agent's existing sessions query the server several times within it.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval between logins.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

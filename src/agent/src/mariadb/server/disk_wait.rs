@@ -15,7 +15,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Timeout of one check, which reads only the process list.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Checks for a short time after the disk was full, and while commits are stuck.
+/// Checks for a short time after the disk was full, and while commits are stuck. `boot` identifies this run of the
+/// server.
 pub(super) async fn work(context: Arc<ServerContext>, boot: u64) {
     let mut session: Option<Session> = None;
     loop {

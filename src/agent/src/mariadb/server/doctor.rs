@@ -34,7 +34,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the checks and reports the findings whenever they change.
 pub(super) async fn work(context: Arc<ServerContext>) {
-    // Always report the first result, because the findings of an earlier boot may no longer apply.
+    // Always report the first result, because the findings of an earlier server process may no longer apply.
     let (mut reported, mut shared_settings) = (None, BTreeMap::new());
     let (mut session, mut prepared): (Option<Session>, _) = (None, None);
     let filter = read_filter(&context).await;
@@ -171,8 +171,8 @@ async fn lock_finding(session: &mut Session, own: &str) -> Option<Finding> {
     })
 }
 
-/// Waits for the next check. Returns early if the role changes, since other values then apply, or on the first unlogged
-/// write.
+/// Waits for the next check. Returns early if the role changes, since other values then apply, or when a client first
+/// disables the binlog.
 async fn wait_for_next_check(context: &ServerContext, role: Role, span: Duration) {
     let until = Instant::now() + span;
     while Instant::now() < until && context.snapshot.role() == role {

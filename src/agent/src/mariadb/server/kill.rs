@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use tokio_util::sync::CancellationToken;
 
-/// The kill request for one boot. Clones share it.
+/// The kill request for one server process. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct KillRequest {
     requested: CancellationToken,

@@ -1,4 +1,8 @@
-//! Runs one boot of the server: starts it, spawns its background tasks, and reports its exit.
+//! Runs one *boot* of the server, from the start of its process to its exit: starts it, spawns its background tasks,
+//! and reports the exit.
+//!
+//! `facts` is the state read from the server, a *step* is an SQL operation that the state machine requests, and a
+//! *probe* is a test write. `reply_barrier` delays clients' replies until their commits are acknowledged.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +25,7 @@ use super::{
 use crate::mariadb::machine::{BinlogRecovery, Event, Probe};
 use quorate_api::chain;
 
-/// Crash recovery of a large server takes long; the machine and its operators see that it is starting.
+/// Crash recovery of a large server takes long; the state machine and operators see that it is starting.
 const READY_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 /// Timeout of the first queries after the server accepts connections.
 const FIRST_QUERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -161,7 +165,9 @@ impl Lifecycle {
         spawn(Box::pin(super::log_space::work(context.clone())));
         spawn(Box::pin(super::retention::work(context.clone())));
         spawn(Box::pin(size::work(context.clone())));
+        // Enables the scheduled events on a primary.
         spawn(Box::pin(schedule::work(context.clone())));
+        // Restores the rows of MEMORY tables, which the restart lost.
         spawn(Box::pin(refill::work(context.clone())));
     }
 }

@@ -20,7 +20,7 @@ use super::start::ERROR_LOG_MAX;
 use super::{ServerContext, retention};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// With less free space, a gap in the archive is better than a full disk.
+/// With less free space, a gap in the backup worker's binlog archive is better than a full disk.
 const FREE_PERCENT_MIN: u64 = 10;
 /// The share of the disk that the binlogs keep even then. A failover needs the latest ones.
 const KEPT_PERCENT_MIN: u64 = 5;

@@ -1,4 +1,7 @@
-//! Runs the server process. Each boot has its own set of background tasks.
+//! Runs the server process. Each *boot*, one run from start to exit, has its own set of background tasks.
+//!
+//! An *observation* is one read of the server's state, a *step* is an SQL operation that the state machine requests,
+//! and a *probe* is a test write.
 
 mod applier_lag;
 mod binlog;

@@ -1,4 +1,5 @@
-//! Polls the server's state and replication lag.
+//! Polls the server's state and replication lag. Each poll is an *observation*, and its result the server's *facts*.
+//! `boot` identifies the run of the server that they describe.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,6 @@
-//! Executes the commit probes and nudges that the state machine requests, each on its own session. A nudge is an extra
-//! row whose acknowledgement releases earlier commits whose own acknowledgement was lost.
+//! Executes the commit probes and nudges that the state machine requests, each on its own session. A commit probe is a
+//! heartbeat row that tests whether commits complete. A nudge is an extra row whose acknowledgement releases earlier
+//! commits whose own acknowledgement was lost.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use crate::mariadb::machine::{Event, Probe};
 /// How long one poll of a pending write waits. The write itself continues.
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Runs the server's probes until the boot ends. The disk probe is in [`super::disk`].
+/// Runs the server's probes until the server exits. The disk probe is in [`super::disk`].
 pub(super) async fn work(context: Arc<ServerContext>, mut requests: mpsc::Receiver<Probe>) {
     let (commit, commit_jobs) = mpsc::channel(1);
     let dispatch = async {

@@ -115,7 +115,7 @@ pub(super) async fn empty_before_open(context: &ServerContext, session: &mut Ses
     context.snapshot.set_lacks_memory_rows(false);
 }
 
-/// Refills the tables once the replica has caught up. Runs until the boot ends.
+/// Refills the tables once the replica has caught up. Runs until the server exits.
 pub(super) async fn work(context: Arc<ServerContext>) {
     loop {
         sleep(POLL_EVERY).await;

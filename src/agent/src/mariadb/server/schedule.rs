@@ -19,7 +19,7 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(60);
 /// Delay after a failure.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// Runs until the boot ends. A server takes the primary role at most once per boot.
+/// Runs until the server exits. A server process takes the primary role at most once.
 pub(super) async fn work(context: Arc<ServerContext>) {
     while !context.snapshot.role().is_open() {
         sleep(POLL_EVERY).await;

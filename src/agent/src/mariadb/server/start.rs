@@ -1,8 +1,9 @@
 //! Starts the server, first truncating a former primary's unreplicated tail if the state machine requires it.
 //!
-//! Rule: the data is durably marked as suspect before the agent truncates the binlog. After crash recovery, the mark is
-//! cleared only if InnoDB had committed nothing beyond the truncation point. Invariant: tables that may contain a
-//! transaction that the binlog no longer shows stay marked, so the node is rebuilt.
+//! Rule: the data is durably marked as possibly diverged (the *suspect mark*) before the agent truncates the binlog.
+//! After crash recovery, the mark is cleared only if InnoDB had committed nothing beyond the truncation point.
+//! Invariant: tables that may contain a transaction that the binlog no longer shows stay marked, so the node is
+//! rebuilt.
 
 use std::fs;
 use std::io;
@@ -27,6 +28,7 @@ pub(super) const ERROR_LOG_MAX: u64 = 16 * 1024 * 1024;
 /// A binlog truncation that has yet to be verified: InnoDB must not have committed anything beyond it.
 #[derive(Debug)]
 pub(super) struct UnverifiedTruncation {
+    /// Where the binlog was truncated.
     cut: LogOffset,
     /// Where the error log ended before the start.
     log_from: u64,

@@ -1,4 +1,8 @@
-//! Executes the state machine's steps one at a time, on a persistent session.
+//! Executes the state machine's *steps*, its SQL operations on the server, one at a time on a persistent session.
+//!
+//! To *drain* is to apply the relay log, and to *attach* is to start replicating. *Protection* is the wait of commits
+//! for an acknowledgement; `reply_barrier` enforces it for the replies to clients. `facts` is the state read from the
+//! server.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +33,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The epoch row waits for its acknowledgement until the server is killed.
 const EPOCH_ROW_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// Executes queued steps until the boot ends.
+/// Executes queued steps until the server exits.
 pub(super) async fn work(context: Arc<ServerContext>, session: Session, mut jobs: mpsc::Receiver<StepJob>) {
     let mut worker = Worker {
         context,

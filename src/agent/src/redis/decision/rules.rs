@@ -5,6 +5,10 @@
 //! master restarts. Invariants: no replica is promoted automatically during a pause, under `repair: manual` or in
 //! maintenance mode. Under `store`, a master with incomplete files does not start while a reachable replica is known to
 //! have more data.
+//!
+//! A replica is *eligible* unless it may lack acknowledged writes or is in maintenance mode. A *frozen* master is
+//! stopped by a signal or a debugger. A *handover* is a planned failover. `View` is one node's state at a poll, and
+//! `AofExtent` is how much of the replication stream an AOF has.
 
 use quorate_model::UnixMillis;
 use quorate_model::agent::AutomationBlocker;
@@ -199,6 +203,7 @@ impl Rules<'_> {
         self.hold().or(maintenance)
     }
 
+    /// The pause or other setting in the order that forbids automatic promotions, if any.
     fn hold(self) -> Option<AutomationBlocker> {
         self.order.automation_hold(self.now)
     }

@@ -1,4 +1,4 @@
-//! The inputs and results of decisions.
+//! The inputs and results of a Redis agent's decisions. A *frozen* master is one stopped by a signal or a debugger.
 
 use quorate_model::agent::AutomationBlocker;
 use quorate_model::redis::{NodeId, Step};
