@@ -1,8 +1,9 @@
 //! A Kubernetes API client, used inside a pod or by an operator with `kubectl`'s credentials.
 //!
-//! Supervisors verify pod tokens ([`Kubernetes::review`], [`TokenKeys`]) and publish roles ([`Kubernetes::label`]),
-//! decisions ([`Kubernetes::publish`]) and lost routers ([`Kubernetes::mark_unready`]). Operators store secrets
-//! ([`Kubernetes::secret`]) and release the pods of a permanently lost node ([`Kubernetes::machine`]).
+//! Supervisors verify pod tokens ([`Kubernetes::review`], [`TokenKeys`]), label pods with their roles
+//! ([`Kubernetes::label`]), publish decisions as events ([`Kubernetes::publish`]) and mark the pods of unreachable
+//! routers as not ready ([`Kubernetes::mark_unready`]). Operators store secrets ([`Kubernetes::secret`]) and have the
+//! pods of a permanently lost node rescheduled ([`Kubernetes::machine`]).
 //!
 //! No guarantee of Quorate depends on the API server. While it is down, databases, supervisors and routers keep serving
 //! and can fail over.

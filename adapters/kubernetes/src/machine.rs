@@ -1,4 +1,5 @@
-//! Finds and releases the pods whose local volumes are on a permanently lost Kubernetes node.
+//! Finds the pods whose local volumes are on a permanently lost Kubernetes node (a *machine*), and deletes them with
+//! their claims so that they are rescheduled.
 
 use std::collections::BTreeMap;
 

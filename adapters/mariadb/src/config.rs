@@ -178,7 +178,7 @@ impl ServerConfig {
             ("relay_log_index", text("relay.index")),
             // The agent syncs the relay logs itself, once for many events, before it forwards an acknowledgement.
             ("sync_relay_log", text("0")),
-            // A salvage needs a single applier. Attaching raises the number.
+            // A salvage needs a single applier. The agent raises the number when it starts replication.
             ("slave_parallel_threads", text("0")),
             // Only transactions of one group commit run in parallel, so none conflicts and has to be rolled back.
             ("slave_parallel_mode", text("conservative")),

@@ -133,7 +133,7 @@ struct Table {
 pub struct LockedTables {
     session: Session,
     tables: Vec<Table>,
-    /// The binlog position, which covers every write to these tables.
+    /// The binlog position in the replicated domain (`HISTORY_DOMAIN`), which covers every write to these tables.
     pub position: GtidSet,
     /// The tables that cannot be copied, with the reason.
     pub skipped: Vec<String>,

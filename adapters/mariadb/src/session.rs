@@ -52,9 +52,9 @@ impl Session {
         &self.local_log
     }
 
-    /// Makes this session log its writes in the replicated GTID domain. Agent sessions start with logging off, because
-    /// one opened before a promotion would keep logging in the local domain, which replicas acknowledge but discard.
-    /// Also overrides a global `tx_read_only`.
+    /// Makes this session log its writes in the replicated GTID domain (`HISTORY_DOMAIN`). Agent sessions start with
+    /// logging off, because one opened before a promotion would keep logging in the local domain, which replicas
+    /// acknowledge but discard. Also overrides a global `tx_read_only`.
     pub(crate) async fn enable_binlog(&mut self, operation: &'static str, limit: Duration) -> Result<(), SqlError> {
         let sql = format!("SET SESSION sql_log_bin=1, gtid_domain_id={HISTORY_DOMAIN}, tx_read_only=0");
         self.execute(operation, &sql, limit).await

@@ -1,14 +1,15 @@
 //! Truncates a stopped server's binlog to the position that other nodes have received, so that it can restart with the
 //! rest.
 //!
-//! Crash recovery treats all transactions that are in the binlog but not committed in the engine alike: a replica
-//! truncates them, and a master commits them. Neither is right if other nodes received only some. Rule: remove the
-//! unreceived ones here and start the server as a master, which commits what remains in the binlog and rolls back the
-//! rest.
+//! Crash recovery treats all transactions that are in the binlog but not committed in the storage engine alike: a
+//! replica truncates them, and a master commits them. Neither is right if other nodes received only some. Rule: remove
+//! the unreceived ones here and start the server as a master, which commits what remains in the binlog and rolls back
+//! the rest.
 //!
-//! A waiting commit whose session was killed is in the engine without an acknowledgement. Truncation cannot undo it,
-//! and no position would reveal it. InnoDB logs its last committed binlog offset at each start, which [`last_engine_commit`]
-//! reads. The removed transactions are saved until then, and the committed ones are kept for the quarantine note.
+//! A waiting commit whose session was killed is in the storage engine without an acknowledgement. Truncation cannot
+//! undo it, and no position would reveal it. InnoDB logs its last committed binlog offset at each start, which
+//! [`last_engine_commit`] reads. The removed transactions are saved until then, and the committed ones are kept for the
+//! *quarantine note*, which tells the operator what only a quarantined data directory has.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
@@ -39,7 +40,8 @@ pub enum Tail {
     Mixed,
 }
 
-/// Truncates the binlog after `kept`. The server must not be running.
+/// Truncates the binlog after the position `kept` in the replicated domain (`HISTORY_DOMAIN`). The server must not be
+/// running.
 ///
 /// # Errors
 /// If a file cannot be read or written, or is damaged.

@@ -60,6 +60,7 @@ pub async fn received(session: &mut Session, limit: Duration) -> Result<u64, Sql
     highest.ok_or_else(|| no_position(operation))
 }
 
+/// The sequence number of a GTID position in the replicated domain.
 fn sequence(position: &str) -> Option<u64> {
     Some(
         position

@@ -1,7 +1,8 @@
 //! Executes repair steps on the nodes.
 //!
-//! A step is planned from an earlier poll, so steps that change ownership check their preconditions again at the
-//! servers and fail with `StepError::Changed` if those no longer hold.
+//! A step is planned from an earlier poll of all nodes, so steps that change ownership check their preconditions again
+//! at the servers and fail with `StepError::Changed` if those no longer hold. A node's *view* is its state in that
+//! poll, and `own_line` is its `myself` line of `CLUSTER NODES`.
 
 use std::net::IpAddr;
 

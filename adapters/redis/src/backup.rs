@@ -80,6 +80,7 @@ impl Client {
     /// master.
     pub async fn keys_exist(&self, backups: &[Backup], observations: &Observations) -> Vec<Option<bool>> {
         let mut found = vec![None; backups.len()];
+        // The `myself` line of each polled node's `CLUSTER NODES`.
         for owner in views(observations).filter_map(|view| view.own_line()) {
             let all = backups.iter().zip(&mut found);
             let owned = all.filter(|(backup, _)| owner.slots.contains(key_slot(&backup.key)));

@@ -1,4 +1,5 @@
-//! Steps that change slot ownership without moving keys.
+//! Repair steps that change slot ownership without moving keys. A node's *view* is its state in the poll that the step
+//! was planned on.
 
 use quorate_model::redis::{NodeId, Observation, Observations, SlotSet, View};
 use redis::cmd;

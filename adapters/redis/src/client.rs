@@ -156,6 +156,7 @@ impl Client {
         let Some(tls) = &self.tls else {
             return self.log_in(stream, reply_timeout).await;
         };
+        // A connection that timed out earlier is kept in the `stalled` pool and continued, which saves a handshake.
         let origin = PoolKey::new(tls.stalled(), address, &stream, &self.account);
         let handshake = || tls.handshake(address, stream);
         let login = |stream| self.begin_login(stream, reply_timeout);

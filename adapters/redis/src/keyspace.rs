@@ -1,4 +1,5 @@
-//! Bulk access to keys, functions and ACL users, for backups and restores.
+//! Bulk access to keys, functions and ACL users, for backups and restores. A *scratch server* is a temporary local
+//! Redis that loads a backup's RDB file.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;

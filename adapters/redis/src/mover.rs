@@ -5,7 +5,8 @@
 //! ```
 //!
 //! Clients are served throughout: the source answers `ASK` for a key that has moved. If the migration is interrupted, its
-//! state remains in the flags of the two nodes, and [`Step::FinishMigration`](quorate_model::redis::Step::Finish) continues it.
+//! state remains in the flags of the two nodes, and
+//! [`Step::FinishMigration`](quorate_model::redis::Step::FinishMigration) continues it.
 //!
 //! Invariants: only one migration runs in a cluster at a time. If the target has a replica in sync, a slot changes its
 //! owner only after that replica has the migrated keys.
@@ -98,7 +99,8 @@ impl Client {
         to: &'a NodeId,
         observations: &Observations,
     ) -> Result<SlotMigrator<'a>, StepError> {
-        // A removed server may still be reachable, but knows no other node.
+        // A removed server may still be reachable, but knows no other node. A partial view, which is a node's polled
+        // state without its `CLUSTER NODES`, cannot show that.
         let masters = views(observations)
             .filter(|view| view.master().is_none() && (view.is_partial || view.nodes.contains_key(to)));
         let masters = masters.map(|view| &view.id);

@@ -1,4 +1,4 @@
-//! A connection to one node, for executing steps.
+//! A connection to one node, for executing repair steps.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -199,7 +199,7 @@ pub(crate) async fn client_names(
         .collect())
 }
 
-/// The views of the reachable nodes.
+/// The polled state (`View`) of each reachable node.
 pub(crate) fn views(observations: &Observations) -> impl Iterator<Item = &View> {
     observations.values().filter_map(|observation| match observation {
         Observation::Reachable(view) => Some(view.as_ref()),

@@ -1,4 +1,6 @@
 //! Finds keys on a master that does not own their slot. Redis reveals them only when queried slot by slot.
+//!
+//! A node's *view* is its state in a poll, and `own_line` is its `myself` line of `CLUSTER NODES`.
 
 use std::collections::BTreeMap;
 
@@ -72,7 +74,8 @@ impl Client {
             return BTreeMap::new();
         }
         let replicas = views(observations).filter_map(|view| Some((&view.id, view.master().filter(|id| is_gone(id))?)));
-        // The master with the highest epoch may have just taken over from the target, and not be marked yet.
+        // The master with the highest config epoch may have just taken over from the target, and not have marked the
+        // slots as importing yet.
         let masters =
             views(observations).filter(|view| view.master().is_none() && view.id != *from && is_master(&view.id));
         let latest = masters.max_by_key(|view| view.own_line().map(|own| own.config_epoch));

@@ -353,7 +353,7 @@ pub struct ServerInfo {
     pub version: String,
 }
 
-/// A server's role and replica requirements, which determine its write fence.
+/// A server's role and replicas, which determine whether `min-replicas-to-write` fences it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicaRequirement {
     /// Whether it is a master.

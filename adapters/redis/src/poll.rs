@@ -1,4 +1,5 @@
-//! Polls every node of a cluster.
+//! Polls every node of a cluster. The result for a reachable node is its *view*: its own state and its `CLUSTER NODES`,
+//! in which `own_line` is the `myself` line. A *partial* view takes those lines from other, sampled nodes instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -153,6 +154,7 @@ impl Client {
         address: &str,
         sampled_views: &[View],
     ) -> RedisResult<Observation> {
+        // If the request times out, tracking keeps a TLS connection for the next attempt.
         let (tracked, begun) = (TrackedConnection::new(watched.clone()), Instant::now());
         let observed = tracked
             .track(Box::pin(Self::observe(&mut watched.connection, address, sampled_views)))

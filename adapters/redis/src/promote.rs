@@ -1,9 +1,11 @@
 //! Promotes a replica, also during slot migrations.
 //!
-//! Rule: lock the shard, stop running migrations, and let the replica learn the highest epoch. Then one transaction
-//! takes over and applies the slots and migration flags that the replica [inherits](quorate_model::redis::inherit).
-//! Invariant: of concurrent promotions among a shard's reachable replicas at most one proceeds, and the new master does
-//! not claim slots that a reachable master reports as having moved away.
+//! Rule: lock the shard, stop running migrations, and let the replica learn the highest config epoch. Then one
+//! transaction takes over and applies the slots and migration flags that the replica
+//! [inherits](quorate_model::redis::inherit). Invariant: of concurrent promotions among a shard's reachable replicas at
+//! most one proceeds, and the new master does not claim slots that a reachable master reports as having moved away.
+//!
+//! A node's *view* is its state in the last poll, and `own_line` is its `myself` line of `CLUSTER NODES`.
 
 use futures_util::future::join_all;
 use quorate_model::redis::{Inheritance, NodeId, NodeLine, NodeTable, Observations, inherit};
@@ -27,6 +29,7 @@ const EPOCH_POLLS: u32 = 50;
 pub(crate) struct Promotion<'a> {
     node: &'a NodeId,
     takeover: Pipeline,
+    /// `MIGRATE` commands for the keys that both the replica and the target of a migration have.
     resends: Vec<Cmd>,
     inheritance: Inheritance,
     is_valkey: bool,
@@ -74,6 +77,7 @@ impl Client {
                 inheritance.migrating.entry(slot).or_insert(to);
             }
         }
+        // `awaited_bytes` is the part of the replication stream that a barred replica is known to lack.
         if !planned.replication.barred && replication(&Info::of(&replica.replication().await?)).awaited_bytes > 0 {
             return Err(StepError::Changed(format!(
                 "{node} has just been barred, because it lacks writes"

@@ -270,7 +270,7 @@ impl ConnectionLike for TrackedConnection {
 
 impl Drop for Requests {
     fn drop(&mut self) {
-        // The origin is taken out, or the pool would own itself.
+        // The pool key is taken out, or the pool would own itself.
         if *self.unanswered.get_mut() > 0
             && *self.is_reusable.get_mut()
             && let Some(origin) = self.watched.origin.take()

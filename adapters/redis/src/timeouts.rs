@@ -1,4 +1,4 @@
-//! The timeouts of connections, queries and steps.
+//! The timeouts of connections, queries and repair steps.
 
 use std::io;
 use std::time::Duration;
@@ -15,7 +15,7 @@ pub(crate) const RECONNECT_MAX: Duration = Duration::from_millis(100);
 pub(crate) const REPLY_TIMEOUT: Duration = Duration::from_millis(600);
 /// The reply timeout for a step. A takeover, or a command that involves other nodes, can take longer than a query.
 pub(crate) const STEP_MAX: Duration = Duration::from_secs(5);
-/// The longest that a handover pauses writes at a time. It must outlast the takeover.
+/// The longest that a switchover pauses writes at a time. It must outlast the takeover.
 pub const PAUSE_MAX: Duration = STEP_MAX;
 /// The polling interval while waiting for a replica to catch up or take over.
 pub(crate) const POLL_EVERY: Duration = Duration::from_millis(10);

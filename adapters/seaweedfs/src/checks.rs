@@ -13,8 +13,8 @@ use crate::{Client, Error};
 const COMPARED_AT_ONCE: usize = 8;
 
 impl Client {
-    /// The steps whose copies differ, each with the number of missing objects. A step is skipped if one of its servers
-    /// fails.
+    /// The repair steps whose volume's copies differ, each with the number of missing objects. A step is skipped if one
+    /// of its servers fails.
     pub async fn differing_copies(&self, topology: &Topology, steps: Vec<Step>) -> Vec<(Step, usize)> {
         let compare = async |step: Step| {
             let holders: Vec<String> = step.servers().into_iter().map(str::to_owned).collect();

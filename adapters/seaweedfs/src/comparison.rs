@@ -1,7 +1,11 @@
 //! Compares the copies of a volume in pages, from the newest object to the oldest.
 //!
-//! A page has only the objects that need work, so memory does not depend on the size of the volume. Each object is on at most one
-//! page, with its state in every copy, and the rules of `quorate_model::seaweedfs` judge it as they would in the whole index.
+//! A page has only the objects that need work, so memory does not depend on the size of the volume. Each object is on
+//! at most one page, with its state in every copy, and the rules of `quorate_model::seaweedfs` judge it as they would
+//! in the whole index.
+//!
+//! The indexes are read one *window* at a time: a bounded number of entries, those with the highest ids not yet
+//! compared. A copy's `last_shared` is the highest id that is live both in it and in another copy.
 
 use quorate_model::seaweedfs::{CopyIndexes, ObjectId};
 
@@ -19,7 +23,9 @@ pub(crate) type NeedsWork<'a> = &'a (dyn Fn(&CopyIndexes) -> bool + Sync);
 
 #[derive(Debug)]
 pub(crate) struct Comparison<'a> {
+    /// The servers that have a copy.
     holders: &'a [String],
+    /// The ranges of ids in which the copies may differ.
     selection: Selection,
     /// The highest id that has not been compared.
     highest: Option<ObjectId>,

@@ -56,7 +56,7 @@ pub enum Error {
     /// Another client holds a lock. The master's message names it.
     #[error("{}", .0.trim_end_matches([':', ' ']))]
     Locked(String),
-    /// A policy in the file has impossible numbers.
+    /// A replication policy in `storage-policy.json` has impossible numbers.
     #[error("the policy of `{0}` in storage-policy.json has an invalid number of copies")]
     InvalidPolicy(String),
     /// A call timed out.
@@ -69,7 +69,7 @@ pub enum Error {
         /// The timeout.
         after: Duration,
     },
-    /// A call was aborted, because [`crate::Client::give_up_on`] names a server that it needs.
+    /// A call was aborted, because [`crate::Client::set_hung_servers`] names a server that it needs.
     #[error("given up: {0} hangs")]
     Hangs(String),
     /// No master leads, or none of the configured ones answers.

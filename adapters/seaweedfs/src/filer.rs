@@ -1,5 +1,5 @@
 //! Reads and writes the settings that the filers store, `filer.conf` and the policy file, and probes filers and
-//! gateways.
+//! gateways. The policy file is Quorate's own, and has the wanted number of copies for each bucket or directory.
 //!
 //! `filer.conf` sets the replication of new data by path. It is written as an entry with inline content: an uploaded
 //! file would need a writable volume, and the upload could take effect late. Filers reload it asynchronously, so a
@@ -39,7 +39,7 @@ const WRITES_MAX: u32 = 2;
 const RULES: (&str, &str) = ("/etc/seaweedfs", "filer.conf");
 /// The policy file.
 const POLICIES: (&str, &str) = ("/etc/quorate", "storage-policy.json");
-/// Holds one repair marker per bucket, which S3 routers poll.
+/// Holds one file per bucket, its *repair marker*, which changes with each repair and which S3 routers poll.
 const REPAIRS: &str = "/etc/quorate/repairs";
 /// The mode of the written files: world-readable.
 pub(crate) const MODE: u32 = 0o644;
@@ -118,11 +118,13 @@ impl Client {
         }
         // Read last, because gateways write lifecycle rules without a lock.
         let mut all = rules(filer).await?;
+        // These paths lose their own replication, and inherit that of their parent.
         for prefix in &changes.inherit {
             all.set(prefix, None);
         }
         for (bucket, placement) in &changes.set {
             let replication = placement.map(|placement| placement.to_string());
+            // `path_of` decodes the collection name that Quorate gives to a directory outside the buckets.
             match path_of(bucket) {
                 Some(path) => all.set_with_collection(&path, bucket, replication),
                 None if bucket == PolicyEdit::DEFAULT_KEY => all.set_root(replication),

@@ -1,4 +1,7 @@
 //! Reads the indexes of a volume's copies, within a memory budget that all repairs and scrubs of a cluster share.
+//!
+//! One read keeps only a *window* of an index: a bounded number of entries, those with the highest wanted object ids.
+//! `holders` are the servers that have a copy.
 
 use std::collections::BTreeSet;
 use std::hash::RandomState;
@@ -25,7 +28,7 @@ const REVISION_END: u64 = 6;
 #[derive(Debug)]
 pub(crate) struct Index {
     pub(crate) server_addr: String,
-    /// Only its access and revision.
+    /// Only whether the copy accepts writes, and its compaction revision.
     pub(crate) state: CopyIndex,
     pub(crate) window: Window,
 }
@@ -51,7 +54,8 @@ impl Replicas<'_> {
         Ok((indexes, permit))
     }
 
-    /// The objects that may differ between the copies. Indexes that fit in one window are not worth a further pass.
+    /// The ranges of ids in which the copies may differ, found by comparing hashes (`Digest`) of their indexes. Indexes
+    /// that fit in one window are not worth this further pass.
     pub(crate) async fn selection(&self, holders: &[String]) -> Result<Selection, Error> {
         let statuses = try_join_all(holders.iter().map(|server_addr| self.file_status(server_addr))).await?;
         if statuses
@@ -103,7 +107,8 @@ impl Replicas<'_> {
         Ok(indexes.into_iter().map(copy).collect())
     }
 
-    /// The same for one copy. Without `objects`, it returns only the access and the revision.
+    /// The same for one copy. Without `objects`, it returns only whether the copy accepts writes, and its compaction
+    /// revision.
     pub(crate) async fn read_copy_index(&self, server_addr: &str, objects: &[ObjectId]) -> Result<CopyIndex, Error> {
         let mut copies = self
             .look_up(&[server_addr.to_owned()], &objects.iter().copied().collect())

@@ -1,4 +1,5 @@
-//! Serialises changes of the policy file and `filer.conf`. The filers have no compare-and-set, so writers take a lock at the master.
+//! Serialises changes of `filer.conf` and of the policy file, Quorate's list of replication policies in the filers. The
+//! filers have no compare-and-set, so writers take a lock at the master.
 
 use std::pin::pin;
 

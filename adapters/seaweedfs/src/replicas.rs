@@ -154,7 +154,8 @@ impl Replicas<'_> {
         }
     }
 
-    /// Reads a page again if objects are missing, because a write may have been on its way to the other copies.
+    /// Reads a *page*, the state of some objects in every copy, again if objects are missing, because a write may have
+    /// been on its way to the other copies.
     pub(crate) async fn recheck_missing(&self, page: CopyIndexes) -> Result<CopyIndexes, Error> {
         if missing_objects(&page).is_empty() {
             return Ok(page);

@@ -46,6 +46,7 @@ impl Client {
             let result = self.execute(&mut step, rate, topology).await;
             (step, result)
         };
+        // `slots` limits the steps that run on each server at once. It is unrelated to volume slots.
         let (mut slots, mut running, mut round) =
             (RepairSlots::default(), FuturesUnordered::new(), RepairRound::default());
         let (mut start_deadline, mut renewal) = (pin!(sleep(BEGIN_WITHIN)), pin!(sleep(Lock::RENEW_EVERY)));

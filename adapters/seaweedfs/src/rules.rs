@@ -15,11 +15,12 @@ const GROWTH: &str = "volumeGrowthCount";
 /// permanently, and SeaweedFS would create up to seven. The supervisors add those needed to survive a server loss.
 const GROWTH_COUNT: u32 = 1;
 
-/// The prefix of probe rules. Nothing is ever stored under it.
+/// The prefix of probe rules, which test whether a filer has loaded the file. Nothing is ever stored under it.
 const PROBES: &str = "/etc/quorate/probe/";
 
 const ROOT: &str = "/";
-/// Exists while the default policy controls the rule for `/`, and keeps the replication that an operator had set there.
+/// Exists while Quorate's default replication policy controls the rule for `/`, and keeps the replication that an
+/// operator had set there.
 const SAVED_ROOT: &str = "/etc/quorate/default-policy/";
 
 /// Parses a replication such as `010`.

@@ -82,6 +82,7 @@ impl Replicas<'_> {
                 })
                 .await?;
             for index in indexes {
+                // The window is the part of the index that was read: the entries from `lowest` to `highest`.
                 next = index.window.lowest.checked_sub(1);
                 self.scrub_entries(server_addr, index.window.entries, &mut found)
                     .await?;

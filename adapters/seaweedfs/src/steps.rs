@@ -28,8 +28,8 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(300);
 const ORPHAN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const ORPHAN_POLLS_MIN: u64 = 10;
 
-/// A volume with surplus copies: its holders, those whose copy may be removed, and those whose objects must be kept in
-/// any case.
+/// A volume with surplus copies: the servers that have a copy, those whose copy may be removed, and those whose objects
+/// must be kept in any case.
 #[derive(Debug, Clone, Copy)]
 struct Surplus<'a> {
     holders: &'a [String],
@@ -101,6 +101,7 @@ impl Replicas<'_> {
         Ok(true)
     }
 
+    /// Makes the S3 routers evict the bucket's objects from their caches.
     async fn announce_repair(&self) -> Result<(), Error> {
         match self.topology.volume(self.volume).filter(|it| !it.collection.is_empty()) {
             Some(volume) => Box::pin(self.client.mark_repaired(&volume.collection, self.volume)).await,
@@ -223,7 +224,7 @@ impl Replicas<'_> {
 
     /// Unmounts one surplus copy once the others have all its needed objects, and returns its server.
     async fn quarantine(&self, surplus: Surplus<'_>) -> Result<Vec<String>, Error> {
-        // The newest differences show which copy was offline.
+        // Copies are compared in pages of differing objects, newest first. The first page shows which copy was offline.
         let mut comparison = Comparison::new(surplus.holders);
         let newest = comparison.next_page(self, &|_| true).await?.unwrap_or_default();
         let newest = self

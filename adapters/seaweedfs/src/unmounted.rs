@@ -48,6 +48,7 @@ impl Client {
             copies.get(server_addr).is_some_and(|copy| !copy.live.is_empty())
                 && surplus_copy(copies, required_copies, &candidates, &[]).is_none_or(|it| !it.transfers.is_empty())
         };
+        // The first page of a comparison lists the newest needed objects, so an empty one means that there are none.
         let needed = Comparison::new(&holders).next_page(&replicas, &is_needed).await?;
         Ok(needed.is_some_and(|page| {
             page.values()

@@ -97,8 +97,8 @@ impl Client {
             .into_iter()
             .flatten()
             .collect();
-        // Newer masters ping only the servers that are registered with them, and abstain otherwise. One miss is then
-        // enough, unless another master reaches the server.
+        // Newer masters ping only the servers that are registered with them, and abstain otherwise. One failed ping is
+        // then enough, unless another master reaches the server.
         let abstains = |error: &&Error| ServerErrorKind::UnknownPingTarget.matches(error);
         let (abstained, missed): (Vec<_>, Vec<_>) =
             answers.iter().filter_map(|it| it.as_ref().err()).partition(abstains);
@@ -116,7 +116,7 @@ impl Client {
     }
 
     /// Stops the masters from assigning writes to the volumes in `to_fence`, each given with a server that has it, and
-    /// resumes writes to those in `to_unfence`.
+    /// resumes writes to those in `to_unfence`. It does so by marking them read-only at the leading master.
     ///
     /// The call must be repeated: some versions lift a mark on a server's heartbeat, and a new leader knows no marks.
     /// 4.18 never lifts one (docs/decisions/seaweedfs-hangs.md).

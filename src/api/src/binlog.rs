@@ -56,6 +56,7 @@ pub struct Search {
 /// - Server ID 0 is never a replica's, so the server does not kill another dump thread as a stale duplicate.
 #[must_use]
 pub fn dump_after(gtid: Gtid) -> (String, Vec<u8>) {
+    // `HISTORY_DOMAIN` is the replicated domain, to which `gtid` belongs.
     let sql = format!(
         "SET @master_binlog_checksum = @@GLOBAL.binlog_checksum, @mariadb_slave_capability = 4, \
          @slave_gtid_strict_mode = 1, @slave_gtid_ignore_duplicates = 0, \

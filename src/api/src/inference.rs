@@ -1,4 +1,5 @@
-//! What the inference route exchanges with syncers, and reports to the supervisors.
+//! The messages that a router's inference proxy exchanges with syncers, and its reports to the supervisors. A *worker*
+//! is the Python process of one instance of a Triton model.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,7 +59,7 @@ pub struct SyncerStatus {
     pub broken: BTreeSet<String>,
     /// Present while the pod must not get some calls.
     pub drain: Option<Drain>,
-    /// The registry's URL.
+    /// The URL of the model registry.
     pub registry: String,
     /// Whether the registry answered the syncer's last report.
     pub registry_up: bool,

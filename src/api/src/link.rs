@@ -104,7 +104,7 @@ pub enum RefusalCode {
     StaleEpoch,
     /// An epoch that is not open here (yet).
     NotOpen,
-    /// The peer is not in the admitted set.
+    /// The peer is not among the routers or replicas that the supervisors allow to connect to this agent.
     NotAdmitted,
     /// A limit is reached.
     Busy,
@@ -120,13 +120,13 @@ pub enum ToSupervisor {
     Agent(Box<AgentReport>),
     /// From a router.
     Router(RouterReport),
-    /// From another supervisor.
+    /// From another supervisor: its health and its connectivity to the agents of a MariaDB cluster.
     Voter(VoterView),
-    /// From another supervisor, about a Redis Cluster.
+    /// From another supervisor: the repair steps that it proposes for a Redis Cluster.
     Redis(RepairVote<redis::Step>),
-    /// From another supervisor, about SeaweedFS.
+    /// From another supervisor: the fencing that it proposes for SeaweedFS.
     Seaweedfs(RepairVote<seaweedfs::FenceProposal>),
-    /// From another supervisor, about itself. The view names no nodes.
+    /// From another supervisor: its own health, without any cluster's nodes.
     Tier(VoterView),
     /// From another supervisor, about its configuration.
     Declarations(Declarations),
@@ -169,7 +169,7 @@ pub enum FromSupervisor {
     /// To an agent: the `host:port` of every node's proxy, so that it can report the ones that it cannot reach.
     #[serde(rename = "doors")]
     ProxyAddresses(BTreeMap<NodeId, String>),
-    /// To a router: the committed maps of the Redis Clusters.
+    /// To a router: the committed slot maps of the Redis Clusters.
     Redis(redis::PublishedMaps),
     /// To a Redis agent.
     RedisOrder(Box<redis::AgentOrder>),
@@ -310,7 +310,7 @@ pub enum ProxyWelcome {
         /// The agent's epoch.
         epoch: Epoch,
     },
-    /// The peer sends a [`Question`](crate::login::Question).
+    /// The peer sends an [`AccountRequest`](crate::login::AccountRequest).
     Accounts {
         /// The agent's epoch.
         epoch: Epoch,

@@ -39,7 +39,7 @@ pub enum AccountReply {
     Accounts(Vec<ListedAccount>),
     /// There are no more accounts.
     End,
-    /// The proof is right, for this [version](Listed::version) of the account.
+    /// The proof is valid, for this [version](ListedAccount::version) of the account.
     #[serde(rename = "right")]
     Valid(VerifiedCredential, u64),
     /// The proof is wrong, or there is no such account.

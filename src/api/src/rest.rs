@@ -3,6 +3,9 @@
 //! They are separate from the model's types, and change only in backward-compatible ways: fields are added, never
 //! renamed. [`ErrorCode`] is the closed set of reasons for a refusal. The OpenAPI document at `/openapi.json` is
 //! generated from them.
+//!
+//! Some names are fixed by that document: `TroubleView` is a finding of Redis or SeaweedFS, `HeldBackView` a deferred
+//! action, `VitalsView` a cluster's availability and lag, and `ForecastView` the predicted outcome of a failover.
 
 mod action;
 mod backup;

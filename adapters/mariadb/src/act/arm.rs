@@ -1,4 +1,5 @@
-//! Enables semi-sync ("arms" it) on a drained replica that is being promoted. The server stays read-only.
+//! Enables semi-sync ("arms" it) on a replica that is being promoted and has applied its relay logs. The server stays
+//! read-only.
 //!
 //! Rule: arm only after everything received is applied and no client session can still log in the local GTID domain.
 //!
@@ -72,8 +73,8 @@ pub async fn set_semi_sync(session: &mut Session, on: bool, limit: Duration) -> 
     require_semi_sync(&observe(session, deadline.left()).await?, on)
 }
 
-/// Checks that writes go to the replicated GTID domain and, if `protected`, that semi-sync is enabled and has not
-/// fallen back to asynchronous replication.
+/// Checks that writes go to the replicated GTID domain (`HISTORY_DOMAIN`) and, if `protected`, that semi-sync is
+/// enabled and has not fallen back to asynchronous replication.
 pub(super) fn require_semi_sync(facts: &Facts, protected: bool) -> Result<(), ActError> {
     if facts.domain != HISTORY_DOMAIN {
         return Err(ActError::NotArmed {

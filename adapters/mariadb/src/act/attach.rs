@@ -146,7 +146,7 @@ async fn start(session: &mut Session, deadline: Deadline) -> Result<(), ActError
     Ok(())
 }
 
-/// Flushes the redo log. Required before relay logs are deleted: the engine commit of an acknowledged transaction may
+/// Flushes the redo log. Required before relay logs are deleted: InnoDB's commit of an acknowledged transaction may
 /// exist only in memory, and a restart behind the boot gate would truncate it from the binlog too. Only the relay logs
 /// could then restore it.
 pub(super) async fn flush_redo_log(session: &mut Session, deadline: Deadline) -> Result<(), ActError> {

@@ -1,4 +1,4 @@
-//! Switches a new primary from the local GTID domain to the replicated one.
+//! Switches a new primary from the local GTID domain to the replicated one, `HISTORY_DOMAIN`.
 
 use std::time::Duration;
 

@@ -42,7 +42,7 @@ pub async fn write_epoch_row(session: &mut Session, row: &EpochRow, limit: Durat
     let previous = before.binlog_pos;
     session.enable_binlog(OPERATION, deadline.left()).await?;
     // Never reuse a GTID: this server's unacknowledged tail may have been truncated here and still exist on another
-    // node.
+    // node. Each epoch therefore has its own range of sequence numbers in the replicated domain (`HISTORY_DOMAIN`).
     let last = previous.seq(HISTORY_DOMAIN).unwrap_or_default();
     if let Some(first) = row.epoch.first_seq_after(last) {
         let set_sequence = format!("SET SESSION gtid_seq_no={first}");

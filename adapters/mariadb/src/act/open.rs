@@ -34,6 +34,7 @@ pub async fn open_writes(
         .execute("open writes", "SET GLOBAL read_only=0", deadline.left())
         .await?;
     facts.read_only = false;
+    // The primary's data is authoritative, so an earlier local change no longer counts as divergence.
     session.local_log().clear_divergence().await?;
     if events == EventScheduler::On {
         session

@@ -24,6 +24,7 @@ pub async fn repair_slave_position(session: &mut Session, limit: Duration) -> Re
     if facts.binlog_pos.is_empty() || facts.binlog_pos.covers(&facts.slave_pos) {
         return Ok(());
     }
+    // `source_local` is the part of `gtid_slave_pos` in the local GTID domain. It is kept.
     let binlog_position: GtidSet = facts.binlog_pos.iter().chain(facts.source_local.iter()).collect();
     tracing::warn!(noted = %facts.slave_pos, binlog = %facts.binlog_pos, "the recorded position is not this server's; using the binlog position");
     set_position(session, &binlog_position, deadline).await

@@ -25,6 +25,7 @@ pub async fn resume(session: &mut Session, source: &Source, limit: Duration) -> 
             && replication.io == IoThread::No
             && replication.source_port == source.port
             && !replication.io_pos.is_empty()
+            // `local` and `io_local` are the source's and the IO thread's positions in the local GTID domain.
             && (source.local.is_empty() || source.local == replication.io_local)
     });
     if can_resume {

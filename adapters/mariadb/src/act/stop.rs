@@ -1,5 +1,5 @@
 //! Stops the replication IO thread. This is one half of revoking a replica; the agent performs the other by closing the
-//! tunnel.
+//! relay.
 
 use std::time::Duration;
 
@@ -30,9 +30,9 @@ pub struct StoppedPositions {
 
 /// Stops the IO thread and waits until its state is `No`. In state `Connecting` it could still connect.
 ///
-/// Close the tunnel's port first. A stopping replica connects to its source to kill the dump thread, which takes a
-/// second (`rpl_semi_sync_slave_kill_conn_timeout`) if the source is frozen behind an open tunnel, but only
-/// milliseconds if the connection is refused.
+/// Close the relay's port first. A stopping replica connects to its source to kill the dump thread, which takes a
+/// second (`rpl_semi_sync_slave_kill_conn_timeout`) if the source hangs behind an open relay, but only milliseconds if
+/// the connection is refused.
 ///
 /// # Errors
 /// [`ActError::StillReceiving`] if `limit` expires, for example because the relay log's disk hangs.

@@ -1,7 +1,9 @@
-//! Selects the transactions that continue an archive from a server's binlog files.
+//! Selects the transactions that continue a binlog archive from a server's binlog files.
 //!
-//! A transaction is selected only if its predecessor in this binlog is exactly the archive's last one. No GTID is issued twice,
-//! so that proves the two histories equal, whichever node served the archive before.
+//! A transaction is selected only if its predecessor in this binlog is exactly the archive's last one. No GTID is
+//! issued twice, so that proves the two histories equal, whichever node served the archive before.
+//!
+//! A *heartbeat* is the transaction in which the primary's agent periodically writes its clock to `quorate.heartbeat`.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -30,7 +32,7 @@ pub enum Next {
     Current,
     /// The binlog ends before the position.
     Behind,
-    /// A failover discarded the position.
+    /// A failover discarded the position: it lies between the last kept GTID of one epoch and the first of the next.
     Discarded(EpochGap),
     /// Transactions are missing from this binlog.
     Missing,

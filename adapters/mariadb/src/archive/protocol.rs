@@ -28,14 +28,15 @@ pub enum Reply {
     Binlog {
         /// Its length.
         bytes: u64,
-        /// It has everything that was acknowledged at this time. `None` if it ends earlier, at a heartbeat.
+        /// It has everything that was acknowledged at this time. `None` if the size limit ended it earlier, after one
+        /// of the agent's periodic writes to `quorate.heartbeat`.
         complete_at: Option<UnixMillis>,
     },
     /// The position is part of the acknowledged history.
     Current,
     /// The acknowledged history has not reached the position.
     Behind,
-    /// A failover discarded the position.
+    /// A failover discarded the position: it lies between the last kept GTID of one epoch and the first of the next.
     Discarded(EpochGap),
     /// The binlog after the position is purged or incomplete.
     Missing,

@@ -1,5 +1,5 @@
-//! Turns a prepared backup into a node's data directory: starts a server on it behind the boot gate, sets its GTID
-//! position, and stops it.
+//! Turns a prepared backup into a node's data directory ("adopts" it): starts a server on it behind the boot gate, sets
+//! its GTID position, and stops it. Rebuilds use this too, not only the adoption of an existing server.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Finds the transactions of a data directory that are outside the agreed history, and exports them as SQL.
+//! Finds the transactions of a data directory that are outside the cluster's timeline, and exports them as SQL.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Write as _};

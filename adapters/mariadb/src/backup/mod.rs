@@ -6,7 +6,8 @@
 //!  replaced:   find_lost, write_lost ──► the transactions that only the old directory had, as SQL
 //! ```
 //!
-//! This module makes no decisions, and never modifies the recipient's current data directory.
+//! Here, to *adopt* a copy is to start a server on it once and set its GTID position. This module makes no decisions,
+//! and never modifies the recipient's current data directory.
 
 mod adopt;
 mod lost;

@@ -30,6 +30,7 @@ fn apply_error_finding(facts: &Facts) -> Option<Finding> {
     })
 }
 
+/// Reports diverged data. Its finding code calls that "strayed".
 fn divergence(facts: &Facts) -> Option<Finding> {
     let divergence = facts.divergence.as_ref()?;
     Some(Finding {

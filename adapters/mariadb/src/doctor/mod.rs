@@ -75,6 +75,7 @@ pub async fn run_checks(
     if role.is_open() {
         findings.extend(definers::check(session, deadline).await?);
     }
+    // Settings and leftover state that block applications although the servers are healthy.
     findings.extend(traps::check(session, role, deadline).await?);
     findings.extend(data::check(session, deadline).await?);
     Ok(findings)

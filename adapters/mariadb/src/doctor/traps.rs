@@ -1,4 +1,5 @@
-//! Checks for settings and leftover state that block applications although the servers are healthy.
+//! Checks for settings and leftover state that block applications although the servers are healthy. `own_tables` are
+//! Quorate's tables in the schema `quorate`.
 
 use std::path::PathBuf;
 use std::time::Duration;

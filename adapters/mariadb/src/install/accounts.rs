@@ -10,7 +10,8 @@ use sha1::{Digest as _, Sha1};
 use crate::secrets::{Account, Password, Secrets};
 use crate::sql::literal;
 
-/// The agent's global privileges. Each is needed by an action of this crate, and the doctor checks them.
+/// The agent's global privileges. Each is needed by an action of this crate, and the doctor checks them. Below,
+/// "audits" are the doctor's checks, and "a seat" is the extra connection that the server reserves for administrators.
 pub(crate) const AGENT_PRIVILEGES: [&str; 14] = [
     "RELOAD",                   // BACKUP STAGE
     "PROCESS",                  // wait states

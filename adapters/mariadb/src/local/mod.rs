@@ -2,8 +2,9 @@
 //!
 //! Input: the binlog's transactions in the local GTID domain ([`quorate_model::mariadb::LOCAL_DOMAIN`]). They are not
 //! replicated, so they neither stop replication nor appear in positions. Rule: each is read before a position of this
-//! server is reported, and any that is not known to be harmless marks the data as diverged. The verdict is stored in
-//! the data directory, because binlogs are purged. See docs/decisions/mariadb-gtids.md.
+//! server is reported, and any that is not known to be harmless marks the data as diverged. The result of this check,
+//! called the *verdict* here, is stored in the data directory, because binlogs are purged. See
+//! docs/decisions/mariadb-gtids.md.
 
 mod harmless;
 mod reading;

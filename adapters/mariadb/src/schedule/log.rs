@@ -10,7 +10,7 @@ use crate::parse::event::{EventReader, Kind};
 use crate::parse::index::log_files;
 use crate::parse::since::first_file_after;
 
-/// The changes to scheduled events in the replicated domain after `position`, in log order.
+/// The changes to scheduled events in the replicated domain (`HISTORY_DOMAIN`) after `position`, in log order.
 pub(super) fn changes_after(index: &Path, position: &GtidSet) -> Result<Vec<Change>, LogError> {
     let files = log_files(index)?;
     let mut changes = Vec::new();

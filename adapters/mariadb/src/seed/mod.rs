@@ -27,7 +27,8 @@ pub struct Conversion {
     pub notes: Vec<String>,
 }
 
-/// Checks the copy's tables, and gives it Quorate's accounts and tables. [`crate::backup::adopt`] comes next.
+/// Checks the copy's tables, and gives it Quorate's accounts and tables. [`crate::backup::adopt`] then sets its GTID
+/// position.
 ///
 /// # Errors
 /// The server does not start on the copy, or a statement fails.

@@ -117,7 +117,8 @@ impl SlotMigrator<'_> {
         Ok(())
     }
 
-    /// Waits until the target knows the source's epoch. Otherwise its claim could lose against a delayed ping, which deletes its keys.
+    /// Waits until the target knows the source's config epoch. Otherwise its claim could lose against a delayed ping,
+    /// which deletes its keys.
     async fn await_epoch_propagation(&mut self) -> Result<(), StepError> {
         let epoch = |nodes: NodeTable, node: &NodeId| nodes.get(node).map(|line| line.config_epoch);
         let current = epoch(self.source.nodes().await?, self.from);

@@ -40,6 +40,7 @@ pub(crate) fn replication(info: &Info<'_>) -> Replication {
         "slave_repl_offset"
     };
     let offset = info.number(offset).unwrap_or(0);
+    // Quorate stores a replica's bar from promotion in `replica-priority`, with the offset that it must reach.
     let bar = info
         .number("slave_priority")
         .and_then(|priority| awaited_bytes(priority, offset));

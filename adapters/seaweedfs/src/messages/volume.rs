@@ -63,7 +63,7 @@ pub(crate) struct CopyFile {
     pub(crate) stop: u64,
     #[prost(string, tag = "5")]
     pub(crate) collection: String,
-    /// Intended for shards: the file is found by name, so the volume need not be mounted.
+    /// Intended for erasure-coded shards: the file is found by name, so the volume need not be mounted.
     #[prost(bool, tag = "6")]
     pub(crate) by_name: bool,
     #[prost(bool, tag = "7")]

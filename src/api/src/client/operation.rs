@@ -73,7 +73,7 @@ impl Client {
         self.read("/v1/backup").await
     }
 
-    /// Records a step of a migration as an audit event.
+    /// Records a step of an adoption as an event in the audit trail.
     ///
     /// # Errors
     /// If it is refused or no leader answers.

@@ -19,7 +19,7 @@ pub struct BackupStatus {
     pub repository_error: Option<String>,
     /// Whether new files are encrypted.
     pub encrypted: bool,
-    /// This incarnation of the tier in the repository.
+    /// The ID under which this set of supervisors writes its backups to the repository.
     pub lineage: Option<String>,
     /// The restore of this new tier is incomplete, so nothing is backed up or pruned.
     pub restoring: bool,

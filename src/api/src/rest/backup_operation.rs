@@ -1,4 +1,4 @@
-//! Requests for backup and restore jobs, and the audit events of a migration.
+//! Requests for backup and restore jobs, and the audit events of an adoption.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -59,7 +59,7 @@ pub struct BackupPruneRequest {
 pub struct BackupFindRequest {
     /// The MariaDB cluster; optional if there is only one.
     pub cluster: Option<String>,
-    /// The tier incarnation whose backups are read, as shown in the list.
+    /// The lineage whose backups are read, as shown in the list of backups.
     pub lineage: Option<String>,
     /// The earliest time, in milliseconds since 1970.
     pub since_unix_ms: Option<u64>,
@@ -116,7 +116,7 @@ pub struct RestoreRequest {
     pub to_unix_ms: Option<u64>,
     /// The last MariaDB transaction to restore, instead of a time.
     pub to_gtid: Option<String>,
-    /// The tier incarnation whose backups are read, as shown in the list.
+    /// The lineage whose backups are read, as shown in the list of backups.
     pub lineage: Option<String>,
     /// Replace existing data.
     #[serde(default)]
@@ -138,7 +138,7 @@ pub struct RestoreRequest {
 pub struct AdoptEventRequest {
     /// The MariaDB cluster; optional if there is only one.
     pub cluster: Option<String>,
-    /// The step of the migration, in one line.
+    /// The step of the adoption, in one line.
     #[schema(min_length = 1, max_length = 500)]
     pub what: String,
     /// The reason, for the audit event. Not blank.

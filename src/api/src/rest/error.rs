@@ -47,11 +47,11 @@ pub enum ErrorCode {
     Timeout,
     /// 409: the epoch named in the request is not the current one.
     StaleEpoch,
-    /// 409: the phase does not allow it.
+    /// 409: the epoch's phase does not allow it.
     WrongPhase,
     /// 409: automatic action is paused.
     Paused,
-    /// 409: the node cannot take over now.
+    /// 409: the node cannot become the primary now.
     Unfit,
     /// 409: the change is already in effect, or the state machine refused it.
     Refused,

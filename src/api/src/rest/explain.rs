@@ -22,7 +22,7 @@ pub struct ExplainView {
     pub leased: Option<String>,
     /// The reasons for the plan.
     pub reasons: Vec<ReasonView>,
-    /// The deferred actions, with what each waits for and until when.
+    /// The deferred ("held back") actions, with what each waits for and until when.
     #[serde(rename = "held_back")]
     pub deferred_actions: Vec<HeldBackView>,
     /// The audit's objections. While there are any, the plan is not executed.

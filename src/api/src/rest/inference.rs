@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 
 use super::{FindingView, Health};
 
-/// The Triton servers behind the inference route.
+/// The Triton servers to which the routers send inference requests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct InferenceStatus {
     /// The overall state of inference.

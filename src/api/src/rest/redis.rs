@@ -18,7 +18,7 @@ pub struct RedisStatus {
     /// Every node, including those that are down.
     #[serde(default)]
     pub members: Vec<ServerView>,
-    /// Figures for the whole cluster.
+    /// The availability and replication lag of the whole cluster.
     #[serde(default)]
     pub vitals: VitalsView,
     /// The findings, worst first.
@@ -33,7 +33,7 @@ pub struct RedisStatus {
     #[serde(default)]
     #[serde(rename = "held_back")]
     pub deferred_actions: Vec<HeldBackView>,
-    /// Counts the committed changes of nodes, roles and slots; none before the first map is committed.
+    /// Counts the committed changes of nodes, roles and slots; none before the first slot map is committed.
     #[serde(default)]
     pub generation: Option<u64>,
     /// The last fifty repairs and takeovers, newest last.

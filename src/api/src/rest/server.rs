@@ -137,7 +137,7 @@ pub enum ServerRole {
 pub struct VitalsView {
     /// Whether some or all writes cannot be served now.
     pub writes_blocked: bool,
-    /// A counter: milliseconds for which this supervisor has seen writes blocked, including a gap in progress.
+    /// A counter: milliseconds for which this supervisor has seen writes blocked, including an outage in progress.
     pub write_gap_ms: u64,
     /// Redis: the largest replica lag in bytes. SeaweedFS: the number of under-replicated volumes.
     pub lag: Option<u64>,
