@@ -1,6 +1,7 @@
-//! Least-connections balancing of readers over the replicas.
+//! Least-connections balancing of read-only connections over the MariaDB replicas.
 //!
-//! A replica whose proxy has just failed is tried last, and ties are broken round-robin.
+//! Clients reach a server through its agent's proxy port. A replica whose proxy has just failed is tried last, and ties
+//! are broken round-robin.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -64,7 +64,7 @@ impl ClientTls {
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_single_cert(vec![certificate], key)?;
-        // A client needs the certificate for the proof, and a resumed session does not send it.
+        // A client needs the certificate to check `fingerprint_proof`, and a resumed session does not send it.
         config.send_tls13_tickets = 0;
         config.session_storage = Arc::new(NoServerSessionStorage {});
         Ok(Self {

@@ -1,4 +1,5 @@
-//! The router's configuration.
+//! The router's configuration. A type whose name ends in `Side` is one section of the file: `RedisSide` is `redis`, for
+//! example.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -2,7 +2,7 @@
 //!
 //! Inputs: registrations, and the start of each new epoch. Rule: a new epoch raises the floor (the lowest valid epoch),
 //! cancels every connection below it and refuses new ones below it. Invariant: `drained` reaches an epoch only when no
-//! connection of a lower epoch is left, which the router's confirmation relies on.
+//! connection of a lower epoch is left. The router relies on this when it confirms the epoch to the supervisors.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -35,7 +35,7 @@ pub enum PrimaryReadReason {
     Consistency,
 }
 
-/// Why a position could not be read.
+/// Why a server's GTID position could not be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MonitorFailure {
     /// The connection attempt failed.

@@ -64,7 +64,8 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Accepts until `stop`. A client over the limit is passed to `serve` without a slot, and should get an error.
+    /// Accepts until `stop`. A client over the limit is passed to `serve` without a `ConnectionGuard`, and should get
+    /// an error.
     pub async fn run<F>(
         self,
         tasks: TaskTracker,

@@ -23,8 +23,8 @@ use quorate_model::{ClusterId, Epoch, Moment, RouterId};
 pub const TICK_EVERY: Duration = Duration::from_millis(250);
 /// How often the report is repeated when only the load has changed.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
-/// The report interval when no failover waits for confirmations. Ten thousand routers may report to one supervisor, and
-/// must not load it during a failover.
+/// The report interval when no failover waits for confirmations (`lazy_confirmation` in the route table). Ten thousand
+/// routers may report to one supervisor, and must not load it during a failover.
 const UNAWAITED_REPORT_INTERVAL: Duration = Duration::from_secs(3);
 
 /// An input of the state machine.

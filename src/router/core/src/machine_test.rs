@@ -1,4 +1,5 @@
-//! The promises of the router's decision code, one by one.
+//! Tests of the epoch state machine. It confirms an epoch when the route table is on disk and `Effect::Cut` has closed
+//! all connections of earlier epochs.
 
 use proptest::prelude::*;
 use quorate_model::mariadb::Endpoint;
@@ -90,7 +91,7 @@ fn confirms_only_when_both_drained_and_persisted() {
     }
 }
 
-/// Ten thousand routers that confirmed at once held up the next table.
+/// Simultaneous confirmations of ten thousand routers would delay the next table.
 #[test]
 fn one_of_very_many_confirms_with_its_next_regular_report() {
     let mut machine = machine();
@@ -156,7 +157,7 @@ fn reports_at_once_on_change_and_then_at_the_interval() {
     assert!(matches!(effects.last(), Some(Effect::Report(report)) if report.index == 2));
 }
 
-/// What can happen around a machine.
+/// An event in the state machine's environment.
 #[derive(Debug, Clone)]
 enum Step {
     Push(RouteTable),
@@ -179,7 +180,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// A machine with its disk and its connections, the way the shell treats them.
+/// A state machine with a simulated disk and connections, driven as by the real driver.
 struct Shell {
     machine: EpochMachine,
     now: u64,

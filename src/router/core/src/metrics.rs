@@ -29,9 +29,9 @@ pub struct Metrics {
     pub connections: Gauge,
     /// Client connections that wait now.
     pub held_connections: Gauge,
-    /// Epoch followed.
+    /// The epoch of the route table in use.
     pub epoch: Gauge,
-    /// Epoch confirmed.
+    /// The epoch below which no connection is left, as reported to the supervisors.
     pub(crate) confirmed: Gauge,
     /// Links up.
     pub links: Gauge,

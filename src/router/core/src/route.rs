@@ -72,7 +72,7 @@ impl Route {
         self.table.is_some()
     }
 
-    /// Whether a primary is open for writes.
+    /// Whether a primary is open, that is, accepts writes.
     pub fn is_open(&self) -> bool {
         self.writable().is_some()
     }

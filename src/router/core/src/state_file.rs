@@ -1,7 +1,7 @@
 //! Stores the last route table, from which the router serves while no supervisor is reachable.
 //!
 //! The file has two lines: a header with the checksum of the second, and the table as JSON. It is replaced atomically
-//! and synced before the router confirms the table's epoch.
+//! and synced before the router reports to the supervisors that it has left all earlier epochs.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Error;
 
-/// The file format's version. A file of another version is quarantined like a damaged one.
+/// The file format's version. A file of another version is renamed like a damaged one.
 const VERSION: u32 = 1;
 /// One block, enough for a table. A smaller probe might be stored in the inode and so succeed on a full disk.
 const PROBE_BYTES: usize = 4096;

@@ -1,4 +1,4 @@
-//! Classifies Triton's responses.
+//! Classifies the responses of a pod, that is, of one Triton server.
 
 use http::Response;
 use http::header::CONTENT_ENCODING;
@@ -24,7 +24,7 @@ pub(crate) enum Answer {
     Unavailable,
     /// The model failed.
     Failed,
-    /// The worker of this model instance has died.
+    /// The worker process of the model instance with this name has died.
     DeadWorker(String),
     /// A success without outputs, which is how Triton's response cache replays a failure.
     CachedFailure,

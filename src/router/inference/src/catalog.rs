@@ -1,4 +1,4 @@
-//! What routing needs from a model's configuration.
+//! The parts of a model's configuration that affect routing and retries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

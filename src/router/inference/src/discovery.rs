@@ -1,4 +1,5 @@
-//! Keeps the table's pods in step with the configured names, and drives its timers.
+//! Resolves the configured host names, keeps the routing table's pods (Triton servers) in step with their addresses,
+//! and drives the table's timers. A pod that DNS no longer lists is *retired*, and is removed once it is not needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -49,7 +50,7 @@ impl Addresses {
     }
 }
 
-/// Finds and monitors the route's servers until `stop`, and then closes all connections to them.
+/// Finds and monitors the configured servers until `stop`, and then closes all connections to them.
 pub async fn watch_servers(route: Arc<Route>, stop: CancellationToken) {
     let _closes = route.tasks.end.drop_guard_ref();
     let names = join_all(route.config.servers.iter().map(|server| follow(&route, server)));

@@ -1,4 +1,4 @@
-//! The errors that the route itself returns, in the form of Triton's.
+//! The errors that the inference router itself returns, in the form of Triton's.
 
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, StatusCode};

@@ -1,7 +1,10 @@
-//! Carries one call to a pod, and repeats it where that is safe.
+//! Forwards one call to a pod (a Triton server), and retries it where that is safe.
 //!
-//! An unsent call is always repeated. A stateless one is repeated once if its pod was ejected or declined it, but never after the pod
-//! closed the connection: the call may have crashed Triton. A unary response is buffered too, so the client sees only one attempt.
+//! An unsent call is always retried. A stateless one is retried once if its pod declined it or was ejected for not
+//! responding, but never after the pod closed the connection: the call may have crashed Triton. A unary response is
+//! buffered too, so the client sees only one attempt.
+//!
+//! A syncer *drains* its pod before it replaces a model: first of sequences and streams, then of all calls.
 
 use std::io;
 use std::net::SocketAddr;
@@ -190,7 +193,7 @@ impl<'a> Exchange<'a> {
         Ok(Response::from_parts(parts, body))
     }
 
-    /// Also returns whether the call may be retried at another pod.
+    /// Classifies a response, and returns whether the call may be retried at another pod.
     fn judge(&self, lease: &Lease, response: &Response<Payload>) -> (Answer, bool) {
         let answer = Answer::of(
             self.client.protocol,
@@ -249,7 +252,8 @@ fn lost(lease: &Lease) -> Error {
     }
 }
 
-/// Keeps the lease until the unbuffered rest of a response has ended, and gives a gRPC client the reason if it breaks off.
+/// Keeps the call counted as in flight until the unbuffered rest of its response has ended, and gives a gRPC client the
+/// reason if it breaks off.
 fn relay(mut body: Payload, lease: Lease, call: &Call, protocol: Protocol) -> Payload {
     let Some(rest) = body.rest.take() else { return body };
     let frames = stream::unfold(Some((rest, lease, call.clone())), move |state| async move {

@@ -7,8 +7,9 @@
 //!                          table ◄── monitor ─────────┴──► syncer
 //! ```
 //!
-//! `table` and `pod` decide where a call goes, `call` what it is, and `answer` whether it is repeated. They do no IO. Tensors are never
-//! decoded. The route needs no supervisor or registry, and keeps its last addresses while DNS is down.
+//! The modules table and pod choose the server, call classifies the request, and answer classifies the response. They
+//! do no IO. Tensors are never decoded. This crate needs no supervisor or model registry, and keeps its last addresses
+//! while DNS is down.
 
 mod answer;
 mod body;

@@ -1,4 +1,7 @@
 //! Polls one pod: Triton's health and models, and its syncer. Each has a loop of its own, so that none delays another.
+//!
+//! The poll of the syncer (`RoutePoll`) carries this router's call counts, and confirms that it has drained the pod if
+//! the syncer requested that.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,4 +1,7 @@
-//! What the router knows about one Triton server. No IO and no clock.
+//! The router's state for one pod, that is, one Triton server. No IO and no clock.
+//!
+//! The pod's syncer may request a *drain* before it replaces a model: first of sequences and streams, then of all
+//! calls. A *dead worker* is a model instance whose process has died, and a *suspect* is a model that recently had one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -24,7 +27,7 @@ pub(crate) enum Health {
     Up { is_ready: bool },
     /// It refuses new connections. A stopping Triton still finishes its calls.
     Refusing,
-    /// It was ejected, or has not responded yet.
+    /// It was ejected from routing for not responding, or has not responded yet.
     Down,
 }
 
@@ -43,9 +46,9 @@ pub(crate) struct Pod<H> {
     /// The last status of its syncer.
     pub(crate) syncer: Option<SyncerStatus>,
     pub(crate) is_syncer_up: bool,
-    /// By ticket.
+    /// The running calls, by attempt ID.
     pub(crate) in_flight: BTreeMap<u64, Call>,
-    /// Collects the next poll of the syncer.
+    /// The call counts and dead workers to report in the next poll of the syncer.
     pub(crate) poll: RoutePoll,
     /// When a dead worker was first seen, by the model that was called.
     suspects: BTreeMap<Arc<str>, Moment>,
@@ -117,7 +120,7 @@ impl<H> Pod<H> {
         }
     }
 
-    /// Reasons to prefer another pod, the weightiest first.
+    /// Reasons to prefer another pod, the most important first.
     pub(crate) fn drawbacks(&self, call: &Call) -> [bool; 4] {
         // An ensemble or BLS call may need a model that the pod lacks, or that a dead syncer was replacing.
         let is_incomplete = |it: &SyncerStatus| !it.ready || (!self.is_syncer_up && it.drain.is_some());

@@ -1,4 +1,4 @@
-//! What the route's tasks share.
+//! The state that the inference router's tasks share. `InferenceSide` is the `inference` section of the configuration.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,7 +21,7 @@ use crate::pod::{Health, Pod};
 use crate::table::{Affinity, Blocked, Table};
 use crate::upstream::{Tasks, Upstream};
 
-/// The inference route of one router.
+/// The part of a router that serves inference.
 #[derive(Debug)]
 pub struct Route {
     pub(crate) config: InferenceSide,
@@ -31,13 +31,13 @@ pub struct Route {
     pub(crate) calls: Arc<ConnectionLimit>,
     pub(crate) metrics: Metrics,
     pub(crate) tasks: Tasks,
-    /// Wakes the calls that wait for a pod, and the streams that a drain may end.
+    /// Wakes the calls that wait for a pod, and the streams that may have to end because their pod is being drained.
     pub(crate) changed: Notify,
     pub(crate) report: watch::Sender<Vec<InferencePod>>,
     table: Mutex<Table<Arc<Upstream>>>,
 }
 
-/// One attempt of a call. It is in flight until this is dropped.
+/// The pod (Triton server) that was chosen for one attempt of a call. The attempt is in flight until this is dropped.
 #[derive(Debug)]
 pub(crate) struct Lease {
     pub(crate) route: Arc<Route>,
@@ -49,7 +49,7 @@ pub(crate) struct Lease {
 }
 
 impl Route {
-    /// A route without pods, which [`watch_servers`](crate::watch_servers) adds.
+    /// Starts without pods; [`watch_servers`](crate::watch_servers) adds them.
     ///
     /// # Errors
     /// If its metrics cannot be set up.
@@ -79,7 +79,7 @@ impl Route {
         self.report.subscribe()
     }
 
-    /// The route's metrics as Prometheus text.
+    /// The inference metrics as Prometheus text.
     pub fn render_metrics(&self) -> String {
         self.metrics.render()
     }

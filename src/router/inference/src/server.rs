@@ -41,7 +41,7 @@ impl<F: Future<Output: Send> + Send + 'static> Executor<F> for Calls {
 }
 
 /// Serves a client until it leaves. After `stopping`, the client is requested to reconnect and its calls finish.
-/// Without a `slot`, its calls are refused.
+/// Without a `ConnectionGuard` the client is over the connection limit, and its calls are refused.
 pub async fn serve(
     route: Arc<Route>,
     protocol: Protocol,

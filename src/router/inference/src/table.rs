@@ -1,7 +1,8 @@
-//! Chooses the pod for each call, and the pods to eject. No IO and no clock.
+//! Chooses the pod (Triton server) for each call, and the unresponsive pods to eject from routing. No IO and no clock.
 //!
-//! A step of a known sequence goes to that sequence's pod or fails. Any other call goes to a pod that is up and not drained: the one with
-//! the fewest drawbacks, then the fewest calls in flight. A drain is confirmed only when nothing that it covers is in flight.
+//! Rule: a request of a known sequence goes to that sequence's pod or fails. Any other call goes to a pod that is up
+//! and that its syncer is not draining for a rollout: the one with the fewest penalties, then the fewest calls in
+//! flight. Invariant: a drain is confirmed only when nothing that it covers is in flight.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -43,9 +44,9 @@ pub(crate) struct Table<H> {
 #[derive(Debug)]
 struct OpenSequence {
     pod: SocketAddr,
-    /// The ticket of its latest step.
+    /// The attempt ID of its latest request.
     ticket: u64,
-    /// `None` while that step runs.
+    /// `None` while that request runs.
     expires: Option<Moment>,
 }
 
@@ -114,7 +115,7 @@ impl<H> Table<H> {
         }
     }
 
-    /// Records a call as in flight on a chosen pod, and returns its ticket.
+    /// Records a call as in flight on a chosen pod, and returns the attempt's ID.
     pub(crate) fn begin(
         &mut self,
         address: SocketAddr,
@@ -154,7 +155,7 @@ impl<H> Table<H> {
                 .policy(&call)
                 .and_then(|policy| policy.sequence_idle)
                 .unwrap_or(SEQUENCE_IDLE);
-            // A last step that could not be sent must still find its sequence.
+            // A last request that could not be sent must still find its sequence.
             let idle = if call.sequence.is_some_and(|sequence| sequence.ends) {
                 Duration::ZERO
             } else {
@@ -198,7 +199,7 @@ impl<H> Table<H> {
         frozen
     }
 
-    /// Whether a retired pod has finished its work and is not needed as a last resort.
+    /// Whether a pod that DNS no longer lists has finished its work and is not needed as a last resort.
     pub(crate) fn can_remove(&self, address: SocketAddr) -> bool {
         let is_replaced =
             || self.pods.values().any(|pod| pod.is_up() && !pod.is_retired) && self.open_on(address).next().is_none();

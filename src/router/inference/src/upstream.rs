@@ -46,7 +46,7 @@ pub(crate) struct Tasks {
     pub(crate) end: CancellationToken,
 }
 
-/// The connections to a pod until its next ejection.
+/// The connections to a pod until it is next ejected for not responding.
 #[derive(Debug)]
 pub(crate) struct Upstream {
     address: SocketAddr,

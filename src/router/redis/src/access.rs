@@ -1,4 +1,5 @@
-//! The router's own login at the nodes and its TLS settings. Both are reloaded while it serves.
+//! The router's own login at the nodes and its TLS settings. Both come from the `redis` section of the configuration
+//! (`RedisSide`), and are reloaded while the router serves.
 
 use std::fs;
 
@@ -13,14 +14,14 @@ use super::dial::Login;
 
 /// The router's credentials and TLS settings for connections to nodes. Replaced as a whole.
 pub(crate) struct NodeAccess {
-    /// For the router's own queries, such as topology polls.
+    /// Opens the connections (*peers*) for the router's own queries, such as topology polls.
     pub(crate) client: Client,
     /// For all connections, including those with a client's login.
     pub(crate) tls: Option<Tls>,
     source: Source,
 }
 
-/// The settings from which an `NodeAccess` was built, kept to detect changes.
+/// The settings from which a `NodeAccess` was built, kept to detect changes.
 #[derive(PartialEq, Eq)]
 struct Source {
     user: Option<String>,

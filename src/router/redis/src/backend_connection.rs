@@ -1,6 +1,6 @@
-//! A pipelined connection to one node, shared by the clients of one pool. Replies arrive in request order.
+//! A pipelined connection to one node, shared by the clients of one connection pool. Replies arrive in request order.
 //!
-//! A master that was frozen and replaced can resume and acknowledge writes that its successor does not have. To detect
+//! A master that hung and was replaced can resume and acknowledge writes that its successor does not have. To detect
 //! this, an idle connection sends `PING` on a 100 ms heartbeat, and replies that follow a long silence are withheld
 //! until other nodes confirm the master.
 //!

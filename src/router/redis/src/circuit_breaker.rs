@@ -1,4 +1,5 @@
-//! A circuit breaker for the cache port: masters that timed out are skipped until they respond again.
+//! A circuit breaker for the `redis.cache` listener, which returns misses instead of waiting: masters that timed out
+//! are skipped until they respond again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -32,7 +32,7 @@ pub(crate) use watcher::Watcher;
 const LOGIN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Longest wait for a requested poll.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// A node that has answered a poll within this time is responsive. No frozen master is replaced sooner.
+/// A node that has answered a poll within this time is responsive. No hung master is replaced sooner.
 const RESPONSIVE_WITHIN: Duration = Duration::from_secs(1);
 /// A node that has not answered for this time is unresponsive. Routine polls are a second apart.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(2);
@@ -58,11 +58,11 @@ pub(crate) struct Cluster {
     awaited: Mutex<BTreeSet<String>>,
     /// Credentials and TLS settings for connections to nodes.
     access: ArcSwap<NodeAccess>,
-    /// Connections with the router's own login for queries other than the topology poll, by address.
+    /// Connections (*peers*) with the router's own login for queries other than the topology poll, by address.
     peers: Mutex<BTreeMap<String, Peer>>,
     /// The router's current settings.
     pub(crate) config: LiveRedisConfig,
-    /// The monitors of the masters that take replicated writes.
+    /// The tasks that poll replication offsets for `durability: replicated`, one for each master that is written to.
     pub(crate) monitors: Monitors,
     metrics: Arc<RedisMetrics>,
 }
@@ -149,8 +149,8 @@ impl Cluster {
         answered.insert(address.to_owned(), Instant::now());
     }
 
-    /// Whether a master that was replaced `ago` may still reject its pending requests, which spares their clients an
-    /// `UNCERTAIN`. After a switchover it does so when its pause ends.
+    /// Whether a master that was replaced `ago` may still reject its pending requests, which spares their clients the
+    /// router's `UNCERTAIN` error. After a switchover it does so when its `CLIENT PAUSE` ends.
     pub(crate) fn may_still_reject(&self, node: &Node, ago: Duration) -> bool {
         ago < PAUSE_MAX && self.has_answered(node, RESPONSIVE_WITHIN)
     }

@@ -2,9 +2,9 @@
 //! thread and login.
 //!
 //! Inputs: a request's destination and the slot map. Rule: send to the slot's owner, or to a replica if the read allows
-//! it. If there is no owner or the slot is torn, park the request and retry after each poll until its deadline; a cache
-//! request gets its fallback reply instead. Invariant: requests for one slot that are routed by the same map keep their
-//! order.
+//! it. If there is no owner or the slot is torn, park the request and retry after each topology poll until its
+//! deadline. A *cache request*, one on the `redis.cache` listener, gets a fallback reply such as a miss instead.
+//! Invariant: requests for one slot that are routed by the same map keep their order.
 
 #![expect(
     clippy::result_large_err,
@@ -212,7 +212,7 @@ impl ConnectionPool {
         }
     }
 
-    /// Whether the cache port should skip the master of `slot` because it recently timed out.
+    /// Whether cache requests should skip the master of `slot` because it recently timed out.
     pub(crate) fn is_breaker_open(&self, slot: u16, now: Moment) -> bool {
         let node = self.node(&Destination::Slot(slot));
         node.is_some_and(|node| {
@@ -340,7 +340,8 @@ async fn run_retries(pool: Weak<ConnectionPool>, parked_notify: Arc<Notify>) {
     loop {
         parked_notify.notified().await;
         while let Some(pool) = pool.upgrade() {
-            // A replica may be missing for hours. Its master's monitor requests a new map when that changes.
+            // A replica may be missing for hours. The task that polls its master's replicas requests a new map when
+            // that changes.
             let awaits_replica = |routed: &RoutedRequest| {
                 routed.durability != DurabilityRule::Off && routed.park_reason == ParkReason::NoReplica
             };

@@ -1,13 +1,15 @@
 //! `durability: replicated`: the reply to a write is withheld until the master's replicas have it.
 //!
 //! ```text
-//!   write ─► admitted by the map? ─► master ─► reply ─► Barrier ─► client
+//!   write ─► admitted by the map? ─► master ─► reply ─► replication barrier ─► client
 //!                     ▲                                    ▲ releases a batch
 //!                     └──────── monitor: the master's offset, then each replica's ─► rule
 //! ```
 //!
-//! The first write to a master starts its monitor. Which masters admit writes is part of the slot map, because a client's unanswered
-//! requests all go by one map and so keep their order. The safety argument is in docs/decisions/redis-replies.md.
+//! The first write to a master starts its *monitor*, a task that polls replication offsets. A master *admits* writes
+//! while it has a replica that is in sync and eligible for promotion. Which masters do is part of the slot map, because
+//! a client's unanswered requests all go by one map and so keep their order. The safety argument is in
+//! docs/decisions/redis-replies.md.
 
 mod barrier;
 pub(crate) mod monitor;

@@ -1,7 +1,8 @@
-//! `cache_keep_s`: a TTL for every key that is created through the cache port.
+//! `cache_keep_s`: a default TTL for every key that is created through the `redis.cache` listener.
 //!
-//! `EXPIRE key seconds NX` is sent when the write has been executed, so it also follows redirections and retries. A command may name
-//! persistent keys that it does not create, such as the source of `COPY`. To spare those, `TTL` is sent before the write.
+//! `EXPIRE key seconds NX` is sent when the write has been executed, so it also follows redirections and retries. A
+//! command may name persistent keys that it does not create, such as the source of `COPY`. To spare those, `TTL` is
+//! sent before the write as a *probe*.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -45,6 +46,7 @@ impl Expiry {
     /// None if the request cannot create a key without a TTL.
     pub(crate) fn of(metadata: &Command, request: &Request, ttl: Duration) -> Option<Box<Self>> {
         let positions = creatable_keys(metadata, request).filter(|positions| !positions.is_empty())?;
+        // `Fallback::Stored` marks the commands that overwrite their keys unconditionally.
         let needs_probe = Fallback::of(request) != Fallback::Stored;
         let keys = positions.into_iter().filter_map(|at| request.get(at));
         let keys = keys.map(|key| (Bytes::copy_from_slice(key), needs_probe.then(Arc::default)));

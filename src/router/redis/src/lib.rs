@@ -9,6 +9,8 @@
 //! Start with [`session`], then `ConnectionPool`. `connection_pool/outcome.rs` and `BackendConnection` implement the
 //! guarantees for a lost master: a command that was not sent, or is idempotent, is retried; any other gets `-UNCERTAIN`;
 //! and a replaced master's late replies are not forwarded.
+//!
+//! The settings are one entry of the configuration's `redis` section, a `RedisSide`.
 
 mod access;
 mod access_reload;
@@ -165,7 +167,7 @@ impl Redis {
     }
 }
 
-/// The modes of the store listener and the cache listener.
+/// The modes of `redis.listen`, where commands wait for a master, and of `redis.cache`, where they return a miss.
 pub const fn listener_modes(redis_config: &RedisSide) -> (ListenerMode, ListenerMode) {
     let store = ListenerMode::Store {
         wait: redis_config.wait(),

@@ -62,12 +62,12 @@ impl SlotMap {
         Self { torn, ..self }
     }
 
-    /// The barrier that confirms replicated writes to the master at `address`; `None` while the master admits none.
+    /// The replication barrier of the master at `address`; `None` while replicated writes may not be sent to it.
     pub(crate) fn barrier(&self, address: &str) -> Option<&Arc<ReplicationBarrier>> {
         self.barriers.get(address)
     }
 
-    /// The same map with these [barriers](Self::barrier).
+    /// The same map with these replication barriers.
     pub(crate) fn with_barriers(self, barriers: Barriers) -> Self {
         Self { barriers, ..self }
     }

@@ -1,4 +1,4 @@
-//! Whose word counts.
+//! Tests which node's report wins when the slot map is merged.
 
 use std::ops::RangeInclusive;
 

@@ -16,7 +16,7 @@ pub struct RedisMetrics {
     pub(crate) uncertain: Counter,
     /// Replicated writes that were refused before they were sent.
     pub(crate) unreplicated: Counter,
-    /// Fallback replies that the cache port gave because no node was available.
+    /// Misses and other fallback replies that the `redis.cache` listener gave because no node was available.
     pub(crate) missed: Counter,
     /// Clients that exceeded a buffer limit.
     pub(crate) evicted: Counter,

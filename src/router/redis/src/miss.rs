@@ -1,4 +1,4 @@
-//! The fallback replies of the cache port when no master answers in time.
+//! The fallback replies that the `redis.cache` listener gives when no master answers in time.
 //!
 //! Rule: known reads get a miss, and unconditional writes a simulated success. Every other command gets an error.
 //! Invariant: a conditional write or an invalidation is never reported as successful unless a master executed it.

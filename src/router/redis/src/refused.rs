@@ -1,4 +1,4 @@
-//! Holds requests that a node rejected (`MOVED`, `TRYAGAIN`, `NOREPLICAS`, …). They were not executed, so they can be
+//! Buffers requests that a node rejected (`MOVED`, `TRYAGAIN`, `NOREPLICAS`, …). They were not executed, so they can be
 //! retried.
 //!
 //! They stay here until the node has answered everything that their client had sent. An earlier retry would reorder the
@@ -43,7 +43,7 @@ impl RejectedRequests {
         if !refused && !must_wait && self.0.is_empty() {
             return pool.handle_reply(routed, reply, responder, replaced);
         }
-        // Requests on the cache port are never held.
+        // Requests on the `redis.cache` listener have a `fallback` reply, such as a miss, and are never buffered.
         let Some(client) = client(&routed).filter(|_| routed.fallback.is_none()) else {
             return pool.handle_reply(routed, reply, responder, replaced);
         };

@@ -102,6 +102,7 @@ impl Replicas {
 }
 
 struct OffsetPoller {
+    /// Connections for the router's own queries, by address.
     peers: BTreeMap<String, Peer>,
     /// Each master's replication state at the previous poll.
     before: BTreeMap<NodeId, Replication>,

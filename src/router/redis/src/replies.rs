@@ -1,4 +1,6 @@
 //! A client's reply queue. It returns replies in request order, whichever server answers first.
+//!
+//! It also sizes the client's *request window*: the number of requests that may be unanswered at a time.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -38,16 +38,16 @@ pub(crate) struct RoutedRequest {
     pub(crate) replies_to_skip: u32,
     /// The request or its reply may be large, so it uses a separate connection.
     pub(crate) large: bool,
-    /// On the cache port, the fallback reply to give instead of parking the request.
+    /// On the `redis.cache` listener, the reply to give instead of parking the request, such as a miss.
     pub(crate) fallback: Option<Fallback>,
     /// Keys that get a TTL once it has been executed.
     pub(crate) expiry: Option<Box<Expiry>>,
-    /// It is parked, and holds back its client's later requests.
+    /// It is parked, and its client's later requests wait for it.
     is_parked: bool,
     /// Why it was parked last.
     pub(crate) park_reason: ParkReason,
     pub(crate) durability: DurabilityRule,
-    /// The barrier that admitted the last attempt of a replicated write, and must confirm it.
+    /// The replication barrier that must confirm the last attempt of a replicated write.
     pub(crate) barrier: Option<Arc<ReplicationBarrier>>,
     /// An earlier attempt of this replicated write may have been executed.
     pub(crate) in_doubt: bool,
@@ -197,7 +197,7 @@ impl RoutedRequest {
         }
     }
 
-    /// Marks the request as parked, which holds back its client's later requests.
+    /// Marks the request as parked, so that its client's later requests wait for it.
     pub(crate) fn hold(&mut self) {
         if !self.is_parked {
             self.is_parked = true;
@@ -207,7 +207,7 @@ impl RoutedRequest {
         }
     }
 
-    /// Ends the hold on the client's later requests.
+    /// Marks the request as no longer parked, so that its client's later requests may be sent.
     pub(crate) fn release(&mut self) {
         if self.is_parked {
             self.is_parked = false;

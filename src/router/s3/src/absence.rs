@@ -57,8 +57,8 @@ impl HedgedRequest<'_> {
         outcome
     }
 
-    /// Reads a [listing that may silently lack entries](super::request::RequestInfo::is_lossy_list) until two responses
-    /// are equal. If it keeps changing, the longest is used.
+    /// Reads a listing of versions, uploads or parts, from which gateways may silently omit entries, until two
+    /// responses are equal. If it keeps changing, the longest is used.
     ///
     /// # Errors
     /// The request's outcome, if that is not a listing that can be compared.

@@ -2,7 +2,7 @@
 //!
 //! A gateway picks a volume server at random, so each attempt is another chance to avoid a hung one. With two copies,
 //! eight attempts all hit it in one read out of 256. Attempts therefore continue for as long as the client waits, at
-//! growing intervals, because the store may only be slow.
+//! growing intervals, because SeaweedFS may only be slow.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// The number of initial attempts, which follow each other closely and are never abandoned.
 const INITIAL_ATTEMPTS: usize = 3;
-/// A read gets time for about this many further attempts, however slow the store is.
+/// A read gets time for about this many further attempts, however slow SeaweedFS is.
 const TRIES_MIN: u32 = 32;
 /// Maximum number of concurrent attempts of one request.
 pub(super) const CONCURRENT_ATTEMPTS_MAX: usize = 8;
@@ -37,8 +37,8 @@ pub(super) fn read_abandon_after(running: usize, hedge_delay: Duration, wait: Du
     (running >= INITIAL_ATTEMPTS).then(|| read_hedge_delay(running, hedge_delay, wait) * 4)
 }
 
-/// The delay before hedging an upload: 1, 1, 2, 4, … times `hedge_delay`. Uploads cost more, and a fence soon keeps them
-/// off a hung server.
+/// The delay before hedging an upload: 1, 1, 2, 4, … times `hedge_delay`. Uploads cost more, and a hung volume server
+/// is soon excluded from writes.
 pub(super) fn upload_hedge_delay(running: usize, hedge_delay: Duration) -> Duration {
     hedge_delay * (1 << (running.clamp(2, CONCURRENT_ATTEMPTS_MAX) - 2))
 }

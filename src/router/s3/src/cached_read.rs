@@ -1,7 +1,7 @@
 //! Serves reads of cached buckets.
 //!
-//! Rule: the store gets every request. A cached body is used if the store confirms that it is current, or if no gateway
-//! gives a usable response in time.
+//! Rule: the object store (SeaweedFS) gets every request. A cached body is used if the store confirms that it is
+//! current, or if no gateway gives a usable response in time.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,8 @@
 //! Drains the gateways and filers whose agents announce a planned stop (docs/decisions/seaweedfs-restarts.md).
 //!
-//! An agent publishes a notice in the filers, and withdraws it just before it stops its server. The server is drained from the notice
-//! until it answers again. Writes are also held while a filer stops, because every gateway takes some of its locks from every filer.
+//! An agent publishes a drain notice in the filers, and withdraws it just before it stops its server. The server is
+//! drained from the notice until it answers again. Writes also wait while a filer stops, because every gateway takes
+//! some of its locks from every filer.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -23,7 +24,7 @@ use super::filers::{Filers, HEALTH_PATH, json};
 const NOTICES: &str = "/etc/quorate/draining/?limit=100";
 /// Between polls. A filer's agent allows for this time.
 const POLL_EVERY: Duration = Duration::from_secs(1);
-/// The poll interval while a notice exists, so that writes are held before the filer stops, 500 ms after the
+/// The poll interval while a notice exists, so that writes are already waiting when the filer stops, 500 ms after the
 /// withdrawal.
 const POLL_DRAINING_EVERY: Duration = Duration::from_millis(100);
 /// For a listing or a health check. A busy store needs over a second.
@@ -43,7 +44,7 @@ const RETURN_MAX: Duration = Duration::from_mins(5);
 #[derive(Debug, Default)]
 pub(super) struct Drain {
     notices: watch::Sender<BTreeSet<SocketAddr>>,
-    /// The filers that are leaving the lock ring. Writes are held meanwhile.
+    /// The filers that are leaving SeaweedFS's lock ring, which assigns each lock to a filer. Writes wait meanwhile.
     stopping_filers: watch::Sender<usize>,
 }
 

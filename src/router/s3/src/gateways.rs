@@ -2,8 +2,8 @@
 //!
 //! Inputs: the results of requests, a poll of each gateway every second, and the drain notices. Rule: gateways are
 //! ranked by whether their version and clock are known (for writes), earlier attempts of this request, recent failures,
-//! and requests in flight. Invariant: uploads get a time condition only if all known gateways enforce it and their
-//! clocks agree within `SPREAD_MAX`.
+//! and requests in flight. Invariant: uploads get a time condition (`If-Unmodified-Since`, which makes a late attempt
+//! fail) only if all known gateways enforce it and their clocks agree within `SPREAD_MAX`.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -105,7 +105,8 @@ pub struct S3 {
 }
 
 impl S3 {
-    /// Creates the router and starts polling the gateways.
+    /// Creates the router from one entry of the configuration's `s3` section (`S3Side`), and starts polling the
+    /// gateways.
     pub fn start(
         side: &S3Side,
         identity: &Tls,
@@ -225,8 +226,8 @@ impl S3 {
             );
         }
         if closes {
-            // botocore would take this response's status line for that of the next response on the connection, and hang
-            // (botocore issue 3755).
+            // botocore would take this response's status line for that of the next response on the connection, and
+            // hang.
             response
                 .headers_mut()
                 .insert(CONNECTION, HeaderValue::from_static("close"));

@@ -2,9 +2,9 @@
 //!
 //! Inputs: the request's kind, the result of each attempt, and the gateways' health. Rule: a failed attempt is retried
 //! with backoff until the timeout. An unanswered one is hedged at another gateway only if a late execution is harmless:
-//! for reads, multipart parts, and uploads that carry the router's time condition. A client's conditional write that
-//! gets 412 after an attempt with an unclear outcome is reported as unknown. Invariant: an abandoned attempt must not
-//! undo a later acknowledged write; [`order`] has the mechanism and its limits.
+//! for reads, multipart parts, and uploads that carry the router's own *condition*, an `If-Unmodified-Since` header. A
+//! client's conditional write that gets 412 after an attempt with an unclear outcome is reported as unknown. Invariant:
+//! an abandoned attempt must not undo a later acknowledged write; [`order`] has the mechanism and its limits.
 
 mod order;
 
@@ -37,8 +37,8 @@ use super::upload::Upload;
 const READ_HEDGE_DELAY: Duration = Duration::from_millis(400);
 /// The minimum delay before an upload is hedged, counted from the end of its body.
 const WRITE_HEDGE_DELAY: Duration = Duration::from_secs(1);
-/// The minimum hedging delay for the first attempt of an upload with a backdated condition. A gateway tries a dead
-/// volume server for 1.2 s.
+/// The minimum hedging delay for the first attempt of an upload whose condition is *backdated*: it names a second that
+/// has already passed. A gateway tries a dead volume server for 1.2 s.
 const BACKDATED_HEDGE_DELAY: Duration = Duration::from_millis(500);
 /// A read that fails this often while other reads succeed is given up, because the fault is specific to it.
 const ISOLATED_FAILURES_MAX: u32 = 4;
@@ -53,8 +53,8 @@ const COPY_MAX: Duration = Duration::from_mins(15);
 /// The outcome of a request.
 #[derive(Debug)]
 pub(super) enum Outcome {
-    /// A gateway responded. If the response must be [confirmed](super::absence), it carries that gateway as an
-    /// extension.
+    /// A gateway responded. If the response may wrongly report something as missing and must be
+    /// [confirmed](super::absence), it carries that gateway as an extension.
     Response(Response<PooledBody>),
     /// No gateway could execute the request. Holds the last error response, if any.
     Unavailable(Option<Response<PooledBody>>),

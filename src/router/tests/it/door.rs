@@ -21,13 +21,13 @@ use crate::world::{CLUSTER, World, endpoint, soon};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Admits {
     Nobody,
-    /// `door.routers` names others.
+    /// `door.routers` lists only other routers.
     OtherRouters,
     Readers(u64),
     Everyone(u64),
 }
 
-/// What is behind it.
+/// The server behind the proxy.
 #[derive(Debug, Clone)]
 enum Behind {
     /// Greets with the node's name, then echoes.
@@ -132,7 +132,7 @@ impl Door {
         self.shaking_hands.cancel();
     }
 
-    /// Waits until so many have knocked.
+    /// Waits until the proxy has received this many `ProxyHello` frames.
     pub(crate) async fn knocked(&self, times: u64) {
         let mut knocks = self.knocks.clone();
         soon("a knock", knocks.wait_for(|knocks| *knocks >= times))
@@ -144,7 +144,7 @@ impl Door {
         *self.knocks.borrow()
     }
 
-    /// Whether the far side has closed every connection that ever came in, by what the kernel knows at this moment.
+    /// Whether the kernel reports that the peer has closed every connection that was ever accepted.
     pub(crate) fn all_closed(&self) -> bool {
         let sockets = self.sockets.lock().unwrap();
         sockets.iter().all(|socket| match socket.peek(&mut [0]) {

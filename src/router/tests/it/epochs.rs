@@ -1,4 +1,4 @@
-//! A connection follows the epoch that it was opened under, and nothing else.
+//! Tests that a connection lasts exactly as long as the epoch under which it was opened.
 
 use quorate_model::Epoch;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -74,7 +74,7 @@ async fn an_epoch_is_not_confirmed_before_it_is_on_disk_but_followed_at_once() {
     supervisor.confirmed(2).await;
 }
 
-/// It was first noticed by the failover that it slowed.
+/// A full disk must be reported before it can slow a failover.
 #[tokio::test]
 async fn a_disk_that_takes_no_table_is_reported_before_the_next_one_comes() {
     let world = World::new();
@@ -83,7 +83,7 @@ async fn a_disk_that_takes_no_table_is_reported_before_the_next_one_comes() {
     supervisor.push(table(1, 5, None, &[]));
     assert_eq!(supervisor.confirmed(1).await.disk_fault, None);
 
-    // It has no room for anything.
+    // Every write to `/dev/full` fails as on a full disk.
     std::os::unix::fs::symlink("/dev/full", world.path("state/r1.routes.probe")).unwrap();
     let report = supervisor.report(|report| report.disk_fault.is_some()).await;
     assert!(report.disk_fault.unwrap().contains("No space left"));

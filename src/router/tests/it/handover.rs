@@ -1,4 +1,4 @@
-//! Scenario 72 of the catalogue: another process takes over, and no client notices.
+//! Tests that a new router process takes over the sockets of a running one, and that no client notices.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -34,7 +34,7 @@ async fn echo(client: &mut TcpStream) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Connects, is greeted, talks and leaves, again and again; every failure counts.
+/// Repeatedly connects, reads the greeting, exchanges data and disconnects. Returns the failures.
 async fn come_and_go(address: SocketAddr, on: Arc<AtomicBool>, done: Arc<AtomicU64>) -> Vec<String> {
     let mut failures = Vec::new();
     while on.load(Ordering::Relaxed) {
@@ -83,7 +83,7 @@ async fn nobody_notices_that_another_process_takes_over_under_load() {
         while done.load(Ordering::Relaxed) < before + 50 {
             tokio::task::yield_now().await;
         }
-        // Who stayed goes on with the old one, which ends when they have left.
+        // A client that stayed connected continues with the old router, which exits when its last client has left.
         soon("an answer of the old one", echo(&mut stays)).await.unwrap();
         drop(stays);
         serving.stopped().await;
@@ -147,7 +147,7 @@ impl Predecessor {
         (Self(UnixListener::bind(&path).unwrap()), path)
     }
 
-    /// Gives away nothing but the right to serve.
+    /// Completes a takeover without passing any socket.
     async fn give(self, path: PathBuf, table: Value) -> UnixStream {
         let (mut stream, _) = self.0.accept().await.unwrap();
         let _who: Value = link::receive(&mut stream).await.unwrap();
@@ -239,7 +239,7 @@ async fn without_a_running_one_it_is_an_ordinary_start() {
     let world = World::new();
     let router = Running::of(Router::take_over(world.config(&[])).await.unwrap());
     router.stop().await;
-    // What a killed one leaves behind is no obstacle.
+    // The socket file of a killed router does not prevent a start.
     drop(UnixListener::bind(world.path("state/r1.routes.handover")).unwrap());
     let router = Running::of(Router::take_over(world.config(&[])).await.unwrap());
     router.stop().await;

@@ -89,7 +89,7 @@ async fn the_client_works_is_cut_held_released_and_told_why() {
         "{said}"
     );
 
-    // One that still waits when the next epoch opens notices nothing.
+    // A client that is still held when the next epoch opens gets no error.
     let release = async {
         supervisor.report(|report| report.held_connections == 1).await;
         server.restart().unwrap();

@@ -1,4 +1,4 @@
-//! Scenario 49 of the catalogue, seen from outside: what the router knows of a real replica.
+//! Tests how the router monitors replicas, as seen in its metrics and reports.
 
 use std::time::Duration;
 
@@ -21,8 +21,8 @@ fn account(world: &World) -> ServiceAccount {
     }
 }
 
-/// Giving up the primary's statements ended the watch of every replica, for the rest of the epoch: none was read from again, and a
-/// switchover could pick one that no router reaches.
+/// Closing the connections to an unreachable primary must not end the monitoring of the replicas. None would be read
+/// from again in that epoch, and a switchover could pick one that no router reaches.
 #[tokio::test]
 async fn replicas_are_still_watched_after_the_primary_was_given_up() {
     let world = World::new();
@@ -48,7 +48,7 @@ async fn connections_to_a_node_that_refuses_new_ones_are_given_up() {
     connections_are_given_up(Door::stop_listening).await;
 }
 
-/// One failed handshake ended the watch.
+/// One failed handshake must not end the monitoring.
 #[tokio::test]
 async fn connections_to_a_former_replica_whose_address_is_reused_are_given_up() {
     connections_are_given_up(Door::fail_handshakes).await;
@@ -146,7 +146,7 @@ async fn a_replica_is_fit_falls_behind_catches_up_dies_and_returns() {
     .unwrap();
     replicas(&router, "fit", 1).await;
 
-    // With less than it had it is another server, whatever it is called.
+    // A server whose GTID position moves backwards is treated as a different server, even under the same name.
     replica.sql("STOP SLAVE; SET GLOBAL gtid_slave_pos=''");
     for _ in 0..300 {
         let metrics = get(&router, "/metrics").await;

@@ -1,4 +1,4 @@
-//! A primary and a replica of its own, on loopback, as an agent would have set them up.
+//! A MariaDB primary and its replica on loopback, configured as an agent would configure them.
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +19,7 @@ pub(crate) struct Server {
     process: Mariadb,
 }
 
-/// Both, replicating.
+/// The primary and the replica.
 pub(crate) struct Pair {
     pub(crate) primary: Server,
     pub(crate) replica: Server,

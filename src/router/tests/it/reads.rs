@@ -71,7 +71,7 @@ async fn readers_are_kept_from_the_primary_if_the_setting_says_so() {
     assert_eq!(code, 1053, "{text}");
     assert!(text.contains("`reads.primary` is `never`"), "{text}");
     assert_eq!(m1.knocks(), 0);
-    // Alone, the primary is all that there is to read.
+    // Without replicas, the primary serves the reads.
     supervisor.push(table(1, 6, Some(&m1), &[]));
     assert_eq!(greeting(&mut connect(router.ro).await).await, "m1");
 }

@@ -1,4 +1,4 @@
-//! A supervisor's link port, as far as routers see it.
+//! A fake of a supervisor's link port, as routers see it.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

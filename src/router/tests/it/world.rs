@@ -31,13 +31,13 @@ pub(crate) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
         .unwrap_or_else(|_| panic!("waited in vain: {what}"))
 }
 
-/// A folder with an authority.
+/// A temporary directory with a certificate authority.
 pub(crate) struct World {
     dir: TempDir,
     authority: Authority,
 }
 
-/// A router that runs.
+/// A running router.
 pub(crate) struct Running {
     pub(crate) rw: SocketAddr,
     pub(crate) ro: SocketAddr,
@@ -137,7 +137,7 @@ impl Running {
         Self::changing(router, changes)
     }
 
-    /// One whose settings change.
+    /// A running router whose configuration is reloaded from `changes`.
     pub(crate) fn changing(router: Router, changes: tokio::sync::watch::Receiver<Config>) -> Self {
         let (rw, ro) = router.addresses().unwrap();
         let admin = router.admin_address();

@@ -1,4 +1,4 @@
-//! Settings for client TLS, the service account and the PROXY protocol.
+//! Settings for client TLS, the service account and the PROXY protocol. `ServerSide` is the `server` section.
 
 use std::net::IpAddr;
 use std::path::PathBuf;

@@ -1,4 +1,5 @@
-//! Rules that span the `redis`, `s3` and `inference` sections of one router.
+//! Rules that span the `redis`, `s3` and `inference` sections of one router. `RedisSide` holds the settings of one
+//! `redis` entry.
 
 use std::collections::BTreeMap;
 

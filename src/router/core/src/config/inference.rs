@@ -1,4 +1,4 @@
-//! The `inference` section.
+//! The `inference` section of the router's configuration, which is parsed into `InferenceSide`.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 

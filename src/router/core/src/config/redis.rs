@@ -1,4 +1,4 @@
-//! The `redis` section.
+//! The `redis` section of the router's configuration. Each entry is parsed into a `RedisSide`.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

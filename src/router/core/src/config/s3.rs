@@ -1,4 +1,4 @@
-//! The `s3` section.
+//! The `s3` section of the router's configuration. Each entry is parsed into an `S3Side`.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;

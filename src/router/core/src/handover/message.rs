@@ -1,4 +1,5 @@
-//! The messages of a takeover, framed like those of a supervisor link.
+//! The messages with which a running router hands over its sockets to a new process (`--take-over`). They are framed
+//! like those of a supervisor link.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

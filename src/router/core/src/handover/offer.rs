@@ -1,4 +1,5 @@
-//! The running process's side of a takeover.
+//! The running process's side of a takeover (`--take-over`): it hands over its listening sockets through a Unix socket,
+//! the handover socket.
 
 use std::fs::{self, Permissions};
 use std::io;
@@ -122,7 +123,8 @@ impl Successor {
     }
 }
 
-/// Follows the successor's route tables and reports the drained epoch to it, until either process exits.
+/// Follows the successor's route tables, and reports to it the epoch below which no connection is left here, until
+/// either process exits.
 pub async fn follow_successor(
     successor: Successor,
     tables: mpsc::Sender<RouteTable>,

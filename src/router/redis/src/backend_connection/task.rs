@@ -1,8 +1,9 @@
-//! The task of a [`BackendConnection`]: writes requests, delivers replies and detects a frozen or replaced master.
+//! The task of a [`BackendConnection`]: writes requests, delivers replies and detects a hung or replaced master.
 //!
 //! Inputs: the socket, a heartbeat and the slot map. Rule: after connecting, and when replies follow more than
-//! `CONFIRM_AFTER` of silence, all IO pauses until a corroborated poll completes. Invariant: such late replies are evaluated
-//! only against a map that was polled after they arrived.
+//! `CONFIRM_AFTER` of silence, all IO pauses until a topology poll is *corroborated*: answered by a second node, if one
+//! can be expected to answer. Invariant: such late replies are evaluated only against a map that was polled after they
+//! arrived.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -107,7 +108,7 @@ impl BackendConnection {
     }
 
     async fn drive(&self, task: &mut ConnectionTask, pool: &Arc<ConnectionPool>) -> ConnectionLoss {
-        // The node may have been frozen and replaced since the last poll.
+        // The node may have hung and been replaced since the last poll.
         let mut pause = Interruption::ConfirmRole;
         let mut heartbeat = interval(HEARTBEAT);
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -1,4 +1,5 @@
-//! Polls the nodes with `CLUSTER NODES` and publishes the merged slot map.
+//! Polls the nodes with `CLUSTER NODES` and publishes the merged slot map. A `Peer` is a connection for the router's
+//! own queries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Holds back replicated writes while their master has no eligible replica, and withholds the replies to the others.
+//! Admission control for `durability: replicated`. A write is parked while its master has no replica that is in sync
+//! and eligible for promotion. Otherwise it is sent, and its reply waits in the master's replication barrier.
 
 use std::sync::Arc;
 
@@ -38,7 +39,8 @@ impl ConnectionPool {
         None
     }
 
-    /// Reports that a write waits for admission at `address`. Starts its monitor, or makes it poll now.
+    /// Starts the task that polls the replicas of the master at `address`, or makes it poll now, because a write waits
+    /// for one.
     pub(crate) fn request_admission(&self, address: &str) {
         if let Some(barrier) = self.cluster.monitors.wake_or_register(address, &self.metrics) {
             self.tasks

@@ -32,7 +32,7 @@ impl ConnectionPool {
         replaced: bool,
     ) {
         // A replica does not know about slot migrations and reports migrated keys as missing, so the master must
-        // confirm. For the cache port that is an ordinary miss.
+        // confirm. A request on the `redis.cache` listener has a `fallback` reply, and for it this is an ordinary miss.
         if let (Destination::ReplicaOf(slot), None) = (&routed.destination, routed.fallback)
             && may_mean_absent(reply.bytes())
         {
@@ -53,7 +53,7 @@ impl ConnectionPool {
                 self.metrics.redirected.increment(1);
                 self.follow_ask(routed, address);
             }
-            // Writes on the store port are held in `refused.rs` instead.
+            // Other clients' writes are buffered for a retry in `refused.rs` instead.
             ServerError::NoReplicas { .. } if routed.fallback.is_some() || routed.recipient.replies().is_none() => {
                 self.park(routed);
             }
@@ -95,7 +95,7 @@ impl ConnectionPool {
         self.park_for(routed, cause);
     }
 
-    /// Applies `cache_keep_s` after a request that may have been executed.
+    /// Sets the default TTL (`redis.cache_keep_s`) after a request that may have been executed.
     fn set_ttls(self: &Arc<Self>, routed: &RoutedRequest) {
         if let Some(expiry) = &routed.expiry {
             self.apply_expiry(expiry, routed.large);

@@ -20,11 +20,12 @@ const REPLACED: &str = "it was lost or replaced before a replica confirmed it";
 /// The masters that admit replicated writes, by address.
 pub(crate) type Barriers = BTreeMap<String, Arc<ReplicationBarrier>>;
 
-/// The withheld replies of one master under one replication ID. Each client's request window and `wait_ms` bound their number.
+/// The withheld replies of one master under one replication ID. Each client's limit on unanswered requests and
+/// `wait_ms` bound their number.
 #[derive(Debug)]
 pub(crate) struct ReplicationBarrier {
     pub(super) address: String,
-    /// Wakes the monitor.
+    /// Wakes the task that polls the replication offsets.
     pub(super) wake: Notify,
     queue: Mutex<Queue>,
     metrics: Arc<RedisMetrics>,
@@ -65,7 +66,8 @@ impl ReplicationBarrier {
         }
     }
 
-    /// Withholds the reply to a write that this barrier had admitted. The waiter gets either that reply or `UNCERTAIN`.
+    /// Withholds the reply to a write that was sent while this barrier was in the slot map. The waiter gets either that
+    /// reply or the error `UNCERTAIN`.
     pub(crate) fn withhold(&self, waiter: Waiter, reply: Bytes, since: Moment) {
         let charge = match &waiter {
             Waiter::Shared(to) if is_large(reply.len()) => {

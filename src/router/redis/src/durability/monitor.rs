@@ -1,6 +1,7 @@
 //! Polls one master and its replicas for as long as it keeps its replication ID.
 //!
-//! One poll confirms all writes that were answered before it began, so batches grow with the load.
+//! The result releases replies from the master's replication barrier, and sets its `Admission`: whether new writes may
+//! be sent to it. One poll confirms all writes that were answered before it began, so batches grow with the load.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

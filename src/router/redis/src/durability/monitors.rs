@@ -1,4 +1,5 @@
-//! The registry of monitored masters, with their barriers and whether each admits replicated writes.
+//! The registry of *monitors*, the tasks that each poll one master and its replicas for `durability: replicated`. It
+//! has each master's replication barrier, and whether new writes may be sent to it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -8,7 +9,7 @@ use super::rule::Blocker;
 use crate::lock::locked;
 use crate::metrics::RedisMetrics;
 
-/// Whether a master admits replicated writes.
+/// Whether replicated writes may be sent to a master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Admission {
     /// It is not known to be a master.
@@ -22,7 +23,7 @@ pub(super) enum Admission {
 pub(crate) struct Monitors(Mutex<BTreeMap<String, (Arc<ReplicationBarrier>, Admission)>>);
 
 impl Monitors {
-    /// The barriers of the masters that admit writes, for the next slot map.
+    /// The replication barriers of the masters to which writes may be sent, for the next slot map.
     pub(crate) fn open_barriers(&self) -> Barriers {
         let all = locked(&self.0);
         let open = all.iter().filter(|(_, (_, admission))| *admission == Admission::Open);
@@ -51,7 +52,7 @@ impl Monitors {
         locked(&self.0).remove(address);
     }
 
-    /// The error for a write that was not admitted in time.
+    /// The error for a write that could not be sent in time.
     pub(crate) fn refusal(&self, address: &str) -> String {
         match locked(&self.0).get(address) {
             Some((_, Admission::Blocked(blocker))) => format!(

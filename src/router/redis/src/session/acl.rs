@@ -74,7 +74,8 @@ impl Session {
         self.until_recorded(node).await
     }
 
-    /// Waits for a poll of the node's agent that starts after this call. Returns none if no agent records the node's users.
+    /// Waits until the node's agent has read its ACL users in a poll that starts after this call; `user_polls` counts
+    /// those polls. Returns `None` if no agent records the node's users.
     async fn until_recorded(&self, node: &Node) -> Option<()> {
         let polls = async || {
             let cluster = &self.pool.cluster;

@@ -23,7 +23,8 @@ pub(super) struct Cork {
 }
 
 impl Cork {
-    /// Records that an idle client has sent the requests up to `end`. A client that never pauses is not corked.
+    /// Records that an idle client has sent the requests up to `end`. The replies to a client that never pauses are not
+    /// delayed.
     pub(super) fn set(&mut self, end: u64) {
         *self = Self { end, timer: None };
     }

@@ -1,4 +1,5 @@
-//! Request deadlines on the cache port. A request that is not answered in time gets its fallback reply.
+//! Request deadlines on the `redis.cache` listener. A request that is not answered in time gets its fallback reply,
+//! such as a miss.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -21,7 +22,8 @@ const STORED_PER_US: u64 = 50;
 #[derive(Debug)]
 pub(super) struct Deadlines {
     pub(super) wait: Duration,
-    /// The timeout for [`Fallback::Strict`] requests.
+    /// The timeout for [`Fallback::Strict`] requests: conditional writes and invalidations, whose success is never
+    /// simulated.
     pub(super) strict_wait: Duration,
     tracked: VecDeque<TimedRequest>,
     timer: Pin<Box<Sleep>>,
@@ -76,7 +78,8 @@ impl Deadlines {
 }
 
 impl Session {
-    /// Gives the fallback reply to requests whose deadline has passed.
+    /// Gives the fallback reply to requests whose deadline has passed. `window.next` is the number of the first
+    /// unanswered request.
     pub(super) fn expire_requests(&mut self, window: Window, cx: &mut Context<'_>) {
         let Some(deadlines) = &mut self.deadlines else { return };
         while let Some(first) = deadlines.tracked.front()

@@ -26,7 +26,7 @@ use crate::wire::slot;
 
 /// Interval between attempts to find a master.
 pub(super) const RETRY: Duration = Duration::from_millis(20);
-/// A reply within this time comes from a master that cannot have been frozen and replaced.
+/// A reply within this time comes from a master that cannot have hung and been replaced.
 pub(super) const CONFIRM_AFTER: Duration = Duration::from_millis(250);
 /// Interval at which a waiting request checks that its server is still the master.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -104,7 +104,7 @@ impl Session {
         loop {
             let reply = timeout(CHECK_INTERVAL, &mut exchange).await.ok();
             cluster.include_in_next_poll(&node);
-            // The master may have been frozen, so confirm it with a poll that begins after the reply.
+            // The master may have hung, so confirm it with a poll that begins after the reply.
             let (confirmation, now) = (self.confirm(&node).await, self.pool.clock.now());
             let reply = match (confirmation, reply) {
                 (Err(ConnectionLoss::Replaced), reply) => reply,
@@ -127,8 +127,8 @@ impl Session {
         }
     }
 
-    /// Connects, and confirms the master if that was slow: it may have been frozen during the login, and would then
-    /// answer the request promptly.
+    /// Connects, and confirms the master if that was slow: it may have hung during the login, and would then answer the
+    /// request promptly.
     async fn open_master(&self, node: &Arc<Node>) -> Result<NodeConnection, ConnectionLoss> {
         let began = self.pool.clock.now();
         let tls = self.pool.cluster.tls();
@@ -142,7 +142,8 @@ impl Session {
         Ok(connection)
     }
 
-    /// Succeeds if a corroborated poll that begins now still lists `node` as a master.
+    /// Succeeds if a topology poll that begins now still lists `node` as a master. The poll must be *corroborated*:
+    /// answered by a second node, if one can be expected to answer.
     pub(super) async fn confirm(&self, node: &Node) -> Result<(), ConnectionLoss> {
         self.pool.cluster.await_corroborated_poll().await?;
         self.pool
@@ -165,8 +166,8 @@ impl Session {
         Ok((connection, reply))
     }
 
-    /// Runs a blocking command. If its master is replaced, it continues on the new one for the rest of its timeout.
-    /// Fails if the client disconnects.
+    /// Runs a blocking command. If its master is replaced, it continues on the new one for the rest of its timeout,
+    /// except on the `redis.cache` listener (`ListenerMode::Cache`). Fails if the client disconnects.
     pub(super) async fn block(&mut self, request: &Request) -> Result<Bytes, ()> {
         let slot = self.first_key(request).map(slot);
         let destination = slot.map_or_else(|| self.any_master(), Destination::Slot);
@@ -259,7 +260,7 @@ impl Session {
         Ok(())
     }
 
-    /// Applies `cache_keep_s` after such a write, unless its reply shows that nothing was written.
+    /// Sets the default TTL (`redis.cache_keep_s`) after such a write, unless its reply shows that nothing was written.
     pub(super) fn set_ttls(&self, expiry: Option<&Expiry>, reply: Option<&Bytes>) {
         let is_nil = |reply| [nil(self.protocol()), null_array(self.protocol())].contains(reply);
         if let Some(expiry) = expiry

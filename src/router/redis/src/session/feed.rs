@@ -54,7 +54,8 @@ impl Kind {
     }
 }
 
-/// A message, or the last bytes before the client is disconnected: the server's refusal, or nothing after a gap.
+/// A message, or the last bytes before the client is disconnected: the server's refusal, or nothing if messages may
+/// have been missed.
 pub(super) type PubSubMessage = Result<(Bytes, Charge), Bytes>;
 
 pub(super) type Names = BTreeMap<Kind, BTreeSet<Bytes>>;

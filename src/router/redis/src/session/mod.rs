@@ -6,8 +6,11 @@
 //!                        slow path: requests that block or need a dedicated connection
 //! ```
 //!
-//! Nearly all work happens in [`Session::poll_fast_path`], which never waits: it writes ready replies, reads input and forwards
-//! requests. Other requests run in [`run_slow_path`], once all earlier ones are answered.
+//! Nearly all work happens in [`Session::poll_fast_path`], which never waits: it writes ready replies, reads input and
+//! forwards requests. Other requests run in [`run_slow_path`], once all earlier ones are answered.
+//!
+//! The *request window* limits how many requests may be unanswered at a time; its `room` is the number that may still be
+//! sent.
 
 mod acl;
 mod backlog;
@@ -72,7 +75,7 @@ pub(crate) struct Session {
     input: BytesMut,
     backlog: Backlog,
     in_flight: InFlight,
-    /// For all buffers that the session itself holds.
+    /// Counts the session's own buffers towards the client's memory limit.
     charge: Charge,
     reader: Reader,
     out: Outgoing,
@@ -88,7 +91,8 @@ pub(crate) struct Session {
     next: Option<Request>,
     /// The map by which its unanswered requests were sent. By a newer one, later requests would overtake them.
     map: Option<Arc<SlotMap>>,
-    /// Requests use the connections for large values.
+    /// Requests use the separate connections for large values, so that other clients' small ones do not queue behind
+    /// them.
     large: bool,
     /// Whether the client last sent `READONLY` (true) or `READWRITE`.
     read_only: Option<bool>,
@@ -274,7 +278,7 @@ impl Session {
         }
     }
 
-    /// Charges the session's buffers, and holds back further requests while they are full.
+    /// Counts the session's buffers towards the memory limits, and stops further requests while they are full.
     fn account(&mut self, window: &mut Window, wrote: bool) {
         if wrote {
             self.backlog.note_progress();

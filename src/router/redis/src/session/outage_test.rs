@@ -1,4 +1,4 @@
-//! Sessions whose master fails at a moment that a real server cannot be made to choose.
+//! Tests sessions whose master fails at a precise moment, which cannot be arranged with a real server.
 
 use arc_swap::ArcSwap;
 use quorate_api::clock::Clock;

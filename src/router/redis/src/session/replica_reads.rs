@@ -1,8 +1,8 @@
 //! Decides which reads a replica may serve.
 //!
-//! On the store port, a read for which the replica finds nothing is repeated on the master
-//! (docs/decisions/redis-replies.md). So it must have one key and a reply that shows the key's absence, and the
-//! client's next write to that slot must not reach the master first.
+//! Except on the `redis.cache` listener, whose sessions have `deadlines`, a read for which the replica finds nothing is
+//! repeated on the master (docs/decisions/redis-replies.md). So it must have one key and a reply that shows whether the
+//! key exists, and the client's next write to that slot must not reach the master first.
 
 use std::collections::VecDeque;
 
@@ -13,7 +13,7 @@ use crate::ticket::Destination;
 use crate::wire::request::Request;
 use crate::wire::slot;
 
-/// Replica reads on the store port that may still be repeated on the master, oldest first, as request number and slot.
+/// Replica reads that may still be repeated on the master, oldest first, as request number and slot.
 #[derive(Debug, Default)]
 pub(super) struct PendingReplicaReads(VecDeque<(u64, u16)>);
 

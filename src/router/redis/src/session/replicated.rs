@@ -31,7 +31,8 @@ impl Session {
         known.is_none_or(|known| may_write(known.command(request), request))
     }
 
-    /// The barrier that must confirm a request to `node`, if any. An error is the reply for a write that is not admitted now.
+    /// The replication barrier that must confirm a request to `node`, if any. An error is the reply for a write that
+    /// cannot be sent now, as when the master has no replica that is in sync and eligible for promotion.
     pub(super) fn admit(&self, node: &Node, writes: bool) -> Result<Option<Arc<ReplicationBarrier>>, Bytes> {
         if self.durability_rule(writes) != DurabilityRule::Write {
             return Ok(None);
@@ -44,7 +45,7 @@ impl Session {
         Err(error(&cluster.monitors.refusal(&node.address)))
     }
 
-    /// As [`Self::admit`], but waits for up to `wait_ms` while `node` is a master.
+    /// As `admit`, but waits for up to `wait_ms` while `node` is a master.
     pub(super) async fn await_admission(
         &self,
         node: &Node,

@@ -183,7 +183,8 @@ impl Session {
         self.send(routed);
     }
 
-    /// On the cache port, starts the request's deadline and returns its fallback reply.
+    /// On the `redis.cache` listener, starts the request's deadline and returns its fallback reply, such as a miss.
+    /// `Fallback::Strict` marks a conditional write or an invalidation, whose success is never simulated.
     fn track_deadline(
         &mut self,
         number: u64,
@@ -336,7 +337,7 @@ impl Session {
         self.broadcast(&any, request, now);
     }
 
-    /// The keys of a request to which `cache_keep_s` applies.
+    /// The keys of a request that get the default TTL (`redis.cache_keep_s`).
     pub(super) fn expiry(&self, request: &Request) -> Option<Box<Expiry>> {
         let ListenerMode::Cache { keep: Some(keep), .. } = self.mode else {
             return None;

@@ -1,4 +1,6 @@
 //! The slow path: requests that the session must await. All earlier requests have been answered by then.
+//!
+//! `ListenerMode::Cache` is the `redis.cache` listener, which returns misses instead of waiting for a master.
 
 use std::time::Duration;
 

@@ -109,7 +109,7 @@ impl Session {
     }
 
     /// Handles `[P|S][UN]SUBSCRIBE` and forwards the server's confirmations. A client whose request is not confirmed
-    /// `within` that time is disconnected, as after a gap: many libraries do not wait for confirmations.
+    /// `within` that time is disconnected, as after missed messages: many libraries do not wait for confirmations.
     pub(super) async fn subscribe(&mut self, request: &Request, within: Duration) {
         let listen = !request
             .name()

@@ -53,6 +53,7 @@ struct Queue {
     reads: bool,
     /// A queued command may change data.
     writes: bool,
+    /// The keys that get a default TTL after `EXEC` (`redis.cache_keep_s`).
     expiry: Option<Box<Expiry>>,
 }
 
@@ -273,6 +274,7 @@ impl Session {
         let Some(Watching::On(mut connection)) = transaction.watching else {
             return conflict_reply;
         };
+        // With `durability: replicated`, a write needs a replica that is in sync and eligible for promotion.
         let admitted = self.await_admission(&connection.node, queue.writes).await;
         // Only the server that holds the watch can detect a change, and only while it is still the master.
         self.pool.cluster.await_poll().await;

@@ -62,7 +62,7 @@ impl Session {
             return if is_error(&reply) { reply } else { integer_reply(0) };
         };
         if matches!(self.mode, ListenerMode::Cache { .. }) {
-            // The cache port acknowledges writes that it drops, so it can confirm none.
+            // The `redis.cache` listener acknowledges writes that it drops, so it can confirm none.
             return integer_reply(0);
         }
         let writers = self.replies.writers();

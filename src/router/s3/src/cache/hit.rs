@@ -80,7 +80,7 @@ impl CacheHit {
         self.range.unwrap_or_else(|| Extent::whole(self.first.extent().size))
     }
 
-    /// Whether the body may be served while the store is up.
+    /// Whether the body may be served while SeaweedFS is up.
     pub(crate) fn is_trusted(&self) -> bool {
         self.first.is_trusted() && self.rest.iter().all(|record| record.is_trusted())
     }
@@ -99,7 +99,7 @@ impl CacheHit {
         self.has_etag_of(head) && Extent::of(request_info, head).map_or_else(is_same_part, |it| it == self.extent())
     }
 
-    /// A header with which the store sends the object only if it or its metadata has changed.
+    /// A header with which a gateway sends the object only if it or its metadata has changed.
     pub(crate) fn revalidation(&self, request_info: &RequestInfo) -> Option<(HeaderName, HeaderValue)> {
         let is_plain = request_info.head.method == Method::GET
             && !request_info.has_condition()

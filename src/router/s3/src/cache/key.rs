@@ -17,7 +17,7 @@ pub(super) struct Change<'a> {
 
 #[derive(Debug)]
 enum Scope {
-    /// These objects, by their stored names.
+    /// These objects, by the normalised names under which SeaweedFS stores them.
     Objects(Vec<String>),
     Settings,
     Everything,

@@ -1,4 +1,4 @@
-//! A local cache of some buckets' objects and listings, for outages of the store.
+//! A local cache of some buckets' objects and listings, for outages of the object store (SeaweedFS).
 //!
 //! An application that starts or polls for changes repeats its earlier requests: a bucket's listing and its objects.
 //! While the store works it gets every request, and its responses refresh the cache. An unchanged object is served from
@@ -54,7 +54,7 @@ struct State {
     index: Index,
     /// Keys of the reads in flight, by id. A write removes those that it affects.
     reads: BTreeMap<u64, String>,
-    /// By bucket; see [`repairs`].
+    /// For each bucket, a value that changes with each repair; see [`repairs`].
     repair_markers: BTreeMap<String, String>,
 }
 

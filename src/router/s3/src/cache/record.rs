@@ -26,7 +26,8 @@ pub(super) struct CacheEntry {
     pub(super) range: Option<Extent>,
     #[serde(default)]
     pub(super) integrity: Integrity,
-    /// The bucket's [repair marker](super::repairs) before the request was sent, if it was known.
+    /// The bucket's [repair marker](super::repairs), a value that each repair changes, before the request was sent;
+    /// `None` if it was unknown.
     pub(super) repair_marker: Option<String>,
 }
 
