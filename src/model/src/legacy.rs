@@ -9,7 +9,7 @@ mod tests;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::NodeId;
-use crate::mariadb::{EvidenceCode, ExitKind, ExitReason, ReplicationError, StuckCode, StuckReason};
+use crate::mariadb::{EvidenceCode, ExitKind, ExitReason, ReplicationError, StepError, StuckCode, StuckReason};
 
 const SHUTDOWN: &str = "left with code 0";
 const DATA_MISSING: &str = "its data files are gone";
@@ -62,6 +62,8 @@ struct StuckFields {
     /// The message, if `why` had to differ from it.
     #[serde(skip_serializing_if = "Option::is_none")]
     message: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    step_error: Option<StepError>,
 }
 
 /// The wire form of an [`ExitReason`]. Older peers read and write only `exit`.
@@ -102,14 +104,18 @@ pub(crate) fn serialize_stuck<S: Serializer>(reason: &StuckReason, serializer: S
         why: missing.map_or_else(|| reason.text.clone(), |marker| format!("{marker}: {reason}")),
         code: Some(reason.code),
         message: missing.map(|_| reason.text.clone()),
+        step_error: reason.step_error,
     };
     fields.serialize(serializer)
 }
 
 pub(crate) fn deserialize_stuck<'de, D: Deserializer<'de>>(deserializer: D) -> Result<StuckReason, D::Error> {
-    let StuckFields { why, code, message } = StuckFields::deserialize(deserializer)?;
-    let code = code.unwrap_or_else(|| stuck_code(&why));
-    Ok(StuckReason::new(code, message.unwrap_or(why)))
+    let fields = StuckFields::deserialize(deserializer)?;
+    Ok(StuckReason {
+        code: fields.code.unwrap_or_else(|| stuck_code(&fields.why)),
+        text: fields.message.unwrap_or(fields.why),
+        step_error: fields.step_error,
+    })
 }
 
 fn exit_kind(text: &str) -> ExitKind {

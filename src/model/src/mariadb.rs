@@ -32,7 +32,7 @@ pub use observations::{FailoverBlocker, Link, Observations, PromotionFailure, Ti
 pub use order::{LeaseGrant, Order, Task};
 pub use persistent_fault::{FaultKind, PersistentFault};
 pub use plan::{Blocked, Forecast, HeldBack, NodeRole, NodeState, NodeVerdict, Plan, Reason};
-pub use reason::{Coded, ExitKind, ExitReason, StuckCode, StuckReason};
+pub use reason::{Coded, ExitKind, ExitReason, StepError, StepErrorKind, StuckCode, StuckReason};
 pub use rebuild::{
     Rebuild, RebuildProgress, RebuildStep, rebuilt_incarnation, recommended_free_space, space_for_binlogs,
     space_for_copy,

@@ -5,7 +5,7 @@ use serde_json::{from_value, json, to_value};
 use super::{DataMark, REPLICA_STALLED, error_number, is_redis_promotion};
 use crate::mariadb::{
     ClusterSpec, Evidence, EvidenceCode, ExitKind, ExitReason, NodeSpec, Phase, Policy, Progress, ReplicationError,
-    ServerState, State, StuckCode, StuckReason,
+    ServerState, State, StepError, StepErrorKind, StuckCode, StuckReason,
 };
 use crate::{Cause, Change, Command, Epoch, NodeId, Reply};
 
@@ -27,6 +27,21 @@ fn state(format: u32) -> State {
         format,
         ..State::default()
     }
+}
+
+#[test]
+fn the_error_of_a_step_reaches_the_supervisor_also_with_an_unknown_kind() {
+    let with = |kind| Progress::Stuck {
+        epoch: Epoch(3),
+        why: StuckReason {
+            step_error: Some(StepError { kind, number: Some(1227) }),
+            ..StuckReason::from("refused")
+        },
+    };
+    let mut frame = to_value(with(StepErrorKind::Sql)).unwrap();
+    assert_eq!(from_value::<Progress>(frame.clone()).unwrap(), with(StepErrorKind::Sql));
+    frame["step_error"]["kind"] = json!("from_a_newer_agent");
+    assert_eq!(from_value::<Progress>(frame).unwrap(), with(StepErrorKind::Other));
 }
 
 #[test]

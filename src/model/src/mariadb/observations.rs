@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::mariadb::{
     AgentReport, ExitKind, GtidSet, LOCAL_DOMAIN, PersistentFault, Phase, Progress, RouterReport, ServerState,
-    StuckReason,
+    StepError, StuckCode, StuckReason,
 };
 use crate::{ClusterId, DiskSpace, Epoch, FindingCode, Moment, NodeId, RouterId, SupervisorId};
 
@@ -189,6 +189,12 @@ pub struct PromotionFailure {
     pub epoch: Epoch,
     /// The reason that its agent reported.
     pub why: String,
+    /// The code of that reason.
+    #[serde(default)]
+    pub code: StuckCode,
+    /// The error of the step that failed, if the agent reported one.
+    #[serde(default)]
+    pub step_error: Option<StepError>,
     /// The finding codes of the privileges that its agent lacked. The failure is forgotten when this set changes.
     #[serde(rename = "lacking")]
     pub missing_privileges: BTreeSet<FindingCode>,
@@ -196,12 +202,9 @@ pub struct PromotionFailure {
 
 impl PromotionFailure {
     /// Whether a candidate that is stuck for `reason` fails in the same way.
-    ///
-    /// Most causes share [`crate::mariadb::StuckCode::Other`] and have no error number, so the message identifies them. It is
-    /// compared as a whole and never parsed. A node's message is stable while its agent runs, and a mismatch costs one more election.
     #[must_use]
     pub fn has_same_cause(&self, reason: &StuckReason) -> bool {
-        self.why == reason.text
+        (self.code, self.step_error) == (reason.code, reason.step_error)
     }
 }
 
@@ -347,6 +350,8 @@ impl Observations {
         let failure = PromotionFailure {
             epoch: known.map_or(epoch, |known| known.epoch),
             why: why.text.clone(),
+            code: why.code,
+            step_error: why.step_error,
             missing_privileges: missing_privileges(report),
         };
         self.promotion_failures.insert(report.node.clone(), failure);

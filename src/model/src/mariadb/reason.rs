@@ -12,6 +12,45 @@ pub struct Coded<C> {
     pub code: C,
     /// The message for operators.
     pub text: String,
+    /// The error of the failed step, if that is the reason. Agents before 0.3.0 do not report it.
+    #[serde(skip)]
+    pub step_error: Option<StepError>,
+}
+
+/// Identifies the error of a step that an agent ran on its server, so that two failures can be compared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StepError {
+    /// What went wrong.
+    pub kind: StepErrorKind,
+    /// MariaDB's error number, if the server returned an error.
+    pub number: Option<u16>,
+}
+
+/// The ways in which a step fails.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StepErrorKind {
+    /// A statement or the connection failed.
+    Sql,
+    /// The server did not answer in time.
+    Timeout,
+    /// A log file could not be read.
+    Log,
+    /// A replication thread did not stop.
+    StillReplicating,
+    /// Received transactions are not applied yet.
+    Unapplied,
+    /// The SQL thread is not running.
+    ApplierStopped,
+    /// Sessions from before the promotion do not end.
+    OldSessions,
+    /// Semi-sync is not enabled.
+    NotArmed,
+    /// Commits could not be frozen.
+    NotFrozen,
+    /// A kind from a newer version.
+    #[serde(other)]
+    Other,
 }
 
 /// Why a server is not running.
@@ -76,6 +115,7 @@ impl<C> Coded<C> {
         Self {
             code,
             text: text.into(),
+            step_error: None,
         }
     }
 }

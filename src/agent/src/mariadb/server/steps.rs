@@ -14,7 +14,7 @@ use quorate_mariadb::act::{
 };
 use quorate_mariadb::filters::clear_before_start;
 use quorate_mariadb::{Session, SqlError, observe};
-use quorate_model::mariadb::{GtidSet, ServerFacts, StuckCode, StuckReason};
+use quorate_model::mariadb::{GtidSet, ServerFacts, StepError, StepErrorKind, StuckCode, StuckReason};
 use tokio::sync::mpsc;
 
 use super::{ServerContext, StepJob, refill};
@@ -83,7 +83,26 @@ fn stuck_reason(error: &ActError) -> StuckReason {
     } else {
         StuckCode::Other
     };
-    StuckReason::new(code, chain(error))
+    StuckReason {
+        code,
+        text: chain(error),
+        step_error: Some(step_error(error)),
+    }
+}
+
+fn step_error(error: &ActError) -> StepError {
+    let (kind, number) = match error {
+        ActError::Sql(error) if error.is_timeout() => (StepErrorKind::Timeout, None),
+        ActError::Sql(error) => (StepErrorKind::Sql, error.server_code()),
+        ActError::Log(_) => (StepErrorKind::Log, None),
+        ActError::StillReceiving { .. } | ActError::StillReplicating => (StepErrorKind::StillReplicating, None),
+        ActError::Unapplied { .. } | ActError::NotDrained { .. } => (StepErrorKind::Unapplied, None),
+        ActError::ApplierStopped { .. } => (StepErrorKind::ApplierStopped, None),
+        ActError::OldSessions { .. } => (StepErrorKind::OldSessions, None),
+        ActError::NotArmed { .. } => (StepErrorKind::NotArmed, None),
+        ActError::NotFrozen { .. } => (StepErrorKind::NotFrozen, None),
+    };
+    StepError { kind, number }
 }
 
 struct Worker {
