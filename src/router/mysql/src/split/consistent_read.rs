@@ -195,8 +195,8 @@ impl ReadRouter<'_> {
         self.state.read_history.ahead_of_primary = None;
     }
 
-    /// After a reply, records what the session has seen and how long the statement took.
-    pub(super) fn record_reply(self, request: &Request, side: Side, outcome: &Outcome, now: Moment) {
+    /// After a reply, records what the session has seen and how long the statement took beside `others`.
+    pub(super) fn record_reply(self, request: &Request, side: Side, outcome: &Outcome, others: u32, now: Moment) {
         let profile = &request.profile;
         if outcome.gtid.is_some() && (is_write(profile) || profile.effect == Effect::Commit) {
             // The commit is ordered after everything seen so far, so the session's causal position covers it.
@@ -209,7 +209,7 @@ impl ReadRouter<'_> {
         if profile.placement == Placement::Anywhere && profile.is_repeatable() && outcome.gtid.is_none() {
             self.listener
                 .costs
-                .record(profile.digest_hash, now.since(self.state.running_since));
+                .record(profile.digest_hash, now.since(self.state.running_since), others);
         }
         let caught_up = self.causal_level(profile) != Causal::None && profile.placement != Placement::SameAsPrevious;
         match (side, self.backends.get(Side::Replica)) {

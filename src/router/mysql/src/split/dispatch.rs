@@ -59,6 +59,7 @@ impl Session {
             let had_primary = wait.is_some() && self.listener.fleet.read_index.state().outage.is_none();
             // Read before the command is sent: it is the lower bound of a later binlog search for this write.
             let highest_seen = self.listener.fleet.highest_seen();
+            let ahead = self.outstanding(side);
             match self.exchange(side, &request, wait, can_retry_elsewhere).await {
                 Ok(Response::Delivered {
                     outcome,
@@ -67,7 +68,8 @@ impl Session {
                 }) => {
                     let now = self.listener.clock.now();
                     self.state.running_since = started;
-                    self.read_router().record_reply(&request, side, &outcome, now);
+                    let others = ahead.max(self.outstanding(side));
+                    self.read_router().record_reply(&request, side, &outcome, others, now);
                     self.record(&request, side, &outcome, now.since(began));
                     self.apply(&request, side, &outcome, checksum).await?;
                     return Ok(Some((side, outcome)));
@@ -199,6 +201,12 @@ impl Session {
             End::Err { code, .. } if code == CONNECTION_KILLED.0 => Err(SessionEnd::Killed),
             _ => Ok(()),
         }
+    }
+
+    /// How many statements of other sessions the attached server is running for this router.
+    fn outstanding(&self, side: Side) -> u32 {
+        let backend = self.backends.get(side);
+        backend.map_or(0, |backend| backend.server.load.outstanding())
     }
 
     /// Adds a reply to the statistics.

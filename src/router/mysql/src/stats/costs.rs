@@ -1,4 +1,7 @@
-//! The recent duration of each statement digest, in a fixed table without locks.
+//! How long each statement digest takes on an idle server, in a fixed table without locks.
+//!
+//! A measured duration includes queueing. A statement that took `t` among `n` concurrent ones needed between `t / n` and
+//! `t` by itself. An estimate moves only if it lies outside that range, so load alone does not raise it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -23,10 +26,12 @@ impl DurationEstimates {
         (entry != 0 && entry & !MICROS == digest & !MICROS).then(|| Duration::from_micros(entry & MICROS))
     }
 
-    pub(crate) fn record(&self, digest: u64, took: Duration) {
-        let average = self
-            .estimate(digest)
-            .map_or(took, |old| old.saturating_mul(7).saturating_add(took) / 8);
+    /// Adds a statement that shared its server with `others`.
+    pub(crate) fn record(&self, digest: u64, took: Duration, others: u32) {
+        let average = self.estimate(digest).map_or(took, |old| {
+            let sample = old.clamp(took / others.saturating_add(1), took);
+            old.saturating_mul(7).saturating_add(sample) / 8
+        });
         let micros = u64::try_from(average.as_micros()).unwrap_or(MICROS).clamp(1, MICROS);
         if let Some(slot) = self.slot(digest) {
             slot.store((digest & !MICROS) | micros, Ordering::Relaxed);
@@ -46,10 +51,33 @@ mod tests {
     fn one_slow_run_makes_a_shape_heavy_and_a_colliding_shape_inherits_nothing() {
         let costs = DurationEstimates::new();
         assert_eq!(costs.estimate(5), None);
-        costs.record(5, Duration::from_micros(80));
+        costs.record(5, Duration::from_micros(80), 0);
         assert_eq!(costs.estimate(5), Some(Duration::from_micros(80)));
-        costs.record(5, Duration::from_secs(8));
+        costs.record(5, Duration::from_secs(8), 0);
         assert!(costs.estimate(5) > Some(Duration::from_secs(1)));
         assert_eq!(costs.estimate((1 << 40) | 5), None);
+    }
+
+    /// The estimate after a first run and a thousand more, each among 64 statements.
+    fn under_load(first: Duration, later: impl Fn(u32) -> Duration) -> Duration {
+        let costs = DurationEstimates::new();
+        costs.record(5, first, 63);
+        (0..1000).for_each(|run| costs.record(5, later(run), 63));
+        costs.estimate(5).unwrap()
+    }
+
+    #[test]
+    fn queueing_does_not_raise_an_estimate() {
+        let alone = Duration::from_micros(100);
+        assert_eq!(under_load(alone, |_| alone * 64), alone);
+        // First seen at the end of a full queue, and later at every position.
+        assert!(under_load(alone * 64, |run| alone * (1 + run % 64)) < alone * 3);
+    }
+
+    #[test]
+    fn load_does_not_hide_a_slow_statement() {
+        let report = Duration::from_millis(50);
+        assert_eq!(under_load(report, |_| report), report);
+        assert!(under_load(Duration::from_micros(100), |_| report * 64) > report * 9 / 10);
     }
 }
