@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use quorate_model::mariadb::{NodeState, Phase, Progress, ReplicationError, ServerState};
+use quorate_model::mariadb::{
+    NodeState, Phase, Progress, ReplicationError, ServerState, StepError, StepErrorKind, StuckReason,
+};
 use quorate_model::{Cause, Epoch, Finding, Severity};
 use quorate_planner::switchover_precheck;
 
@@ -36,15 +38,18 @@ fn busy() -> Scene {
     scene
 }
 
-fn stuck(scene: &mut Scene, name: &str, why: &str) {
-    let epoch = scene.state.epoch;
+fn stuck(scene: &mut Scene, name: &str, why: impl Into<StuckReason>) {
+    let (epoch, why) = (scene.state.epoch, why.into());
     scene.again(name, |report| {
         report.promised = epoch;
-        report.progress = Progress::Stuck { epoch, why: why.into() };
+        report.progress = Progress::Stuck {
+            epoch,
+            why: why.clone(),
+        };
     });
     // As the supervisor does with each report of the elected.
     let report = scene.seen.report(&node(name)).unwrap().clone();
-    scene.seen.record_promotion_failure(&report, epoch, &why.into());
+    scene.seen.record_promotion_failure(&report, epoch, &why);
 }
 
 fn lacks(scene: &mut Scene, names: &[&str]) {
@@ -188,15 +193,13 @@ fn a_handover_to_a_replica_that_applies_for_minutes_is_refused() {
     assert_eq!(check(&scene, None), Ok(node("m3")));
 }
 
-/// Without a privilege every candidate stopped at the same step: 36 epochs in three minutes, a server killed every five seconds.
-#[test]
-fn a_step_that_fails_everywhere_for_one_reason_ends_the_epochs() {
-    let mut scene = Scene::elected();
+/// Lets every candidate fail for three minutes, and returns the number of new epochs.
+fn fail_every_promotion(scene: &mut Scene, reason: impl Fn(Epoch) -> StuckReason) -> u32 {
     scene.receive(revoked("m1", 2, "0-1-100"));
     let mut epochs = 0;
     for _ in 0..30 {
         if let Some(elected) = scene.state.primary.clone() {
-            stuck(&mut scene, elected.as_str(), "arm semi-sync: access denied");
+            stuck(scene, elected.as_str(), reason(scene.state.epoch));
         }
         scene.pass(6_000);
         scene.refresh();
@@ -211,6 +214,33 @@ fn a_step_that_fails_everywhere_for_one_reason_ends_the_epochs() {
             assert_eq!(scene.state.phase, Phase::Elected);
         }
     }
+    epochs
+}
+
+#[test]
+fn failures_are_compared_by_error_and_not_by_message() {
+    let failure = |text: String, number| StuckReason {
+        step_error: Some(StepError {
+            kind: StepErrorKind::Sql,
+            number: Some(number),
+        }),
+        ..text.into()
+    };
+    let one_error = |epoch| failure(format!("refused in epoch {epoch}"), 1227);
+    assert_eq!(fail_every_promotion(&mut Scene::elected(), one_error), 2);
+    let first_differs = |epoch| failure("refused".to_owned(), if epoch == Epoch(2) { 1205 } else { 1227 });
+    assert_eq!(
+        fail_every_promotion(&mut Scene::elected(), first_differs),
+        3,
+        "the first node is tried again"
+    );
+}
+
+/// Without a privilege every candidate stopped at the same step: 36 epochs in three minutes, a server killed every five seconds.
+#[test]
+fn a_step_that_fails_everywhere_for_one_reason_ends_the_epochs() {
+    let mut scene = Scene::elected();
+    let epochs = fail_every_promotion(&mut scene, |_| "arm semi-sync: access denied".into());
     assert_eq!(epochs, 2, "each of three nodes was tried once");
     assert!(scene.plan().waits_for("access denied"));
     assert_eq!(scene.plan().forecast.successor, None);
