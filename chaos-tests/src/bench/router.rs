@@ -3,6 +3,7 @@
 //! ```text
 //!   client ─────────────────────────────► proxy ─► mariadbd     direct
 //!   client ─► HAProxy, TCP, one thread ─► proxy ─► mariadbd     haproxy
+//!   client ─► HAProxy ═ TLS ═► HAProxy ─► proxy ─► mariadbd     haproxy-tls
 //!   client ─► router, `tunnel` ══ TLS ══► proxy ─► mariadbd     tunnel
 //!   client ─► router, `rw` ══════ TLS ══► proxy ─► mariadbd ×3  split
 //! ```
@@ -19,6 +20,7 @@ mod idle;
 mod latency;
 mod load;
 mod path;
+mod read_write;
 mod scale_out;
 mod stage;
 mod storm;
@@ -32,6 +34,7 @@ pub use idle::idle_sessions;
 pub use latency::added_latency;
 pub use load::{Load, Mode};
 pub use path::PathName;
+pub use read_write::read_write_cost;
 pub use scale_out::scale_out;
 pub use stage::Stage;
 pub use storm::storms;

@@ -127,11 +127,19 @@ fn compare(key: Key, rounds: &[Round]) -> Vec<Figure> {
         (PathName::Tunnel, 1.0),
         (PathName::Split, if connections < 16 { 1.3 } else { 1.15 }),
     ] {
-        let ratios = paired(rounds, path, PathName::Haproxy, cost_us);
-        let name = format!("{title}: {path} / haproxy, CPU per query");
-        figures.extend(Figure::of(&name, Unit::Ratio, ratios, &[("p50", most)]));
+        // The router encrypts, so only the baseline that does too has a target.
+        for (base, targets) in [(PathName::Haproxy, &[][..]), (PathName::HaproxyTls, &[("p50", most)])] {
+            let ratios = paired(rounds, path, base, cost_us);
+            let name = format!("{title}: {path} / {base}, CPU per query");
+            figures.extend(Figure::of(&name, Unit::Ratio, ratios, targets));
+        }
     }
-    for path in [PathName::Haproxy, PathName::Tunnel, PathName::Split] {
+    for path in [
+        PathName::Haproxy,
+        PathName::HaproxyTls,
+        PathName::Tunnel,
+        PathName::Split,
+    ] {
         if connections == 1 {
             let added = rounds
                 .iter()

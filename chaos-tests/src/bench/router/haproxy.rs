@@ -6,6 +6,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+use quorate_api::pki::Authority;
+use quorate_api::tls::Role;
 
 /// Debian keeps servers in sbin, which is not on every user's path.
 const PROGRAMS: [&str; 3] = ["/usr/sbin/haproxy", "/usr/local/sbin/haproxy", "haproxy"];
@@ -20,17 +22,41 @@ const LOOK_EVERY: Duration = Duration::from_millis(10);
 pub(super) struct Haproxy {
     child: Child,
     pub(super) address: String,
+    /// The process that ends this one's TLS connections, and whose CPU time is not counted.
+    far_end: Option<Box<Self>>,
 }
 
 impl Haproxy {
     /// Starts one that forwards to `server`; its configuration goes to `folder`.
     pub(super) fn start(folder: &FilePath, server: &str) -> Result<Self> {
+        Self::with_options(folder, "", server)
+    }
+
+    /// Starts one that encrypts its backend connections, as the router does. A second one decrypts them in front of `server`,
+    /// because the agent accepts TLS only with its own protocol.
+    pub(super) fn start_with_tls(folder: &FilePath, server: &str) -> Result<Self> {
+        let folder = tempfile::tempdir_in(folder)?.keep();
+        let files = Authority::create(&folder.join("pki"), "bench")?.issue(Role::Agent, "backend", &[])?;
+        let pem = folder.join("backend.pem");
+        std::fs::write(&pem, [std::fs::read(&files.cert)?, std::fs::read(&files.key)?].concat())?;
+        let far_end = Self::with_options(&folder, &format!("ssl crt {}", pem.display()), server)?;
+        let backend = format!("{} ssl verify required ca-file {}", far_end.address, files.ca.display());
+        let mut near_end = Self::with_options(&folder, "", &backend)?;
+        near_end.far_end = Some(Box::new(far_end));
+        Ok(near_end)
+    }
+
+    fn with_options(folder: &FilePath, bind_options: &str, server: &str) -> Result<Self> {
         let port = crate::free_port()?;
         let address = format!("127.0.0.1:{port}");
-        let config = folder.join("haproxy.cfg");
-        std::fs::write(&config, configuration(&address, server))?;
+        let config = folder.join(format!("haproxy-{port}.cfg"));
+        std::fs::write(&config, configuration(&format!("{address} {bind_options}"), server))?;
         let child = spawn(&config)?;
-        let mut started = Self { child, address };
+        let mut started = Self {
+            child,
+            address,
+            far_end: None,
+        };
         for _ in 0..LOOKS {
             if TcpStream::connect(&started.address).is_ok() {
                 return Ok(started);

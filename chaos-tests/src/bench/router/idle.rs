@@ -36,7 +36,7 @@ pub fn idle_sessions(stage: &Stage<'_>, say: impl Fn(&str)) -> Result<Vec<Figure
     for path in &stage.paths {
         let Some(pid) = path.pid else { continue };
         let sessions = match path.name {
-            PathName::Haproxy => sessions.min(CONNECTIONS_MAX as usize - WARM),
+            PathName::Haproxy | PathName::HaproxyTls => sessions.min(CONNECTIONS_MAX as usize - WARM),
             _ => sessions,
         };
         let each = measure(stage, path, pid, sessions).with_context(|| format!("path {}", path.name))?;
@@ -44,7 +44,7 @@ pub fn idle_sessions(stage: &Stage<'_>, say: impl Fn(&str)) -> Result<Vec<Figure
             "  {sessions} idle sessions, {}: {each:.1} KiB each",
             path.name
         ));
-        let targets: &[_] = if path.name == PathName::Haproxy {
+        let targets: &[_] = if matches!(path.name, PathName::Haproxy | PathName::HaproxyTls) {
             &[]
         } else {
             &[("max", EACH_MOST_KIB)]

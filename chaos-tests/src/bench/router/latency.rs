@@ -128,7 +128,12 @@ fn compare(title: &str, rounds: &[Round], alone: bool) -> Vec<Figure> {
             &[],
         ));
     }
-    for path in [PathName::Haproxy, PathName::Tunnel, PathName::Split] {
+    for path in [
+        PathName::Haproxy,
+        PathName::HaproxyTls,
+        PathName::Tunnel,
+        PathName::Split,
+    ] {
         let costs = each(path, &|_, sample| sample.cpu_us);
         figures.extend(Figure::of(
             &format!("{title}: {path}, CPU per query"),

@@ -1,6 +1,7 @@
 //! The ways to a server that are compared.
 
 use std::fmt;
+use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
 use clap::ValueEnum;
@@ -12,6 +13,8 @@ pub enum PathName {
     Direct,
     /// Through HAProxy.
     Haproxy,
+    /// Through HAProxy with TLS to its backend.
+    HaproxyTls,
     /// Through the router's connection level.
     Tunnel,
     /// Through the router that understands statements.
@@ -20,7 +23,7 @@ pub enum PathName {
 
 impl PathName {
     /// All of them.
-    pub const ALL: [Self; 4] = [Self::Direct, Self::Haproxy, Self::Tunnel, Self::Split];
+    pub const ALL: [Self; 5] = [Self::Direct, Self::Haproxy, Self::HaproxyTls, Self::Tunnel, Self::Split];
 
     /// As it appears in figures.
     #[must_use]
@@ -28,6 +31,7 @@ impl PathName {
         match self {
             Self::Direct => "direct",
             Self::Haproxy => "haproxy",
+            Self::HaproxyTls => "haproxy-tls",
             Self::Tunnel => "tunnel",
             Self::Split => "split",
         }
@@ -48,6 +52,8 @@ pub(super) struct Path {
     pub(super) port: u16,
     /// The process in the middle; none if there is none.
     pub(super) pid: Option<i32>,
+    /// A Unix socket that sysbench uses instead of the address.
+    pub(super) socket: Option<PathBuf>,
 }
 
 impl Path {
@@ -58,6 +64,7 @@ impl Path {
             host: host.to_owned(),
             port: port.parse()?,
             pid,
+            socket: None,
         })
     }
 }

@@ -24,8 +24,8 @@ pub struct Stage<'a> {
     pub(super) account: Account,
     pub(super) paths: Vec<Path>,
     wanted: Vec<PathName>,
-    /// Runs as long as the stage stands.
-    haproxy: Haproxy,
+    /// Without and with TLS. They run until the stage is dropped.
+    haproxies: [Haproxy; 2],
     folder: TempDir,
 }
 
@@ -40,8 +40,8 @@ impl<'a> Stage<'a> {
         let primary = status.primary.context("no primary")?;
         let folder = tempfile::Builder::new().prefix("quorate-bench-").tempdir()?;
         let direct = info.node(&primary)?.direct.clone();
-        let haproxy = Haproxy::start(folder.path(), &direct)?;
-        let paths = paths(&info, &direct, &haproxy)?;
+        let haproxies = start_haproxies(&folder, &direct)?;
+        let paths = paths(&info, &direct, &haproxies)?;
         let account = info.accounts.get("app").context("no account `app`")?.clone();
         for node in &info.mariadb {
             allow_connections(&info, node.socket.to_str().context("odd socket name")?).await?;
@@ -51,7 +51,7 @@ impl<'a> Stage<'a> {
             account,
             paths: chosen(paths, wanted),
             wanted: wanted.to_vec(),
-            haproxy,
+            haproxies,
             folder,
         };
         let direct = Path::to(PathName::Direct, &direct, None)?;
@@ -68,9 +68,9 @@ impl<'a> Stage<'a> {
         let primary = self.lab.wait_healthy(HEALTHY)?.primary.context("no primary")?;
         let info = self.lab.info()?;
         let direct = info.node(&primary)?.direct.clone();
-        let haproxy = Haproxy::start(self.folder.path(), &direct)?;
-        self.paths = chosen(paths(&info, &direct, &haproxy)?, &self.wanted);
-        self.haproxy = haproxy;
+        let haproxies = start_haproxies(&self.folder, &direct)?;
+        self.paths = chosen(paths(&info, &direct, &haproxies)?, &self.wanted);
+        self.haproxies = haproxies;
         Ok(())
     }
 
@@ -103,11 +103,19 @@ fn chosen(mut paths: Vec<Path>, wanted: &[PathName]) -> Vec<Path> {
     paths
 }
 
-fn paths(info: &Info, direct: &str, haproxy: &Haproxy) -> Result<Vec<Path>> {
+fn start_haproxies(folder: &TempDir, server: &str) -> Result<[Haproxy; 2]> {
+    Ok([
+        Haproxy::start(folder.path(), server)?,
+        Haproxy::start_with_tls(folder.path(), server)?,
+    ])
+}
+
+fn paths(info: &Info, direct: &str, [plain, tls]: &[Haproxy; 2]) -> Result<Vec<Path>> {
     let router = info.routers.first().context("no router in the lab")?;
     Ok(vec![
         Path::to(PathName::Direct, direct, None)?,
-        Path::to(PathName::Haproxy, &haproxy.address, Some(haproxy.pid()?))?,
+        Path::to(PathName::Haproxy, &plain.address, Some(plain.pid()?))?,
+        Path::to(PathName::HaproxyTls, &tls.address, Some(tls.pid()?))?,
         Path::to(PathName::Tunnel, &router.tunnel, router.pid)?,
         Path::to(PathName::Split, &router.rw, router.pid)?,
     ])

@@ -20,6 +20,8 @@ pub(super) struct Run {
     pub(super) queries: f64,
     /// Mean time of an event (a statement or a transaction), in microseconds.
     pub(super) mean_us: f64,
+    /// The 99th percentile of that time, in milliseconds.
+    pub(super) p99_ms: f64,
     /// CPU time of the process in the middle from the first statement on, in nanoseconds: logins are not counted.
     pub(super) cpu_ns: Option<u64>,
 }
@@ -45,6 +47,7 @@ pub(super) fn run(
         .arg(format!("--threads={connections}"))
         .arg(format!("--time={seconds}"))
         .arg(format!("--db-ps-mode={}", mode.ps_mode()))
+        .arg("--percentile=99")
         .args(load.options())
         .arg("run");
     let mut before = None;
@@ -60,16 +63,22 @@ pub(super) fn run(
     Ok(Run {
         queries: number(&text, "queries:")?,
         mean_us: number(&text, "sum:")? * 1000.0 / events.max(1.0),
+        p99_ms: number(&text, "99th percentile:")?,
         cpu_ns: spent,
     })
 }
 
 fn sysbench(path: &Path, account: &Account, script: &str) -> Command {
     let mut command = Command::new("sysbench");
+    command.arg(script);
+    match &path.socket {
+        Some(socket) => command.arg(format!("--mysql-socket={}", socket.display())),
+        None => command.args([
+            format!("--mysql-host={}", path.host),
+            format!("--mysql-port={}", path.port),
+        ]),
+    };
     command
-        .arg(script)
-        .arg(format!("--mysql-host={}", path.host))
-        .arg(format!("--mysql-port={}", path.port))
         .arg(format!("--mysql-user={}", account.user))
         // The only way that sysbench knows; the account is the lab's own, for play.
         .arg(format!("--mysql-password={}", account.password))

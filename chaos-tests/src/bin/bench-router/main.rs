@@ -40,6 +40,8 @@ enum Part {
     Latency,
     /// sysbench: CPU per query, throughput.
     Sysbench,
+    /// sysbench's read-write transactions through router and agent, relative to the primary's socket.
+    ReadWrite,
     /// Throughput at the default read consistency level, relative to `session`.
     Consistency,
     /// Heavy reads on three servers with equal CPU quotas, relative to the primary alone. Needs root; runs only if named.
@@ -93,6 +95,12 @@ async fn measure(arguments: &Arguments, binary: &Path, report: &mut Report) -> R
         say("running sysbench; mean latency and CPU per query of each path:");
         let figures = router::cpu_per_query(&mut stage, &arguments.plan(), say)?;
         report.figures.extend(figures);
+    }
+    if arguments.wants(Part::ReadWrite) {
+        say("running read-write transactions through the router and on the primary's socket:");
+        report
+            .figures
+            .extend(router::read_write_cost(&stage, &arguments.plan(), say)?);
     }
     if arguments.wants(Part::Consistency) {
         say("reading beside writers; queries at each consistency level:");
