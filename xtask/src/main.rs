@@ -3,7 +3,7 @@
 //! ```text
 //!   main (arguments) ──► verify (order, selection) ──► steps/*   one check per file
 //!                           │                     └──► suites/*  the Rust tests
-//!                           └──► report (summary, JSON, scenarios), resume (what has passed)
+//!                           └──► report (summary, JSON, scenarios), resume (what has passed), plan (what is left)
 //! ```
 //!
 //! No stage changes the tree. A new step is a file under `steps/` and a line in [`steps::ALL`]; a new suite is a section of
@@ -16,6 +16,7 @@ mod context;
 mod image;
 mod level;
 mod outcome;
+mod plan;
 mod report;
 mod resume;
 mod scenarios;

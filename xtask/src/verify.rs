@@ -9,6 +9,7 @@ use crate::Selection;
 use crate::context::Context;
 use crate::level::Level;
 use crate::outcome::{Outcome, Verdict};
+use crate::plan::Durations;
 use crate::report::{Report, StageResult};
 use crate::resume::Progress;
 use crate::steps::{self, Step};
@@ -65,12 +66,18 @@ pub(crate) fn run(context: &Context, selection: &Selection) -> anyhow::Result<bo
     let progress = (context.level() == Level::Verify && selection.test.is_none())
         .then(|| Progress::open(context.root(), context.results().join("passed")))
         .transpose()?;
+    let has_passed = |name: &str| !selection.fresh && progress.as_ref().is_some_and(|it| it.has_passed(name));
+    let durations = Durations::open(context.results().join("durations"))?;
+    if progress.is_some() {
+        let (passed, left): (Vec<_>, Vec<_>) = stages.iter().map(|it| it.name()).partition(|name| has_passed(name));
+        write!(io::stderr(), "{}", durations.plan(&left, passed.len())?)?;
+    }
     let (mut report, mut catalog) = (Report::new(context), None);
     for stage in stages {
         let (name, watch) = (stage.name(), Stopwatch::start());
         let outcome = if report.has_failed() && !selection.keep_going {
             Outcome::skipped("an earlier stage failed")
-        } else if !selection.fresh && progress.as_ref().is_some_and(|it| it.has_passed(name)) {
+        } else if has_passed(name) {
             Outcome::skipped("passed earlier on this source tree")
         } else {
             writeln!(io::stderr(), "\n==> {name}")?;
@@ -78,6 +85,9 @@ pub(crate) fn run(context: &Context, selection: &Selection) -> anyhow::Result<bo
                 .unwrap_or_else(|error| Outcome::from_findings(vec![format!("{error:#}")], "could not run"));
             if let Some(progress) = &progress {
                 progress.record(name, outcome.verdict == Verdict::Passed)?;
+                if outcome.verdict == Verdict::Passed {
+                    durations.record(name, watch.elapsed())?;
+                }
             }
             outcome
         };

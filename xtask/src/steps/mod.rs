@@ -57,6 +57,10 @@ const fn check(name: &'static str, about: &'static str, run: Run) -> Step {
     }
 }
 
+const fn on_kubernetes(name: &'static str, about: &'static str, run: Run) -> Step {
+    check(name, about, run).at(Level::Verify, &[SYSTEM, "kubernetes"])
+}
+
 /// In the order in which they run.
 pub(crate) const ALL: &[Step] = &[
     check("fmt", "every file is formatted", fmt::run),
@@ -104,5 +108,23 @@ pub(crate) const ALL: &[Step] = &[
     check("clippy-variants", "no warning behind a feature", clippy::run_variants).at(Level::Verify, &[STATIC]),
     check("fuzz", "a minute of generated input for the Redis parsers", fuzz::run).at(Level::Verify, &["redis"]),
     check("upgrade", "upgrade and rollback under load", system::upgrade).at(Level::Verify, &[SYSTEM]),
-    check("kubernetes", "all suites on Kubernetes; needs root", system::kubernetes).at(Level::Verify, &[SYSTEM]),
+    on_kubernetes("k8s-scheduling", "placement and schemas of the manifests", |it| {
+        system::kubernetes(it, "scheduling")
+    }),
+    on_kubernetes("k8s-tier", "MariaDB and faults of machines", |it| {
+        system::kubernetes(it, "tier")
+    }),
+    on_kubernetes("k8s-engines", "Redis and SeaweedFS", |it| {
+        system::kubernetes(it, "engines")
+    }),
+    on_kubernetes("k8s-gitops", "Argo CD and cert-manager", |it| {
+        system::kubernetes(it, "gitops")
+    }),
+    on_kubernetes("k8s-adopt", "adoption under load", |it| system::kubernetes(it, "adopt")),
+    on_kubernetes("k8s-restore", "restores of all engines", |it| {
+        system::kubernetes(it, "restore")
+    }),
+    on_kubernetes("k8s-platform", "the whole platform on four machines", |it| {
+        system::kubernetes(it, "platform")
+    }),
 ];

@@ -9,19 +9,13 @@ pub(super) fn upgrade(context: &Context) -> anyhow::Result<Outcome> {
     make(context, &["test-upgrade"])
 }
 
-pub(super) fn kubernetes(context: &Context) -> anyhow::Result<Outcome> {
+/// One suite on a new cluster. Each is a stage, so that an interrupted run repeats only one.
+pub(super) fn kubernetes(context: &Context, suite: &str) -> anyhow::Result<Outcome> {
     if !is_root()? {
         return Ok(Outcome::skipped("needs root"));
     }
-    let seed = format!("SEED={}", context.seed());
-    make(
-        context,
-        &[
-            "test-kubernetes",
-            "SUITES=scheduling tier engines gitops adopt restore platform",
-            &seed,
-        ],
-    )
+    let (suite, seed) = (format!("SUITES={suite}"), format!("SEED={}", context.seed()));
+    make(context, &["test-kubernetes", &suite, &seed])
 }
 
 fn make(context: &Context, arguments: &[&str]) -> anyhow::Result<Outcome> {
