@@ -16,7 +16,23 @@ from urllib.error import HTTPError
 import yaml
 
 from . import cluster, faults, inference, isolation, ledger, manifests, quorate, restore, route, site
-from .cluster import BUNDLE, NODES, STATE, api, http, is_ready, kubectl, lab, parse, pods, prepare, refusal, run, until
+from .cluster import (
+    BUNDLE,
+    NODES,
+    STATE,
+    api,
+    http,
+    is_ready,
+    kubectl,
+    lab,
+    parse,
+    pods,
+    prepare,
+    refusal,
+    run,
+    say,
+    until,
+)
 from .inference import NAMESPACE, Registry, infer, load, served_factor, tritons
 
 FOLDER = restore.FOLDER
@@ -177,23 +193,27 @@ def a_broken_version_rolls_back():
         assert "rolled back" in report and "no attribute 'missing'" in report, report
 
 
-def lose_worker(node):
-    """The worker has the MariaDB primary. A version is pushed while it is down."""
+def lose_worker(node, off_s=0):
+    """The worker has the MariaDB primary. A version is pushed while it is down, which is for at least `off_s`."""
     faults.move_primary(node)
     quorate.healthy()
     factor, registry = served_factor(), Registry()
     with route.calling(route.service_urls(), [factor], "n1") if node == "n3" else route.callers([factor]):
         with ledger.watched(hit=[node]), faults.without(node, "kill"):
+            boot = time.monotonic() + off_s
             ledger.flowing([it for it in NODES if it != node])
             registry.push(100 + NODES.index(node))
             until("Kubernetes notices the loss", lambda: not is_ready(api(f"/api/v1/nodes/{node}")), pause=2)
             assert "ended with 5" in (report := refusal("quorate", "platform", "status", FOLDER)), report
+            time.sleep(max(0, boot - time.monotonic()))
+        booted = time.monotonic()
         recovered(factor)
+        say(f"`platform status` reports no problem {time.monotonic() - booted:.0f} s after the boot of {node}")
     until("all volumes have all their copies", lambda: restore.ask("storage check"), 400, pause=3)
 
 
 def the_first_gpu_worker_loses_power():
-    lose_worker("n1")
+    lose_worker("n1", off_s=100)
 
 
 def the_second_gpu_worker_loses_power():
