@@ -11,4 +11,4 @@ mod text;
 pub use findings::{findings, scratch_space, unreadable_objects};
 pub use jobs::{blocker, outcome};
 pub use problem::Problem;
-pub use schedule::{due, is_covered, is_restoring, next_backup};
+pub use schedule::{due, is_fully_backed_up, is_restoring, next_backup};

@@ -46,13 +46,13 @@ pub fn blocker(record: &Record<Backup>, job: &Job<Task>) -> Option<JobId> {
     found.map(|it| it.id)
 }
 
-/// The result of an active job, if it has ended. `absence` is the age of the active worker's last report.
+/// The result of an active job, if it has ended. `since_last_report` is the age of the active worker's last report.
 #[must_use]
 pub fn outcome(
     record: &Record<Backup>,
     job: &Job<Task>,
     report: Option<&JobReport>,
-    absence: Duration,
+    since_last_report: Duration,
 ) -> Option<JobOutcome> {
     if let Some(reported) = report
         .and_then(|it| it.outcome.as_ref())
@@ -65,9 +65,9 @@ pub fn outcome(
     let restarts = record.state.activations.iter().filter(|index| **index > job.id).count();
     let abort = if is_cancelling && blocker(record, job).is_some() {
         Abort::CancelledInQueue
-    } else if is_cancelling && absence >= CANCEL_TIMEOUT {
+    } else if is_cancelling && since_last_report >= CANCEL_TIMEOUT {
         Abort::CancelledWithoutWorker
-    } else if absence >= WORKER_TIMEOUT {
+    } else if since_last_report >= WORKER_TIMEOUT {
         Abort::WorkerSilent {
             timeout: WORKER_TIMEOUT,
         }

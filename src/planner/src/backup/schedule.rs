@@ -19,7 +19,7 @@ pub fn is_restoring(state: &State, report: &Report) -> bool {
 
 /// Whether every cluster has a backup, and every binlog archive a base backup to start from.
 #[must_use]
-pub fn is_covered(report: &Report) -> bool {
+pub fn is_fully_backed_up(report: &Report) -> bool {
     let mut clusters = report.clusters.iter();
     clusters.all(|it| it.backups > 0 && it.archive.as_ref().is_none_or(|archive| !archive.needs_base))
 }
@@ -35,9 +35,9 @@ pub fn next_backup(record: &Record<Backup>, now: UnixMillis) -> Option<UnixMilli
     )
 }
 
-/// The job to start now. `was_covered`: [`is_covered`] has held at some time since the last backup.
+/// The job to start now. `was_fully_backed_up`: [`is_fully_backed_up`] has held at some time since the last backup.
 #[must_use]
-pub fn due(record: &Record<Backup>, report: &Report, was_covered: bool, now: UnixMillis) -> Option<Task> {
+pub fn due(record: &Record<Backup>, report: &Report, was_fully_backed_up: bool, now: UnixMillis) -> Option<Task> {
     let is_usable =
         report.repository_error.is_none() && !report.clusters.is_empty() && !is_restoring(&record.state, report);
     if record.paused.is_some() || record.active_jobs().next().is_some() || !is_usable {
@@ -50,8 +50,9 @@ pub fn due(record: &Record<Backup>, report: &Report, was_covered: bool, now: Uni
         return Some(Task::Prune { dry_run: false });
     }
     // A backup that did not close a gap is not repeated in a loop.
-    let delay = if was_covered { RETRY_MIN_MS } else { HOUR_MS };
-    let has_gap = !is_covered(report) && backup.failures == 0 && backup.ended.is_some_and(|at| at.0 + delay <= now.0);
+    let delay = if was_fully_backed_up { RETRY_MIN_MS } else { HOUR_MS };
+    let has_gap =
+        !is_fully_backed_up(report) && backup.failures == 0 && backup.ended.is_some_and(|at| at.0 + delay <= now.0);
     let is_backup_due = has_gap || next <= now;
     let drill = history(Routine::Drill);
     let is_drill_due = backup.succeeded.is_some()

@@ -12,11 +12,11 @@ use super::explain::{EpochFact, MissingProof, UnknownPosition};
 use super::proof::{SafetyProof, SafetyProofs, member_position};
 use super::proof_kind::ProofKind;
 use super::remediation::loss_consent;
-use super::view::{View, facts, is_revoked_for};
+use super::view::{ClusterView, is_revoked_for, server_facts};
 
 /// Adds the proof if an operator accepted data loss and all nodes are accounted for; otherwise records the nodes still
 /// missing.
-pub(crate) fn prove_with_accepted_loss<'a>(view: &View<'a>, proofs: &mut SafetyProofs<'a>) {
+pub(crate) fn prove_with_accepted_loss<'a>(view: &ClusterView<'a>, proofs: &mut SafetyProofs<'a>) {
     if !view.state.accepts_loss() {
         return;
     }
@@ -59,7 +59,7 @@ fn consent_evidence(node: &NodeId, consent: &Rebuild) -> Evidence {
 }
 
 /// The final position of a node in the present epoch, or why it is not known.
-fn position<'a>(view: &View<'a>, node: &'a NodeId) -> Result<&'a GtidSet, UnknownPosition<'a>> {
+fn position<'a>(view: &ClusterView<'a>, node: &'a NodeId) -> Result<&'a GtidSet, UnknownPosition<'a>> {
     if view.state.ack_set.contains_key(node) {
         return member_position(view, node);
     }
@@ -67,7 +67,7 @@ fn position<'a>(view: &View<'a>, node: &'a NodeId) -> Result<&'a GtidSet, Unknow
     if !view.is_registered(report) {
         return Err(UnknownPosition::DirectoryLost(node));
     }
-    let revoked_position = facts(report).filter(|_| is_revoked_for(report, view.epoch()));
+    let revoked_position = server_facts(report).filter(|_| is_revoked_for(report, view.epoch()));
     let revoked_position = revoked_position.map(|facts| &facts.received);
     revoked_position.ok_or_else(|| UnknownPosition::NotFinal(node, view.silence(node)))
 }

@@ -21,7 +21,7 @@ use super::draft::Draft;
 use super::explain::{AckSetChange, Action, RemovalCause, Wait};
 use super::stream::{is_only_acknowledger, is_receiving_events, is_streaming};
 use super::versions::outdated;
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// A member to remove, with the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub(crate) struct Removal<'a> {
 }
 
 /// The next member to remove, if any. Except for `all_members_lost` and `all_replaced`, a healthy member must remain.
-pub(crate) fn next_removal<'a>(view: &View<'a>) -> Option<Removal<'a>> {
+pub(crate) fn next_removal<'a>(view: &ClusterView<'a>) -> Option<Removal<'a>> {
     if view.state.phase != Phase::Open || view.state.paused.is_some() {
         return None;
     }
@@ -59,7 +59,7 @@ pub(crate) fn next_removal<'a>(view: &View<'a>) -> Option<Removal<'a>> {
 
 /// Returns one member and its fault if all members are lost and unprotected commits are allowed. All then leave at
 /// once: a single remaining member would be accepted as proof of writes that only another one acknowledged.
-fn all_members_lost<'a>(view: &View<'a>) -> Option<(&'a NodeId, RemovalCause<'a>)> {
+fn all_members_lost<'a>(view: &ClusterView<'a>) -> Option<(&'a NodeId, RemovalCause<'a>)> {
     if !view.allows_unprotected() {
         return None;
     }
@@ -73,7 +73,7 @@ fn all_members_lost<'a>(view: &View<'a>) -> Option<(&'a NodeId, RemovalCause<'a>
 
 /// Returns one member if every member's directory was replaced, so that none can ever vouch again. The primary has the
 /// writes that they acknowledged, and replicates them to the new directories.
-fn all_replaced<'a>(view: &View<'a>) -> Option<(&'a NodeId, RemovalCause<'a>)> {
+fn all_replaced<'a>(view: &ClusterView<'a>) -> Option<(&'a NodeId, RemovalCause<'a>)> {
     let replaced = |(node, incarnation): (&NodeId, &Incarnation)| {
         view.report(node)
             .is_some_and(|report| report.incarnation != *incarnation)
@@ -84,7 +84,7 @@ fn all_replaced<'a>(view: &View<'a>) -> Option<(&'a NodeId, RemovalCause<'a>)> {
 }
 
 /// The replicas whose acknowledgements the primary should accept: the committed set without the member being removed.
-pub(crate) fn desired_members(view: &View<'_>) -> BTreeSet<NodeId> {
+pub(crate) fn desired_members(view: &ClusterView<'_>) -> BTreeSet<NodeId> {
     if view.state.paused.is_none() && !is_about_to_open(view) && all_members_lost(view).is_some() {
         return BTreeSet::new();
     }
@@ -98,12 +98,12 @@ pub(crate) fn desired_members(view: &View<'_>) -> BTreeSet<NodeId> {
 }
 
 /// Whether the epoch is elected and a member can acknowledge its epoch row, so that the set needs no change yet.
-fn is_about_to_open(view: &View<'_>) -> bool {
+fn is_about_to_open(view: &ClusterView<'_>) -> bool {
     view.state.phase == Phase::Elected && view.state.ack_set.keys().any(|node| is_streaming(view, node))
 }
 
 /// Adds a replica that has caught up, or removes one that failed. One change at a time.
-pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
+pub(crate) fn adjust(view: &ClusterView<'_>, draft: &mut Draft) {
     let Some(primary) = view.state.primary.as_ref() else {
         return;
     };
@@ -144,14 +144,14 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
 
 /// Empties the ack set if no member can acknowledge the epoch row and unprotected commits are allowed. No client has
 /// written in this epoch yet, so no proof depends on the members that leave.
-fn open_unprotected(view: &View<'_>, draft: &mut Draft) {
+fn open_unprotected(view: &ClusterView<'_>, draft: &mut Draft) {
     if let Some((node, why)) = all_members_lost(view) {
         let why = AckSetChange::OpensUnprotected(why);
         propose(view, BTreeMap::new(), node, why, draft);
     }
 }
 
-fn add(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> bool {
+fn add(view: &ClusterView<'_>, primary: &NodeId, draft: &mut Draft) -> bool {
     for node in view
         .non_primaries()
         .filter(|node| !view.state.ack_set.contains_key(*node))
@@ -174,7 +174,7 @@ fn add(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> bool {
 
 /// Proposes the removal once the primary has disconnected the member and, normally, another member has the primary's
 /// whole binlog.
-fn remove(view: &View<'_>, primary: &NodeId, next_removal: &Removal<'_>, draft: &mut Draft) {
+fn remove(view: &ClusterView<'_>, primary: &NodeId, next_removal: &Removal<'_>, draft: &mut Draft) {
     let node = next_removal.node;
     let what = Action::Removal(node, next_removal.why);
     let Some(report) = view.fresh_report(primary) else {
@@ -182,7 +182,7 @@ fn remove(view: &View<'_>, primary: &NodeId, next_removal: &Removal<'_>, draft: 
         return;
     };
     let serving = matches!(report.progress, Progress::Serving { epoch } if epoch == view.epoch());
-    let Some(binlog_end) = facts(report).filter(|_| serving).map(|facts| &facts.binlog_pos) else {
+    let Some(binlog_end) = server_facts(report).filter(|_| serving).map(|facts| &facts.binlog_pos) else {
         draft.wait_for(what, Wait::PrimaryToServe(primary), None);
         return;
     };
@@ -215,7 +215,7 @@ fn remove(view: &View<'_>, primary: &NodeId, next_removal: &Removal<'_>, draft: 
         is_receiving_events(view, member)
             && view
                 .report(member)
-                .and_then(facts)
+                .and_then(server_facts)
                 .is_some_and(|facts| facts.received.covers(binlog_end))
     });
     match caught_up_member {
@@ -232,13 +232,13 @@ fn remove(view: &View<'_>, primary: &NodeId, next_removal: &Removal<'_>, draft: 
 }
 
 /// Why a member should leave.
-fn removal_reason<'a>(view: &View<'a>, node: &'a NodeId) -> Option<RemovalCause<'a>> {
+fn removal_reason<'a>(view: &ClusterView<'a>, node: &'a NodeId) -> Option<RemovalCause<'a>> {
     let to_rebuild = view.state.rebuilds.contains_key(node);
     fault(view, node).or_else(|| to_rebuild.then_some(RemovalCause::ToBeRebuilt))
 }
 
 /// The member's fault, if any. Faults that may be transient count only after the policy's timeout, `replica_patience`.
-fn fault<'a>(view: &View<'a>, node: &'a NodeId) -> Option<RemovalCause<'a>> {
+fn fault<'a>(view: &ClusterView<'a>, node: &'a NodeId) -> Option<RemovalCause<'a>> {
     let timeout = view.policy().replica_patience;
     let exceeds_timeout = |since: Duration| since > timeout && view.time_in_phase() > timeout;
     let silence = view.silence(node);
@@ -254,7 +254,7 @@ fn fault<'a>(view: &View<'a>, node: &'a NodeId) -> Option<RemovalCause<'a>> {
     if !view.spec.nodes.contains_key(node) {
         return Some(RemovalCause::Undeclared);
     }
-    let local_change = facts(report).and_then(|facts| facts.local_change.as_ref());
+    let local_change = server_facts(report).and_then(|facts| facts.local_change.as_ref());
     if let Some(local_change) = local_change.filter(|_| !is_only_acknowledger(view, node)) {
         return Some(RemovalCause::LocalChange(local_change));
     }

@@ -13,7 +13,7 @@ use super::explain::{Action, Reason, Wait};
 use super::forecast;
 use super::recovered::check_recovered;
 use super::suspect::Suspicion;
-use super::view::View;
+use super::view::ClusterView;
 
 /// Once the flap budget is spent, an outage must last this long before a failover. A short stall then causes none, and
 /// a real outage still ends within seconds.
@@ -22,7 +22,7 @@ const FLAPPING_WAIT: Duration = Duration::from_secs(3);
 const FLAPPING_MARGIN: Duration = Duration::from_secs(1);
 
 /// Begins the next epoch, or records why it is deferred.
-pub(crate) fn begin(view: &View<'_>, suspicion: Suspicion, draft: &mut Draft) {
+pub(crate) fn begin(view: &ClusterView<'_>, suspicion: Suspicion, draft: &mut Draft) {
     let (cause, observed) = (&suspicion.cause, suspicion.evidence.as_slice());
     let what = Action::NextEpoch {
         epoch: view.epoch().next(),
@@ -69,7 +69,7 @@ pub(crate) fn begin(view: &View<'_>, suspicion: Suspicion, draft: &mut Draft) {
 
 /// The reason and deadline for deferring a failover beyond the flap budget. Each plan evaluates the suspicion again, so
 /// a fault that clears earlier causes no failover.
-fn flap_delay(view: &View<'_>, suspicion: &Suspicion) -> Option<(Wait<'static>, Moment)> {
+fn flap_delay(view: &ClusterView<'_>, suspicion: &Suspicion) -> Option<(Wait<'static>, Moment)> {
     let (recent, budget) = (view.observed.recent_unproven_failovers, view.policy().flap_budget);
     if recent < budget {
         return None;

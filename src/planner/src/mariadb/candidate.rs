@@ -15,7 +15,7 @@ use super::forecast::alternatives;
 use super::reachability::failed_elections;
 use super::readiness::{Readiness, missing_privilege, obstacle, readiness};
 use super::suspect::{Suspicion, exit_fact, link_reset_evidence, local_silence_evidence, peer_silence_evidence};
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// A candidate whose promotion fails for this long is abandoned if there is an alternative.
 const PROMOTION_STUCK_MAX: Duration = Duration::from_secs(5);
@@ -27,7 +27,7 @@ const NO_STREAM_MAX: Duration = Duration::from_secs(4);
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// Returns a reason to abandon the elected candidate, if there is one.
-pub(crate) fn candidate(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion> {
+pub(crate) fn candidate(view: &ClusterView<'_>, draft: &mut Draft) -> Option<Suspicion> {
     let candidate = view.state.primary.as_ref()?;
     let Some(report) = view.fresh_report(candidate) else {
         let threshold = view.silence_threshold(candidate);
@@ -64,12 +64,12 @@ pub(crate) fn candidate(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion>
 /// The candidate waits for an acknowledgement, but no ack set member can replicate from it. Each other node is tried
 /// once, then every `RETRY_AFTER`.
 fn unreachable_by_replicas(
-    view: &View<'_>,
+    view: &ClusterView<'_>,
     candidate: &NodeId,
     report: &AgentReport,
     draft: &mut Draft,
 ) -> Option<Suspicion> {
-    let waits_for_ack = matches!(report.progress, Progress::Busy { .. }) && facts(report)?.waiting_commits > 0;
+    let waits_for_ack = matches!(report.progress, Progress::Busy { .. }) && server_facts(report)?.waiting_commits > 0;
     if !waits_for_ack || view.time_in_phase() <= PROMOTION_STUCK_MAX || view.state.ack_set.is_empty() {
         return None;
     }
@@ -112,7 +112,7 @@ fn unreachable_by_replicas(
 
 /// The candidate's disk accepts no writes, or its server hangs. Its agent reports no error, because it is waiting for
 /// the epoch row.
-fn stalled(view: &View<'_>, candidate: &NodeId, draft: &mut Draft) -> Option<Suspicion> {
+fn stalled(view: &ClusterView<'_>, candidate: &NodeId, draft: &mut Draft) -> Option<Suspicion> {
     let (stall, wait_condition) = if let Some(stall) = view.disk_stall(candidate) {
         (view.time_in_phase() >= APPLYING_MAX).then_some((stall, Wait::CandidateDisk(stall)))?
     } else {
@@ -133,8 +133,13 @@ fn stalled(view: &View<'_>, candidate: &NodeId, draft: &mut Draft) -> Option<Sus
 }
 
 /// The candidate needs long to apply its relay log, and an equally advanced node is ready.
-fn slow_to_apply(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut Draft) -> Option<Suspicion> {
-    let candidate_facts = facts(report).filter(|facts| !facts.applied.covers(&view.state.required))?;
+fn slow_to_apply(
+    view: &ClusterView<'_>,
+    candidate: &NodeId,
+    report: &AgentReport,
+    draft: &mut Draft,
+) -> Option<Suspicion> {
+    let candidate_facts = server_facts(report).filter(|facts| !facts.applied.covers(&view.state.required))?;
     let is_slow = matches!(
         readiness(view, candidate, candidate_facts),
         Readiness::Applying(_) | Readiness::ApplierStopped | Readiness::ApplierFailed
@@ -168,7 +173,7 @@ fn slow_to_apply(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draf
 /// The candidate's promotion keeps failing. Another node is tried unless it already failed for the same reason. If
 /// there is no other node, the candidate is retried once, because a new epoch clears some errors.
 fn promotion_failing(
-    view: &View<'_>,
+    view: &ClusterView<'_>,
     candidate: &NodeId,
     report: &AgentReport,
     draft: &mut Draft,
@@ -177,7 +182,7 @@ fn promotion_failing(
         return None;
     };
     let is_applying =
-        facts(report).is_some_and(|facts| !facts.applied.covers(&view.state.required) && facts.applier_running);
+        server_facts(report).is_some_and(|facts| !facts.applied.covers(&view.state.required) && facts.applier_running);
     if *epoch != view.epoch() || view.time_in_phase() <= PROMOTION_STUCK_MAX || is_applying {
         return None;
     }

@@ -9,7 +9,7 @@ use quorate_model::mariadb::{AgentReport, Progress, ServerFacts, ServerState};
 use super::explain::{Divergence, Reason, VersionConflict};
 use super::stream::is_only_acknowledger;
 use super::versions::outdated;
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// The next step for a node that should become a replica.
 pub(crate) enum RejoinStep<'a> {
@@ -22,8 +22,8 @@ pub(crate) enum RejoinStep<'a> {
     Diverged(Divergence<'a>),
 }
 
-pub(crate) fn rejoin_step<'a>(view: &View<'a>, node: &'a NodeId, report: &'a AgentReport) -> RejoinStep<'a> {
-    let Some(facts) = facts(report) else {
+pub(crate) fn rejoin_step<'a>(view: &ClusterView<'a>, node: &'a NodeId, report: &'a AgentReport) -> RejoinStep<'a> {
+    let Some(facts) = server_facts(report) else {
         return RejoinStep::RestartBehindBootGate(match &report.server {
             ServerState::Down { exit: Some(exit) } => Reason::RestartsAfterExit(exit),
             _ => Reason::StartsReadOnly,
@@ -54,9 +54,9 @@ pub(crate) fn local_change<'a>(node: &'a NodeId, facts: &'a ServerFacts) -> Opti
 }
 
 /// Why the node needs a rebuild, if it is known to have diverged.
-pub(crate) fn diverged<'a>(view: &View<'a>, node: &'a NodeId) -> Option<Divergence<'a>> {
+pub(crate) fn diverged<'a>(view: &ClusterView<'a>, node: &'a NodeId) -> Option<Divergence<'a>> {
     let report = view.report(node)?;
-    let facts = facts(report);
+    let facts = server_facts(report);
     match rejoin_step(view, node, report) {
         RejoinStep::Diverged(why) => Some(why),
         RejoinStep::RestartBehindBootGate(_) | RejoinStep::Outdated(_) => None,

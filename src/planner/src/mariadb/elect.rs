@@ -21,7 +21,7 @@ use super::readiness::{has_intact_data, is_delayed, obstacle, readiness};
 use super::recovered::sole_candidate_in_pause;
 use super::safe::{check_safe, safety_proofs};
 use super::versions::older;
-use super::view::{View, facts, is_revoked_for};
+use super::view::{ClusterView, is_revoked_for, server_facts};
 
 /// A node with a local change is elected only as a last resort, after waiting this long for nodes that have not
 /// reported.
@@ -37,7 +37,7 @@ struct Candidate<'a> {
 }
 
 /// Proposes an election if one is safe; otherwise records the missing conditions.
-pub(crate) fn elect(view: &View<'_>, draft: &mut Draft) {
+pub(crate) fn elect(view: &ClusterView<'_>, draft: &mut Draft) {
     let proofs = safety_proofs(view);
     let mut rejections = Vec::new();
     let mut candidates = Vec::new();
@@ -90,14 +90,14 @@ pub(crate) fn elect(view: &View<'_>, draft: &mut Draft) {
 /// Removes candidates with a local change, unless no other is left. In that case the other nodes are rebuilt from the
 /// winner ([`super::open`]).
 fn exclude_locally_changed<'a>(
-    view: &View<'_>,
+    view: &ClusterView<'_>,
     candidates: &mut Vec<Candidate<'a>>,
     rejections: &mut Vec<Unelectable<'a>>,
 ) {
     let has_intact_candidate = candidates.iter().any(|candidate| has_intact_data(candidate.facts));
     let all_revoked = view.spec.nodes.keys().all(|node| {
         view.fresh_report(node)
-            .is_some_and(|report| is_revoked_for(report, view.epoch()) && facts(report).is_some())
+            .is_some_and(|report| is_revoked_for(report, view.epoch()) && server_facts(report).is_some())
     });
     if !has_intact_candidate && (all_revoked || view.time_in_phase() >= LAST_RESORT_AFTER) {
         return;
@@ -113,7 +113,7 @@ fn exclude_locally_changed<'a>(
 
 /// Whether the node may stand in this election. During a pause only the recovered primary may. While the old primary is
 /// frozen, a switchover with a named target allows only that target.
-fn is_allowed(view: &View<'_>, node: &NodeId) -> bool {
+fn is_allowed(view: &ClusterView<'_>, node: &NodeId) -> bool {
     let frozen = || {
         view.state
             .deposed
@@ -136,7 +136,7 @@ fn is_allowed(view: &View<'_>, node: &NodeId) -> bool {
 
 /// Defers the election if the best candidate cannot open soon. Candidates keep applying meanwhile and the first to
 /// finish is elected. A more advanced node may also return, and no epoch is spent on a slow one.
-fn waits_for_ready_candidate(view: &View<'_>, candidates: &[Candidate<'_>], draft: &mut Draft) -> bool {
+fn waits_for_ready_candidate(view: &ClusterView<'_>, candidates: &[Candidate<'_>], draft: &mut Draft) -> bool {
     let best = candidates.first();
     if best.is_none_or(|best| readiness(view, best.node, best.facts).is_electable() || is_delayed(view, best.node)) {
         return false;
@@ -154,7 +154,12 @@ fn waits_for_ready_candidate(view: &View<'_>, candidates: &[Candidate<'_>], draf
 }
 
 /// Whether the first election still waits for a declared node.
-fn waits_for_all_nodes(view: &View<'_>, best: &Candidate<'_>, candidates: &[Candidate<'_>], draft: &mut Draft) -> bool {
+fn waits_for_all_nodes(
+    view: &ClusterView<'_>,
+    best: &Candidate<'_>,
+    candidates: &[Candidate<'_>],
+    draft: &mut Draft,
+) -> bool {
     let should_wait = matches!(best.proof.kind, ProofKind::Pristine | ProofKind::Seeded)
         && candidates.len() < view.spec.nodes.values().filter(|spec| spec.priority > 0).count()
         && view.time_in_phase() < FIRST_ELECTION_WAIT;
@@ -171,7 +176,7 @@ fn waits_for_all_nodes(view: &View<'_>, best: &Candidate<'_>, candidates: &[Cand
 /// The new ack set: the revoked nodes (in a switchover, also the replicating ones) that are on the candidate's history.
 /// A node without a final position is excluded, because it may prove to have more transactions, which the new term
 /// would make errant.
-fn next_ack_set(view: &View<'_>, best: &Candidate<'_>) -> BTreeMap<NodeId, Incarnation> {
+fn next_ack_set(view: &ClusterView<'_>, best: &Candidate<'_>) -> BTreeMap<NodeId, Incarnation> {
     let is_on_candidate_history =
         |facts: &ServerFacts| view.errant_gtids(facts).is_empty() && best.facts.received.covers(&facts.received);
     let frozen = best.proof.kind == ProofKind::Frozen;
@@ -180,7 +185,7 @@ fn next_ack_set(view: &View<'_>, best: &Candidate<'_>) -> BTreeMap<NodeId, Incar
             || (frozen && matches!(report.progress, Progress::Following { .. }) && report.vouch);
         // The seed is in no binlog, so an empty node could not replicate.
         let lacks_seed = view.state.seeded && report.pristine;
-        has_final_position && !lacks_seed && facts(report).is_some_and(is_on_candidate_history)
+        has_final_position && !lacks_seed && server_facts(report).is_some_and(is_on_candidate_history)
     };
     let others = || {
         view.spec
@@ -194,7 +199,7 @@ fn next_ack_set(view: &View<'_>, best: &Candidate<'_>) -> BTreeMap<NodeId, Incar
         let member = |report: &AgentReport| (report.node.clone(), report.incarnation.clone());
         reports.into_iter().map(member).collect::<BTreeMap<_, _>>()
     };
-    let local_change = |report: &AgentReport| facts(report).is_some_and(|facts| facts.local_change.is_some());
+    let local_change = |report: &AgentReport| server_facts(report).is_some_and(|facts| facts.local_change.is_some());
     let older = |report: &AgentReport| older(view, &report.node, best.node).is_some();
     let members_matching = |predicate: &dyn Fn(&AgentReport) -> bool| {
         members(
@@ -223,7 +228,7 @@ fn next_ack_set(view: &View<'_>, best: &Candidate<'_>) -> BTreeMap<NodeId, Incar
     found
 }
 
-fn propose(view: &View<'_>, best: &Candidate<'_>, ack_set: BTreeMap<NodeId, Incarnation>, draft: &mut Draft) {
+fn propose(view: &ClusterView<'_>, best: &Candidate<'_>, ack_set: BTreeMap<NodeId, Incarnation>, draft: &mut Draft) {
     let required = best.facts.received.clone();
     let backlog = best.facts.applied.missing_count(&required);
     let election = Election {

@@ -16,14 +16,14 @@ use super::reachability::{partition_between, router_connect_error};
 use super::readiness::{Readiness, apply_time, has_intact_data, obstacle, readiness};
 use super::safe::safety_proofs;
 use super::stream::replication_setup_error;
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// How long a silent primary or hung server gets to recover, before a node with a local change may replace it or a
 /// failover restarts it.
 const RECOVERY_WAIT: Duration = Duration::from_secs(10);
 
 /// The expected successor, or why there is none. There is none during a pause.
-pub(crate) fn forecast<'a>(view: &View<'a>) -> Forecast<'a> {
+pub(crate) fn forecast<'a>(view: &ClusterView<'a>) -> Forecast<'a> {
     let unpaused = account_for_failures(view, account_for_partitions(view, base_forecast(view)));
     let Some(pause) = &view.state.paused else {
         return unpaused;
@@ -41,7 +41,7 @@ pub(crate) fn forecast<'a>(view: &View<'a>) -> Forecast<'a> {
 }
 
 /// Removes the successor from the forecast if it could not open.
-fn account_for_failures<'a>(view: &View<'a>, base_forecast: Forecast<'a>) -> Forecast<'a> {
+fn account_for_failures<'a>(view: &ClusterView<'a>, base_forecast: Forecast<'a>) -> Forecast<'a> {
     let failure = |node| cannot_apply(view, node).or_else(|| failed_with_same_error(view, node));
     match base_forecast.successor.and_then(failure) {
         Some(note) => Forecast {
@@ -53,14 +53,14 @@ fn account_for_failures<'a>(view: &View<'a>, base_forecast: Forecast<'a>) -> For
     }
 }
 
-fn cannot_apply<'a>(view: &View<'a>, node: &'a NodeId) -> Option<ForecastNote<'a>> {
+fn cannot_apply<'a>(view: &ClusterView<'a>, node: &'a NodeId) -> Option<ForecastNote<'a>> {
     let facts =
         available_facts(view, node).filter(|facts| matches!(readiness(view, node, facts), Readiness::ApplierFailed))?;
     Some(ForecastNote::BestCannotApply(obstacle(view, node, facts)?))
 }
 
 /// While the elected node is stuck, a node that recently failed with the same error would not open either.
-fn failed_with_same_error<'a>(view: &View<'a>, node: &'a NodeId) -> Option<ForecastNote<'a>> {
+fn failed_with_same_error<'a>(view: &ClusterView<'a>, node: &'a NodeId) -> Option<ForecastNote<'a>> {
     let elected = view
         .state
         .primary
@@ -73,7 +73,7 @@ fn failed_with_same_error<'a>(view: &View<'a>, node: &'a NodeId) -> Option<Forec
 
 /// Accounts for a successor from which no other node can replicate. It would be elected, then abandoned for lack of an
 /// acknowledgement.
-fn account_for_partitions<'a>(view: &View<'a>, base_forecast: Forecast<'a>) -> Forecast<'a> {
+fn account_for_partitions<'a>(view: &ClusterView<'a>, base_forecast: Forecast<'a>) -> Forecast<'a> {
     let isolation = |node: &'a NodeId| {
         let acknowledgers = view.non_primaries().filter(|other| {
             *other != node && (available_facts(view, other).is_some() || recovers_by_restart(view, other))
@@ -82,7 +82,9 @@ fn account_for_partitions<'a>(view: &View<'a>, base_forecast: Forecast<'a>) -> F
             Some(why) => Some(Isolation::Partitioned(why)),
             // Its orders fail only because it hangs, and the failover restarts it.
             None if recovers_by_restart(view, acknowledger) => None,
-            None => replication_setup_error(view, acknowledger).map(|why| Isolation::CannotAttach(acknowledger, why)),
+            None => {
+                replication_setup_error(view, acknowledger).map(|why| Isolation::CannotReplicate(acknowledger, why))
+            }
         };
         let isolations: Option<Vec<Isolation<'a>>> = acknowledgers.map(blocker).collect();
         isolations?.pop().filter(|_| !view.allows_unprotected())
@@ -107,7 +109,7 @@ fn account_for_partitions<'a>(view: &View<'a>, base_forecast: Forecast<'a>) -> F
 }
 
 /// The forecast without regard to pauses, network partitions and failed promotions.
-pub(crate) fn base_forecast<'a>(view: &View<'a>) -> Forecast<'a> {
+pub(crate) fn base_forecast<'a>(view: &ClusterView<'a>) -> Forecast<'a> {
     let silence_threshold = view
         .state
         .primary
@@ -141,7 +143,12 @@ pub(crate) fn base_forecast<'a>(view: &View<'a>) -> Forecast<'a> {
 }
 
 /// What would delay or endanger the promotion of `node`. `hung` is a server that must be restarted to acknowledge.
-fn caveats<'a>(view: &View<'a>, node: &'a NodeId, facts: &'a ServerFacts, hung: Option<&'a NodeId>) -> Vec<Caveat<'a>> {
+fn caveats<'a>(
+    view: &ClusterView<'a>,
+    node: &'a NodeId,
+    facts: &'a ServerFacts,
+    hung: Option<&'a NodeId>,
+) -> Vec<Caveat<'a>> {
     let primary = view.state.primary.as_ref().and_then(|primary| view.report(primary));
     // One of Quorate's own tables on the primary was altered.
     let altered = primary.and_then(|report| report.finding(FindingCode::TableOwnAltered));
@@ -149,7 +156,7 @@ fn caveats<'a>(view: &View<'a>, node: &'a NodeId, facts: &'a ServerFacts, hung: 
         hung.map(Caveat::AcknowledgerHangs),
         obstacle(view, node, facts).map(Caveat::NotReady),
         stopped_acknowledger(view, node).map(|(acknowledger, error)| Caveat::AcknowledgerStopped(acknowledger, error)),
-        altered.map(Caveat::OwnTableAltered),
+        altered.map(Caveat::InternalTableAltered),
         router_connect_error(view, node).map(Caveat::UnreachableForRouters),
         facts.local_change.as_deref().map(Caveat::LocalChange),
     ];
@@ -158,7 +165,7 @@ fn caveats<'a>(view: &View<'a>, node: &'a NodeId, facts: &'a ServerFacts, hung: 
 
 /// A replica and its error, if every replica that could acknowledge for `successor` has stopped receiving. The
 /// successor's binlog may also lack the transactions that they need.
-fn stopped_acknowledger<'a>(view: &View<'a>, successor: &NodeId) -> Option<(&'a NodeId, &'a ReplicationError)> {
+fn stopped_acknowledger<'a>(view: &ClusterView<'a>, successor: &NodeId) -> Option<(&'a NodeId, &'a ReplicationError)> {
     let others = view.non_primaries().filter(|other| *other != successor);
     let acknowledgers = others.filter_map(|other| Some((other, available_facts(view, other)?)));
     let errors = acknowledgers.map(|(other, facts)| {
@@ -173,7 +180,7 @@ fn stopped_acknowledger<'a>(view: &View<'a>, successor: &NodeId) -> Option<(&'a 
 
 /// Why a new epoch could not get a primary, if so. A candidate that never opened counts as a possible primary or
 /// replica.
-pub(crate) fn no_successor_reason<'a>(view: &View<'a>) -> Option<NoSuccessor<'a>> {
+pub(crate) fn no_successor_reason<'a>(view: &ClusterView<'a>) -> Option<NoSuccessor<'a>> {
     let elected = view.state.phase == Phase::Elected;
     let found = if has_restartable_hung_server(view) {
         best(view, elected)
@@ -198,44 +205,44 @@ pub(crate) fn no_successor_reason<'a>(view: &View<'a>) -> Option<NoSuccessor<'a>
 
 /// Whether a server has hung for long while its agent runs. The next epoch restarts it, and it can then acknowledge. A
 /// short stall is waited out, because crash recovery can take longer.
-fn has_restartable_hung_server(view: &View<'_>) -> bool {
+fn has_restartable_hung_server(view: &ClusterView<'_>) -> bool {
     let mut nodes = view.spec.nodes.keys();
     nodes.any(|node| is_restartable(view, node, RECOVERY_WAIT))
 }
 
 /// Whether a failover would restart this hung server, so that it could acknowledge. The forecast assumes that the hang
 /// persists.
-fn recovers_by_restart(view: &View<'_>, node: &NodeId) -> bool {
+fn recovers_by_restart(view: &ClusterView<'_>, node: &NodeId) -> bool {
     is_restartable(view, node, Duration::ZERO) && consistent_facts(view, node).is_some()
 }
 
 /// Whether a server has hung for longer than `min_hang`, and nothing else is wrong with its machine.
-fn is_restartable(view: &View<'_>, node: &NodeId, min_hang: Duration) -> bool {
+fn is_restartable(view: &ClusterView<'_>, node: &NodeId, min_hang: Duration) -> bool {
     let is_hung = view.server_hang(node).is_some() && view.response_age(node) > Some(min_hang);
     is_hung && view.disk_stall(node).is_none()
 }
 
 /// Whether the primary has been silent for longer than `RECOVERY_WAIT`.
-fn is_primary_long_silent(view: &View<'_>) -> bool {
+fn is_primary_long_silent(view: &ClusterView<'_>) -> bool {
     let primary = view.state.primary.as_ref();
     primary.is_none_or(|primary| view.silence(primary) > RECOVERY_WAIT)
 }
 
 /// The nodes that could replace the elected candidate, best first.
-pub(crate) fn alternatives<'a>(view: &View<'a>) -> Vec<(&'a NodeId, &'a ServerFacts)> {
+pub(crate) fn alternatives<'a>(view: &ClusterView<'a>) -> Vec<(&'a NodeId, &'a ServerFacts)> {
     let mut eligible = successors(view, false).unwrap_or_default();
     eligible.retain(|(_, facts)| facts.local_change.is_none());
     eligible
 }
 
 /// The nodes that may take part in the next epoch.
-fn participants<'a>(view: &View<'a>, include_primary: bool) -> impl Iterator<Item = &'a NodeId> {
+fn participants<'a>(view: &ClusterView<'a>, include_primary: bool) -> impl Iterator<Item = &'a NodeId> {
     view.non_primaries()
         .chain(view.state.primary.iter().filter(move |_| include_primary))
 }
 
 /// The best candidate for the next epoch, whether or not a replica could acknowledge its writes.
-fn best<'a>(view: &View<'a>, include_primary: bool) -> Result<(&'a NodeId, &'a ServerFacts), NoSuccessor<'a>> {
+fn best<'a>(view: &ClusterView<'a>, include_primary: bool) -> Result<(&'a NodeId, &'a ServerFacts), NoSuccessor<'a>> {
     let disk_stall_reason = |node| Some(NoSuccessor::NoWritableCandidate(node, view.disk_stall(node)?));
     let first = successors(view, include_primary)?.first().copied();
     first.ok_or_else(|| {
@@ -245,7 +252,10 @@ fn best<'a>(view: &View<'a>, include_primary: bool) -> Result<(&'a NodeId, &'a S
     })
 }
 
-fn successor<'a>(view: &View<'a>, include_primary: bool) -> Result<(&'a NodeId, &'a ServerFacts), NoSuccessor<'a>> {
+fn successor<'a>(
+    view: &ClusterView<'a>,
+    include_primary: bool,
+) -> Result<(&'a NodeId, &'a ServerFacts), NoSuccessor<'a>> {
     let best = best(view, include_primary)?;
     let acknowledger =
         participants(view, include_primary).any(|node| node != best.0 && available_facts(view, node).is_some());
@@ -257,7 +267,7 @@ fn successor<'a>(view: &View<'a>, include_primary: bool) -> Result<(&'a NodeId, 
 
 /// All candidates for the next epoch, best first, or why the ack set could not prove any of them safe.
 fn successors<'a>(
-    view: &View<'a>,
+    view: &ClusterView<'a>,
     include_primary: bool,
 ) -> Result<Vec<(&'a NodeId, &'a ServerFacts)>, NoSuccessor<'a>> {
     if !matches!(view.state.phase, Phase::Elected | Phase::Open) {
@@ -289,25 +299,25 @@ fn successors<'a>(
 }
 
 /// The facts of a node that could be promoted or acknowledge now. That excludes a failed disk and a hung server.
-pub(crate) fn available_facts<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
+pub(crate) fn available_facts<'a>(view: &ClusterView<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
     consistent_facts(view, node).filter(|_| view.stall(node).is_none())
 }
 
 /// The facts of a reporting node whose directory is registered and has no errant transaction.
-fn consistent_facts<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
+fn consistent_facts<'a>(view: &ClusterView<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
     let report = view.fresh_report(node).filter(|report| view.is_registered(report))?;
-    facts(report).filter(|facts| view.errant_gtids(facts).is_empty())
+    server_facts(report).filter(|facts| view.errant_gtids(facts).is_empty())
 }
 
 /// A member of the ack set that could be revoked and vouch now.
-fn vouching_member<'a>(view: &View<'a>, member: &'a NodeId) -> Result<&'a ServerFacts, NoSuccessor<'a>> {
+fn vouching_member<'a>(view: &ClusterView<'a>, member: &'a NodeId) -> Result<&'a ServerFacts, NoSuccessor<'a>> {
     let report = view
         .fresh_report(member)
         .ok_or_else(|| NoSuccessor::MemberSilent(member, view.silence(member)))?;
     if view.state.ack_set.get(member) != Some(&report.incarnation) {
         return Err(NoSuccessor::MemberDirectoryReplaced(member));
     }
-    let facts = facts(report).ok_or(NoSuccessor::MemberDown(member))?;
+    let facts = server_facts(report).ok_or(NoSuccessor::MemberDown(member))?;
     if let Some(why) = view.server_hang(member) {
         return Err(NoSuccessor::MemberHangs(member, why));
     }
@@ -318,10 +328,10 @@ fn vouching_member<'a>(view: &View<'a>, member: &'a NodeId) -> Result<&'a Server
 }
 
 /// The node that could become primary without a replica to acknowledge, when there is no working primary.
-pub(crate) fn standalone_candidate<'a>(view: &View<'a>) -> Result<&'a NodeId, NoSuccessor<'a>> {
+pub(crate) fn standalone_candidate<'a>(view: &ClusterView<'a>) -> Result<&'a NodeId, NoSuccessor<'a>> {
     let can_apply = |facts: &ServerFacts| facts.apply_failure.is_none() || facts.applied.covers(&facts.received);
     let has_required = |node: &&NodeId| {
-        let facts = view.fresh_report(node).and_then(facts);
+        let facts = view.fresh_report(node).and_then(server_facts);
         facts.is_some_and(|facts| {
             can_apply(facts) && view.errant_gtids(facts).is_empty() && facts.received.covers(&view.state.required)
         })
@@ -335,7 +345,7 @@ pub(crate) fn standalone_candidate<'a>(view: &View<'a>) -> Result<&'a NodeId, No
             }
             // A crashed primary may have had more transactions than it has after its restart.
             let satisfies_proof = |node: &&NodeId, proof: &SafetyProof| {
-                let facts = view.fresh_report(node).and_then(facts);
+                let facts = view.fresh_report(node).and_then(server_facts);
                 facts.is_some_and(|facts| {
                     proof
                         .min_positions

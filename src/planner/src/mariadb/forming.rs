@@ -9,10 +9,10 @@ use quorate_model::{Cause, Change, Epoch, NodeId};
 use super::draft::Draft;
 use super::explain::{Action, EpochFact, FormingWait, Reason, Wait};
 use super::seed;
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// Starts all nodes behind the boot gate, and begins the first epoch once each is empty or holds the seed.
-pub(crate) fn form(view: &View<'_>, draft: &mut Draft) {
+pub(crate) fn form(view: &ClusterView<'_>, draft: &mut Draft) {
     let mut evidence = Vec::new();
     let mut missing = Vec::new();
     let found = seed::find(view);
@@ -56,7 +56,11 @@ pub(crate) fn form(view: &View<'_>, draft: &mut Draft) {
     });
 }
 
-fn check_initial_state<'a>(view: &View<'a>, node: &'a NodeId, is_seeded: bool) -> Result<Evidence, FormingWait<'a>> {
+fn check_initial_state<'a>(
+    view: &ClusterView<'a>,
+    node: &'a NodeId,
+    is_seeded: bool,
+) -> Result<Evidence, FormingWait<'a>> {
     let Some(report) = view.fresh_report(node) else {
         return Err(if view.report(node).is_some() {
             FormingWait::Silent(node, view.silence(node))
@@ -67,7 +71,7 @@ fn check_initial_state<'a>(view: &View<'a>, node: &'a NodeId, is_seeded: bool) -
     if is_seeded && (report.pristine || view.state.rebuilds.contains_key(node)) {
         return Err(FormingWait::SeedCopy(node));
     }
-    let Some(facts) = facts(report) else {
+    let Some(facts) = server_facts(report) else {
         return Err(FormingWait::ServerStart(node));
     };
     let is_empty = report.pristine && facts.binlog_state.is_empty() && facts.applied.is_empty();

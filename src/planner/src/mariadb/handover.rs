@@ -16,14 +16,14 @@ use super::reachability::{
 };
 use super::switchover::precheck;
 use super::versions::{older, outdated};
-use super::view::View;
+use super::view::ClusterView;
 
 /// The longer wait if the new primary is unreachable too. The routers are then the likely cause, and repeated
 /// switchovers would not help.
 const REPEAT_UNREACHABLE_WAIT: Duration = Duration::from_secs(60);
 
 /// Begins a switchover if the primary's agent is shutting down.
-pub(crate) fn on_planned_stop(view: &View<'_>, draft: &mut Draft) {
+pub(crate) fn on_planned_stop(view: &ClusterView<'_>, draft: &mut Draft) {
     let Some(primary) = view.state.primary.as_ref() else {
         return;
     };
@@ -58,7 +58,7 @@ pub(crate) fn on_planned_stop(view: &View<'_>, draft: &mut Draft) {
 
 /// After a failover to a newer major version, switches back to an older replica that had to follow it. A primary chosen
 /// by a switchover stays.
-pub(crate) fn to_older_version(view: &View<'_>, draft: &mut Draft) {
+pub(crate) fn to_older_version(view: &ClusterView<'_>, draft: &mut Draft) {
     let Some(primary) = view.state.primary.as_ref().filter(|_| view.state.paused.is_none()) else {
         return;
     };
@@ -91,7 +91,7 @@ pub(crate) fn to_older_version(view: &View<'_>, draft: &mut Draft) {
 }
 
 /// Switches over from a primary that no router can reach to a replica that they can reach.
-pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
+pub(crate) fn to_reachable(view: &ClusterView<'_>, draft: &mut Draft) {
     let Some(primary) = view.state.primary.as_ref() else {
         return;
     };

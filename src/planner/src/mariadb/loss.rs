@@ -7,7 +7,7 @@ use super::explain::Refusal;
 use super::refused::Refused;
 use super::remediation::{has_cancellable_rebuild, is_lost, most_advanced};
 use super::service;
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// The consequences of declaring a node lost now.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub struct Loss {
 ///
 /// No data needs to be given up, or giving it up would not restore writes.
 pub fn loss_precheck(state: &State, observed: &Observations, now: Moment, node: &NodeId) -> Result<Loss, Refused> {
-    let view = View::new(state, observed, now).filter(|view| view.state.phase != Phase::Forming);
+    let view = ClusterView::new(state, observed, now).filter(|view| view.state.phase != Phase::Forming);
     // Declaring the first of two nodes lost begins an epoch, which is not reported as blocked for some seconds.
     let loss_in_progress = state.phase == Phase::Revoking && state.accepts_loss();
     let Some(view) = view.filter(|view| loss_in_progress || service::blocked(view).is_some()) else {
@@ -42,7 +42,7 @@ pub fn loss_precheck(state: &State, observed: &Observations, now: Moment, node: 
         return Err(Refusal::OldDirectoryIntact(node).into());
     }
     let next_primary = most_advanced(&view).ok_or(Refusal::NoReachableCandidate)?;
-    let received = |node: &NodeId| view.report(node).and_then(facts).map(|facts| &facts.received);
+    let received = |node: &NodeId| view.report(node).and_then(server_facts).map(|facts| &facts.received);
     let known_lost = received(next_primary).zip(received(node));
     Ok(Loss {
         next_primary: next_primary.clone(),

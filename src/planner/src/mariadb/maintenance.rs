@@ -13,7 +13,7 @@ use super::explain::{Action, EpochFact, MaintenanceEffect, Reason, Refusal, Swit
 use super::refused::Refused;
 use super::stream::is_receiving_events;
 use super::switchover::precheck;
-use super::view::{View, facts, is_revoked_for};
+use super::view::{ClusterView, is_revoked_for, server_facts};
 
 /// Each attempt interrupts writes, so a failed switchover is not repeated at once.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
@@ -32,7 +32,7 @@ pub fn maintenance_precheck(
     node: &NodeId,
     on: bool,
 ) -> Result<Vec<String>, Refused> {
-    let Some(view) = View::new(state, observed, now).filter(|view| view.spec.nodes.contains_key(node)) else {
+    let Some(view) = ClusterView::new(state, observed, now).filter(|view| view.spec.nodes.contains_key(node)) else {
         return Err(Refusal::NodeNotDeclared(node).into());
     };
     if !state.supports_maintenance() {
@@ -54,9 +54,10 @@ pub fn maintenance_precheck(
     Ok(effects.into_iter().map(String::from).collect())
 }
 
-fn enter<'a>(view: &View<'a>, node: &'a NodeId) -> Result<Vec<MaintenanceEffect<'a>>, Refusal<'a>> {
-    let is_open =
-        |primary: &&NodeId| view.state.phase == Phase::Open && view.fresh_report(primary).and_then(facts).is_some();
+fn enter<'a>(view: &ClusterView<'a>, node: &'a NodeId) -> Result<Vec<MaintenanceEffect<'a>>, Refusal<'a>> {
+    let is_open = |primary: &&NodeId| {
+        view.state.phase == Phase::Open && view.fresh_report(primary).and_then(server_facts).is_some()
+    };
     let Some(primary) = view.state.primary.as_ref().filter(is_open) else {
         return Err(Refusal::FailoverMayNeedNode(node));
     };
@@ -79,7 +80,7 @@ fn enter<'a>(view: &View<'a>, node: &'a NodeId) -> Result<Vec<MaintenanceEffect<
 }
 
 /// How many replicas could still acknowledge writes if `node` and all nodes in maintenance were stopped.
-fn remaining_replicas<'a>(view: &View<'a>, primary: &'a NodeId, node: &'a NodeId) -> Result<usize, Refusal<'a>> {
+fn remaining_replicas<'a>(view: &ClusterView<'a>, primary: &'a NodeId, node: &'a NodeId) -> Result<usize, Refusal<'a>> {
     let stays_in_service = |other: &NodeId| other != node && !view.in_maintenance(other);
     let acknowledges = |other: &NodeId| {
         view.state.ack_set.contains_key(other)
@@ -103,7 +104,7 @@ fn remaining_replicas<'a>(view: &View<'a>, primary: &'a NodeId, node: &'a NodeId
     Ok(left - 1)
 }
 
-fn successor<'a>(view: &View<'a>) -> Result<&'a NodeId, Refusal<'a>> {
+fn successor<'a>(view: &ClusterView<'a>) -> Result<&'a NodeId, Refusal<'a>> {
     if view.state.paused.is_some() {
         return Err(Refusal::Paused);
     }
@@ -115,7 +116,7 @@ fn successor<'a>(view: &View<'a>) -> Result<&'a NodeId, Refusal<'a>> {
 }
 
 /// Begins a switchover if the primary is in maintenance.
-pub(crate) fn switch_away(view: &View<'_>, draft: &mut Draft) {
+pub(crate) fn switch_away(view: &ClusterView<'_>, draft: &mut Draft) {
     let Some(primary) = view.state.primary.as_ref().filter(|node| view.in_maintenance(node)) else {
         return;
     };
@@ -149,7 +150,7 @@ pub(crate) fn switch_away(view: &View<'_>, draft: &mut Draft) {
 }
 
 /// Whether the current epoch is an aborted switchover, or replaced a candidate that did not open.
-fn last_promotion_failed(view: &View<'_>) -> bool {
+fn last_promotion_failed(view: &ClusterView<'_>) -> bool {
     view.state.history.back().is_some_and(|epoch| {
         let aborted = matches!(epoch.cause, Cause::Switchover { .. }) && epoch.primary == epoch.deposed;
         aborted || epoch.cause == Cause::CandidateLost
@@ -157,13 +158,13 @@ fn last_promotion_failed(view: &View<'_>) -> bool {
 }
 
 /// Holds back the election of a node in maintenance that may be the best candidate only because it reported first.
-pub(crate) fn delays_election(view: &View<'_>, best: &NodeId, draft: &mut Draft) -> bool {
+pub(crate) fn delays_election(view: &ClusterView<'_>, best: &NodeId, draft: &mut Draft) -> bool {
     let is_pending = |node: &NodeId| {
         !view.in_maintenance(node)
             && view.state.deposed.as_ref() != Some(node)
             && view
                 .fresh_report(node)
-                .is_some_and(|report| facts(report).is_some() && !is_revoked_for(report, view.epoch()))
+                .is_some_and(|report| server_facts(report).is_some() && !is_revoked_for(report, view.epoch()))
     };
     let should_wait =
         view.in_maintenance(best) && view.time_in_phase() < ELECTION_WAIT && view.non_primaries().any(is_pending);

@@ -14,7 +14,7 @@ use quorate_model::{Moment, NodeId};
 use super::diverged::diverged;
 use super::explain::RebuildCause;
 use super::versions::outdated;
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// A permanent error counts after this long, which covers several retries.
 const PERMANENT_ERROR_WAIT: Duration = Duration::from_secs(10);
@@ -59,7 +59,7 @@ pub(crate) struct RebuildNeed<'a> {
 
 /// Why a replica needs a rebuild, if it does. This needs an open epoch, because the authoritative history is undecided
 /// before.
-pub(crate) fn rebuild_need<'a>(view: &View<'a>, node: &'a NodeId) -> Option<RebuildNeed<'a>> {
+pub(crate) fn rebuild_need<'a>(view: &ClusterView<'a>, node: &'a NodeId) -> Option<RebuildNeed<'a>> {
     if view.state.phase != Phase::Open || view.state.primary.as_ref() == Some(node) {
         return None;
     }
@@ -101,7 +101,7 @@ pub(crate) fn rebuild_need<'a>(view: &View<'a>, node: &'a NodeId) -> Option<Rebu
 
 /// The end of the backoff for a node that keeps diverging. Repeated divergence means that its cause persists, usually
 /// an application that bypasses the proxy, and each copy loads its source.
-fn divergence_backoff(view: &View<'_>, node: &NodeId) -> Option<Moment> {
+fn divergence_backoff(view: &ClusterView<'_>, node: &NodeId) -> Option<Moment> {
     let repeats = *view.observed.repeat_replacements.get(node)?;
     let wait = DIVERGENCE_BACKOFF_STEP
         .saturating_mul(repeats)
@@ -111,7 +111,7 @@ fn divergence_backoff(view: &View<'_>, node: &NodeId) -> Option<Moment> {
 
 /// The cause of a fault that calls for a rebuild, and how long it must last first.
 fn classify_fault<'a>(
-    view: &View<'a>,
+    view: &ClusterView<'a>,
     report: &'a AgentReport,
     fault: &'a PersistentFault,
 ) -> Option<(RebuildCause<'a>, Duration)> {
@@ -159,14 +159,14 @@ fn classify_fault<'a>(
 }
 
 /// Whether the primary has written more than this node has applied.
-fn is_behind_primary(view: &View<'_>, replica_facts: &ServerFacts) -> bool {
+fn is_behind_primary(view: &ClusterView<'_>, replica_facts: &ServerFacts) -> bool {
     let primary = view
         .state
         .primary
         .as_ref()
         .and_then(|primary| view.fresh_report(primary));
     primary
-        .and_then(facts)
+        .and_then(server_facts)
         .is_some_and(|primary_facts| !replica_facts.applied.covers(&primary_facts.binlog_pos))
 }
 

@@ -12,10 +12,10 @@ use quorate_model::{Change, Moment, NodeId, OperationId, RouterId};
 use super::ackset;
 use super::draft::Draft;
 use super::explain::{Action, EpochFact, Reason, RebuildCause, Wait};
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// The order for the elected node.
-pub(crate) fn promote(view: &View<'_>, draft: &mut Draft) {
+pub(crate) fn promote(view: &ClusterView<'_>, draft: &mut Draft) {
     let Some(primary) = view.state.primary.as_ref() else {
         return;
     };
@@ -36,7 +36,7 @@ pub(crate) fn promote(view: &View<'_>, draft: &mut Draft) {
 }
 
 /// Opens the epoch once its first transaction is acknowledged and no reader of the old primary is left.
-pub(crate) fn open(view: &View<'_>, draft: &mut Draft) {
+pub(crate) fn open(view: &ClusterView<'_>, draft: &mut Draft) {
     let Some(primary) = view
         .state
         .primary
@@ -81,11 +81,11 @@ pub(crate) fn open(view: &View<'_>, draft: &mut Draft) {
 
 /// Whether an ack set member has the epoch row, or the set is empty. An acknowledgement does not prove this: replicas
 /// also acknowledge events that they are configured to ignore.
-fn epoch_row_is_replicated(view: &View<'_>, epoch_row: &Gtid) -> bool {
+fn epoch_row_is_replicated(view: &ClusterView<'_>, epoch_row: &Gtid) -> bool {
     let row: GtidSet = [*epoch_row].into_iter().collect();
     let has_epoch_row = |node: &NodeId| {
         view.report(node)
-            .and_then(facts)
+            .and_then(server_facts)
             .is_some_and(|facts| facts.received.covers(&row))
     };
     view.state.ack_set.is_empty() || view.state.ack_set.keys().any(has_epoch_row)
@@ -93,10 +93,10 @@ fn epoch_row_is_replicated(view: &View<'_>, epoch_row: &Gtid) -> bool {
 
 /// Rebuilds all other nodes if the primary was elected as a last resort with a local change. Once it opens, its data is
 /// authoritative.
-fn rebuild_replicas_after_local_change(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
+fn rebuild_replicas_after_local_change(view: &ClusterView<'_>, primary: &NodeId, draft: &mut Draft) {
     let Some(local_change) = view
         .report(primary)
-        .and_then(facts)
+        .and_then(server_facts)
         .and_then(|facts| facts.local_change.as_ref())
     else {
         return;
@@ -118,7 +118,7 @@ fn rebuild_replicas_after_local_change(view: &View<'_>, primary: &NodeId, draft:
 }
 
 /// Returns evidence that no router can still read from the old primary, or the missing condition and its deadline.
-fn read_fence<'a>(view: &View<'a>, primary: &'a NodeId) -> Result<Evidence, (Wait<'a>, Moment)> {
+fn read_fence<'a>(view: &ClusterView<'a>, primary: &'a NodeId) -> Result<Evidence, (Wait<'a>, Moment)> {
     let Some(old) = view.state.deposed.as_ref() else {
         return Ok(Evidence::new("planner", EpochFact::NoOldPrimary));
     };
@@ -155,7 +155,7 @@ fn read_fence<'a>(view: &View<'a>, primary: &'a NodeId) -> Result<Evidence, (Wai
 
 /// The routers that may still have connections of a lower epoch; none if routers are not admitted by name. A reporting
 /// router counts even if it is not admitted, because its removal may have raced with its return.
-fn unconfirmed<'a>(view: &View<'a>) -> Option<Vec<&'a RouterId>> {
+fn unconfirmed<'a>(view: &ClusterView<'a>) -> Option<Vec<&'a RouterId>> {
     let Admission::Named(committed) = &view.state.routers else {
         return None;
     };

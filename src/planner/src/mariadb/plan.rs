@@ -12,7 +12,7 @@ use quorate_model::{Change, Moment, NodeId};
 use super::draft::Draft;
 use super::explain::{Action, Reason, Wait};
 use super::switchover::{self, Stage};
-use super::view::View;
+use super::view::ClusterView;
 use super::{
     ackset, begin, candidate, elect, forecast, forming, handover, maintenance, open, rebuild, register, rejoin, revoke,
     routers, routes, service, suspect, tail, verdict,
@@ -22,7 +22,7 @@ use super::{
 #[must_use]
 pub fn plan(state: &State, observed: &Observations, now: Moment) -> Plan {
     let mut draft = Draft::new(state);
-    let Some(view) = View::new(state, observed, now) else {
+    let Some(view) = ClusterView::new(state, observed, now) else {
         draft.wait_for(Action::Everything, Wait::Declaration, None);
         return Plan {
             changes: draft.changes,
@@ -57,7 +57,7 @@ pub fn plan(state: &State, observed: &Observations, now: Moment) -> Plan {
         reasons: draft.reasons,
         held_back: draft.held_back,
         // Each node's role and condition, for status output.
-        nodes: verdict::verdicts(&view),
+        nodes: verdict::assess_nodes(&view),
         blocked: service::blocked(&view).map(Into::into),
         forecast: forecast::forecast(&view).into(),
     }
@@ -65,7 +65,7 @@ pub fn plan(state: &State, observed: &Observations, now: Moment) -> Plan {
 
 /// Whether an agent has promised an epoch beyond the committed one. This log is then stale, and no decision based on it
 /// is safe.
-fn log_is_stale(view: &View<'_>, draft: &mut Draft) -> bool {
+fn log_is_stale(view: &ClusterView<'_>, draft: &mut Draft) -> bool {
     let is_cluster_node = |node: &NodeId| {
         view.spec.nodes.contains_key(node)
             || view.state.ack_set.contains_key(node)
@@ -94,7 +94,7 @@ fn log_is_stale(view: &View<'_>, draft: &mut Draft) -> bool {
     true
 }
 
-fn decide(view: &View<'_>, draft: &mut Draft) {
+fn decide(view: &ClusterView<'_>, draft: &mut Draft) {
     register::register(view, draft);
     routers::adjust(view, draft);
     match view.state.phase {
@@ -142,7 +142,7 @@ const fn is_about_routers(change: &Change) -> bool {
     matches!(change, Change::RoutersAdmitted { .. })
 }
 
-fn set_binlog_truncation(view: &View<'_>, draft: &mut Draft) {
+fn set_binlog_truncation(view: &ClusterView<'_>, draft: &mut Draft) {
     let ordered: Vec<NodeId> = draft.orders.keys().cloned().collect();
     for node in ordered {
         if let Some(end) = tail::binlog_to_keep(view, &node) {
@@ -152,7 +152,7 @@ fn set_binlog_truncation(view: &View<'_>, draft: &mut Draft) {
 }
 
 /// Plans ack set changes and rebuilds, unless this plan begins or opens an epoch.
-fn maintain_replicas(view: &View<'_>, draft: &mut Draft) {
+fn maintain_replicas(view: &ClusterView<'_>, draft: &mut Draft) {
     let changes_epoch = draft
         .changes
         .iter()
@@ -165,7 +165,7 @@ fn maintain_replicas(view: &View<'_>, draft: &mut Draft) {
     }
 }
 
-fn serve(view: &View<'_>, draft: &mut Draft) {
+fn serve(view: &ClusterView<'_>, draft: &mut Draft) {
     if let Some(primary) = view.state.primary.as_ref() {
         let task = Task::Serve {
             ack_set: ackset::desired_members(view),

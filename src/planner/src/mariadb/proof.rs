@@ -6,7 +6,7 @@ use quorate_model::mariadb::{Evidence, GtidSet, Progress, ServerState};
 
 use super::explain::{MissingProof, UnknownPosition};
 use super::proof_kind::ProofKind;
-use super::view::{View, facts, is_revoked_for};
+use super::view::{ClusterView, is_revoked_for, server_facts};
 
 /// A proof that a node that covers all `min_positions` may be elected.
 #[derive(Debug, Clone)]
@@ -25,7 +25,10 @@ pub(crate) struct SafetyProofs<'a> {
 }
 
 /// The final position of an ack set member, its received GTIDs after it was revoked, or why it is not known.
-pub(crate) fn member_position<'a>(view: &View<'a>, member: &'a NodeId) -> Result<&'a GtidSet, UnknownPosition<'a>> {
+pub(crate) fn member_position<'a>(
+    view: &ClusterView<'a>,
+    member: &'a NodeId,
+) -> Result<&'a GtidSet, UnknownPosition<'a>> {
     let epoch = view.epoch();
     let Some(report) = view.report(member) else {
         return Err(UnknownPosition::MemberNeverReported(member));
@@ -51,7 +54,7 @@ pub(crate) fn member_position<'a>(view: &View<'a>, member: &'a NodeId) -> Result
     if !report.vouch {
         return Err(UnknownPosition::CannotVouch(member, silence));
     }
-    facts(report)
+    server_facts(report)
         .map(|facts| &facts.received)
         .ok_or(UnknownPosition::ServerDown(member, silence))
 }

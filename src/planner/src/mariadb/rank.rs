@@ -10,12 +10,12 @@ use quorate_model::mariadb::ServerFacts;
 use super::reachability::{failed_elections, failing_router_count, router_connect_error};
 use super::readiness::readiness;
 use super::versions::series;
-use super::view::{View, max_seq};
+use super::view::{ClusterView, max_seq};
 
 /// The sort key of a candidate; lower is better. In order: writable disk, ready soonest, reachable by most routers,
 /// fewest failed elections, not in maintenance, older major version, unreachable for the fewest routers, most received,
 /// least to apply, not the deposed primary, not shutting down, priority, name.
-pub(crate) fn rank<'a>(view: &View<'_>, node: &'a NodeId, facts: &ServerFacts) -> impl Ord + use<'a> {
+pub(crate) fn rank<'a>(view: &ClusterView<'_>, node: &'a NodeId, facts: &ServerFacts) -> impl Ord + use<'a> {
     let is_stopping = view.report(node).is_some_and(|report| report.wants_handover);
     let priority = view.spec.nodes.get(node).map(|spec| spec.priority).unwrap_or_default();
     (

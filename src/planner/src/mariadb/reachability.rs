@@ -10,7 +10,7 @@ use quorate_model::mariadb::{Admission, EpochRecord, EvidenceCode, RouterReport}
 use quorate_model::{Moment, NodeId, RouterId};
 
 use super::explain::Partition;
-use super::view::View;
+use super::view::ClusterView;
 
 /// The number of routers whose reports are sampled; there may be thousands.
 const ROUTER_SAMPLE_SIZE: usize = 16;
@@ -22,28 +22,28 @@ const RECONNECT_GRACE: Duration = Duration::from_secs(5);
 pub(crate) const UNREACHABLE_GRACE: Duration = Duration::from_secs(10);
 
 /// Why `from` cannot connect to `to`, if both are reporting.
-pub(crate) fn partition_between<'a>(view: &View<'a>, from: &'a NodeId, to: &'a NodeId) -> Option<Partition<'a>> {
+pub(crate) fn partition_between<'a>(view: &ClusterView<'a>, from: &'a NodeId, to: &'a NodeId) -> Option<Partition<'a>> {
     let error = view.fresh_report(from)?.unreachable.get(to)?;
     let link = view.fresh_report(to).and_then(|_| view.observed.links.get(to))?;
     (view.now.since(link.since) > RECONNECT_GRACE).then(|| Partition { from, to, error })
 }
 
 /// The fresh reports of the sampled routers.
-fn sampled_reports<'a>(view: &View<'a>) -> impl Iterator<Item = &'a RouterReport> {
+fn sampled_reports<'a>(view: &ClusterView<'a>) -> impl Iterator<Item = &'a RouterReport> {
     let (routers, now) = (view.observed.routers.values(), view.now);
     let reporting = routers.filter(move |observed| now.since(observed.at) <= RouterReport::AGE_MAX);
     reporting.take(ROUTER_SAMPLE_SIZE).map(|observed| &observed.value)
 }
 
 /// How many routers cannot reach the node.
-pub(crate) fn failing_router_count(view: &View<'_>, node: &NodeId) -> usize {
+pub(crate) fn failing_router_count(view: &ClusterView<'_>, node: &NodeId) -> usize {
     sampled_reports(view)
         .filter(|it| it.unreachable.contains_key(node))
         .count()
 }
 
 /// Why most routers cannot reach the node, if so.
-pub(crate) fn router_connect_error<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str> {
+pub(crate) fn router_connect_error<'a>(view: &ClusterView<'a>, node: &NodeId) -> Option<&'a str> {
     let why = sampled_reports(view).find_map(|it| it.unreachable.get(node))?;
     (failing_router_count(view, node) * 2 > sampled_reports(view).count()).then_some(why)
 }
@@ -51,7 +51,7 @@ pub(crate) fn router_connect_error<'a>(view: &View<'a>, node: &NodeId) -> Option
 /// Whether at least half of the routers have connected to the node while the primary is unreachable.
 ///
 /// The absence of a failure is no evidence, since a router may not have dialled the node. It counts only for routers too old to probe.
-pub(crate) fn is_reachable_alternative(view: &View<'_>, node: &NodeId) -> bool {
+pub(crate) fn is_reachable_alternative(view: &ClusterView<'_>, node: &NodeId) -> bool {
     let reaches = |report: &&RouterReport| {
         !report.unreachable.contains_key(node)
             && report
@@ -63,7 +63,7 @@ pub(crate) fn is_reachable_alternative(view: &View<'_>, node: &NodeId) -> bool {
 }
 
 /// Whether there is at least one router, and every router has a fresh report that lists the node as unreachable.
-pub(crate) fn is_unreachable_for_all_routers(view: &View<'_>, node: &NodeId) -> bool {
+pub(crate) fn is_unreachable_for_all_routers(view: &ClusterView<'_>, node: &NodeId) -> bool {
     let mut routers = view.observed.routers.values();
     !view.observed.routers.is_empty()
         && routers.all(|observed| {
@@ -72,7 +72,7 @@ pub(crate) fn is_unreachable_for_all_routers(view: &View<'_>, node: &NodeId) -> 
 }
 
 /// Since when, in this phase, no router has been able to connect to the node.
-pub(crate) fn unreachable_since(view: &View<'_>, node: &NodeId) -> Option<Moment> {
+pub(crate) fn unreachable_since(view: &ClusterView<'_>, node: &NodeId) -> Option<Moment> {
     // A router that has not reported to this leader may still be writing.
     let all_reported = match &view.state.routers {
         Admission::Named(names) => names.iter().all(|name| view.observed.routers.contains_key(name)),
@@ -83,7 +83,7 @@ pub(crate) fn unreachable_since(view: &View<'_>, node: &NodeId) -> Option<Moment
 }
 
 /// A silent router, if all reporting ones cannot connect to the node. It may still be writing there.
-pub(crate) fn silent_router<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a RouterId> {
+pub(crate) fn silent_router<'a>(view: &ClusterView<'a>, node: &NodeId) -> Option<&'a RouterId> {
     let routers = view.observed.routers.iter().take(ROUTER_SAMPLE_SIZE);
     let (reporting, silent): (Vec<_>, Vec<_>) =
         routers.partition(|(_, observed)| view.now.since(observed.at) <= RouterReport::AGE_MAX);
@@ -102,7 +102,7 @@ pub(crate) fn silent_router<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a Ro
 }
 
 /// How often the node was elected and then abandoned as unreachable by replicas, since an epoch was last open.
-pub(crate) fn failed_elections(view: &View<'_>, node: &NodeId) -> usize {
+pub(crate) fn failed_elections(view: &ClusterView<'_>, node: &NodeId) -> usize {
     let unopened = || {
         view.state
             .history

@@ -9,7 +9,7 @@ use quorate_model::mariadb::{AgentReport, ServerFacts};
 use quorate_model::{Finding, FindingCode, NodeId};
 
 use super::explain::Obstacle;
-use super::view::View;
+use super::view::ClusterView;
 
 /// A node that needs this long is not elected until it has caught up, so the first ready node wins.
 const READY_WITHIN: Duration = Duration::from_secs(2);
@@ -46,7 +46,7 @@ pub(crate) enum Readiness {
 }
 
 /// How soon `node` could open.
-pub(crate) fn readiness(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> Readiness {
+pub(crate) fn readiness(view: &ClusterView<'_>, node: &NodeId, facts: &ServerFacts) -> Readiness {
     if !facts.applied.covers(&facts.received) {
         if !facts.applier_running {
             return if facts.apply_failure.is_some() {
@@ -85,7 +85,7 @@ pub(crate) fn has_intact_data(facts: &ServerFacts) -> bool {
 }
 
 /// The estimated time to apply the node's backlog.
-pub(crate) fn apply_time(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> Duration {
+pub(crate) fn apply_time(view: &ClusterView<'_>, node: &NodeId, facts: &ServerFacts) -> Duration {
     let missing = facts.applied.missing_count(&facts.received);
     if missing == 0 {
         return Duration::ZERO;
@@ -96,7 +96,7 @@ pub(crate) fn apply_time(view: &View<'_>, node: &NodeId, facts: &ServerFacts) ->
     };
     // A transaction that keeps another node busy will delay this one too, if it has not reached it yet.
     let ahead = view.spec.nodes.keys().filter(|other| {
-        let other_facts = view.fresh_report(other).and_then(super::view::facts);
+        let other_facts = view.fresh_report(other).and_then(super::view::server_facts);
         other_facts.is_some_and(|other_facts| {
             other_facts.applier_running
                 && other_facts.applied.covers(&facts.applied)
@@ -121,19 +121,19 @@ pub(crate) fn missing_privilege(report: &AgentReport) -> Option<&Finding> {
 }
 
 /// The agent's finding that a local session's lock blocks the applier of `node`. Waiting does not clear it.
-pub(crate) fn blocking_lock<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a Finding> {
+pub(crate) fn blocking_lock<'a>(view: &ClusterView<'a>, node: &NodeId) -> Option<&'a Finding> {
     view.fresh_report(node)?.finding(FindingCode::ApplierLocked)
 }
 
 /// Whether `MASTER_DELAY` delays the applier of `node`. Waiting does not help: its agent removes the delay once the
 /// node is elected.
-pub(crate) fn is_delayed(view: &View<'_>, node: &NodeId) -> bool {
+pub(crate) fn is_delayed(view: &ClusterView<'_>, node: &NodeId) -> bool {
     let report = view.fresh_report(node);
     report.is_some_and(|report| report.finding(FindingCode::ApplierDelayed).is_some())
 }
 
 /// The condition that `node` must meet before it could open; none if it is ready.
-pub(crate) fn obstacle<'a>(view: &View<'a>, node: &'a NodeId, facts: &'a ServerFacts) -> Option<Obstacle<'a>> {
+pub(crate) fn obstacle<'a>(view: &ClusterView<'a>, node: &'a NodeId, facts: &'a ServerFacts) -> Option<Obstacle<'a>> {
     match readiness(view, node, facts) {
         Readiness::Ready | Readiness::FailedBefore => None,
         Readiness::Applying(estimate) => {

@@ -21,14 +21,14 @@ use super::refused::Refused;
 use super::register::proof_dependency;
 use super::source::choose_source;
 use super::stream::is_receiving_events;
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 use super::{seed, service};
 
 /// A rebuild whose node is silent for longer no longer blocks other rebuilds.
 const INACTIVE_AFTER: Duration = Duration::from_secs(30);
 
 /// Cancels an obsolete rebuild or begins the next one, and records why the others are deferred.
-pub(crate) fn begin(view: &View<'_>, draft: &mut Draft) {
+pub(crate) fn begin(view: &ClusterView<'_>, draft: &mut Draft) {
     if cancel_obsolete(view, draft) {
         return;
     }
@@ -70,7 +70,7 @@ pub(crate) fn begin(view: &View<'_>, draft: &mut Draft) {
 
 /// The condition that defers an automatic rebuild, and its deadline.
 fn obstacle<'a>(
-    view: &View<'a>,
+    view: &ClusterView<'a>,
     node: &'a NodeId,
     need: &RebuildNeed<'_>,
 ) -> Option<(RebuildWait<'a>, Option<Moment>)> {
@@ -111,7 +111,7 @@ fn obstacle<'a>(
 }
 
 /// The last member that can acknowledge never leaves the ack set.
-fn check_may_leave_ack_set<'a>(view: &View<'a>, node: &'a NodeId) -> Result<(), RebuildWait<'a>> {
+fn check_may_leave_ack_set<'a>(view: &ClusterView<'a>, node: &'a NodeId) -> Result<(), RebuildWait<'a>> {
     let can_acknowledge = |other: &&NodeId| {
         *other != node && !view.state.rebuilds.contains_key(*other) && is_receiving_events(view, other)
     };
@@ -122,14 +122,14 @@ fn check_may_leave_ack_set<'a>(view: &View<'a>, node: &'a NodeId) -> Result<(), 
 }
 
 /// The nodes with a committed rebuild that are reporting and not deferred.
-fn active_rebuilds<'a>(view: &View<'a>) -> impl Iterator<Item = &'a NodeId> {
+fn active_rebuilds<'a>(view: &ClusterView<'a>) -> impl Iterator<Item = &'a NodeId> {
     let view = *view;
     let committed = view.state.rebuilds.keys();
     committed.filter(move |node| view.silence(node) <= INACTIVE_AFTER && !is_deferred(&view, node))
 }
 
 /// An automatic rebuild that has not started copying waits while its node is in maintenance.
-fn is_deferred(view: &View<'_>, node: &NodeId) -> bool {
+fn is_deferred(view: &ClusterView<'_>, node: &NodeId) -> bool {
     let automatic = view
         .state
         .rebuilds
@@ -139,7 +139,7 @@ fn is_deferred(view: &View<'_>, node: &NodeId) -> bool {
 }
 
 /// Cancels the rebuild of a node that has become the primary or is no longer declared. Returns whether it did.
-fn cancel_obsolete(view: &View<'_>, draft: &mut Draft) -> bool {
+fn cancel_obsolete(view: &ClusterView<'_>, draft: &mut Draft) -> bool {
     // A node that was declared lost and is silent is the primary only nominally.
     let is_declared_lost = |node: &NodeId| view.state.rebuilds.get(node).is_some_and(|rebuild| rebuild.accept_loss);
     let is_primary = |node: &NodeId| {
@@ -170,7 +170,7 @@ fn cancel_obsolete(view: &View<'_>, draft: &mut Draft) -> bool {
 
 /// Orders the node's committed rebuild if it can run now, and returns whether it gave an order. Otherwise the node
 /// keeps its usual role.
-pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
+pub(crate) fn order(view: &ClusterView<'_>, node: &NodeId, draft: &mut Draft) -> bool {
     let Some(rebuild) = view.state.rebuilds.get(node) else {
         return false;
     };
@@ -225,13 +225,13 @@ pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
 }
 
 /// Whether an unavailable source is worth waiting for: it is declared and not known to have errant transactions.
-fn should_wait_for_source(view: &View<'_>, source: &NodeId) -> bool {
-    let facts = view.report(source).and_then(facts);
+fn should_wait_for_source(view: &ClusterView<'_>, source: &NodeId) -> bool {
+    let facts = view.report(source).and_then(server_facts);
     view.spec.nodes.contains_key(source) && facts.is_none_or(|facts| view.errant_gtids(facts).is_empty())
 }
 
 /// The node whose turn it is: one that is already copying, otherwise the oldest rebuild.
-fn next_in_turn<'a>(view: &View<'a>) -> Option<&'a NodeId> {
+fn next_in_turn<'a>(view: &ClusterView<'a>) -> Option<&'a NodeId> {
     let free = active_rebuilds(view).filter(|node| proof_dependency(view, node).is_none());
     free.min_by_key(|node| {
         let rebuild = view.state.rebuilds.get(*node);
@@ -254,7 +254,7 @@ pub fn rebuild_precheck(
     from: Option<&NodeId>,
     unprotected: bool,
 ) -> Result<NodeId, Refused> {
-    let Some(view) = View::new(state, observed, now).filter(|view| view.state.phase != Phase::Forming) else {
+    let Some(view) = ClusterView::new(state, observed, now).filter(|view| view.state.phase != Phase::Forming) else {
         return Err(Refusal::NoPrimaryYet.into());
     };
     let is_primary = |primary: &NodeId| view.state.phase == Phase::Open && view.fresh_report(primary).is_some();
@@ -293,7 +293,7 @@ pub fn rebuild_precheck(
 /// The node that becomes primary without a replica, if the failover is blocked and the operator allows unprotected
 /// commits. It is the source once its epoch opens.
 fn standalone_source<'a>(
-    view: &View<'a>,
+    view: &ClusterView<'a>,
     node: &'a NodeId,
     from: Option<&'a NodeId>,
     unprotected: bool,
@@ -315,7 +315,7 @@ fn standalone_source<'a>(
 }
 
 /// Why a copy of `source` does not fit beside the current data of `node`, if that is known.
-fn lacking_space<'a>(view: &View<'_>, node: &'a NodeId, source: &NodeId) -> Option<Refusal<'a>> {
+fn lacking_space<'a>(view: &ClusterView<'_>, node: &'a NodeId, source: &NodeId) -> Option<Refusal<'a>> {
     let needed = space_for_copy(view.report(source)?.data_bytes) >> 20;
     let report = view.report(node)?;
     let free = report.probes.space?.free.saturating_add(report.reclaimable_bytes) >> 20;

@@ -8,10 +8,10 @@ use quorate_model::NodeId;
 use quorate_model::mariadb::Evidence;
 
 use super::explain::{EpochFact, NotRecovered};
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// Returns the evidence that the last primary may reopen, or why it may not.
-pub(crate) fn check_recovered<'a>(view: &View<'a>) -> Result<Vec<Evidence>, NotRecovered<'a>> {
+pub(crate) fn check_recovered<'a>(view: &ClusterView<'a>) -> Result<Vec<Evidence>, NotRecovered<'a>> {
     let Some(primary) = view.state.primary.as_ref() else {
         return Err(NotRecovered::ElectionInProgress);
     };
@@ -21,7 +21,7 @@ pub(crate) fn check_recovered<'a>(view: &View<'a>) -> Result<Vec<Evidence>, NotR
     let Some(report) = view.fresh_report(primary) else {
         return Err(NotRecovered::Silent(primary, view.silence(primary)));
     };
-    let primary_facts = facts(report)
+    let primary_facts = server_facts(report)
         .filter(|facts| report.vouch && !facts.semi_sync_primary_on)
         .ok_or(NotRecovered::NotRestarted(primary))?;
     if !view.is_registered(report) {
@@ -41,7 +41,7 @@ pub(crate) fn check_recovered<'a>(view: &View<'a>) -> Result<Vec<Evidence>, NotR
         let member_facts = view
             .fresh_report(member)
             .filter(|report| report.incarnation == *incarnation && report.vouch)
-            .and_then(facts)
+            .and_then(server_facts)
             .ok_or(NotRecovered::MemberPositionUnknown { member, primary })?;
         if !primary_facts.received.covers(&member_facts.received) {
             return Err(NotRecovered::MemberAhead { member, primary });
@@ -52,7 +52,7 @@ pub(crate) fn check_recovered<'a>(view: &View<'a>) -> Result<Vec<Evidence>, NotR
 }
 
 /// The only node that may be elected, if the epoch began during a pause that is still in force.
-pub(crate) fn sole_candidate_in_pause<'a>(view: &View<'a>) -> Option<&'a NodeId> {
+pub(crate) fn sole_candidate_in_pause<'a>(view: &ClusterView<'a>) -> Option<&'a NodeId> {
     let operation = view.state.operation.as_ref()?;
     let last = view.state.timeline.terms().last()?;
     (operation.in_pause && view.state.paused.is_some()).then_some(&last.node)

@@ -5,11 +5,11 @@ use quorate_model::{Change, NodeId};
 
 use super::draft::Draft;
 use super::explain::{Action, ProofDependency, Reason, Wait};
-use super::view::View;
+use super::view::ClusterView;
 
 /// Registers new directories. A replacement is registered only when no safety proof depends on the old one: the node
 /// must not be the primary, the deposed primary or an ack set member.
-pub(crate) fn register(view: &View<'_>, draft: &mut Draft) {
+pub(crate) fn register(view: &ClusterView<'_>, draft: &mut Draft) {
     for node in view.spec.nodes.keys() {
         let Some(report) = view.fresh_report(node) else {
             continue;
@@ -52,7 +52,7 @@ pub(crate) fn register(view: &View<'_>, draft: &mut Draft) {
 }
 
 /// Another node that has the same directory or `server_id`.
-fn conflicting_node<'a>(view: &View<'a>, node: &NodeId, report: &AgentReport) -> Option<&'a NodeId> {
+fn conflicting_node<'a>(view: &ClusterView<'a>, node: &NodeId, report: &AgentReport) -> Option<&'a NodeId> {
     let registered = view.state.nodes.iter().find(|(other, record)| {
         *other != node && (record.incarnation == report.incarnation || record.server_id == report.server_id)
     });
@@ -70,7 +70,7 @@ fn conflicting_node<'a>(view: &View<'a>, node: &NodeId, report: &AgentReport) ->
 
 /// Why a safety proof may still depend on the node's directory. Until none does, the directory is neither rebuilt nor
 /// registered as replaced.
-pub(crate) fn proof_dependency<'a>(view: &View<'a>, node: &'a NodeId) -> Option<ProofDependency<'a>> {
+pub(crate) fn proof_dependency<'a>(view: &ClusterView<'a>, node: &'a NodeId) -> Option<ProofDependency<'a>> {
     if view.state.primary.as_ref() == Some(node) {
         return Some(ProofDependency::IsPrimary(node));
     }

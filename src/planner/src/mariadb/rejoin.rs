@@ -7,10 +7,10 @@ use super::diverged::{RejoinStep, rejoin_step};
 use super::draft::Draft;
 use super::explain::{Action, Reason, Wait};
 use super::rebuild;
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// Orders for all nodes but the primary.
-pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
+pub(crate) fn orders(view: &ClusterView<'_>, draft: &mut Draft) {
     let Some(primary) = view.state.primary.as_ref() else {
         return;
     };
@@ -34,7 +34,7 @@ pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
                     source_door: address.clone(),
                     source_local_position: view
                         .report(primary)
-                        .and_then(facts)
+                        .and_then(server_facts)
                         .map(|facts| facts.local_position.clone())
                         .unwrap_or_default(),
                     source_min_position: view.state.required.clone(),

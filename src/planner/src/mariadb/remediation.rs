@@ -8,10 +8,10 @@ use quorate_model::NodeId;
 use quorate_model::mariadb::{AgentReport, GtidSet, PLANNER, Phase, Rebuild, RebuildStep, ServerFacts};
 
 use super::explain::{FreeSpace, Remedy, StartNode, WritesAtRisk};
-use super::view::{View, facts, is_revoked_for};
+use super::view::{ClusterView, is_revoked_for, server_facts};
 
 /// The remedy for a failover that is blocked by missing nodes or full disks; none if it has another cause.
-pub(crate) fn remediation<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
+pub(crate) fn remediation<'a>(view: &ClusterView<'a>) -> Option<Remedy<'a>> {
     // Both a restart and a rebuild need free disk space, so that step comes first.
     let free_space_first =
         |full, then: Option<Remedy<'a>>| Remedy::FreeSpaceFirst(free_space(view, full), then.map(Box::new));
@@ -34,7 +34,7 @@ pub(crate) fn remediation<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
 }
 
 /// Which nodes to bring back or give up. The cases are in order of precedence.
-fn restore_nodes<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
+fn restore_nodes<'a>(view: &ClusterView<'a>) -> Option<Remedy<'a>> {
     let lost: Vec<&NodeId> = view
         .spec
         .nodes
@@ -68,7 +68,7 @@ fn restore_nodes<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
 
 /// The remedy for `members` that [can never vouch](cannot_vouch). The nodes in `silent` may still have their writes.
 fn accept_loss_of_members<'a>(
-    view: &View<'a>,
+    view: &ClusterView<'a>,
     most_advanced: &'a NodeId,
     members: Vec<&'a NodeId>,
     silent: Vec<&'a NodeId>,
@@ -87,7 +87,7 @@ fn accept_loss_of_members<'a>(
 }
 
 /// The remedy while the election waits for members that hang, or for `lost` nodes that may return with their data.
-fn await_nodes<'a>(view: &View<'a>, most_advanced: &'a NodeId, lost: Vec<&'a NodeId>) -> Option<Remedy<'a>> {
+fn await_nodes<'a>(view: &ClusterView<'a>, most_advanced: &'a NodeId, lost: Vec<&'a NodeId>) -> Option<Remedy<'a>> {
     let members = view.state.ack_set.keys();
     let members: Vec<&NodeId> = members.filter(|member| is_missing(view, member)).collect();
     if !members.is_empty() && members.iter().all(|member| !lost.contains(member)) {
@@ -117,11 +117,15 @@ fn await_nodes<'a>(view: &View<'a>, most_advanced: &'a NodeId, lost: Vec<&'a Nod
 
 /// The remaining risk, if it is known that no acknowledged write exists only on the `lost` nodes.
 fn risk_without_acknowledged_loss<'a>(
-    view: &View<'a>,
+    view: &ClusterView<'a>,
     most_advanced: &'a NodeId,
     lost: &[&'a NodeId],
 ) -> Option<WritesAtRisk<'a>> {
-    let received = |node: &NodeId| view.fresh_report(node).and_then(facts).map(|facts| &facts.received);
+    let received = |node: &NodeId| {
+        view.fresh_report(node)
+            .and_then(server_facts)
+            .map(|facts| &facts.received)
+    };
     let required = &view.state.required;
     let has_received =
         |wanted: &GtidSet| wanted.covers(required) && received(most_advanced).is_some_and(|own| own.covers(wanted));
@@ -142,7 +146,7 @@ fn risk_without_acknowledged_loss<'a>(
 }
 
 /// The remedy if no acknowledged write is missing, but the best reachable node cannot apply one of them.
-pub(crate) fn skip_transaction<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
+pub(crate) fn skip_transaction<'a>(view: &ClusterView<'a>) -> Option<Remedy<'a>> {
     if view
         .state
         .ack_set
@@ -153,14 +157,14 @@ pub(crate) fn skip_transaction<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
     }
     let next_primary = most_advanced(view)?;
     let cannot_apply = |facts: &&ServerFacts| facts.apply_failure.is_some() && !facts.applied.covers(&facts.received);
-    view.report(next_primary).and_then(facts).filter(cannot_apply)?;
+    view.report(next_primary).and_then(server_facts).filter(cannot_apply)?;
     let mut old_primaries = view.state.primary.iter().chain(&view.state.deposed);
     let silent = old_primaries.find(|node| view.fresh_report(node).is_none())?;
     Some(Remedy::RestoreOrSkipTransaction { silent, next_primary })
 }
 
 /// Every disk that accepts no writes, starting with that of `first`.
-pub(crate) fn free_space<'a>(view: &View<'a>, first: &'a NodeId) -> FreeSpace<'a> {
+pub(crate) fn free_space<'a>(view: &ClusterView<'a>, first: &'a NodeId) -> FreeSpace<'a> {
     let nodes = view.spec.nodes.keys();
     let more = nodes
         .filter(|node| *node != first && view.disk_stall(node).is_some())
@@ -169,18 +173,18 @@ pub(crate) fn free_space<'a>(view: &View<'a>, first: &'a NodeId) -> FreeSpace<'a
 }
 
 /// The step to start a second node, if only one is available and no replica could acknowledge its writes.
-pub(crate) fn second_node<'a>(view: &View<'a>) -> Option<StartNode<'a>> {
+pub(crate) fn second_node<'a>(view: &ClusterView<'a>) -> Option<StartNode<'a>> {
     // A new directory is registered only once an epoch is open.
     let is_known = |node: &NodeId| view.report(node).is_some_and(|report| view.is_registered(report));
     let is_responsive =
-        |node: &NodeId| view.fresh_report(node).and_then(facts).is_some() && view.server_hang(node).is_none();
+        |node: &NodeId| view.fresh_report(node).and_then(server_facts).is_some() && view.server_hang(node).is_none();
     let is_available = |node: &&NodeId| is_known(node) && (is_responsive(node) || view.disk_stall(node).is_some());
     let is_alone = view.spec.nodes.keys().filter(is_available).count() < 2 && !view.allows_unprotected();
     is_alone.then(|| start_node(view))
 }
 
 /// The step to start another node, with the running ones that are ineligible because their directory is new.
-pub(crate) fn start_node<'a>(view: &View<'a>) -> StartNode<'a> {
+pub(crate) fn start_node<'a>(view: &ClusterView<'a>) -> StartNode<'a> {
     let is_new = |node: &&NodeId| {
         view.fresh_report(node)
             .is_some_and(|report| !view.is_registered(report))
@@ -191,41 +195,41 @@ pub(crate) fn start_node<'a>(view: &View<'a>) -> StartNode<'a> {
 }
 
 /// Whether the election waits for this member: it hangs, or it is lost and no operator has declared that.
-fn is_missing(view: &View<'_>, member: &NodeId) -> bool {
+fn is_missing(view: &ClusterView<'_>, member: &NodeId) -> bool {
     is_lost_without_consent(view, member) || view.server_hang(member).is_some()
 }
 
 /// Whether the node is lost, and no operator has declared that.
-fn is_lost_without_consent(view: &View<'_>, node: &NodeId) -> bool {
+fn is_lost_without_consent(view: &ClusterView<'_>, node: &NodeId) -> bool {
     is_lost(view, node) && loss_consent(view, node).is_none()
 }
 
 /// Whether the node has no reliable position: it is silent or down, has an unregistered directory, or does not vouch.
-pub(crate) fn is_lost(view: &View<'_>, node: &NodeId) -> bool {
+pub(crate) fn is_lost(view: &ClusterView<'_>, node: &NodeId) -> bool {
     let vouching = view
         .fresh_report(node)
         .filter(|report| report.vouch && view.is_registered(report));
-    vouching.and_then(facts).is_none()
+    vouching.and_then(server_facts).is_none()
 }
 
 /// The rebuild with which an operator declared `node` lost, if there is one.
-pub(crate) fn loss_consent<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a Rebuild> {
+pub(crate) fn loss_consent<'a>(view: &ClusterView<'a>, node: &NodeId) -> Option<&'a Rebuild> {
     view.state.rebuilds.get(node).filter(|rebuild| rebuild.accept_loss)
 }
 
 /// Whether a reporting ack set member can never vouch for the writes that it acknowledged: its directory was replaced,
 /// or it is revoked and cannot vouch.
-fn cannot_vouch(view: &View<'_>, node: &NodeId) -> bool {
+fn cannot_vouch(view: &ClusterView<'_>, node: &NodeId) -> bool {
     let (Some(acknowledged), Some(report)) = (view.state.ack_set.get(node), view.fresh_report(node)) else {
         return false;
     };
-    let has_final_position = facts(report).is_some() && is_revoked_for(report, view.epoch());
+    let has_final_position = server_facts(report).is_some() && is_revoked_for(report, view.epoch());
     *acknowledged != report.incarnation || (view.state.phase == Phase::Revoking && has_final_position && !report.vouch)
 }
 
 /// Whether a reporting node still has its old directory, and waits for a rebuild that an operator requested. The
 /// directory may be intact, and counts again once the rebuild is cancelled.
-pub(crate) fn has_cancellable_rebuild(view: &View<'_>, node: &NodeId) -> bool {
+pub(crate) fn has_cancellable_rebuild(view: &ClusterView<'_>, node: &NodeId) -> bool {
     let (Some(rebuild), Some(report)) = (view.state.rebuilds.get(node), view.fresh_report(node)) else {
         return false;
     };
@@ -237,7 +241,7 @@ pub(crate) fn has_cancellable_rebuild(view: &View<'_>, node: &NodeId) -> bool {
 }
 
 /// A node with a full disk, if the next primary would otherwise have no replica to acknowledge its writes.
-fn needed_node_with_full_disk<'a>(view: &View<'a>) -> Option<&'a NodeId> {
+fn needed_node_with_full_disk<'a>(view: &ClusterView<'a>) -> Option<&'a NodeId> {
     let can_acknowledge = |node: &&NodeId| {
         view.state.ack_set.contains_key(*node) || (view.fresh_report(node).is_some() && view.disk_stall(node).is_none())
     };
@@ -247,13 +251,13 @@ fn needed_node_with_full_disk<'a>(view: &View<'a>) -> Option<&'a NodeId> {
 }
 
 /// The reachable candidate with the highest received GTID.
-pub(crate) fn most_advanced<'a>(view: &View<'a>) -> Option<&'a NodeId> {
+pub(crate) fn most_advanced<'a>(view: &ClusterView<'a>) -> Option<&'a NodeId> {
     let eligible = view.spec.nodes.iter().filter(|(_, spec)| spec.priority > 0);
     let candidates = eligible.filter_map(|(node, _)| {
         let facts: &ServerFacts = view
             .fresh_report(node)
             .filter(|report| view.is_registered(report))
-            .and_then(facts)?;
+            .and_then(server_facts)?;
         view.errant_gtids(facts).is_empty().then_some((node, facts))
     });
     let best = candidates.reduce(|best, other| {

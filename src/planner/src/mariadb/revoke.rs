@@ -12,10 +12,10 @@ use super::draft::Draft;
 use super::explain::{Action, Reason, Wait};
 use super::rebuild;
 use super::switchover::{self, Stage};
-use super::view::{View, is_revoked_for};
+use super::view::{ClusterView, is_revoked_for};
 
 /// Revokes all nodes, except in a switchover whose old primary cooperates.
-pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
+pub(crate) fn orders(view: &ClusterView<'_>, draft: &mut Draft) {
     match switchover::stage(view) {
         Some(Stage::Freezing { until }) => {
             if let Some(old) = view.state.deposed.as_ref() {
@@ -33,7 +33,7 @@ pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
     }
 }
 
-fn revoke_all(view: &View<'_>, draft: &mut Draft) {
+fn revoke_all(view: &ClusterView<'_>, draft: &mut Draft) {
     let all_nodes: BTreeSet<&NodeId> = view
         .spec
         .nodes

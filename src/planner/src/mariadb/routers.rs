@@ -12,10 +12,10 @@ use quorate_model::{Change, RouterId};
 
 use super::draft::Draft;
 use super::explain::{Action, Reason, Wait};
-use super::view::View;
+use super::view::ClusterView;
 
 /// The time since the router last reported, or since this supervisor became the leader.
-fn silence(view: &View<'_>, router: &RouterId) -> Duration {
+fn silence(view: &ClusterView<'_>, router: &RouterId) -> Duration {
     let at = view
         .observed
         .routers
@@ -24,12 +24,12 @@ fn silence(view: &View<'_>, router: &RouterId) -> Duration {
     view.now.since(at)
 }
 
-fn named_max(view: &View<'_>) -> usize {
+fn named_max(view: &ClusterView<'_>) -> usize {
     usize::try_from(view.policy().routers_named_max).unwrap_or(usize::MAX)
 }
 
 /// The reporting routers; none if there are more than `limit`.
-fn reporting_routers(view: &View<'_>, limit: usize) -> Option<BTreeSet<RouterId>> {
+fn reporting_routers(view: &ClusterView<'_>, limit: usize) -> Option<BTreeSet<RouterId>> {
     let timeout = view.policy().router_patience;
     let known = view.observed.routers.keys();
     let mut reporting_routers = known.filter(|router| silence(view, router) <= timeout);
@@ -38,7 +38,7 @@ fn reporting_routers(view: &View<'_>, limit: usize) -> Option<BTreeSet<RouterId>
 }
 
 /// The routers that agents should admit: the committed ones, without those that have been silent for too long.
-pub(crate) fn desired_admission(view: &View<'_>) -> Admission {
+pub(crate) fn desired_admission(view: &ClusterView<'_>) -> Admission {
     let timeout = view.policy().router_patience;
     match &view.state.routers {
         Admission::Named(committed) => {
@@ -55,7 +55,7 @@ pub(crate) fn desired_admission(view: &View<'_>) -> Admission {
 }
 
 /// Admits new routers, and removes silent ones once the primary's agent no longer admits them.
-pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
+pub(crate) fn adjust(view: &ClusterView<'_>, draft: &mut Draft) {
     let committed = &view.state.routers;
     if let Admission::Named(names) = committed {
         let limit = named_max(view);

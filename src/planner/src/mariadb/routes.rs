@@ -7,14 +7,14 @@ use quorate_model::mariadb::{Admission, Endpoint, IoThread, Phase, Progress, Pro
 use quorate_model::{Cause, NodeId};
 
 use super::draft::Draft;
-use super::view::{View, facts, is_revoked_for};
+use super::view::{ClusterView, is_revoked_for, server_facts};
 use super::{begin, suspect};
 
 /// A replica further behind than this serves no reads.
 const READ_LAG_MAX_MS: u64 = 5_000;
 
 /// The route table for the committed state. The sender assigns its revision.
-pub(crate) fn table(view: &View<'_>) -> RouteTable {
+pub(crate) fn table(view: &ClusterView<'_>) -> RouteTable {
     let endpoint = |node: &NodeId| {
         view.spec.nodes.get(node).map(|spec| Endpoint {
             node: node.clone(),
@@ -47,7 +47,7 @@ pub(crate) fn table(view: &View<'_>) -> RouteTable {
     }
 }
 
-fn readable(view: &View<'_>, node: &NodeId) -> bool {
+fn readable(view: &ClusterView<'_>, node: &NodeId) -> bool {
     let Some(report) = view.fresh_report(node) else {
         return false;
     };
@@ -56,13 +56,13 @@ fn readable(view: &View<'_>, node: &NodeId) -> bool {
     is_following
         // The last facts of a stuck server still appear healthy.
         && view.stall(node).is_none()
-        && facts(report).is_some_and(|facts| {
+        && server_facts(report).is_some_and(|facts| {
             facts.io_thread == IoThread::Yes && facts.applier_running && facts.lag_ms.is_none_or(|lag| lag <= READ_LAG_MAX_MS)
         })
 }
 
 /// Whether the primary of the open epoch is down or silent, and no failover begins.
-fn is_failover_deferred(view: &View<'_>) -> bool {
+fn is_failover_deferred(view: &ClusterView<'_>) -> bool {
     let mut draft = Draft::new(view.state);
     view.state.phase == Phase::Open
         && suspect::primary(view, &mut draft).is_some_and(|suspicion| {
@@ -73,7 +73,7 @@ fn is_failover_deferred(view: &View<'_>) -> bool {
 }
 
 /// Whether a replica serves reads without a primary. It must have applied its relay log, so that no reader's lock delays a promotion.
-fn readable_without_primary(view: &View<'_>, node: &NodeId, primary_lost: bool) -> bool {
+fn readable_without_primary(view: &ClusterView<'_>, node: &NodeId, primary_lost: bool) -> bool {
     let Some(report) = view.fresh_report(node) else {
         return false;
     };
@@ -88,7 +88,7 @@ fn readable_without_primary(view: &View<'_>, node: &NodeId, primary_lost: bool) 
         && view.state.ack_set.contains_key(node)
         && view.is_registered(report)
         && view.stall(node).is_none()
-        && facts(report).is_some_and(|facts| {
+        && server_facts(report).is_some_and(|facts| {
             facts.applied.covers(&facts.received) && facts.local_change.is_none() && view.errant_gtids(facts).is_empty()
         })
 }

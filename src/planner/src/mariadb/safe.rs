@@ -23,10 +23,10 @@ use super::explain::{EpochFact, MissingProof, Unelectable};
 use super::proof::{SafetyProof, SafetyProofs, member_position};
 use super::proof_kind::ProofKind;
 use super::seed;
-use super::view::{View, facts, is_revoked_for};
+use super::view::{ClusterView, is_revoked_for, server_facts};
 
 /// The proofs that hold now. There are none outside the revoking phase.
-pub(crate) fn safety_proofs<'a>(view: &View<'a>) -> SafetyProofs<'a> {
+pub(crate) fn safety_proofs<'a>(view: &ClusterView<'a>) -> SafetyProofs<'a> {
     let mut safety_proofs = SafetyProofs::default();
     if view.state.phase != Phase::Revoking {
         return safety_proofs;
@@ -46,7 +46,7 @@ pub(crate) fn safety_proofs<'a>(view: &View<'a>) -> SafetyProofs<'a> {
     safety_proofs
 }
 
-fn ack_set_revoked<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
+fn ack_set_revoked<'a>(view: &ClusterView<'a>, safety_proofs: &mut SafetyProofs<'a>) {
     if view.state.ack_set.is_empty() {
         safety_proofs.missing.push(MissingProof::AckSetWasEmpty);
         return;
@@ -78,7 +78,7 @@ fn ack_set_revoked<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
     }
 }
 
-fn dead<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
+fn dead<'a>(view: &ClusterView<'a>, safety_proofs: &mut SafetyProofs<'a>) {
     let Some(old) = view.state.deposed.as_ref() else {
         return;
     };
@@ -93,7 +93,9 @@ fn dead<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
     // no acknowledged write. This is not used with an ack set: a member may have received more, and clients may have
     // read that.
     let is_only_copy = view.state.ack_set.is_empty() && is_revoked_for(report, view.epoch());
-    let recovered = facts(report).filter(|_| is_only_copy).map(|facts| &facts.received);
+    let recovered = server_facts(report)
+        .filter(|_| is_only_copy)
+        .map(|facts| &facts.received);
     // Both ends are valid proofs. Commits that waited for an acknowledgement are in the dead binlog but are truncated
     // at restart, so no node may ever reach the first end.
     let binlog_ends = report.final_binlog.iter().chain(recovered);
@@ -110,7 +112,7 @@ fn dead<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
     }
 }
 
-fn frozen<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
+fn frozen<'a>(view: &ClusterView<'a>, safety_proofs: &mut SafetyProofs<'a>) {
     if !is_switchover(view) {
         return;
     }
@@ -132,11 +134,11 @@ fn frozen<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
     }
 }
 
-fn pristine<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
+fn pristine<'a>(view: &ClusterView<'a>, safety_proofs: &mut SafetyProofs<'a>) {
     let mut evidence = Vec::new();
     for node in view.spec.nodes.keys() {
         match view.report(node) {
-            Some(report) if facts(report).is_some() && !report.pristine => {
+            Some(report) if server_facts(report).is_some() && !report.pristine => {
                 safety_proofs.missing.push(MissingProof::NotPristine(node));
             }
             Some(report) if report.pristine => evidence.push(Evidence::new(node, EpochFact::Pristine)),
@@ -153,9 +155,9 @@ fn pristine<'a>(view: &View<'a>, safety_proofs: &mut SafetyProofs<'a>) {
     }
 }
 
-fn seeded<'a>(view: &View<'a>, seed: Gtid, holder: &'a NodeId, safety_proofs: &mut SafetyProofs<'a>) {
+fn seeded<'a>(view: &ClusterView<'a>, seed: Gtid, holder: &'a NodeId, safety_proofs: &mut SafetyProofs<'a>) {
     for report in view.spec.nodes.keys().filter_map(|node| view.report(node)) {
-        if !report.pristine && facts(report).is_some_and(|facts| facts.binlog_state.only_seed() != Some(seed)) {
+        if !report.pristine && server_facts(report).is_some_and(|facts| facts.binlog_state.only_seed() != Some(seed)) {
             safety_proofs.missing.push(MissingProof::DataNotAdopted(&report.node));
         }
     }
@@ -169,7 +171,7 @@ fn seeded<'a>(view: &View<'a>, seed: Gtid, holder: &'a NodeId, safety_proofs: &m
 }
 
 /// Whether the present epoch began as a switchover.
-pub(crate) fn is_switchover(view: &View<'_>) -> bool {
+pub(crate) fn is_switchover(view: &ClusterView<'_>) -> bool {
     view.state
         .operation
         .as_ref()
@@ -178,14 +180,14 @@ pub(crate) fn is_switchover(view: &View<'_>) -> bool {
 
 /// Returns the node's facts if this proof allows its election, or the reason why not.
 pub(crate) fn check_safe<'a>(
-    view: &View<'a>,
+    view: &ClusterView<'a>,
     node: &'a NodeId,
     proof: &'a SafetyProof,
 ) -> Result<&'a ServerFacts, Unelectable<'a>> {
     let Some(report) = view.fresh_report(node) else {
         return Err(Unelectable::Silent(node, view.silence(node)));
     };
-    let Some(facts) = facts(report) else {
+    let Some(facts) = server_facts(report) else {
         return Err(Unelectable::ServerDown(node));
     };
     if view.spec.nodes.get(node).is_none_or(|spec| spec.priority == 0) {

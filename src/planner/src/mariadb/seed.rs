@@ -10,16 +10,16 @@ use quorate_model::{Change, NodeId};
 use super::draft::Draft;
 use super::explain::{Action, Reason, RebuildCause, RebuildWait, SeedProblem, Wait};
 use super::versions::version_mismatch;
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// The seed that a node holds, if it holds nothing else.
-pub(crate) fn seed_of(view: &View<'_>, node: &NodeId) -> Option<Gtid> {
-    facts(view.report(node)?)?.binlog_state.only_seed()
+pub(crate) fn seed_of(view: &ClusterView<'_>, node: &NodeId) -> Option<Gtid> {
+    server_facts(view.report(node)?)?.binlog_state.only_seed()
 }
 
 /// The cluster's seed and a node that holds it, or none if the cluster starts empty. The error is the condition to wait
 /// for.
-pub(crate) fn find<'a>(view: &View<'a>) -> Result<Option<(Gtid, &'a NodeId)>, SeedProblem<'a>> {
+pub(crate) fn find<'a>(view: &ClusterView<'a>) -> Result<Option<(Gtid, &'a NodeId)>, SeedProblem<'a>> {
     let nodes = view.spec.nodes.keys();
     let mut seeds: BTreeMap<Gtid, &NodeId> = nodes.filter_map(|node| Some((seed_of(view, node)?, node))).collect();
     match (seeds.pop_first(), seeds.pop_first()) {
@@ -30,7 +30,7 @@ pub(crate) fn find<'a>(view: &View<'a>) -> Result<Option<(Gtid, &'a NodeId)>, Se
 }
 
 /// Copies `seed` to one empty node at a time, because a source serves only one.
-pub(crate) fn distribute(view: &View<'_>, seed: Gtid, draft: &mut Draft) {
+pub(crate) fn distribute(view: &ClusterView<'_>, seed: Gtid, draft: &mut Draft) {
     let nodes = || view.spec.nodes.keys();
     let committed = nodes().find_map(|node| view.state.rebuilds.get_key_value(node));
     if let Some((node, rebuild)) = committed {
@@ -60,7 +60,7 @@ pub(crate) fn distribute(view: &View<'_>, seed: Gtid, draft: &mut Draft) {
 }
 
 fn order<'a>(
-    view: &View<'a>,
+    view: &ClusterView<'a>,
     node: &'a NodeId,
     rebuild: &Rebuild,
     seed: Gtid,

@@ -16,7 +16,7 @@ use super::reachability::{is_unreachable_for_all_routers, partition_between, unr
 use super::remediation::{free_space, has_cancellable_rebuild, remediation, second_node, skip_transaction, start_node};
 use super::stream::{is_receiving_events, is_streaming, replication_setup_error};
 use super::verdict::{disk_full_wait, note, persistent_replication_error};
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// A change of primary that takes longer is reported as blocked.
 const FAILOVER_TIME_MAX: Duration = Duration::from_secs(5);
@@ -28,7 +28,7 @@ const HEARTBEAT_AGE_MAX: Duration = Duration::from_secs(3);
 const BLOCKED_AFTER: Duration = Duration::from_secs(1);
 
 /// Why no write is acknowledged now; none while writes go on.
-pub(crate) fn blocked<'a>(view: &View<'a>) -> Option<Blocked<'a>> {
+pub(crate) fn blocked<'a>(view: &ClusterView<'a>) -> Option<Blocked<'a>> {
     match view.state.phase {
         Phase::Forming => None,
         Phase::Revoking | Phase::Elected => (view.phase_age() > FAILOVER_TIME_MAX).then(|| Blocked {
@@ -41,13 +41,13 @@ pub(crate) fn blocked<'a>(view: &View<'a>) -> Option<Blocked<'a>> {
 }
 
 /// Why the primary of an open epoch acknowledges no write.
-fn open<'a>(view: &View<'a>) -> Option<Blocked<'a>> {
+fn open<'a>(view: &ClusterView<'a>) -> Option<Blocked<'a>> {
     let primary = view.state.primary.as_ref()?;
     let Some(report) = view.fresh_report(primary) else {
         return silent(view, primary);
     };
     let is_serving = matches!(report.progress, Progress::Serving { epoch } if epoch == view.epoch());
-    if !is_serving || facts(report).is_none() {
+    if !is_serving || server_facts(report).is_none() {
         return Some(Blocked {
             blocker: Blocker::PrimaryNotServing(primary, note(view, primary)),
             remedy: None,
@@ -85,7 +85,7 @@ fn open<'a>(view: &View<'a>) -> Option<Blocked<'a>> {
 }
 
 /// Why a primary whose agent is silent acknowledges no write; none if its replicas show that it still does.
-fn silent<'a>(view: &View<'a>, primary: &'a NodeId) -> Option<Blocked<'a>> {
+fn silent<'a>(view: &ClusterView<'a>, primary: &'a NodeId) -> Option<Blocked<'a>> {
     let silence = view.silence(primary);
     // A primary that is cut off only from the supervisors keeps serving under a replica's failsafe lease.
     let max_stream_silence = BLOCKED_AFTER.min(silence / 2);
@@ -138,14 +138,14 @@ fn silent<'a>(view: &View<'a>, primary: &'a NodeId) -> Option<Blocked<'a>> {
 
 /// The age of the last heartbeat on a caught-up replica, if it is too old. The stream stays open even while commits
 /// hang.
-fn stale_heartbeat_age(view: &View<'_>, replica: &NodeId) -> Option<Duration> {
-    let facts = view.fresh_report(replica).and_then(facts)?;
+fn stale_heartbeat_age(view: &ClusterView<'_>, replica: &NodeId) -> Option<Duration> {
+    let facts = view.fresh_report(replica).and_then(server_facts)?;
     let age = Duration::from_millis(facts.lag_ms?);
     (age > HEARTBEAT_AGE_MAX && facts.applied.covers(&facts.received)).then_some(age)
 }
 
 /// Why writes are blocked on a working primary whose commits wait because every replica is missing.
-fn without_replicas<'a>(view: &View<'a>, primary: &'a NodeId, stuck: Duration) -> Blocked<'a> {
+fn without_replicas<'a>(view: &ClusterView<'a>, primary: &'a NodeId, stuck: Duration) -> Blocked<'a> {
     let missing = |node| MissingReplica {
         node,
         note: note(view, node),
@@ -174,7 +174,7 @@ fn without_replicas<'a>(view: &View<'a>, primary: &'a NodeId, stuck: Duration) -
 }
 
 /// The remedy while the primary's server hangs or its disk accepts no writes.
-fn stuck_primary_remedy<'a>(view: &View<'a>, primary: &'a NodeId, stuck: Duration) -> Remedy<'a> {
+fn stuck_primary_remedy<'a>(view: &ClusterView<'a>, primary: &'a NodeId, stuck: Duration) -> Remedy<'a> {
     if view.disk_stall(primary).is_none() {
         return Remedy::CheckHungPrimary {
             primary,
@@ -200,7 +200,7 @@ fn stuck_primary_remedy<'a>(view: &View<'a>, primary: &'a NodeId, stuck: Duratio
 }
 
 /// The remedy while there is no working primary.
-fn no_primary_remedy<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
+fn no_primary_remedy<'a>(view: &ClusterView<'a>) -> Option<Remedy<'a>> {
     let Ok(next_primary) = standalone_candidate(view) else {
         return skip_transaction(view).or_else(|| remediation(view));
     };
@@ -221,7 +221,7 @@ fn no_primary_remedy<'a>(view: &View<'a>) -> Option<Remedy<'a>> {
 }
 
 /// The remedy if `next_primary` could become primary, but has no replica to acknowledge its writes.
-fn no_acknowledger_remedy<'a>(view: &View<'a>, next_primary: &'a NodeId) -> Option<Remedy<'a>> {
+fn no_acknowledger_remedy<'a>(view: &ClusterView<'a>, next_primary: &'a NodeId) -> Option<Remedy<'a>> {
     // A new directory is registered only once an epoch is open.
     let is_known = |node: &NodeId| view.report(node).is_some_and(|report| view.is_registered(report));
     let runs = |node: &NodeId| is_responsive(view, node) && is_known(node);
@@ -273,14 +273,14 @@ fn no_acknowledger_remedy<'a>(view: &View<'a>, next_primary: &'a NodeId) -> Opti
 }
 
 /// The steps that let `next_primary`, whose disk accepts no writes, acknowledge writes again.
-fn disk_remedy<'a>(view: &View<'a>, next_primary: &'a NodeId) -> DiskRemedy<'a> {
+fn disk_remedy<'a>(view: &ClusterView<'a>, next_primary: &'a NodeId) -> DiskRemedy<'a> {
     DiskRemedy {
         disks: free_space(view, next_primary),
         then: second_node(view),
     }
 }
 
-fn quick_fixes<'a>(view: &View<'a>, unprotected: Option<RunUnprotected<'a>>) -> QuickFixes<'a> {
+fn quick_fixes<'a>(view: &ClusterView<'a>, unprotected: Option<RunUnprotected<'a>>) -> QuickFixes<'a> {
     // No copy can finish while commits wait, and a node whose rebuild an operator requested may still have a usable
     // directory.
     let mut rebuilding = view.state.rebuilds.keys();
@@ -292,14 +292,14 @@ fn quick_fixes<'a>(view: &View<'a>, unprotected: Option<RunUnprotected<'a>>) -> 
 }
 
 /// A hung server that may be killed, which is the fastest recovery.
-fn hung_server<'a>(view: &View<'a>) -> Option<&'a NodeId> {
+fn hung_server<'a>(view: &ClusterView<'a>) -> Option<&'a NodeId> {
     let mut nodes = view.spec.nodes.keys();
     nodes.find(|node| view.server_hang(node).is_some() && view.disk_stall(node).is_none())
 }
 
 /// Suggests running `next_primary` without a replica, once the other nodes have been missing for long enough.
 fn run_unprotected<'a>(
-    view: &View<'_>,
+    view: &ClusterView<'_>,
     outage: Duration,
     next_primary: &'a NodeId,
     replica: &'a NodeId,
@@ -312,7 +312,7 @@ fn run_unprotected<'a>(
     })
 }
 
-const fn failover(view: &View<'_>) -> Failover {
+const fn failover(view: &ClusterView<'_>) -> Failover {
     match view.state.paused {
         Some(_) => Failover::AfterResume,
         None => Failover::Automatic,
@@ -320,6 +320,6 @@ const fn failover(view: &View<'_>) -> Failover {
 }
 
 /// Whether a node's server answers, on a disk that takes writes.
-fn is_responsive(view: &View<'_>, node: &NodeId) -> bool {
-    view.fresh_report(node).and_then(facts).is_some() && view.stall(node).is_none()
+fn is_responsive(view: &ClusterView<'_>, node: &NodeId) -> bool {
+    view.fresh_report(node).and_then(server_facts).is_some() && view.stall(node).is_none()
 }

@@ -13,7 +13,7 @@ use super::forecast;
 use super::needs::rebuild_need;
 use super::stream::is_streaming;
 use super::versions::version_mismatch;
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// A replica with more lag would provide a stale copy.
 const LAG_MAX_MS: u64 = 5_000;
@@ -23,7 +23,7 @@ const LOST_AFTER: Duration = Duration::from_secs(10);
 /// The node to copy from. `named` is the operator's choice, and is binding. `current` is the source of a running copy,
 /// which is kept if possible. The error has the reason against each node that was considered.
 pub(crate) fn choose_source<'a>(
-    view: &View<'a>,
+    view: &ClusterView<'a>,
     node: &'a NodeId,
     named: Option<&'a NodeId>,
     current: Option<&'a NodeId>,
@@ -70,7 +70,7 @@ pub(crate) fn choose_source<'a>(
 }
 
 /// Whether a running copy may continue from `source`, even if its role has changed.
-fn can_continue(view: &View<'_>, source: &NodeId) -> bool {
+fn can_continue(view: &ClusterView<'_>, source: &NodeId) -> bool {
     let Some(report) = view.report(source).filter(|report| view.is_registered(report)) else {
         return false;
     };
@@ -82,14 +82,14 @@ fn can_continue(view: &View<'_>, source: &NodeId) -> bool {
 }
 
 /// Checks that a new copy may start from `source`.
-fn check_source<'a>(view: &View<'a>, node: &'a NodeId, source: &'a NodeId) -> Result<(), IneligibleSource<'a>> {
+fn check_source<'a>(view: &ClusterView<'a>, node: &'a NodeId, source: &'a NodeId) -> Result<(), IneligibleSource<'a>> {
     if source == node {
         return Err(IneligibleSource::SameNode(node));
     }
     let Some(report) = view.fresh_report(source) else {
         return Err(IneligibleSource::Silent(source, view.silence(source)));
     };
-    let Some(facts) = facts(report) else {
+    let Some(facts) = server_facts(report) else {
         return Err(IneligibleSource::ServerDown(source));
     };
     if !view.is_registered(report) || !view.errant_gtids(facts).is_empty() {

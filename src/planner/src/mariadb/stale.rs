@@ -11,8 +11,8 @@ use quorate_model::mariadb::{
 use quorate_model::{Moment, NodeId};
 
 use super::explain::{Blocked, Blocker, LogBehind, LogEnd, NodeNote, Remedy};
-use super::verdict::verdict;
-use super::view::{View, facts};
+use super::verdict::assess_node;
+use super::view::{ClusterView, server_facts};
 
 /// A replacement for the plan if agent reports prove that the log is behind. It shows the reported roles and gives no
 /// advice about the nodes.
@@ -22,7 +22,7 @@ use super::view::{View, facts};
 #[must_use]
 pub fn plan_if_log_behind(state: &State, declared: &ClusterSpec, observed: &Observations, now: Moment) -> Option<Plan> {
     let spec = state.spec.as_ref().unwrap_or(declared);
-    let view = View {
+    let view = ClusterView {
         state,
         observed,
         now,
@@ -71,7 +71,7 @@ pub fn unknown_without_quorum(
     now: Moment,
 ) -> Option<model::Blocked> {
     let me = &observed.observer;
-    let Some(view) = View::new(state, observed, now) else {
+    let Some(view) = ClusterView::new(state, observed, now) else {
         let blocked = Blocked::new(Blocker::LogEmpty(me), Remedy::QueryOtherSupervisorUnlessNew);
         return observed.agents.is_empty().then(|| blocked.into());
     };
@@ -95,9 +95,9 @@ fn is_ahead(state: &State, report: &AgentReport) -> bool {
 }
 
 /// The node's role and condition, without the parts that depend on the log.
-fn as_reported(view: &View<'_>, node: &NodeId) -> NodeVerdict {
-    let from_log = verdict(view, node);
-    let running = view.fresh_report(node).filter(|report| facts(report).is_some());
+fn as_reported(view: &ClusterView<'_>, node: &NodeId) -> NodeVerdict {
+    let from_log = assess_node(view, node);
+    let running = view.fresh_report(node).filter(|report| server_facts(report).is_some());
     let Some(report) = running.filter(|_| view.stall(node).is_none()) else {
         return NodeVerdict {
             role: NodeRole::None,

@@ -5,13 +5,13 @@ use std::time::Duration;
 use quorate_model::NodeId;
 use quorate_model::mariadb::{AgentReport, FaultKind, IoThread, Progress};
 
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// An order that has failed for this long has been retried at least once.
 const FAILING_MIN: Duration = Duration::from_secs(2);
 
 /// Whether a replica receives from the primary of the epoch.
-pub(crate) fn is_streaming(view: &View<'_>, node: &NodeId) -> bool {
+pub(crate) fn is_streaming(view: &ClusterView<'_>, node: &NodeId) -> bool {
     let is_following = |report: &AgentReport| {
         matches!(&report.progress, Progress::Following { epoch, source }
             if *epoch == view.epoch() && Some(source) == view.state.primary.as_ref())
@@ -20,23 +20,23 @@ pub(crate) fn is_streaming(view: &View<'_>, node: &NodeId) -> bool {
 }
 
 /// Whether a replica receives and acknowledges, even if it cannot apply. Its relay log is still a second copy.
-pub(crate) fn is_receiving_events(view: &View<'_>, node: &NodeId) -> bool {
+pub(crate) fn is_receiving_events(view: &ClusterView<'_>, node: &NodeId) -> bool {
     let Some(report) = view.fresh_report(node) else {
         return false;
     };
-    let attached = match &report.progress {
+    let is_in_current_epoch = match &report.progress {
         Progress::Following { epoch, .. } | Progress::Stuck { epoch, .. } => *epoch == view.epoch(),
         _ => false,
     };
     // The agent still receives the stream of a server that hangs.
-    attached
+    is_in_current_epoch
         && report.source_silence.is_some()
-        && facts(report).is_some_and(|facts| facts.io_thread == IoThread::Yes)
+        && server_facts(report).is_some_and(|facts| facts.io_thread == IoThread::Yes)
         && view.server_hang(node).is_none()
 }
 
 /// Why the agent persistently fails to make its node a replica. It would fail with any other primary too.
-pub(crate) fn replication_setup_error<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str> {
+pub(crate) fn replication_setup_error<'a>(view: &ClusterView<'a>, node: &NodeId) -> Option<&'a str> {
     let fault = view
         .observed
         .faults
@@ -50,7 +50,7 @@ pub(crate) fn replication_setup_error<'a>(view: &View<'a>, node: &NodeId) -> Opt
 
 /// Whether no other member can acknowledge. A node with a local change or an older version then does so until one can:
 /// it stores received transactions safely, and without it all writes would wait.
-pub(crate) fn is_only_acknowledger(view: &View<'_>, node: &NodeId) -> bool {
+pub(crate) fn is_only_acknowledger(view: &ClusterView<'_>, node: &NodeId) -> bool {
     // `replica_patience` is how long a replica may be unavailable before it leaves the ack set.
     let starting = view.time_in_phase() < view.policy().replica_patience;
     !view

@@ -13,7 +13,7 @@ use quorate_model::{Cause, Moment, NodeId};
 use super::draft::Draft;
 use super::explain::{Action, Fact, Wait};
 use super::reachability::{UNREACHABLE_GRACE, is_reachable_alternative, unreachable_since};
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// After this multiple of the policy's `stuck_commit` timeout, commits that every member has received are waiting for a
 /// lost acknowledgement. Replicas never resend one.
@@ -60,7 +60,7 @@ impl Suspicion {
 }
 
 /// Checks the primary of an open epoch for a failure.
-pub(crate) fn primary(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion> {
+pub(crate) fn primary(view: &ClusterView<'_>, draft: &mut Draft) -> Option<Suspicion> {
     let primary = view.state.primary.as_ref()?;
     if let Some(report) = view.fresh_report(primary)
         && let Some(fact) = proof_of_death(view, report)
@@ -75,7 +75,7 @@ pub(crate) fn primary(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion> {
 }
 
 /// Why the primary's own report proves that its term has ended, if it does.
-fn proof_of_death<'a>(view: &View<'a>, report: &'a AgentReport) -> Option<Fact<'a>> {
+fn proof_of_death<'a>(view: &ClusterView<'a>, report: &'a AgentReport) -> Option<Fact<'a>> {
     match &report.server {
         ServerState::Down { exit } => return Some(exit_fact(exit.as_deref())),
         ServerState::Starting => return Some(Fact::ServerRestarted),
@@ -89,7 +89,7 @@ fn proof_of_death<'a>(view: &View<'a>, report: &'a AgentReport) -> Option<Fact<'
         Progress::Revoked { epoch } => Some(Fact::RestartedAndRevoked(*epoch)),
         Progress::Following { source, .. } => Some(Fact::Replicates(source)),
         Progress::Busy { .. } | Progress::Stuck { .. }
-            if facts(report).is_some_and(|facts| !facts.semi_sync_primary_on) =>
+            if server_facts(report).is_some_and(|facts| !facts.semi_sync_primary_on) =>
         {
             Some(Fact::RestartedReadOnly)
         }
@@ -107,7 +107,7 @@ pub(super) fn exit_fact(exit: Option<&str>) -> Fact<'_> {
 
 /// Evidence that the agent died, and its server with it: its link was reset, and the replicas or another supervisor
 /// confirm the loss.
-pub(super) fn link_reset_evidence(view: &View<'_>, node: &NodeId) -> Option<Vec<Evidence>> {
+pub(super) fn link_reset_evidence(view: &ClusterView<'_>, node: &NodeId) -> Option<Vec<Evidence>> {
     let link = view
         .observed
         .links
@@ -145,7 +145,7 @@ pub(super) fn link_reset_evidence(view: &View<'_>, node: &NodeId) -> Option<Vec<
 
 /// Evidence that the primary is silent here and at another supervisor, confirmed by the replicas, stuck commits or all
 /// routers.
-fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Evidence>> {
+fn silent(view: &ClusterView<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Evidence>> {
     let threshold = view.silence_threshold(primary);
     if view.silence(primary) <= threshold {
         return None;
@@ -214,7 +214,7 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
     None
 }
 
-pub(super) fn local_silence_evidence(view: &View<'_>, node: &NodeId, threshold: Duration) -> Evidence {
+pub(super) fn local_silence_evidence(view: &ClusterView<'_>, node: &NodeId, threshold: Duration) -> Evidence {
     Evidence::new(
         &view.observed.observer,
         Fact::SilentBeyondThreshold {
@@ -238,7 +238,7 @@ pub(super) fn peer_silence_evidence(
 
 /// The primary reports, but its commits hang and no ack set member has received anything for as long, or an
 /// acknowledgement was lost. While a member still receives, for example a large transaction, the primary is only slow.
-fn replication_cut(view: &View<'_>, primary: &NodeId) -> Option<Suspicion> {
+fn replication_cut(view: &ClusterView<'_>, primary: &NodeId) -> Option<Suspicion> {
     let report = view.fresh_report(primary)?;
     let stuck = report.probes.commit_stuck;
     if stuck < view.policy().stuck_commit || view.state.ack_set.is_empty() {
@@ -246,22 +246,22 @@ fn replication_cut(view: &View<'_>, primary: &NodeId) -> Option<Suspicion> {
     }
     // A damaged replica's silence is no evidence against the primary.
     let damaged = |node: &&NodeId| {
-        let facts = view.fresh_report(node).and_then(facts);
+        let facts = view.fresh_report(node).and_then(server_facts);
         facts.is_some_and(|facts| facts.apply_failure.is_some() || facts.local_change.is_some())
     };
     let members = || view.state.ack_set.keys().filter(|node| !damaged(node));
     members().next()?;
-    let severed: Option<Vec<Evidence>> = members()
+    let disconnected: Option<Vec<Evidence>> = members()
         .map(|node| Some(Evidence::new(node, no_stream_evidence(view, primary, node)?)))
         .collect();
-    let members = severed.or_else(|| {
+    let members = disconnected.or_else(|| {
         if stuck < view.policy().stuck_commit.saturating_mul(LOST_ACK_FACTOR) {
             return None;
         }
-        let primary_facts = facts(report).filter(|facts| facts.waiting_commits > 0)?;
+        let primary_facts = server_facts(report).filter(|facts| facts.waiting_commits > 0)?;
         members()
             .map(|node| {
-                let member_facts = view.fresh_report(node).and_then(facts)?;
+                let member_facts = view.fresh_report(node).and_then(server_facts)?;
                 let has_whole_binlog = member_facts.received.covers(&primary_facts.binlog_pos);
                 has_whole_binlog.then(|| Evidence::new(node, Fact::AcknowledgementLost))
             })
@@ -273,7 +273,7 @@ fn replication_cut(view: &View<'_>, primary: &NodeId) -> Option<Suspicion> {
 }
 
 /// Evidence that a member has received nothing from the primary for `stuck_commit`.
-fn no_stream_evidence<'a>(view: &View<'a>, primary: &'a NodeId, node: &'a NodeId) -> Option<Fact<'a>> {
+fn no_stream_evidence<'a>(view: &ClusterView<'a>, primary: &'a NodeId, node: &'a NodeId) -> Option<Fact<'a>> {
     let limit = view.policy().stuck_commit;
     let Some(report) = view.fresh_report(node) else {
         let silence = view.silence(node);
@@ -304,7 +304,7 @@ fn no_stream_evidence<'a>(view: &View<'a>, primary: &'a NodeId, node: &'a NodeId
     }
 }
 
-fn disk_stalled(view: &View<'_>, primary: &NodeId) -> Option<Suspicion> {
+fn disk_stalled(view: &ClusterView<'_>, primary: &NodeId) -> Option<Suspicion> {
     let why = view.disk_stall(primary)?;
     let stalled = view.fresh_report(primary)?.probes.disk_stalled;
     Some(Suspicion::new(

@@ -21,7 +21,7 @@ use super::readiness::{blocking_lock, obstacle};
 use super::refused::Refused;
 use super::safe::is_switchover;
 use super::versions::too_new;
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// The allowance for message latency, added to the policy's freeze limit.
 const GRACE: Duration = Duration::from_millis(100);
@@ -53,14 +53,14 @@ pub fn switchover_precheck(
     now: Moment,
     target: Option<&NodeId>,
 ) -> Result<NodeId, Refused> {
-    let Some(view) = View::new(state, observed, now) else {
+    let Some(view) = ClusterView::new(state, observed, now) else {
         return Err(Refusal::NoCluster.into());
     };
     Ok(precheck(&view, target)?.clone())
 }
 
 /// As [`switchover_precheck`].
-pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&'a NodeId>) -> Result<&'a NodeId, Refusal<'a>> {
+pub(crate) fn precheck<'a>(view: &ClusterView<'a>, target: Option<&'a NodeId>) -> Result<&'a NodeId, Refusal<'a>> {
     let Some(primary) = view.state.primary.as_ref().filter(|_| view.state.phase == Phase::Open) else {
         return Err(Refusal::EpochNotOpen(view.epoch()));
     };
@@ -103,7 +103,7 @@ pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&'a NodeId>) -> Resul
         .ok_or(Refusal::NoTarget(reasons))
 }
 
-fn check_serving<'a>(view: &View<'a>, primary: &'a NodeId) -> Result<(), Refusal<'a>> {
+fn check_serving<'a>(view: &ClusterView<'a>, primary: &'a NodeId) -> Result<(), Refusal<'a>> {
     match view.fresh_report(primary).map(|report| &report.progress) {
         Some(Progress::Serving { epoch }) if *epoch == view.epoch() => Ok(()),
         Some(_) => Err(Refusal::PrimaryNotServing(primary)),
@@ -114,14 +114,14 @@ fn check_serving<'a>(view: &View<'a>, primary: &'a NodeId) -> Result<(), Refusal
 
 /// Whether a replica could take over within a freeze.
 fn check_target<'a>(
-    view: &View<'a>,
+    view: &ClusterView<'a>,
     primary: &'a NodeId,
     node: &'a NodeId,
 ) -> Result<&'a ServerFacts, IneligibleTarget<'a>> {
     let Some(report) = view.fresh_report(node) else {
         return Err(IneligibleTarget::Silent(node, view.silence(node)));
     };
-    let Some(facts) = facts(report) else {
+    let Some(facts) = server_facts(report) else {
         return Err(IneligibleTarget::ServerDown(node));
     };
     if let Some(why) = view.stall(node) {
@@ -159,7 +159,7 @@ fn check_target<'a>(
             stall: why,
         });
     }
-    let position = view.report(primary).and_then(super::view::facts);
+    let position = view.report(primary).and_then(server_facts);
     let missing = position.map_or(0, |position| facts.applied.missing_count(&position.binlog_pos));
     if missing > TARGET_MISSING_MAX {
         return Err(IneligibleTarget::TooFarBehind { node, missing, primary });
@@ -171,9 +171,9 @@ fn check_target<'a>(
 }
 
 /// The old primary's report, if it has stayed in its role without a restart and still cooperates.
-fn still_primary<'a>(view: &View<'a>, old: &NodeId) -> Option<&'a AgentReport> {
+fn still_primary<'a>(view: &ClusterView<'a>, old: &NodeId) -> Option<&'a AgentReport> {
     let report = view.fresh_report(old).filter(|report| view.is_registered(report))?;
-    let facts = facts(report)?;
+    let facts = server_facts(report)?;
     let term = view.state.timeline.terms().last().filter(|term| term.node == *old)?;
     let still_primary = match report.progress {
         Progress::Serving { epoch } | Progress::Ready { epoch, .. } => epoch == term.epoch,
@@ -189,7 +189,7 @@ fn still_primary<'a>(view: &View<'a>, old: &NodeId) -> Option<&'a AgentReport> {
 
 /// The stage of the switchover. None if this epoch is not a switchover, or if the old primary no longer cooperates,
 /// which makes it an ordinary failover.
-pub(crate) fn stage<'a>(view: &View<'a>) -> Option<Stage<'a>> {
+pub(crate) fn stage<'a>(view: &ClusterView<'a>) -> Option<Stage<'a>> {
     let old = view.state.deposed.as_ref()?;
     if view.state.phase != Phase::Revoking || !is_switchover(view) {
         return None;
@@ -218,7 +218,7 @@ pub(crate) fn stage<'a>(view: &View<'a>) -> Option<Stage<'a>> {
 /// A position that covers all acknowledged writes of an unfrozen old primary: the end of its binlog, read after its
 /// clients were disconnected. It is returned once an ack set member has all of it, so that requiring it cannot block a
 /// later election.
-fn unfrozen_position(view: &View<'_>, report: &AgentReport) -> Option<GtidSet> {
+fn unfrozen_position(view: &ClusterView<'_>, report: &AgentReport) -> Option<GtidSet> {
     let ServerState::Running { facts, age } = &report.server else {
         return None;
     };
@@ -228,7 +228,7 @@ fn unfrozen_position(view: &View<'_>, report: &AgentReport) -> Option<GtidSet> {
         view.time_in_phase() >= view.policy().freeze_limit && *age <= view.policy().freeze_limit / 2;
     let replicated = view.state.ack_set.keys().any(|member| {
         view.report(member)
-            .and_then(super::view::facts)
+            .and_then(server_facts)
             .is_some_and(|member_facts| member_facts.received.covers(&facts.binlog_pos))
     });
     (clients_disconnected && is_position_recent && replicated && facts.binlog_pos.covers(&view.state.required))
@@ -237,7 +237,7 @@ fn unfrozen_position(view: &View<'_>, report: &AgentReport) -> Option<GtidSet> {
 
 /// Re-elects the old primary under the new epoch, because epochs never decrease. It must hold `bound`, which guards
 /// against an unnoticed restart.
-pub(crate) fn abort(view: &View<'_>, bound: GtidSet, why: AbortCause<'_>, draft: &mut Draft) {
+pub(crate) fn abort(view: &ClusterView<'_>, bound: GtidSet, why: AbortCause<'_>, draft: &mut Draft) {
     let Some(old) = view.state.deposed.as_ref() else {
         return;
     };

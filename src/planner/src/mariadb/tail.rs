@@ -13,7 +13,7 @@ use quorate_model::mariadb::{AgentReport, ExitKind, Gtid, GtidSet, HISTORY_DOMAI
 use super::proof::member_position;
 use super::proof_kind::ProofKind;
 use super::safe::safety_proofs;
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// A crashed server waits this long for its successor, because crash recovery competes for shared disks and CPUs. This
 /// is less than its agent waits for an order.
@@ -23,7 +23,7 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(150);
 
 /// The position up to which the crashed server of `node` keeps its binlog; none if it is not known yet, or no tail is
 /// in question.
-pub(crate) fn binlog_to_keep(view: &View<'_>, node: &NodeId) -> Option<GtidSet> {
+pub(crate) fn binlog_to_keep(view: &ClusterView<'_>, node: &NodeId) -> Option<GtidSet> {
     if should_delay_restart(view, node) {
         return None;
     }
@@ -53,8 +53,8 @@ pub(crate) fn binlog_to_keep(view: &View<'_>, node: &NodeId) -> Option<GtidSet> 
 }
 
 /// Whether to delay the restart for a successor that is being promoted or has just opened, and does not need this node.
-fn should_delay_restart(view: &View<'_>, node: &NodeId) -> bool {
-    let is_running = |other: &&NodeId| *other != node && view.fresh_report(other).and_then(facts).is_some();
+fn should_delay_restart(view: &ClusterView<'_>, node: &NodeId) -> bool {
+    let is_running = |other: &&NodeId| *other != node && view.fresh_report(other).and_then(server_facts).is_some();
     let wait = if view.state.phase < Phase::Open {
         PROMOTION_DELAY
     } else {
@@ -64,14 +64,14 @@ fn should_delay_restart(view: &View<'_>, node: &NodeId) -> bool {
 }
 
 /// Whether a vouching ack set member has received the whole binlog.
-fn is_fully_replicated(view: &View<'_>, node: &NodeId, end: &GtidSet) -> bool {
+fn is_fully_replicated(view: &ClusterView<'_>, node: &NodeId, end: &GtidSet) -> bool {
     let mut members = view.state.ack_set.iter().filter(|(member, _)| *member != node);
     let has_whole_binlog = |received: &GtidSet| received.covers(end);
     view.state.timeline.errant(end).is_empty()
         && members.any(|(member, incarnation)| {
             view.report(member)
                 .filter(|report| report.incarnation == *incarnation && report.vouch)
-                .and_then(facts)
+                .and_then(server_facts)
                 .is_some_and(|facts| view.errant_gtids(facts).is_empty() && has_whole_binlog(&facts.received))
         })
 }
@@ -79,7 +79,7 @@ fn is_fully_replicated(view: &View<'_>, node: &NodeId, end: &GtidSet) -> bool {
 /// Whether the ack set is empty, or every member without a final position has lost its data directory. This binlog is
 /// then the only copy of its tail, and no node can be elected without it. A member that is only silent does not count:
 /// it may return and be elected, and this server would have diverged.
-fn is_only_copy_of_tail(view: &View<'_>) -> bool {
+fn is_only_copy_of_tail(view: &ClusterView<'_>) -> bool {
     let is_lost = |member: &NodeId| {
         let is_data_missing = |report: &AgentReport| matches!(&report.server, ServerState::Down { exit: Some(exit) } if exit.code == ExitKind::DataMissing);
         let is_replaced = |report: &AgentReport| view.state.ack_set.get(member) != Some(&report.incarnation);
@@ -98,7 +98,7 @@ fn is_only_copy_of_tail(view: &View<'_>) -> bool {
 
 /// The highest sequence number that a member received in the crashed primary's term, or the position at its election.
 /// This needs every member's report, because a missing one may be the only one that acknowledged the last write.
-fn received_of_open_term(view: &View<'_>) -> Option<u64> {
+fn received_of_open_term(view: &ClusterView<'_>) -> Option<u64> {
     if view.state.phase != Phase::Revoking {
         return None;
     }

@@ -13,7 +13,7 @@ use super::diverged::diverged;
 use super::explain::NodeNote;
 use super::stream::is_streaming;
 use super::versions::outdated;
-use super::view::{View, facts};
+use super::view::{ClusterView, server_facts};
 
 /// A replica with more lag is reported as lagging.
 const LAG_MAX_MS: u64 = 5_000;
@@ -23,16 +23,16 @@ const STUCK_AFTER: Duration = Duration::from_secs(2);
 const LAG_READING_AGE_MAX: Duration = Duration::from_secs(2);
 
 /// The role and condition of every declared node.
-pub(crate) fn verdicts(view: &View<'_>) -> BTreeMap<NodeId, NodeVerdict> {
+pub(crate) fn assess_nodes(view: &ClusterView<'_>) -> BTreeMap<NodeId, NodeVerdict> {
     view.spec
         .nodes
         .keys()
-        .map(|node| (node.clone(), verdict(view, node)))
+        .map(|node| (node.clone(), assess_node(view, node)))
         .collect()
 }
 
 /// The role and condition of one node.
-pub(crate) fn verdict(view: &View<'_>, node: &NodeId) -> NodeVerdict {
+pub(crate) fn assess_node(view: &ClusterView<'_>, node: &NodeId) -> NodeVerdict {
     let Some(report) = view.report(node) else {
         let is_primary = view.state.primary.as_ref() == Some(node);
         return NodeVerdict {
@@ -45,7 +45,7 @@ pub(crate) fn verdict(view: &View<'_>, node: &NodeId) -> NodeVerdict {
             note: NodeNote::NeverReported.into(),
         };
     };
-    let facts = facts(report);
+    let facts = server_facts(report);
     let (state, note) = condition(view, node, report);
     let age = view.response_age(node);
     NodeVerdict {
@@ -62,13 +62,13 @@ pub(crate) fn verdict(view: &View<'_>, node: &NodeId) -> NodeVerdict {
 }
 
 /// The detail of a node's condition, as in its assessment.
-pub(crate) fn note<'a>(view: &View<'a>, node: &'a NodeId) -> NodeNote<'a> {
+pub(crate) fn note<'a>(view: &ClusterView<'a>, node: &'a NodeId) -> NodeNote<'a> {
     view.report(node)
         .map_or(NodeNote::NeverReported, |report| condition(view, node, report).1)
 }
 
 /// The code for the note of a stuck node. Disk faults, hangs and replaced directories take precedence, and have none.
-fn stuck_code(view: &View<'_>, node: &NodeId, report: &AgentReport) -> Option<StuckCode> {
+fn stuck_code(view: &ClusterView<'_>, node: &NodeId, report: &AgentReport) -> Option<StuckCode> {
     if view.stall(node).is_some() || blocks_election(view, report) {
         return None;
     }
@@ -79,7 +79,7 @@ fn stuck_code(view: &View<'_>, node: &NodeId, report: &AgentReport) -> Option<St
         Progress::Stuck { why, .. } => Some(why.code),
         _ => None,
     };
-    let error = facts(report).and_then(|facts| facts.replication_error.as_ref());
+    let error = server_facts(report).and_then(|facts| facts.replication_error.as_ref());
     let error = error.or_else(|| persistent_replication_error(view, node));
     match (reported, error.map(ReplicationError::kind)) {
         (None | Some(StuckCode::Other), Some(ReplicationErrorKind::AccessDenied)) => Some(StuckCode::AccessDenied),
@@ -88,13 +88,13 @@ fn stuck_code(view: &View<'_>, node: &NodeId, report: &AgentReport) -> Option<St
 }
 
 /// The primary and the connection error, if a replica has no stream and cannot connect to it.
-fn unreachable_source<'a>(view: &View<'_>, report: &'a AgentReport) -> Option<(&'a NodeId, &'a String)> {
+fn unreachable_source<'a>(view: &ClusterView<'_>, report: &'a AgentReport) -> Option<(&'a NodeId, &'a String)> {
     let primary = view.state.primary.as_ref()?;
     let failure = report.unreachable.get_key_value(primary)?;
     (*primary != report.node && !is_streaming(view, &report.node)).then_some(failure)
 }
 
-fn role(view: &View<'_>, node: &NodeId, report: &AgentReport) -> NodeRole {
+fn role(view: &ClusterView<'_>, node: &NodeId, report: &AgentReport) -> NodeRole {
     if view.state.primary.as_ref() == Some(node) {
         return NodeRole::Primary;
     }
@@ -106,14 +106,14 @@ fn role(view: &View<'_>, node: &NodeId, report: &AgentReport) -> NodeRole {
     }
 }
 
-fn condition<'a>(view: &View<'a>, node: &'a NodeId, report: &'a AgentReport) -> (NodeState, NodeNote<'a>) {
+fn condition<'a>(view: &ClusterView<'a>, node: &'a NodeId, report: &'a AgentReport) -> (NodeState, NodeNote<'a>) {
     if view.fresh_report(node).is_none() {
         return (NodeState::Silent, NodeNote::Silent(view.silence(node)));
     }
     if let Some(progress) = view.rebuild_progress(node) {
         return (NodeState::Rebuilding, rebuilding(view, progress));
     }
-    let facts = match (&report.server, facts(report)) {
+    let facts = match (&report.server, server_facts(report)) {
         (ServerState::Down { exit }, _) => {
             let note = exit
                 .as_deref()
@@ -148,14 +148,14 @@ fn condition<'a>(view: &View<'a>, node: &'a NodeId, report: &'a AgentReport) -> 
 }
 
 /// Whether an ack set member's directory was replaced, while the election needs the old directory's position.
-fn blocks_election(view: &View<'_>, report: &AgentReport) -> bool {
+fn blocks_election(view: &ClusterView<'_>, report: &AgentReport) -> bool {
     let acknowledged = view.state.ack_set.get(&report.node);
     view.state.phase == Phase::Revoking && acknowledged.is_some_and(|directory| *directory != report.incarnation)
 }
 
 /// The condition of a replica whose server and data are sound.
 fn replica_condition<'a>(
-    view: &View<'a>,
+    view: &ClusterView<'a>,
     node: &'a NodeId,
     report: &'a AgentReport,
     facts: &'a ServerFacts,
@@ -192,18 +192,20 @@ fn replica_condition<'a>(
 }
 
 /// Whether there is no working primary, so that a missing stream is not the replica's fault.
-fn has_no_working_primary(view: &View<'_>) -> bool {
+fn has_no_working_primary(view: &ClusterView<'_>) -> bool {
     let primary = view.state.primary.as_ref();
     primary.is_none_or(|primary| {
-        view.fresh_report(primary).and_then(facts).is_none() || view.server_hang(primary).is_some()
+        view.fresh_report(primary).and_then(server_facts).is_none() || view.server_hang(primary).is_some()
     })
 }
 
 /// Whether the replica has a backlog. Its lag alone does not show that: it is the age of the newest heartbeat, and also
 /// grows while the primary writes none.
-fn has_backlog(view: &View<'_>, replica_facts: &ServerFacts) -> bool {
+fn has_backlog(view: &ClusterView<'_>, replica_facts: &ServerFacts) -> bool {
     let primary = view.state.primary.as_ref().and_then(|primary| view.report(primary));
-    let written = primary.and_then(facts).map(|primary_facts| &primary_facts.binlog_pos);
+    let written = primary
+        .and_then(server_facts)
+        .map(|primary_facts| &primary_facts.binlog_pos);
     // Tolerate one transaction, which may be in the binlog while its commit is blocked.
     !replica_facts.applied.covers(&replica_facts.received)
         || written.is_some_and(|written| replica_facts.applied.missing_count(written) > 1)
@@ -223,7 +225,7 @@ fn lag_note(report: &AgentReport, lag_ms: u64) -> NodeNote<'_> {
 }
 
 /// The replication error that has stopped the replica for at least `STUCK_AFTER`.
-pub(crate) fn persistent_replication_error<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ReplicationError> {
+pub(crate) fn persistent_replication_error<'a>(view: &ClusterView<'a>, node: &NodeId) -> Option<&'a ReplicationError> {
     let fault = view.observed.faults.get(node)?;
     match &fault.kind {
         FaultKind::Replication { error } if view.now.since(fault.since) >= STUCK_AFTER => Some(error),
@@ -231,7 +233,7 @@ pub(crate) fn persistent_replication_error<'a>(view: &View<'a>, node: &NodeId) -
     }
 }
 
-fn rebuilding<'a>(view: &View<'a>, progress: &'a RebuildProgress) -> NodeNote<'a> {
+fn rebuilding<'a>(view: &ClusterView<'a>, progress: &'a RebuildProgress) -> NodeNote<'a> {
     let (step, source) = (progress.step, &progress.source);
     // The rate is the mean of the whole copy, so it would predict an end while no data arrives.
     if step == RebuildStep::Copying && (view.server_hang(source).is_some() || view.fresh_report(source).is_none()) {
@@ -245,7 +247,7 @@ pub(crate) fn disk_full_wait(report: &AgentReport) -> Option<&Finding> {
     report.finding(FindingCode::CommitsAsleep)
 }
 
-fn primary_condition<'a>(view: &View<'a>, report: &'a AgentReport) -> (NodeState, NodeNote<'a>) {
+fn primary_condition<'a>(view: &ClusterView<'a>, report: &'a AgentReport) -> (NodeState, NodeNote<'a>) {
     match &report.progress {
         Progress::Serving { epoch } if *epoch == view.epoch() => {
             if let Some(finding) = disk_full_wait(report) {
@@ -265,7 +267,7 @@ fn primary_condition<'a>(view: &View<'a>, report: &'a AgentReport) -> (NodeState
     }
 }
 
-fn joining<'a>(view: &View<'a>, report: &'a AgentReport, io: IoThread) -> NodeNote<'a> {
+fn joining<'a>(view: &ClusterView<'a>, report: &'a AgentReport, io: IoThread) -> NodeNote<'a> {
     match &report.progress {
         Progress::Revoked { epoch } if *epoch == view.epoch() && view.state.phase == Phase::Revoking => {
             NodeNote::AwaitsElection

@@ -9,15 +9,15 @@ use quorate_model::mariadb::Series;
 
 use super::explain::VersionConflict;
 use super::stream::is_only_acknowledger;
-use super::view::View;
+use super::view::ClusterView;
 
 /// The major version of a node's server; none until its agent reports it.
-pub(crate) fn series(view: &View<'_>, node: &NodeId) -> Option<Series> {
+pub(crate) fn series(view: &ClusterView<'_>, node: &NodeId) -> Option<Series> {
     view.report(node)?.version.map(|version| version.series())
 }
 
 /// Why `node` should not replicate from `source`, if its server is older.
-pub(crate) fn older<'a>(view: &View<'a>, node: &'a NodeId, source: &'a NodeId) -> Option<VersionConflict<'a>> {
+pub(crate) fn older<'a>(view: &ClusterView<'a>, node: &'a NodeId, source: &'a NodeId) -> Option<VersionConflict<'a>> {
     let (node_series, source_series) = series(view, node).zip(series(view, source))?;
     (node_series < source_series).then_some(VersionConflict::OlderThanSource {
         node,
@@ -28,13 +28,13 @@ pub(crate) fn older<'a>(view: &View<'a>, node: &'a NodeId, source: &'a NodeId) -
 }
 
 /// Why `node` must not replicate from the primary now: its server is older, and another replica can acknowledge.
-pub(crate) fn outdated<'a>(view: &View<'a>, node: &'a NodeId) -> Option<VersionConflict<'a>> {
+pub(crate) fn outdated<'a>(view: &ClusterView<'a>, node: &'a NodeId) -> Option<VersionConflict<'a>> {
     older(view, node, view.state.primary.as_ref()?).filter(|_| !is_only_acknowledger(view, node))
 }
 
 /// Why `node` cannot use a copy from `source`: a physical backup works only with the major version that made it.
 pub(crate) fn version_mismatch<'a>(
-    view: &View<'a>,
+    view: &ClusterView<'a>,
     node: &'a NodeId,
     source: &'a NodeId,
 ) -> Option<VersionConflict<'a>> {
@@ -48,7 +48,7 @@ pub(crate) fn version_mismatch<'a>(
 }
 
 /// Why a switchover to `target` is refused: every other replica has an older major version.
-pub(crate) fn too_new<'a>(view: &View<'a>, target: &'a NodeId) -> Option<Vec<VersionConflict<'a>>> {
+pub(crate) fn too_new<'a>(view: &ClusterView<'a>, target: &'a NodeId) -> Option<Vec<VersionConflict<'a>>> {
     let mut others = view.non_primaries().filter(|node| *node != target).peekable();
     others.peek()?;
     others.map(|node| older(view, node, target)).collect()

@@ -24,14 +24,14 @@ const IDLE_CONFIRMED_AFTER: Duration = Duration::from_millis(300);
 
 /// The planner's inputs.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct View<'a> {
+pub(crate) struct ClusterView<'a> {
     pub(crate) state: &'a State,
     pub(crate) observed: &'a Observations,
     pub(crate) now: Moment,
     pub(crate) spec: &'a ClusterSpec,
 }
 
-impl<'a> View<'a> {
+impl<'a> ClusterView<'a> {
     /// None until a declaration is committed.
     pub(crate) fn new(state: &'a State, observed: &'a Observations, now: Moment) -> Option<Self> {
         let spec = state.spec.as_ref()?;
@@ -176,9 +176,9 @@ impl<'a> View<'a> {
     }
 
     /// The node's errant transactions, whether applied or only received.
-    pub(crate) fn errant_gtids(&self, facts: &ServerFacts) -> Vec<Gtid> {
-        let mut errant_gtids = self.state.timeline.errant(&facts.binlog_state);
-        for gtid in self.state.timeline.errant(&facts.received) {
+    pub(crate) fn errant_gtids(&self, server_facts: &ServerFacts) -> Vec<Gtid> {
+        let mut errant_gtids = self.state.timeline.errant(&server_facts.binlog_state);
+        for gtid in self.state.timeline.errant(&server_facts.received) {
             if !errant_gtids.contains(&gtid) {
                 errant_gtids.push(gtid);
             }
@@ -241,9 +241,11 @@ impl<'a> View<'a> {
 }
 
 /// The last polled state of a running server.
-pub(crate) const fn facts(report: &AgentReport) -> Option<&ServerFacts> {
+pub(crate) const fn server_facts(report: &AgentReport) -> Option<&ServerFacts> {
     match &report.server {
-        ServerState::Running { facts, .. } => Some(facts),
+        ServerState::Running {
+            facts: server_facts, ..
+        } => Some(server_facts),
         ServerState::Down { .. } | ServerState::Starting => None,
     }
 }

@@ -15,7 +15,7 @@ const LAG_MAX_MS: u64 = 3000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Violation {
     /// The cluster is paused or has `repair: manual`, and no operator requested the step.
-    Halted,
+    AutomationDisabled,
     /// It promotes or forgets a node in maintenance mode.
     Maintenance,
     /// It replaces a reachable master without a handover.
@@ -46,7 +46,7 @@ pub fn audit(record: &Record<Redis>, observations: &Observations, step: &Step) -
     let is_automatic = record.spec.automatic && record.paused.is_none();
     require(
         is_automatic || is_exempt || record.running_fix_policy().is_some(),
-        Violation::Halted,
+        Violation::AutomationDisabled,
     )?;
     require(!step.promoted().is_some_and(in_maintenance), Violation::Maintenance)?;
     match step {

@@ -172,7 +172,7 @@ fn ineligibility(cluster: &ClusterView<'_>, master: &NodeId, view: &View) -> Opt
         .map(|it| &it.replication);
     let mut marked = marked.filter(|it| it.awaited_bytes > 0 && it.replication_id == replication.replication_id);
     if marked.any(|it| replication.offset < it.offset.saturating_add(it.awaited_bytes)) {
-        return Some(Ineligibility::BelowAwaitedOffset);
+        return Some(Ineligibility::BelowRequiredOffset);
     }
     if let Some(behind) = replication.behind_ms.filter(|behind| *behind > STALE_MAX_MS) {
         // A server that drops its replication link while it is paused forgets its offset.

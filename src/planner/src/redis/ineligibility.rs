@@ -45,7 +45,7 @@ pub enum Ineligibility {
     /// It is barred from elections, and this observer has not measured its lag.
     Barred,
     /// It has not reached an offset that a slot migration or an agent saw on its master.
-    BelowAwaitedOffset,
+    BelowRequiredOffset,
     /// It is known to lag, and has forgotten its offset.
     ForgotOffset,
     /// Its offset shows that it lags too much.

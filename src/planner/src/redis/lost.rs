@@ -72,7 +72,7 @@ pub(super) fn unbar(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Diagnosi
     // `awaited_bytes` is what the replica must still receive before it may be readmitted. An offset beyond the master's
     // own belongs to an earlier replication ID and is ignored.
     let master_offset = cluster.views.get(&shard.master)?.replication.offset;
-    let is_below_awaited_offset = |view: &View| {
+    let is_below_required_offset = |view: &View| {
         (1..=master_offset.saturating_sub(view.replication.offset)).contains(&view.replication.awaited_bytes)
     };
     let is_readmittable = |node: &&NodeId| {
@@ -80,7 +80,7 @@ pub(super) fn unbar(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Diagnosi
             view.replication.barred
                 && !candidate::is_in_maintenance(view)
                 && is_replicating(view)
-                && !is_below_awaited_offset(view)
+                && !is_below_required_offset(view)
         })
     };
     let node = shard.replicas.iter().map(|(node, _)| node).find(is_readmittable)?;

@@ -18,13 +18,13 @@ pub fn respect_maintenance(report: &mut HealthReport, observations: &Observation
     }
     let cluster = ClusterView::new(observations);
     for node in nodes {
-        for held in &mut report.findings {
-            if held
+        for affected in &mut report.findings {
+            if affected
                 .steps()
                 .iter()
-                .any(|step| conflicts_with_maintenance(&cluster, &held.code, step, node))
+                .any(|step| conflicts_with_maintenance(&cluster, &affected.code, step, node))
             {
-                held.repair = Response::Wait(Awaited::MaintenanceEnd(cluster.named(node))).into();
+                affected.repair = Response::Wait(Awaited::MaintenanceEnd(cluster.named(node))).into();
             }
         }
     }

@@ -45,13 +45,13 @@ pub fn audit(input: &PlanInput<'_>, steps: &[(Step, u64)]) -> BTreeMap<VolumeId,
     let running = input.running.values().map(|step| (step, false));
     for (step, is_planned) in running.chain(steps.iter().map(|(step, _)| (step, true))) {
         let (targets, size) = step.new_copies();
-        let mut verdict = check_copies(input, step);
+        let mut result = check_copies(input, step);
         for target in targets {
             let bytes = incoming.entry(target).or_default();
             *bytes = bytes.saturating_add(size);
-            verdict = verdict.and_then(|()| check_target(input, step.volume(), target, *bytes));
+            result = result.and_then(|()| check_target(input, step.volume(), target, *bytes));
         }
-        if is_planned && let Err(violation) = verdict {
+        if is_planned && let Err(violation) = result {
             violations.insert(step.volume(), violation);
         }
     }

@@ -39,17 +39,17 @@ pub fn estimate(steps: &[&Step], limit: impl Fn(&Step) -> u64) -> Estimate {
 pub fn duration(steps: &[&Step], bytes_per_second: impl Fn(&Step) -> u64) -> Duration {
     let step_duration =
         |step: &Step| Duration::from_secs_f64(step.bytes() as f64 / bytes_per_second(step).max(1) as f64);
-    let (mut slots, mut now) = (RepairSlots::default(), Duration::ZERO);
+    let (mut limiter, mut now) = (RepairSlots::default(), Duration::ZERO);
     let (mut waiting, mut running) = (steps.to_vec(), Vec::new());
     loop {
         running.extend(
             waiting
-                .extract_if(.., |step| slots.begin(step, bytes_per_second(step).max(1)))
+                .extract_if(.., |step| limiter.begin(step, bytes_per_second(step).max(1)))
                 .map(|step| (now + step_duration(step), step)),
         );
         running.sort_by_key(|(ends, _)| std::cmp::Reverse(*ends));
         let Some((ends, step)) = running.pop() else { return now };
-        slots.end(step);
+        limiter.end(step);
         now = ends;
     }
 }

@@ -47,8 +47,14 @@ fn each_unsafe_takeover_is_refused() {
     type Fault = fn(&mut Record<Redis>, &mut Scene);
     let cases: [(Fault, Option<Violation>); 10] = [
         (|_, _| {}, None),
-        (|record, _| record.paused = Some(pause()), Some(Violation::Halted)),
-        (|record, _| record.spec.automatic = false, Some(Violation::Halted)),
+        (
+            |record, _| record.paused = Some(pause()),
+            Some(Violation::AutomationDisabled),
+        ),
+        (
+            |record, _| record.spec.automatic = false,
+            Some(Violation::AutomationDisabled),
+        ),
         (|record, _| maintain(record, 4), Some(Violation::Maintenance)),
         (|_, scene| *scene = Scene::whole(), Some(Violation::MasterAlive)),
         (|_, scene| scene.follows(4, 2), Some(Violation::NoCopy)),

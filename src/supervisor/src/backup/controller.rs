@@ -12,7 +12,7 @@ use quorate_api::rest::BackupStatus;
 use quorate_model::Moment;
 use quorate_model::backup::{Backup, Order, Report, Routine, Task};
 use quorate_model::cluster::JobId;
-use quorate_planner::backup::{due, is_covered};
+use quorate_planner::backup::{due, is_fully_backed_up};
 
 use super::jobs::{self, Jobs};
 use super::sources::{Sources, are_serving};
@@ -34,7 +34,7 @@ pub(crate) struct BackupController {
     worker_tracker: WorkerTracker,
     findings: Findings,
     jobs: Jobs,
-    /// The last backup after which every cluster was restorable (`is_covered`).
+    /// The last backup after which every cluster was restorable (`is_fully_backed_up`).
     covered_by: Option<JobId>,
     /// Since when some cluster has not been serving.
     outage_since: Option<Moment>,
@@ -57,7 +57,7 @@ impl BackupController {
     fn scheduled(&mut self, cx: &Context<'_>, order: &Order) -> Option<Task> {
         let report = active(cx)?;
         let last_backup = Some(cx.record.state.history(Routine::Backup).job);
-        if !report.clusters.is_empty() && is_covered(report) {
+        if !report.clusters.is_empty() && is_fully_backed_up(report) {
             self.covered_by = last_backup;
         }
         if are_serving(cx.tier, order) {

@@ -12,14 +12,14 @@ use crate::mariadb::draft::Draft;
 use crate::mariadb::explain::{AckSetChange, JoinWait, JoiningReplica, Reason};
 use crate::mariadb::stream::{is_only_acknowledger, is_streaming};
 use crate::mariadb::versions::outdated;
-use crate::mariadb::view::{View, facts};
+use crate::mariadb::view::{ClusterView, server_facts};
 
 /// A replica that lacks more transactions than this does not join yet.
 const JOIN_MISSING_MAX: u64 = 100;
 
 /// Returns why the replica may join the ack set, or the condition that it must meet first.
 pub(crate) fn check_join<'a>(
-    view: &View<'a>,
+    view: &ClusterView<'a>,
     primary: &'a NodeId,
     report: &'a AgentReport,
 ) -> Result<JoiningReplica<'a>, JoinWait<'a>> {
@@ -48,7 +48,7 @@ pub(crate) fn check_join<'a>(
     if !report.vouch {
         return Err(JoinWait::Vouching);
     }
-    let Some(replica_facts) = facts(report).filter(|facts| view.errant_gtids(facts).is_empty()) else {
+    let Some(replica_facts) = server_facts(report).filter(|facts| view.errant_gtids(facts).is_empty()) else {
         return Err(JoinWait::NoErrantTransactions);
     };
     if let Some(local_change) = replica_facts
@@ -61,7 +61,7 @@ pub(crate) fn check_join<'a>(
     if let Some(why) = outdated(view, node) {
         return Err(JoinWait::Upgrade(why));
     }
-    let primary_facts = view.report(primary).and_then(facts);
+    let primary_facts = view.report(primary).and_then(server_facts);
     let missing = primary_facts.map_or(0, |primary_facts| {
         replica_facts.received.missing_count(&primary_facts.binlog_pos)
     });
@@ -72,7 +72,7 @@ pub(crate) fn check_join<'a>(
 }
 
 pub(crate) fn propose(
-    view: &View<'_>,
+    view: &ClusterView<'_>,
     ack_set: BTreeMap<NodeId, Incarnation>,
     about: &NodeId,
     why: AckSetChange<'_>,
@@ -88,7 +88,7 @@ pub(crate) fn propose(
 
 /// Whether the replica's stream is active, and has not been idle within the policy's replica timeout,
 /// `replica_patience`.
-fn is_stream_steady(view: &View<'_>, node: &NodeId) -> bool {
+fn is_stream_steady(view: &ClusterView<'_>, node: &NodeId) -> bool {
     let last_idle_at = view.observed.last_idle_at.get(node);
     let was_recently_idle = last_idle_at.is_some_and(|at| view.now.since(*at) <= view.policy().replica_patience);
     !was_recently_idle && !view.observed.idle_since.contains_key(node)

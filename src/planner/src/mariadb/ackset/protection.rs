@@ -10,10 +10,10 @@ use quorate_model::{Change, NodeId};
 use super::join::{check_join, propose};
 use crate::mariadb::draft::Draft;
 use crate::mariadb::explain::{AckSetChange, Action, Reason, Wait};
-use crate::mariadb::view::{View, facts};
+use crate::mariadb::view::{ClusterView, server_facts};
 
 /// Takes the next step towards a non-empty ack set, or lets commits continue unprotected again if no replica is ready.
-pub(super) fn restore(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
+pub(super) fn restore(view: &ClusterView<'_>, primary: &NodeId, draft: &mut Draft) {
     let mut ready = None;
     for report in view.non_primaries().filter_map(|node| view.fresh_report(node)) {
         match check_join(view, primary, report) {
@@ -35,11 +35,12 @@ pub(super) fn restore(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
     let semi_sync_primary = view
         .fresh_report(primary)
         .filter(|report| report.order_index >= view.state.protection_index)
-        .and_then(facts)
+        .and_then(server_facts)
         .filter(|facts| facts.semi_sync_primary_on);
     match semi_sync_primary {
         Some(primary_facts)
-            if facts(replica).is_some_and(|replica_facts| replica_facts.received.covers(&primary_facts.binlog_pos)) =>
+            if server_facts(replica)
+                .is_some_and(|replica_facts| replica_facts.received.covers(&primary_facts.binlog_pos)) =>
         {
             let why = AckSetChange::JoinsAsFirstMember(&primary_facts.binlog_pos);
             propose(
@@ -55,7 +56,7 @@ pub(super) fn restore(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
     }
 }
 
-fn propose_protection(view: &View<'_>, about: &NodeId, on: bool, why: AckSetChange<'_>, draft: &mut Draft) {
+fn propose_protection(view: &ClusterView<'_>, about: &NodeId, on: bool, why: AckSetChange<'_>, draft: &mut Draft) {
     draft.because(about, Reason::AckSet(why));
     draft.change(Change::Protection {
         epoch: view.epoch(),

@@ -66,12 +66,12 @@ pub(super) fn check(input: &AuditInput<'_>, violations: &mut Violations) {
             | Change::Redis { .. }
             | Change::Seaweedfs { .. }
             | Change::Backup { .. }
-            | Change::Noted { .. } => reject_foreign_change(violations),
+            | Change::Noted { .. } => reject_unauthorised_change(violations),
         }
     }
 }
 
-fn reject_foreign_change(violations: &mut Violations) {
+fn reject_unauthorised_change(violations: &mut Violations) {
     violations.require(false, Invariant::I20, || Defect::ChangeOutsideAuthority);
 }
 

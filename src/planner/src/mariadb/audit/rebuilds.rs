@@ -65,8 +65,10 @@ pub(super) fn check_begin(
     violations.require(other.is_none(), Invariant::I12, || {
         Defect::ConcurrentRebuild(node.clone())
     });
-    let sound = report(input, node).is_some_and(|report| is_healthy_replica(input, report));
-    violations.require(!sound, Invariant::I12, || Defect::RebuildOfHealthyReplica(node.clone()));
+    let is_healthy = report(input, node).is_some_and(|report| is_healthy_replica(input, report));
+    violations.require(!is_healthy, Invariant::I12, || {
+        Defect::RebuildOfHealthyReplica(node.clone())
+    });
 }
 
 fn is_automatic_in_maintenance(input: &AuditInput<'_>, node: &NodeId) -> bool {

@@ -31,7 +31,7 @@ pub(crate) enum Caveat<'a> {
     AcknowledgerHangs(&'a NodeId),
     NotReady(Obstacle<'a>),
     AcknowledgerStopped(&'a NodeId, &'a ReplicationError),
-    OwnTableAltered(&'a Finding),
+    InternalTableAltered(&'a Finding),
     UnreachableForRouters(&'a str),
     LocalChange(&'a str),
 }
@@ -40,7 +40,7 @@ pub(crate) enum Caveat<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Isolation<'a> {
     Partitioned(Partition<'a>),
-    CannotAttach(&'a NodeId, &'a str),
+    CannotReplicate(&'a NodeId, &'a str),
 }
 
 /// Why no node could become the next primary.

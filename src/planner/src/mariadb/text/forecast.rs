@@ -43,7 +43,7 @@ impl Display for Caveat<'_> {
                 ", but may not open until the old primary is back: only {acknowledger} could acknowledge, and it has \
                  stopped receiving ({error})"
             ),
-            Self::OwnTableAltered(finding) => write!(f, ", but {}", finding.problem),
+            Self::InternalTableAltered(finding) => write!(f, ", but {}", finding.problem),
             Self::UnreachableForRouters(error) => write!(f, ", but most routers cannot connect to it at {error}"),
             Self::LocalChange(local_change) => write!(
                 f,
@@ -57,7 +57,7 @@ impl Display for Isolation<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Partitioned(partition) => write!(f, "{partition}; check the firewalls between them"),
-            Self::CannotAttach(acknowledger, error) => write!(f, "{acknowledger} is stuck: {error}"),
+            Self::CannotReplicate(acknowledger, error) => write!(f, "{acknowledger} is stuck: {error}"),
         }
     }
 }

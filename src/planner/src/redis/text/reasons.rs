@@ -45,7 +45,7 @@ impl Display for Ineligibility {
             Self::ForeignData => f.write_str("has the data of another shard"),
             Self::UnawareOfSlots => f.write_str("does not know that it serves any slots"),
             Self::Barred => f.write_str("is barred from elections because it may lack writes"),
-            Self::BelowAwaitedOffset => f.write_str("lacks writes or migrated keys that only its master has"),
+            Self::BelowRequiredOffset => f.write_str("lacks writes or migrated keys that only its master has"),
             Self::ForgotOffset => f.write_str("has an unknown replication offset"),
             Self::Lagging { ms } => write!(f, "lacks the last {} s: it was lagging", ms.div_ceil(1000)),
             Self::RecordedAsLagging => f.write_str("is recorded as lagging and was not seen to catch up"),
@@ -102,7 +102,7 @@ impl SafeToKill {
 impl Display for Violation {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Halted => "automatic repairs are switched off",
+            Self::AutomationDisabled => "automatic repairs are switched off",
             Self::Maintenance => "the node is in maintenance mode",
             Self::MasterAlive => "the master still answers",
             Self::NoCopy => "the node is not a synchronized replica of that master",
