@@ -26,7 +26,7 @@ pub(crate) struct Admin {
     pub(crate) serves_mariadb: bool,
     pub(crate) routes: watch::Receiver<Route>,
     pub(crate) metrics: Arc<Metrics>,
-    pub(crate) inference: Option<Arc<quorate_router_inference::Route>>,
+    pub(crate) inference: Option<Arc<quorate_router_inference::InferenceRouter>>,
     pub(crate) dial_failures: Arc<DialFailures>,
     /// Refusals by agents' proxies that have newer state than this router's route table.
     pub(crate) refusals: Arc<DialFailures>,

@@ -14,7 +14,7 @@ use quorate_router_core::links::Links;
 use quorate_router_core::listener::Listener;
 use quorate_router_core::metrics::Metrics;
 use quorate_router_core::workers::WorkerPool;
-use quorate_router_inference::{Protocol, Route, serve, watch_servers};
+use quorate_router_inference::{InferenceRouter, Protocol, serve, watch_servers};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
@@ -37,7 +37,7 @@ pub(crate) struct InferenceResources {
 }
 
 impl InferenceResources {
-    pub(crate) fn start(&self, route: &Arc<Route>, sockets: Vec<(Protocol, TcpListener)>) {
+    pub(crate) fn start(&self, route: &Arc<InferenceRouter>, sockets: Vec<(Protocol, TcpListener)>) {
         self.tasks.spawn(watch_servers(Arc::clone(route), self.stopped.clone()));
         let connection_limit = Arc::default();
         for (protocol, socket) in sockets {
@@ -50,20 +50,22 @@ impl InferenceResources {
                 config: Arc::clone(&config),
                 workers: Arc::clone(&self.workers),
             };
-            self.tasks.spawn(
-                listener.run(self.clients.clone(), stopping.clone(), move |stream, slot| {
+            self.tasks.spawn(listener.run(
+                self.clients.clone(),
+                stopping.clone(),
+                move |stream, connection_permit| {
                     let serving = serve(
                         Arc::clone(&route),
                         protocol,
                         stream,
-                        slot,
+                        connection_permit,
                         config.load().limits.clone(),
                         stopping.clone(),
                     );
                     let serving = stopped.clone().run_until_cancelled_owned(serving);
                     async { serving.await.unwrap_or_default() }
-                }),
-            );
+                },
+            ));
         }
     }
 }
@@ -83,7 +85,7 @@ pub async fn route_inference(
 ) -> Result<(), Error> {
     config.check()?;
     raise_file_limit();
-    let route = Route::new(&config.inference.clone().unwrap_or_default())?;
+    let route = InferenceRouter::new(&config.inference.clone().unwrap_or_default())?;
     let metrics = Arc::new(crate::admin::new_metrics()?);
     let sockets = Sockets::open(&config, None).await?;
     let resources = InferenceResources {
@@ -129,7 +131,7 @@ pub async fn route_inference(
 
 async fn report(
     resources: &InferenceResources,
-    route: &Route,
+    route: &InferenceRouter,
     metrics: Arc<Metrics>,
     build: BuildInfo,
 ) -> Result<(), Error> {

@@ -89,7 +89,7 @@ pub(crate) struct Components {
     config: LiveConfig,
     /// One for each entry of `redis`.
     redis: Vec<LiveRedisConfig>,
-    inference: Option<Arc<quorate_router_inference::Route>>,
+    inference: Option<Arc<quorate_router_inference::InferenceRouter>>,
     /// Set if the router authenticates clients itself.
     accounts: OnceLock<Accounts>,
     login_fault: watch::Sender<Option<String>>,
@@ -115,7 +115,7 @@ impl Components {
         tls: &Arc<Tls>,
         metrics: Metrics,
         workers: WorkerPool,
-        inference: Option<Arc<quorate_router_inference::Route>>,
+        inference: Option<Arc<quorate_router_inference::InferenceRouter>>,
     ) -> (Self, RoutePublisher, mpsc::Receiver<RouteTable>) {
         let (stop, stopping) = (CancellationToken::new(), CancellationToken::new());
         let (tables, for_driver) = mpsc::channel(TABLES_MAX);
@@ -317,7 +317,7 @@ impl Components {
             let (clients, accepting) = (self.clients.clone(), self.accepting.clone());
             if let (Port::Rw, Some(splitter)) = (port, &splitter) {
                 let splitter = splitter.clone();
-                let serve = move |client, slot| splitter.clone().serve(client, slot);
+                let serve = move |client, connection_permit| splitter.clone().serve(client, connection_permit);
                 self.tasks.spawn(listener.run(clients, accepting, serve));
                 continue;
             }
@@ -342,7 +342,7 @@ impl Components {
                     Port::Tunnel => TrustedProxies::default(),
                 },
             });
-            let serve = move |client, slot| tunnel.clone().serve(client, slot);
+            let serve = move |client, connection_permit| tunnel.clone().serve(client, connection_permit);
             self.tasks.spawn(listener.run(clients, accepting, serve));
         }
     }

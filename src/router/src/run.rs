@@ -15,7 +15,7 @@ use quorate_router_core::listener::Port;
 use quorate_router_core::metrics::Metrics;
 use quorate_router_core::state_file::StateFile;
 use quorate_router_core::workers::WorkerPool;
-use quorate_router_inference::Route;
+use quorate_router_inference::InferenceRouter;
 use quorate_router_mysql::split::start::ClientFiles;
 use quorate_router_redis as redis;
 use tokio::sync::watch;
@@ -32,7 +32,7 @@ pub struct Router {
     tls: Arc<Tls>,
     files: ClientFiles,
     redis: Vec<redis::Files>,
-    inference: Option<Arc<Route>>,
+    inference: Option<Arc<InferenceRouter>>,
     file: StateFile,
     table: Option<RouteTable>,
     metrics: Metrics,
@@ -83,12 +83,12 @@ impl Router {
         let redis = config
             .redis
             .iter()
-            .map(|side| redis::Files::load(&config, side))
+            .map(|section| redis::Files::load(&config, section))
             .collect::<Result<_, _>>()?;
         let tls = Tls::load(&config.tls).map_err(Error::Tls)?;
         check_name(&config, &tls)?;
         let metrics = crate::admin::new_metrics()?;
-        let inference = config.inference.as_ref().map(Route::new).transpose()?;
+        let inference = config.inference.as_ref().map(InferenceRouter::new).transpose()?;
         metrics.describe(redis::metrics::describe);
         metrics.describe(quorate_router_s3::metrics::describe);
         let (file, table) = StateFile::open(&config.state_file, &config.cluster)?;

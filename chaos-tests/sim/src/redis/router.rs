@@ -1,7 +1,7 @@
 //! A client that writes to any master that claims a slot, half of the time through a `durability: replicated` listener.
 
 use quorate_model::redis::{FailureFlag, Policy};
-use quorate_router::durability::{Replica, ReplicaState, Verdict, replicated_offset};
+use quorate_router::durability::{Replica, ReplicaState, ReplicationStatus, replicated_offset};
 
 use super::model::{Model, PIECES, ProcessState};
 use super::servers::Servers;
@@ -34,7 +34,7 @@ impl Router {
         self.pending.extend(send(tier, model));
         self.pending.retain(|it| {
             let is_replicated = servers.sabotage == Some(Sabotage::AcknowledgesEarly)
-                || matches!(verdict(tier, model, it.master, it.history), Verdict::ReplicatedUpTo(end) | Verdict::Promoted(end) if end >= it.offset);
+                || matches!(verdict(tier, model, it.master, it.history), ReplicationStatus::ReplicatedUpTo(end) | ReplicationStatus::Promoted(end) if end >= it.offset);
             if is_replicated {
                 self.acknowledged += 1;
                 // A cache gives up a shard whose servers are all down.
@@ -52,7 +52,11 @@ fn send(tier: &mut Tier, model: &mut Model) -> Option<Pending> {
     let master = model.route(*claimants.get(tier.rng.index(claimants.len()))?, piece)?;
     let (history, is_replicated) = (model.servers[master].history, tier.rng.chance(500));
     if !tier.network.connected(CLIENT, host(master))
-        || (is_replicated && !matches!(verdict(tier, model, master, history), Verdict::ReplicatedUpTo(_)))
+        || (is_replicated
+            && !matches!(
+                verdict(tier, model, master, history),
+                ReplicationStatus::ReplicatedUpTo(_)
+            ))
     {
         return None;
     }
@@ -69,7 +73,7 @@ fn send(tier: &mut Tier, model: &mut Model) -> Option<Pending> {
 }
 
 /// Runs the router's real acknowledgement rule on the replicas that `master` lists.
-fn verdict(tier: &Tier, model: &Model, master: usize, history: u64) -> Verdict {
+fn verdict(tier: &Tier, model: &Model, master: usize, history: u64) -> ReplicationStatus {
     let replica = |node: usize| {
         let state = match (model.process_state(node), tier.network.connected(CLIENT, host(node))) {
             (ProcessState::Up, true) => ReplicaState::Responding(Box::new(model.replication(node))),

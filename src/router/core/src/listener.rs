@@ -110,17 +110,17 @@ impl Listener {
     ) where
         F: Future<Output = ()> + Send,
     {
-        let slot = self.limit.try_acquire(self.config.load().limits.max_connections);
+        let permit = self.limit.try_acquire(self.config.load().limits.max_connections);
         // Fails only if the client has disconnected or memory is exhausted.
-        let (Some(worker_slot), Ok(client)) = (self.workers.assign(), client.into_std()) else {
+        let (Some(worker), Ok(client)) = (self.workers.assign(), client.into_std()) else {
             return;
         };
-        let runtime = worker_slot.handle().clone();
+        let runtime = worker.handle().clone();
         let session = async move {
             if let Ok(client) = TcpStream::from_std(client) {
-                serve(client, slot).await;
+                serve(client, permit).await;
             }
-            drop(worker_slot);
+            drop(worker);
         };
         tasks.spawn_on(session, &runtime);
     }

@@ -181,17 +181,17 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 /// A state machine with a simulated disk and connections, driven as by the real driver.
-struct Shell {
+struct Harness {
     machine: EpochMachine,
     now: u64,
     floor: Epoch,
     open: Vec<Epoch>,
-    draft: Option<RouteTable>,
+    unwritten: Option<RouteTable>,
     disk: Option<RouteTable>,
-    promised: Epoch,
+    highest_confirmed: Epoch,
 }
 
-impl Shell {
+impl Harness {
     fn event(&mut self, event: Event) {
         self.now += 10;
         let before = self.machine.epoch();
@@ -199,17 +199,17 @@ impl Shell {
             match effect {
                 Effect::Cut { below } => self.floor = below,
                 Effect::Use(table) => assert!(table.epoch >= before && self.floor >= table.epoch),
-                Effect::Persist(table) => self.draft = Some(table),
-                Effect::Report(report) => self.promise(report.confirmed),
+                Effect::Persist(table) => self.unwritten = Some(table),
+                Effect::Report(report) => self.check_confirmation(report.confirmed),
             }
         }
     }
 
     /// Checks that a confirmation is true now, and that earlier ones stay true across restarts.
-    fn promise(&mut self, confirmed: Epoch) {
+    fn check_confirmation(&mut self, confirmed: Epoch) {
         assert!(self.open.iter().all(|epoch| *epoch >= confirmed));
         assert!(confirmed <= self.disk.as_ref().map_or(Epoch::ZERO, |table| table.epoch));
-        self.promised = self.promised.max(confirmed);
+        self.highest_confirmed = self.highest_confirmed.max(confirmed);
     }
 
     fn step(&mut self, step: Step) {
@@ -218,13 +218,16 @@ impl Shell {
             Step::Connect => {
                 let open = self.machine.table().is_some_and(|table| table.writable.is_some());
                 if open && self.machine.epoch() >= self.floor {
-                    assert!(self.machine.epoch() >= self.promised, "an ended epoch is entered again");
+                    assert!(
+                        self.machine.epoch() >= self.highest_confirmed,
+                        "an ended epoch is entered again"
+                    );
                     self.open.push(self.machine.epoch());
                 }
             }
             Step::Disconnect => drop(self.open.pop()),
             Step::Written => {
-                if let Some(table) = self.draft.take() {
+                if let Some(table) = self.unwritten.take() {
                     let epoch = table.epoch;
                     self.disk = Some(table);
                     self.event(Event::Persisted { epoch });
@@ -232,7 +235,7 @@ impl Shell {
             }
             Step::Restart => {
                 self.machine = machine();
-                (self.floor, self.draft) = (Epoch::ZERO, None);
+                (self.floor, self.unwritten) = (Epoch::ZERO, None);
                 self.open.clear();
                 if let Some(table) = self.disk.clone() {
                     self.event(Event::Restored(table));
@@ -249,17 +252,17 @@ impl Shell {
 proptest! {
     #[test]
     fn a_confirmation_holds_over_any_history(steps in prop::collection::vec(step(), 1..60)) {
-        let mut shell = Shell {
+        let mut harness = Harness {
             machine: machine(),
             now: 0,
             floor: Epoch::ZERO,
             open: Vec::new(),
-            draft: None,
+            unwritten: None,
             disk: None,
-            promised: Epoch::ZERO,
+            highest_confirmed: Epoch::ZERO,
         };
         for step in steps {
-            shell.step(step);
+            harness.step(step);
         }
     }
 }

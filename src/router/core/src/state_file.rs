@@ -58,9 +58,9 @@ impl StateFile {
                 expected: cluster.clone(),
             }),
             Err(why) => {
-                let quarantined = beside(path, ".damaged");
-                fs::rename(path, &quarantined).map_err(failed)?;
-                tracing::warn!(file = %path.display(), kept_as = %quarantined.display(), why,
+                let damaged_path = beside(path, ".damaged");
+                fs::rename(path, &damaged_path).map_err(failed)?;
+                tracing::warn!(file = %path.display(), kept_as = %damaged_path.display(), why,
                     "route table on disk is damaged; starting without one");
                 Ok((this, None))
             }

@@ -28,7 +28,7 @@ struct Thread {
 
 /// Counts a session on one worker thread until it is dropped.
 #[derive(Debug)]
-pub(crate) struct WorkerSlot {
+pub(crate) struct WorkerAssignment {
     handle: Handle,
     sessions: Arc<AtomicUsize>,
 }
@@ -44,13 +44,13 @@ impl WorkerPool {
     }
 
     /// Assigns a session to the thread with the fewest. Returns `None` if there is no thread.
-    pub(crate) fn assign(&self) -> Option<WorkerSlot> {
+    pub(crate) fn assign(&self) -> Option<WorkerAssignment> {
         let thread = self
             .threads
             .iter()
             .min_by_key(|thread| thread.sessions.load(Ordering::Relaxed))?;
         thread.sessions.fetch_add(1, Ordering::Relaxed);
-        Some(WorkerSlot {
+        Some(WorkerAssignment {
             handle: thread.handle.clone(),
             sessions: thread.sessions.clone(),
         })
@@ -91,14 +91,14 @@ impl Thread {
     }
 }
 
-impl WorkerSlot {
+impl WorkerAssignment {
     /// The runtime to serve the session on.
     pub(crate) const fn handle(&self) -> &Handle {
         &self.handle
     }
 }
 
-impl Drop for WorkerSlot {
+impl Drop for WorkerAssignment {
     fn drop(&mut self) {
         self.sessions.fetch_sub(1, Ordering::Relaxed);
     }

@@ -15,7 +15,7 @@ const EMPTY_BYTES_MAX: usize = 2048;
 const OUTPUTS_TAG: u32 = 5;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum ResponseClass {
     /// A result, or an error of the client.
     Served,
     /// The pod does not have the model.
@@ -30,7 +30,7 @@ pub(crate) enum Answer {
     CachedFailure,
 }
 
-impl Answer {
+impl ResponseClass {
     pub(crate) fn of(protocol: Protocol, response: &Response<Payload>, is_cached: bool) -> Self {
         let body = response.body();
         let failure = |message: &str| dead_worker(message).map_or(Self::Failed, |it| Self::DeadWorker(it.to_owned()));

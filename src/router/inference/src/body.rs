@@ -24,7 +24,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The memory for all buffered bodies.
 #[derive(Debug)]
-pub(crate) struct Budget {
+pub(crate) struct MemoryBudget {
     bytes: Arc<Semaphore>,
     body_max: usize,
 }
@@ -50,7 +50,7 @@ impl AsRef<[u8]> for Buffer {
     }
 }
 
-impl Budget {
+impl MemoryBudget {
     pub(crate) fn new(mib: usize) -> Self {
         Self {
             bytes: Arc::new(Semaphore::new(mib << 20)),
@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn large_bodies_share_the_budget_and_small_ones_always_fit() {
-        let (budget, quarter) = (Budget::new(1), vec![0; 1 << 18]);
+        let (budget, quarter) = (MemoryBudget::new(1), vec![0; 1 << 18]);
         let mut buffers: [Buffer; 5] = Default::default();
         assert_eq!(
             buffers.each_mut().map(|it| budget.append(it, &quarter, 0)),

@@ -19,7 +19,7 @@ use tracing::warn;
 use crate::metrics::Labels;
 use crate::monitor;
 use crate::pod::{Health, Pod};
-use crate::route::Route;
+use crate::route::InferenceRouter;
 use crate::table::TICK;
 use crate::upstream::Upstream;
 
@@ -51,14 +51,14 @@ impl Addresses {
 }
 
 /// Finds and monitors the configured servers until `stop`, and then closes all connections to them.
-pub async fn watch_servers(route: Arc<Route>, stop: CancellationToken) {
-    let _closes = route.tasks.end.drop_guard_ref();
-    let names = join_all(route.config.servers.iter().map(|server| follow(&route, server)));
-    stop.run_until_cancelled(async { tokio::join!(names, tick(&route), report(&route)) })
+pub async fn watch_servers(router: Arc<InferenceRouter>, stop: CancellationToken) {
+    let _closes = router.tasks.end.drop_guard_ref();
+    let names = join_all(router.config.servers.iter().map(|server| follow(&router, server)));
+    stop.run_until_cancelled(async { tokio::join!(names, tick(&router), report(&router)) })
         .await;
 }
 
-async fn follow(route: &Arc<Route>, server: &InferenceServer) {
+async fn follow(router: &Arc<InferenceRouter>, server: &InferenceServer) {
     let (mut addresses, mut monitors, mut is_failing) = (Addresses::default(), BTreeMap::new(), false);
     loop {
         let answer = quorate_dns::resolve_host(&server.host, server.http, Freshness::LastGood).await;
@@ -74,24 +74,24 @@ async fn follow(route: &Arc<Route>, server: &InferenceServer) {
             Err(error) if !was_failing => warn!(%error, "no Triton server found"),
             Err(_) => {}
         }
-        reconcile(route, server, &addresses.current, &mut monitors);
+        reconcile(router, server, &addresses.current, &mut monitors);
         sleep(INTERVAL).await;
     }
 }
 
 fn reconcile(
-    route: &Arc<Route>,
+    router: &Arc<InferenceRouter>,
     server: &InferenceServer,
     listed: &BTreeSet<SocketAddr>,
     monitors: &mut BTreeMap<SocketAddr, DropGuard>,
 ) {
-    let mut table = route.table();
+    let mut table = router.table();
     for &address in listed {
         table.pods.entry(address).or_insert_with(|| {
-            let tasks = route.tasks.child();
-            tasks.execute(Box::pin(monitor::run(Arc::clone(route), address, server.syncer)));
+            let tasks = router.tasks.child();
+            tasks.execute(Box::pin(monitor::run(Arc::clone(router), address, server.syncer)));
             monitors.insert(address, tasks.end.drop_guard());
-            Pod::new(address, Arc::new(Upstream::new(address, server.clone(), &route.tasks)))
+            Pod::new(address, Arc::new(Upstream::new(address, server.clone(), &router.tasks)))
         });
     }
     monitors.retain(|&address, _| {
@@ -103,36 +103,36 @@ fn reconcile(
     });
 }
 
-async fn tick(route: &Route) {
+async fn tick(router: &InferenceRouter) {
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let frozen = route.table().tick(Clock.now());
-        for address in frozen {
-            route.set_health(address, Health::Down);
+        let unresponsive = router.table().tick(Clock.now());
+        for address in unresponsive {
+            router.set_health(address, Health::Down);
         }
-        route.changed.notify_waiters();
+        router.changed.notify_waiters();
     }
 }
 
-async fn report(route: &Route) {
+async fn report(router: &InferenceRouter) {
     loop {
         sleep(INTERVAL).await;
-        let pods = Vec::from_iter(route.table().pods.iter().map(|(address, pod)| pod.view(*address)));
+        let pods = Vec::from_iter(router.table().pods.iter().map(|(address, pod)| pod.view(*address)));
         for (pod, model) in pods
             .iter()
             .flat_map(|pod| pod.models.keys().map(move |model| (pod, model)))
         {
             for pod in [pod.name.as_str(), ""] {
-                route.metrics.declare(&Labels {
+                router.metrics.declare(&Labels {
                     model: model.as_str().into(),
                     pod: pod.into(),
                 });
             }
         }
-        route.metrics.upkeep();
-        route.report.send_replace(pods);
+        router.metrics.upkeep();
+        router.report.send_replace(pods);
     }
 }
 

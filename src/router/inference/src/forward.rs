@@ -22,13 +22,13 @@ use quorate_api::inference::DrainStage;
 use quorate_model::Moment;
 use tokio::time::sleep;
 
-use crate::answer::Answer;
+use crate::answer::ResponseClass;
 use crate::body::Payload;
 use crate::call::{Call, Kind, Protocol};
 use crate::error::Error;
 use crate::metrics::Labels;
-use crate::route::{Lease, Route};
-use crate::table::{Affinity, Blocked};
+use crate::route::{InferenceRouter, PodAssignment};
+use crate::table::{Affinity, NoPodReason};
 use crate::upstream::Failure;
 
 /// The longest wait for a drained pod: two loads at the syncer's default timeout.
@@ -41,14 +41,14 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// One client connection.
 #[derive(Debug)]
 pub(crate) struct Client {
-    pub(crate) route: Arc<Route>,
+    pub(crate) router: Arc<InferenceRouter>,
     pub(crate) protocol: Protocol,
     pub(crate) calls_max: usize,
     pub(crate) affinity: Mutex<Affinity>,
 }
 
 /// One call. Dropping it records its metrics, also when the client gives up.
-struct Exchange<'a> {
+struct ForwardedCall<'a> {
     client: &'a Client,
     call: Call,
     begun: Moment,
@@ -63,15 +63,15 @@ impl Client {
     pub(crate) async fn forward(&self, request: Request<Incoming>) -> Result<Response<Payload>, Error> {
         let (mut parts, body) = request.into_parts();
         let mut call = Call::of_path(self.protocol, parts.uri.path());
-        let Some(_slot) = self.route.calls.try_acquire(self.calls_max) else {
-            drop(Exchange::new(self, call));
+        let Some(_slot) = self.router.calls.try_acquire(self.calls_max) else {
+            drop(ForwardedCall::new(self, call));
             return Err(Error::Overloaded);
         };
         let body = match (self.protocol, call.kind) {
             (Protocol::Grpc, Kind::Stream) => Payload::first_message(body).await,
             // An unknown method may be a stream.
             (Protocol::Grpc, Kind::Other) => Ok(Payload::streamed(body)),
-            _ => self.route.budget.read(body, self.protocol).await,
+            _ => self.router.budget.read(body, self.protocol).await,
         };
         let body = body.map_err(|_| Error::IncompleteRequest)?;
         call.read_body(self.protocol, &parts.headers, &body.head, body.rest.is_none());
@@ -79,9 +79,9 @@ impl Client {
             parts.version = Version::HTTP_11;
             remove_hop_headers(&mut parts.headers);
         }
-        let mut exchange = Exchange::new(self, call);
-        let result = exchange.run(&parts, body).await;
-        exchange.is_error |= result.is_err();
+        let mut forwarded_call = ForwardedCall::new(self, call);
+        let result = forwarded_call.run(&parts, body).await;
+        forwarded_call.is_error |= result.is_err();
         result
     }
 
@@ -90,9 +90,9 @@ impl Client {
     }
 }
 
-impl<'a> Exchange<'a> {
+impl<'a> ForwardedCall<'a> {
     fn new(client: &'a Client, call: Call) -> Self {
-        let is_known = |model: &Arc<str>| client.route.table().pods.values().any(|pod| pod.knows(model));
+        let is_known = |model: &Arc<str>| client.router.table().pods.values().any(|pod| pod.has_model(model));
         let labels = Labels {
             model: call.model.clone().filter(is_known).unwrap_or_default(),
             pod: Arc::default(),
@@ -113,45 +113,51 @@ impl<'a> Exchange<'a> {
         let (is_buffered, is_read) = (body.rest.is_none(), self.call.kind == Kind::Read);
         let mut has_retry = is_buffered && (is_read || (self.call.kind == Kind::Infer && self.call.sequence.is_none()));
         loop {
-            let lease = self.wait_for_pod().await?;
-            let result = self.attempt(&lease, parts, &mut body).await;
+            let assignment = self.wait_for_pod().await?;
+            let result = self.attempt(&assignment, parts, &mut body).await;
             let was_sent = !matches!(result, Err(Failure::NotSent));
             match result {
                 Ok(response) => {
-                    let (answer, is_declined) = self.judge(&lease, &response);
-                    if !(has_retry && is_declined && self.has_alternative(lease.address)) {
+                    let (answer, is_declined) = self.classify_response(&assignment, &response);
+                    if !(has_retry && is_declined && self.has_alternative(assignment.address)) {
                         self.is_error = answer.is_error();
                         return match answer {
-                            Answer::CachedFailure => Err(Error::CachedFailure),
-                            _ => Ok(response.map(|body| relay(body, lease, &self.call, self.client.protocol))),
+                            ResponseClass::CachedFailure => Err(Error::CachedFailure),
+                            _ => Ok(response
+                                .map(|body| stream_response(body, assignment, &self.call, self.client.protocol))),
                         };
                     }
                 }
                 Err(Failure::NotSent) if is_buffered || body.rest.is_some() => {}
-                Err(_) if has_retry && (is_read || (lease.policy.may_repeat && lease.upstream.is_ejected())) => {}
-                Err(_) => return Err(lost(&lease)),
+                Err(_)
+                    if has_retry && (is_read || (assignment.policy.may_repeat && assignment.upstream.is_ejected())) => {
+                }
+                Err(_) => return Err(connection_lost_error(&assignment)),
             }
             if was_sent {
                 (has_retry, self.waiting_since) = (false, Clock.now());
             }
-            self.give_up_on(lease).await?;
+            self.give_up_on(assignment).await?;
         }
     }
 
-    async fn wait_for_pod(&mut self) -> Result<Lease, Error> {
-        let route = &self.client.route;
+    async fn wait_for_pod(&mut self) -> Result<PodAssignment, Error> {
+        let router = &self.client.router;
         loop {
-            let changed = route.changed.notified();
-            let result = route.lease(&self.call, &mut self.client.affinity(), &self.tried);
+            let changed = router.changed.notified();
+            let result = router.assignment(&self.call, &mut self.client.affinity(), &self.tried);
             self.is_error = result.is_err();
-            self.labels.pod = result.as_ref().map(|lease| Arc::clone(&lease.pod)).unwrap_or_default();
+            self.labels.pod = result
+                .as_ref()
+                .map(|assignment| Arc::clone(&assignment.pod))
+                .unwrap_or_default();
             match result {
-                Ok(lease) => return Ok(lease),
-                Err(Blocked::SequenceLost) => return Err(Error::SequenceLost),
-                Err(Blocked::Draining) if Clock.now().since(self.begun) < DRAIN_WAIT => {
+                Ok(assignment) => return Ok(assignment),
+                Err(NoPodReason::SequenceLost) => return Err(Error::SequenceLost),
+                Err(NoPodReason::Draining) if Clock.now().since(self.begun) < DRAIN_WAIT => {
                     self.waiting_since = Clock.now();
                 }
-                Err(Blocked::Draining | Blocked::NoPod) => self.check_deadline()?,
+                Err(NoPodReason::Draining | NoPodReason::NoPod) => self.check_deadline()?,
             }
             changed.await;
         }
@@ -159,7 +165,7 @@ impl<'a> Exchange<'a> {
 
     fn check_deadline(&self) -> Result<(), Error> {
         let limit = if self.call.is_inference() {
-            Duration::from_millis(self.client.route.config.wait_ms)
+            Duration::from_millis(self.client.router.config.wait_ms)
         } else {
             READ_WAIT
         };
@@ -168,17 +174,26 @@ impl<'a> Exchange<'a> {
             .ok_or(Error::NoServer)
     }
 
-    async fn attempt(&self, lease: &Lease, parts: &Parts, body: &mut Payload) -> Result<Response<Payload>, Failure> {
+    async fn attempt(
+        &self,
+        assignment: &PodAssignment,
+        parts: &Parts,
+        body: &mut Payload,
+    ) -> Result<Response<Payload>, Failure> {
         let protocol = self.client.protocol;
-        let mut connection = lease.upstream.connect(protocol).await.map_err(|_| Failure::NotSent)?;
+        let mut connection = assignment
+            .upstream
+            .connect(protocol)
+            .await
+            .map_err(|_| Failure::NotSent)?;
         let response = connection
             .send(Request::from_parts(parts.clone(), body.for_attempt()))
             .await?;
         let (mut parts, body) = response.into_parts();
         let body = match (protocol, self.call.kind) {
             (_, Kind::Stream) | (Protocol::Grpc, Kind::Other) => Payload::streamed(body),
-            _ => lease
-                .route
+            _ => assignment
+                .router
                 .budget
                 .read(body, protocol)
                 .await
@@ -188,64 +203,64 @@ impl<'a> Exchange<'a> {
             remove_hop_headers(&mut parts.headers);
         }
         if protocol == Protocol::Http && body.rest.is_none() {
-            lease.upstream.give_back(connection);
+            assignment.upstream.give_back(connection);
         }
         Ok(Response::from_parts(parts, body))
     }
 
     /// Classifies a response, and returns whether the call may be retried at another pod.
-    fn judge(&self, lease: &Lease, response: &Response<Payload>) -> (Answer, bool) {
-        let answer = Answer::of(
+    fn classify_response(&self, assignment: &PodAssignment, response: &Response<Payload>) -> (ResponseClass, bool) {
+        let answer = ResponseClass::of(
             self.client.protocol,
             response,
-            lease.policy.is_cached && self.call.is_inference(),
+            assignment.policy.is_cached && self.call.is_inference(),
         );
-        let was_dead = lease
-            .route
-            .with_pod(lease.address, |pod| pod.record(&self.call, &answer, Clock.now()));
+        let was_dead = assignment
+            .router
+            .with_pod(assignment.address, |pod| pod.record(&self.call, &answer, Clock.now()));
         // A model can return any status itself, after its side effects. One that the pod does not list has not run.
-        let is_safe = lease.policy.may_repeat || self.call.kind == Kind::Read;
+        let is_safe = assignment.policy.may_repeat || self.call.kind == Kind::Read;
         let is_declined = match answer {
-            Answer::Served | Answer::Failed => false,
-            Answer::NotFound => is_safe || self.labels.model.is_empty(),
-            Answer::Unavailable | Answer::CachedFailure => is_safe,
-            Answer::DeadWorker(_) => is_safe && was_dead == Some(true),
+            ResponseClass::Served | ResponseClass::Failed => false,
+            ResponseClass::NotFound => is_safe || self.labels.model.is_empty(),
+            ResponseClass::Unavailable | ResponseClass::CachedFailure => is_safe,
+            ResponseClass::DeadWorker(_) => is_safe && was_dead == Some(true),
         };
         (answer, is_declined)
     }
 
     fn has_alternative(&self, address: SocketAddr) -> bool {
         let affinity = *self.client.affinity();
-        self.client.route.table().choose(&self.call, affinity, &[address]) != Ok(address)
+        self.client.router.table().choose(&self.call, affinity, &[address]) != Ok(address)
     }
 
-    async fn give_up_on(&mut self, lease: Lease) -> Result<(), Error> {
+    async fn give_up_on(&mut self, assignment: PodAssignment) -> Result<(), Error> {
         if self.call.is_inference() {
-            lease.route.metrics.retried(&self.labels);
+            assignment.router.metrics.retried(&self.labels);
         }
-        if !self.tried.contains(&lease.address) {
-            self.tried.push(lease.address);
+        if !self.tried.contains(&assignment.address) {
+            self.tried.push(assignment.address);
             return Ok(());
         }
-        drop(lease);
+        drop(assignment);
         sleep(RETRY_PAUSE).await;
         self.check_deadline()
     }
 }
 
-impl Drop for Exchange<'_> {
+impl Drop for ForwardedCall<'_> {
     fn drop(&mut self) {
         if self.call.is_inference() {
             self.client
-                .route
+                .router
                 .metrics
                 .finished(&self.labels, Clock.now().since(self.begun), self.is_error);
         }
     }
 }
 
-fn lost(lease: &Lease) -> Error {
-    if lease.upstream.is_ejected() {
+fn connection_lost_error(assignment: &PodAssignment) -> Error {
+    if assignment.upstream.is_ejected() {
         Error::Ejected
     } else {
         Error::Crashed
@@ -254,16 +269,16 @@ fn lost(lease: &Lease) -> Error {
 
 /// Keeps the call counted as in flight until the unbuffered rest of its response has ended, and gives a gRPC client the
 /// reason if it breaks off.
-fn relay(mut body: Payload, lease: Lease, call: &Call, protocol: Protocol) -> Payload {
+fn stream_response(mut body: Payload, assignment: PodAssignment, call: &Call, protocol: Protocol) -> Payload {
     let Some(rest) = body.rest.take() else { return body };
-    let frames = stream::unfold(Some((rest, lease, call.clone())), move |state| async move {
-        let (mut rest, lease, call) = state?;
+    let frames = stream::unfold(Some((rest, assignment, call.clone())), move |state| async move {
+        let (mut rest, assignment, call) = state?;
         let frame = tokio::select! {
-            frame = rest.frame() => frame?.map_err(|_| lost(&lease)),
-            () = drained(&lease, &call) => Err(Error::Drained),
+            frame = rest.frame() => frame?.map_err(|_| connection_lost_error(&assignment)),
+            () = drained(&assignment, &call) => Err(Error::Drained),
         };
         Some(match frame {
-            Ok(frame) => (Ok(frame), Some((rest, lease, call))),
+            Ok(frame) => (Ok(frame), Some((rest, assignment, call))),
             Err(error) if protocol == Protocol::Grpc => (Ok(Frame::trailers(error.trailers())), None),
             Err(error) => (Err(io::Error::other(error)), None),
         })
@@ -275,10 +290,10 @@ fn relay(mut body: Payload, lease: Lease, call: &Call, protocol: Protocol) -> Pa
 }
 
 /// Resolves when a stream has outlasted the first stage of a drain. Its later requests could otherwise meet a half-finished rollout.
-async fn drained(lease: &Lease, call: &Call) {
+async fn drained(assignment: &PodAssignment, call: &Call) {
     loop {
-        let changed = lease.route.changed.notified();
-        let is_closed = lease.route.with_pod(lease.address, |pod| {
+        let changed = assignment.router.changed.notified();
+        let is_closed = assignment.router.with_pod(assignment.address, |pod| {
             pod.drain()
                 .is_some_and(|drain| drain.stage == DrainStage::Calls && drain.covers(call.model.as_deref()))
         });

@@ -31,5 +31,5 @@ mod upstream;
 
 pub use call::Protocol;
 pub use discovery::watch_servers;
-pub use route::Route;
+pub use route::InferenceRouter;
 pub use server::serve;

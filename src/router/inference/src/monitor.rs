@@ -22,7 +22,7 @@ use crate::call::Protocol;
 use crate::catalog::{Catalog, Policy};
 use crate::pod::Health;
 use crate::protobuf::PREFIX_BYTES;
-use crate::route::Route;
+use crate::route::InferenceRouter;
 use crate::table::{LATE_TICKS, TICK};
 use crate::upstream::{Upstream, dial, fetch, is_unreachable};
 
@@ -40,7 +40,7 @@ const CANDIDATE_PREFIX: &str = "_candidate_";
 const PATH_SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'_').remove(b'-').remove(b'.');
 
 struct Monitor {
-    route: Arc<Route>,
+    router: Arc<InferenceRouter>,
     address: SocketAddr,
     /// The models have probably changed.
     refresh: Notify,
@@ -57,9 +57,9 @@ struct LoadedVersion {
     version: String,
 }
 
-pub(crate) async fn run(route: Arc<Route>, address: SocketAddr, syncer_port: Option<u16>) {
+pub(crate) async fn run(router: Arc<InferenceRouter>, address: SocketAddr, syncer_port: Option<u16>) {
     let monitor = Monitor {
-        route,
+        router,
         address,
         refresh: Notify::new(),
     };
@@ -74,21 +74,21 @@ pub(crate) async fn run(route: Arc<Route>, address: SocketAddr, syncer_port: Opt
 impl Monitor {
     /// The pod's connections, while it responds.
     fn upstream(&self) -> Option<Arc<Upstream>> {
-        self.route.with_pod(self.address, |pod| {
+        self.router.with_pod(self.address, |pod| {
             matches!(pod.health, Health::Up { .. }).then(|| Arc::clone(&pod.handle))
         })?
     }
 
-    fn is_late(&self) -> bool {
-        self.route.with_pod(self.address, |pod| pod.silent_ticks >= LATE_TICKS) == Some(true)
+    fn has_missed_probe(&self) -> bool {
+        self.router.with_pod(self.address, |pod| pod.silent_ticks >= LATE_TICKS) == Some(true)
     }
 
     async fn watch_health(&self) {
         loop {
             match self.probe().await {
-                Err(error) if !is_unreachable(&error) => self.route.set_health(self.address, Health::Refusing),
+                Err(error) if !is_unreachable(&error) => self.router.set_health(self.address, Health::Refusing),
                 // A saturated link can lose a probe while calls still succeed.
-                Err(_) if self.is_late() => self.route.set_health(self.address, Health::Down),
+                Err(_) if self.has_missed_probe() => self.router.set_health(self.address, Health::Down),
                 Ok(()) | Err(_) => false,
             };
             sleep(TICK).await;
@@ -99,9 +99,9 @@ impl Monitor {
     async fn probe(&self) -> io::Result<()> {
         let stream = dial(self.address).await?;
         socket::tune_link(&stream, ACKNOWLEDGE_TIMEOUT)?;
-        let mut sender = self.route.tasks.speak_http(stream).await?;
+        let mut sender = self.router.tasks.http_handshake(stream).await?;
         while let Ok(response) = timeout(REQUEST_TIMEOUT, fetch(&mut sender, "/v2/health/ready", None)).await {
-            if self.route.set_health(
+            if self.router.set_health(
                 self.address,
                 Health::Up {
                     is_ready: response?.is_some(),
@@ -122,10 +122,10 @@ impl Monitor {
     async fn watch_grpc(&self) {
         loop {
             sleep(TICK).await;
-            if let Some(upstream) = self.upstream().filter(|_| self.is_late())
+            if let Some(upstream) = self.upstream().filter(|_| self.has_missed_probe())
                 && let Ok(Some(())) = timeout(REQUEST_TIMEOUT, server_live(&upstream)).await
             {
-                self.route.with_pod(self.address, |pod| pod.silent_ticks = 0);
+                self.router.with_pod(self.address, |pod| pod.silent_ticks = 0);
             }
         }
     }
@@ -142,12 +142,12 @@ impl Monitor {
                 Ok(Ok(catalog)) => {
                     known = catalog;
                     if self.upstream().is_some() {
-                        self.route
+                        self.router
                             .with_pod(self.address, |pod| pod.catalog = Some(known.clone()));
                     }
                 }
                 Ok(Err(error)) if !is_unreachable(&error) && !upstream.is_ejected() => {
-                    self.route.set_health(self.address, Health::Refusing);
+                    self.router.set_health(self.address, Health::Refusing);
                 }
                 Ok(Err(_)) | Err(_) => {}
             }
@@ -162,7 +162,7 @@ impl Monitor {
                 timeout(REQUEST_TIMEOUT, self.poll_syncer(connection.take(), port)).await
             {
                 (connection, failures) = (Some(sender), 0);
-                self.route.with_pod(self.address, |pod| {
+                self.router.with_pod(self.address, |pod| {
                     pod.is_syncer_up = true;
                     if pod.syncer.as_ref() != Some(&status) {
                         pod.name = status.pod.as_str().into();
@@ -173,7 +173,7 @@ impl Monitor {
             } else if failures < SYNCER_FAILURES_MAX {
                 failures += 1;
             } else {
-                self.route.with_pod(self.address, |pod| pod.is_syncer_up = false);
+                self.router.with_pod(self.address, |pod| pod.is_syncer_up = false);
             }
             sleep(if failures == 0 { TICK } else { 2 * TICK }).await;
         }
@@ -187,16 +187,18 @@ impl Monitor {
         let mut sender = match connection {
             Some(sender) => sender,
             None => self
-                .route
+                .router
                 .tasks
-                .speak_http(dial((self.address.ip(), port).into()).await.ok()?)
+                .http_handshake(dial((self.address.ip(), port).into()).await.ok()?)
                 .await
                 .ok()?,
         };
-        let drained = self.route.table().drained(self.address);
-        let collected = self.route.with_pod(self.address, |pod| std::mem::take(&mut pod.poll))?;
+        let drained = self.router.table().drained(self.address);
+        let collected = self
+            .router
+            .with_pod(self.address, |pod| std::mem::take(&mut pod.poll))?;
         let poll = serde_json::to_vec(&RoutePoll {
-            router: self.route.id,
+            router: self.router.id,
             drained,
             ..collected
         })

@@ -12,7 +12,7 @@ use quorate_api::inference::{Drain, DrainStage, RoutePoll, SyncerStatus};
 use quorate_api::rest::{InferencePod, InferencePodState};
 use quorate_model::Moment;
 
-use crate::answer::Answer;
+use crate::answer::ResponseClass;
 use crate::call::Call;
 use crate::catalog::{Catalog, Policy};
 
@@ -104,13 +104,13 @@ impl<H> Pod<H> {
             .is_some_and(|it| it.broken.contains(model) || it.models.get(model) == Some(&None))
     }
 
-    pub(crate) fn knows(&self, model: &str) -> bool {
+    pub(crate) fn has_model(&self, model: &str) -> bool {
         self.catalog.iter().any(|it| it.contains_key(model))
             || self.syncer.iter().any(|it| it.models.contains_key(model))
     }
 
     /// Whether a drain keeps this call away.
-    pub(crate) fn holds(&self, call: &Call) -> bool {
+    pub(crate) fn drain_blocks(&self, call: &Call) -> bool {
         let Some(drain) = self.drain().filter(|drain| drain.covers(call.model.as_deref())) else {
             return false;
         };
@@ -121,7 +121,7 @@ impl<H> Pod<H> {
     }
 
     /// Reasons to prefer another pod, the most important first.
-    pub(crate) fn drawbacks(&self, call: &Call) -> [bool; 4] {
+    pub(crate) fn penalties(&self, call: &Call) -> [bool; 4] {
         // An ensemble or BLS call may need a model that the pod lacks, or that a dead syncer was replacing.
         let is_incomplete = |it: &SyncerStatus| !it.ready || (!self.is_syncer_up && it.drain.is_some());
         [
@@ -135,12 +135,12 @@ impl<H> Pod<H> {
     }
 
     /// Counts a response. Returns whether it shows a worker that was dead before this call could run.
-    pub(crate) fn record(&mut self, call: &Call, answer: &Answer, now: Moment) -> bool {
+    pub(crate) fn record(&mut self, call: &Call, answer: &ResponseClass, now: Moment) -> bool {
         self.silent_ticks = 0;
         let Some(model) = call
             .model
             .as_ref()
-            .filter(|model| call.is_inference() && self.knows(model))
+            .filter(|model| call.is_inference() && self.has_model(model))
         else {
             return false;
         };
@@ -149,10 +149,10 @@ impl<H> Pod<H> {
             counts.total += 1;
             counts.failed += u64::from(matches!(
                 answer,
-                Answer::Failed | Answer::DeadWorker(_) | Answer::CachedFailure
+                ResponseClass::Failed | ResponseClass::DeadWorker(_) | ResponseClass::CachedFailure
             ));
         }
-        let Answer::DeadWorker(instance) = answer else {
+        let ResponseClass::DeadWorker(instance) = answer else {
             return false;
         };
         self.poll

@@ -13,21 +13,21 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
-use crate::body::Budget;
+use crate::body::MemoryBudget;
 use crate::call::Call;
 use crate::catalog::Policy;
 use crate::metrics::Metrics;
 use crate::pod::{Health, Pod};
-use crate::table::{Affinity, Blocked, Table};
+use crate::table::{Affinity, NoPodReason, Table};
 use crate::upstream::{Tasks, Upstream};
 
 /// The part of a router that serves inference.
 #[derive(Debug)]
-pub struct Route {
+pub struct InferenceRouter {
     pub(crate) config: InferenceSide,
     /// Identifies this process to the syncers.
     pub(crate) id: u64,
-    pub(crate) budget: Budget,
+    pub(crate) budget: MemoryBudget,
     pub(crate) calls: Arc<ConnectionLimit>,
     pub(crate) metrics: Metrics,
     pub(crate) tasks: Tasks,
@@ -39,16 +39,16 @@ pub struct Route {
 
 /// The pod (Triton server) that was chosen for one attempt of a call. The attempt is in flight until this is dropped.
 #[derive(Debug)]
-pub(crate) struct Lease {
-    pub(crate) route: Arc<Route>,
+pub(crate) struct PodAssignment {
+    pub(crate) router: Arc<InferenceRouter>,
     pub(crate) address: SocketAddr,
     pub(crate) pod: Arc<str>,
     pub(crate) upstream: Arc<Upstream>,
     pub(crate) policy: Policy,
-    ticket: u64,
+    attempt_id: u64,
 }
 
-impl Route {
+impl InferenceRouter {
     /// Starts without pods; [`watch_servers`](crate::watch_servers) adds them.
     ///
     /// # Errors
@@ -61,7 +61,7 @@ impl Route {
         Ok(Arc::new(Self {
             config: config.clone(),
             id: rand::random(),
-            budget: Budget::new(config.buffer_mib),
+            budget: MemoryBudget::new(config.buffer_mib),
             calls: Arc::default(),
             metrics,
             tasks: Tasks {
@@ -91,29 +91,29 @@ impl Route {
     pub(crate) fn with_pod<T>(
         &self,
         address: SocketAddr,
-        access: impl FnOnce(&mut Pod<Arc<Upstream>>) -> T,
+        action: impl FnOnce(&mut Pod<Arc<Upstream>>) -> T,
     ) -> Option<T> {
-        self.table().pods.get_mut(&address).map(access)
+        self.table().pods.get_mut(&address).map(action)
     }
 
-    pub(crate) fn lease(
+    pub(crate) fn assignment(
         self: &Arc<Self>,
         call: &Call,
         affinity: &mut Affinity,
         tried: &[SocketAddr],
-    ) -> Result<Lease, Blocked> {
+    ) -> Result<PodAssignment, NoPodReason> {
         let mut table = self.table();
         let address = table.choose(call, *affinity, tried)?;
-        let (ticket, pod) = table.begin(address, call, affinity).ok_or(Blocked::NoPod)?;
+        let (attempt_id, pod) = table.begin(address, call, affinity).ok_or(NoPodReason::NoPod)?;
         let mut policy = pod.policy(call).unwrap_or_default();
         policy.may_repeat &= !affinity.is_bound;
-        Ok(Lease {
-            route: Arc::clone(self),
+        Ok(PodAssignment {
+            router: Arc::clone(self),
             address,
             pod: Arc::clone(&pod.name),
             upstream: Arc::clone(&pod.handle),
             policy,
-            ticket,
+            attempt_id,
         })
     }
 
@@ -146,8 +146,8 @@ impl Route {
     }
 }
 
-impl Drop for Lease {
+impl Drop for PodAssignment {
     fn drop(&mut self) {
-        self.route.table().end(self.address, self.ticket, Clock.now());
+        self.router.table().end(self.address, self.attempt_id, Clock.now());
     }
 }

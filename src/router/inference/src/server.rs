@@ -22,7 +22,7 @@ use tokio_util::task::TaskTracker;
 use crate::body::Payload;
 use crate::call::Protocol;
 use crate::forward::Client;
-use crate::route::Route;
+use crate::route::InferenceRouter;
 use crate::upstream::{BUFFER_BYTES, STREAM_WINDOW, STREAMS_MAX};
 
 /// How long a connection beyond the limit stays open to receive its error.
@@ -43,10 +43,10 @@ impl<F: Future<Output: Send> + Send + 'static> Executor<F> for Calls {
 /// Serves a client until it leaves. After `stopping`, the client is requested to reconnect and its calls finish.
 /// Without a `ConnectionGuard` the client is over the connection limit, and its calls are refused.
 pub async fn serve(
-    route: Arc<Route>,
+    router: Arc<InferenceRouter>,
     protocol: Protocol,
     stream: TcpStream,
-    slot: Option<ConnectionGuard>,
+    permit: Option<ConnectionGuard>,
     limits: Limits,
     stopping: CancellationToken,
 ) {
@@ -57,12 +57,12 @@ pub async fn serve(
         return;
     }
     let (calls, calls_max) = (
-        Calls(route.tasks.tracker.clone()),
-        slot.as_ref().map_or(0, |_| limits.max_connections),
+        Calls(router.tasks.tracker.clone()),
+        permit.as_ref().map_or(0, |_| limits.max_connections),
     );
     let shared = Arc::new((
         Client {
-            route,
+            router,
             protocol,
             calls_max,
             affinity: Mutex::default(),
@@ -111,7 +111,7 @@ pub async fn serve(
         };
         drive(connection, idle, http1::Connection::graceful_shutdown).await;
     });
-    match slot {
+    match permit {
         Some(_) => serving.await,
         None => drop(timeout(REFUSAL_TIMEOUT, serving).await),
     }

@@ -21,9 +21,9 @@ pub(crate) const TICK: Duration = Duration::from_millis(250);
 /// A pod that is silent this long has missed a probe.
 pub(crate) const LATE_TICKS: u32 = 3;
 /// A pod that is silent this long is ejected if another one responds.
-pub(crate) const FROZEN_TICKS: u32 = 12;
+pub(crate) const EJECT_TICKS: u32 = 12;
 /// It is ejected in any case, so that no call hangs for ever.
-pub(crate) const ABANDONED_TICKS: u32 = 240;
+pub(crate) const FORCED_EJECT_TICKS: u32 = 240;
 /// Further sequences are placed by their hash alone.
 const SEQUENCES_MAX: usize = 100_000;
 /// For a sequence of an ensemble or a BLS model, whose configuration has no idle timeout.
@@ -38,14 +38,14 @@ pub(crate) struct Table<H> {
     /// By the address of the HTTP port.
     pub(crate) pods: BTreeMap<SocketAddr, Pod<H>>,
     sequences: BTreeMap<SequenceKey, OpenSequence>,
-    tickets: u64,
+    last_attempt_id: u64,
 }
 
 #[derive(Debug)]
 struct OpenSequence {
     pod: SocketAddr,
     /// The attempt ID of its latest request.
-    ticket: u64,
+    attempt_id: u64,
     /// `None` while that request runs.
     expires: Option<Moment>,
 }
@@ -62,7 +62,7 @@ pub(crate) struct Affinity {
 
 /// Why a call has no pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Blocked {
+pub(crate) enum NoPodReason {
     Draining,
     NoPod,
     SequenceLost,
@@ -73,16 +73,21 @@ impl<H> Table<H> {
         Self {
             pods: BTreeMap::new(),
             sequences: BTreeMap::new(),
-            tickets: 0,
+            last_attempt_id: 0,
         }
     }
 
     /// The pod for a call. One in `tried` is chosen only if there is no other.
-    pub(crate) fn choose(&self, call: &Call, affinity: Affinity, tried: &[SocketAddr]) -> Result<SocketAddr, Blocked> {
+    pub(crate) fn choose(
+        &self,
+        call: &Call,
+        affinity: Affinity,
+        tried: &[SocketAddr],
+    ) -> Result<SocketAddr, NoPodReason> {
         let is_up = |address: &SocketAddr| self.pods.get(address).is_some_and(Pod::is_up);
         let continues = call.sequence.is_some_and(|sequence| !sequence.starts);
         let required = match key(call).and_then(|key| self.sequences.get(&key)).filter(|_| continues) {
-            Some(open) if !is_up(&open.pod) => return Err(Blocked::SequenceLost),
+            Some(open) if !is_up(&open.pod) => return Err(NoPodReason::SequenceLost),
             Some(open) => Some(open.pod),
             None => affinity
                 .pod
@@ -96,22 +101,27 @@ impl<H> Table<H> {
         let model = call.model.as_deref();
         let is_restoring = |pod: &Pod<H>| call.is_inference() && model.is_some_and(|model| pod.is_restoring(model));
         // A model that no pod knows gets Triton's own error.
-        let known = model.filter(|model| up().any(|(_, pod)| pod.knows(model)));
-        let usable =
-            up().filter(|(_, pod)| !pod.holds(call) && !is_restoring(pod) && known.is_none_or(|it| pod.knows(it)));
+        let known = model.filter(|model| up().any(|(_, pod)| pod.has_model(model)));
+        let usable = up().filter(|(_, pod)| {
+            !pod.drain_blocks(call) && !is_restoring(pod) && known.is_none_or(|it| pod.has_model(it))
+        });
         let best = usable.min_by_key(|(address, pod)| {
-            let stays = affinity.pod == Some(**address) && (affinity.has_loaded || is_pinned(pod, call));
+            let stays = affinity.pod == Some(**address) && (affinity.has_loaded || needs_affinity(pod, call));
             // Rendezvous hashing gives a sequence the same pod on every router.
             let order = match call.sequence {
                 Some(sequence) => (false, 0, hash(sequence.id, **address)),
-                None => (!stays, pod.in_flight.len(), hash(self.tickets.into(), **address)),
+                None => (
+                    !stays,
+                    pod.in_flight.len(),
+                    hash(self.last_attempt_id.into(), **address),
+                ),
             };
-            (tried.contains(address), pod.drawbacks(call), order)
+            (tried.contains(address), pod.penalties(call), order)
         });
         match best {
             Some((address, _)) => Ok(*address),
-            None if up().any(|(_, pod)| pod.holds(call)) => Err(Blocked::Draining),
-            None => Err(Blocked::NoPod),
+            None if up().any(|(_, pod)| pod.drain_blocks(call)) => Err(NoPodReason::Draining),
+            None => Err(NoPodReason::NoPod),
         }
     }
 
@@ -123,9 +133,9 @@ impl<H> Table<H> {
         affinity: &mut Affinity,
     ) -> Option<(u64, &Pod<H>)> {
         let pod = self.pods.get_mut(&address)?;
-        self.tickets += 1;
-        pod.in_flight.insert(self.tickets, call.clone());
-        if is_pinned(pod, call) {
+        self.last_attempt_id += 1;
+        pod.in_flight.insert(self.last_attempt_id, call.clone());
+        if needs_affinity(pod, call) {
             affinity.pod = Some(address);
             affinity.has_loaded |= call.kind == Kind::Repository;
             affinity.is_bound |= call.kind == Kind::SharedMemory;
@@ -137,19 +147,19 @@ impl<H> Table<H> {
                 key,
                 OpenSequence {
                     pod: address,
-                    ticket: self.tickets,
+                    attempt_id: self.last_attempt_id,
                     expires: None,
                 },
             );
         }
-        Some((self.tickets, pod))
+        Some((self.last_attempt_id, pod))
     }
 
-    pub(crate) fn end(&mut self, address: SocketAddr, ticket: u64, now: Moment) {
+    pub(crate) fn end(&mut self, address: SocketAddr, attempt_id: u64, now: Moment) {
         if let Some(pod) = self.pods.get_mut(&address)
-            && let Some(call) = pod.in_flight.remove(&ticket)
+            && let Some(call) = pod.in_flight.remove(&attempt_id)
             && let Some(open) = key(&call).and_then(|key| self.sequences.get_mut(&key))
-            && open.ticket == ticket
+            && open.attempt_id == attempt_id
         {
             let idle = pod
                 .policy(&call)
@@ -189,14 +199,18 @@ impl<H> Table<H> {
             .pods
             .values()
             .any(|pod| pod.is_up() && pod.silent_ticks < LATE_TICKS);
-        let limit = if has_alternative { FROZEN_TICKS } else { ABANDONED_TICKS };
-        let mut frozen = Vec::new();
+        let limit = if has_alternative {
+            EJECT_TICKS
+        } else {
+            FORCED_EJECT_TICKS
+        };
+        let mut unresponsive = Vec::new();
         for (address, pod) in &mut self.pods {
             pod.expire_suspects(now);
             pod.silent_ticks = pod.silent_ticks.saturating_add(1);
-            frozen.extend((pod.silent_ticks >= limit && pod.health != Health::Down).then_some(*address));
+            unresponsive.extend((pod.silent_ticks >= limit && pod.health != Health::Down).then_some(*address));
         }
-        frozen
+        unresponsive
     }
 
     /// Whether a pod that DNS no longer lists has finished its work and is not needed as a last resort.
@@ -217,7 +231,7 @@ impl<H> Table<H> {
     }
 }
 
-fn is_pinned<H>(pod: &Pod<H>, call: &Call) -> bool {
+fn needs_affinity<H>(pod: &Pod<H>, call: &Call) -> bool {
     !matches!(call.kind, Kind::Read | Kind::Infer | Kind::Stream)
         || pod.policy(call).is_some_and(|it| it.per_connection)
 }

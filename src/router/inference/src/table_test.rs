@@ -6,11 +6,11 @@ use std::time::Duration;
 use quorate_api::inference::{Drain, DrainStage, SyncerStatus};
 use quorate_model::Moment;
 
-use crate::answer::Answer;
+use crate::answer::ResponseClass;
 use crate::call::{Call, Protocol, Sequence};
 use crate::catalog::Model;
 use crate::pod::{Health, Pod};
-use crate::table::{ABANDONED_TICKS, Affinity, Blocked, FROZEN_TICKS, Table};
+use crate::table::{Affinity, EJECT_TICKS, FORCED_EJECT_TICKS, NoPodReason, Table};
 
 const NOW: Moment = Moment::ZERO;
 
@@ -45,10 +45,10 @@ fn step(id: u128, starts: bool, ends: bool) -> Call {
 }
 
 /// Runs a call to its end, and returns its pod's port.
-fn send(table: &mut Table<()>, call: &Call) -> Result<u16, Blocked> {
+fn send(table: &mut Table<()>, call: &Call) -> Result<u16, NoPodReason> {
     let address = table.choose(call, Affinity::default(), &[])?;
-    let (ticket, _) = table.begin(address, call, &mut Affinity::default()).unwrap();
-    table.end(address, ticket, NOW);
+    let (attempt_id, _) = table.begin(address, call, &mut Affinity::default()).unwrap();
+    table.end(address, attempt_id, NOW);
     Ok(address.port())
 }
 
@@ -85,7 +85,7 @@ fn a_sequence_stays_on_its_pod_when_another_returns_and_fails_with_it() {
     table.pods.insert(address(2), absent);
     assert!((1..20).all(|id| send(&mut table, &step(id, false, false)) == Ok(1)));
     pod(&mut table, 1).set_health(Health::Down);
-    assert_eq!(send(&mut table, &step(1, false, false)), Err(Blocked::SequenceLost));
+    assert_eq!(send(&mut table, &step(1, false, false)), Err(NoPodReason::SequenceLost));
     assert_eq!(send(&mut table, &step(1, true, false)), Ok(2));
 }
 
@@ -99,18 +99,18 @@ fn a_drain_of_the_last_pod_waits_for_sequences_then_holds_calls_while_its_syncer
     let calls = [infer(), step(2, true, false), step(1, false, true)];
     assert_eq!(
         calls.map(|call| send(&mut table, &call)),
-        [Ok(1), Err(Blocked::Draining), Ok(1)]
+        [Ok(1), Err(NoPodReason::Draining), Ok(1)]
     );
-    let (ticket, _) = table.begin(address(1), &infer(), &mut Affinity::default()).unwrap();
+    let (attempt_id, _) = table.begin(address(1), &infer(), &mut Affinity::default()).unwrap();
     table.tick(NOW.after(Duration::from_secs(1)));
     assert_eq!(table.drained(address(1)), Some(9));
 
     drain(&mut table, 1, DrainStage::Calls);
     assert_eq!(
         (send(&mut table, &infer()), table.drained(address(1))),
-        (Err(Blocked::Draining), None)
+        (Err(NoPodReason::Draining), None)
     );
-    table.end(address(1), ticket, NOW);
+    table.end(address(1), attempt_id, NOW);
     assert_eq!(table.drained(address(1)), Some(9));
     pod(&mut table, 1).is_syncer_up = false;
     assert_eq!(send(&mut table, &infer()), Ok(1));
@@ -120,16 +120,16 @@ fn a_drain_of_the_last_pod_waits_for_sequences_then_holds_calls_while_its_syncer
 fn silence_ejects_a_pod_early_only_if_another_responds() {
     let (mut one, mut both) = (table(), table());
     let with_alternative = (1..1000).find(|_| {
-        pod(&mut one, 2).record(&infer(), &Answer::Unavailable, NOW);
+        pod(&mut one, 2).record(&infer(), &ResponseClass::Unavailable, NOW);
         one.tick(NOW) == [address(1)]
     });
-    assert_eq!(with_alternative, Some(FROZEN_TICKS));
-    assert_eq!((1..1000).find(|_| !both.tick(NOW).is_empty()), Some(ABANDONED_TICKS));
+    assert_eq!(with_alternative, Some(EJECT_TICKS));
+    assert_eq!((1..1000).find(|_| !both.tick(NOW).is_empty()), Some(FORCED_EJECT_TICKS));
 }
 
 #[test]
 fn a_dead_worker_is_avoided_and_only_calls_queued_behind_its_last_batch_are_innocent() {
-    let (mut table, dead) = (table(), Answer::DeadWorker("m_0_0".to_owned()));
+    let (mut table, dead) = (table(), ResponseClass::DeadWorker("m_0_0".to_owned()));
     let innocent =
         [0, 10, 1000].map(|ms| pod(&mut table, 1).record(&infer(), &dead, NOW.after(Duration::from_millis(ms))));
     assert_eq!(innocent, [false, false, true]);

@@ -86,7 +86,7 @@ impl Tasks {
         }
     }
 
-    pub(crate) async fn speak_http(&self, stream: TcpStream) -> io::Result<http1::SendRequest<Payload>> {
+    pub(crate) async fn http_handshake(&self, stream: TcpStream) -> io::Result<http1::SendRequest<Payload>> {
         let mut builder = http1::Builder::new();
         builder.max_buf_size(BUFFER_BYTES as usize);
         let (sender, driver) = builder
@@ -167,7 +167,7 @@ impl Upstream {
 
     async fn open(&self, port: u16) -> io::Result<http1::SendRequest<Payload>> {
         self.tasks
-            .speak_http(dial((self.address.ip(), port).into()).await?)
+            .http_handshake(dial((self.address.ip(), port).into()).await?)
             .await
     }
 

@@ -103,7 +103,7 @@ pub fn dials() -> Semaphore {
 
 impl Tunnel {
     /// Serves one client until its connection is closed.
-    pub async fn serve(self: Arc<Self>, mut client: TcpStream, slot: Option<ConnectionGuard>) {
+    pub async fn serve(self: Arc<Self>, mut client: TcpStream, connection_guard: Option<ConnectionGuard>) {
         if client.set_nodelay(true).is_err() {
             return;
         }
@@ -111,7 +111,7 @@ impl Tunnel {
         let address = client.peer_addr().unwrap_or(unknown);
         let local = client.local_addr().unwrap_or(unknown);
         let handshake_timeout = self.config.load().limits.handshake();
-        let origin = match &slot {
+        let origin = match &connection_guard {
             None => Some(address),
             Some(_) => {
                 self.proxies
@@ -122,7 +122,7 @@ impl Tunnel {
         let Some(origin) = origin else {
             return;
         };
-        let connection = match &slot {
+        let connection = match &connection_guard {
             None => Err(self.max_connections_refusal()),
             Some(_) => tokio::select! {
                 connection = self.admit() => connection,
@@ -142,7 +142,7 @@ impl Tunnel {
             }
         }
         drop(linger(client).await);
-        drop(slot);
+        drop(connection_guard);
     }
 
     /// Holds the client until a server connection is admitted, within `hold_max` and `hold_wait_ms`.

@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 use super::dial::Login;
 
 /// The router's credentials and TLS settings for connections to nodes. Replaced as a whole.
-pub(crate) struct NodeAccess {
+pub(crate) struct NodeCredentials {
     /// Opens the connections (*peers*) for the router's own queries, such as topology polls.
     pub(crate) client: Client,
     /// For all connections, including those with a client's login.
@@ -21,7 +21,7 @@ pub(crate) struct NodeAccess {
     source: Source,
 }
 
-/// The settings from which a `NodeAccess` was built, kept to detect changes.
+/// The settings from which a `NodeCredentials` was built, kept to detect changes.
 #[derive(PartialEq, Eq)]
 struct Source {
     user: Option<String>,
@@ -29,7 +29,7 @@ struct Source {
     tls: Option<RedisTls>,
 }
 
-impl std::fmt::Debug for NodeAccess {
+impl std::fmt::Debug for NodeCredentials {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Access")
             .field("client", &self.client)
@@ -50,7 +50,7 @@ impl Source {
     }
 }
 
-impl NodeAccess {
+impl NodeCredentials {
     /// Reads the files that the settings name.
     pub(crate) fn load(redis_config: &RedisSide) -> Result<Self, Error> {
         Self::of(Source::read(redis_config)?)
@@ -84,7 +84,7 @@ impl NodeAccess {
         login.user.as_deref().unwrap_or(b"default") == user.as_bytes() && bool::from(own.ct_eq(given.as_slice()))
     }
 
-    /// As [`NodeAccess::load`], but returns `None` if the settings are unchanged.
+    /// As [`NodeCredentials::load`], but returns `None` if the settings are unchanged.
     pub(crate) fn changed(&self, redis_config: &RedisSide) -> Result<Option<Self>, Error> {
         let source = Source::read(redis_config)?;
         (source != self.source).then(|| Self::of(source)).transpose()

@@ -37,7 +37,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>, stop: CancellationToken) {
 
 async fn apply_changes(cluster: &Cluster) -> Result<(), String> {
     let redis_config = cluster.config.load_full();
-    let (current, mut addresses) = (cluster.access(), redis_config.nodes.clone());
+    let (current, mut addresses) = (cluster.credentials(), redis_config.nodes.clone());
     let read = spawn_blocking(move || current.changed(&redis_config)).await;
     let read = read.map_err(|error| error.to_string())?;
     let Some(next) = read.map_err(|error| error.to_string())? else {
@@ -56,7 +56,7 @@ async fn apply_changes(cluster: &Cluster) -> Result<(), String> {
     {
         return Err(format!("no node accepts them: {}", quorate_api::chain(error)));
     }
-    cluster.set_access(next);
+    cluster.set_credentials(next);
     tracing::info!("the changed Redis login and TLS settings are in effect");
     Ok(())
 }

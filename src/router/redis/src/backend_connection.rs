@@ -26,7 +26,7 @@ use super::connection_task::PendingRequest;
 use super::node::Node;
 use super::replies::is_large;
 use super::ticket::RoutedRequest;
-use super::wire::outgoing::Outgoing;
+use super::wire::outgoing::OutputBuffer;
 
 static READONLY: Bytes = Bytes::from_static(b"*1\r\n$8\r\nREADONLY\r\n");
 static RESET: Bytes = Bytes::from_static(b"*1\r\n$5\r\nRESET\r\n");
@@ -36,7 +36,7 @@ static ASKING: Bytes = Bytes::from_static(b"*1\r\n$6\r\nASKING\r\n");
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Purpose {
     /// It carries large values, so that small ones do not queue behind them.
-    pub(crate) large: bool,
+    pub(crate) has_large_values: bool,
     pub(crate) role: Role,
 }
 
@@ -68,7 +68,7 @@ pub(crate) struct BackendConnection {
 
 #[derive(Debug)]
 struct SendQueue {
-    out: Outgoing,
+    out: OutputBuffer,
     requests: VecDeque<PendingRequest>,
     waker: Option<Waker>,
     open: bool,
@@ -82,7 +82,7 @@ impl BackendConnection {
             node,
             purpose,
             queue: Mutex::new(SendQueue {
-                out: Outgoing::shared(),
+                out: OutputBuffer::shared(),
                 requests: VecDeque::new(),
                 waker: None,
                 open: true,
@@ -129,7 +129,7 @@ impl BackendConnection {
             queue.out.copy(&routed.request);
         }
         // The request is queued, so its client's later requests can no longer overtake it.
-        routed.release();
+        routed.clear_parked();
         queue.requests.push_back(PendingRequest {
             bytes,
             replies_to_skip,

@@ -1,6 +1,6 @@
 //! Limits on the bytes buffered for one client and for all of them.
 //!
-//! Each buffer holds a [`Charge`] on its client's [`Account`]. Charges are rounded down, so small requests and replies write to no shared
+//! Each buffer holds a [`MemoryCharge`] on its client's [`MemoryAccount`]. Charges are rounded down, so small requests and replies write to no shared
 //! counter. Server connections are shared and cannot wait for one client; a client beyond a limit is evicted instead.
 
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use metrics::Gauge;
 use super::lock::locked;
 
 /// Charges are multiples of this many bytes.
-pub(crate) const UNIT: usize = 16 * 1024;
+pub(crate) const CHARGE_UNIT_BYTES: usize = 16 * 1024;
 pub(crate) const MIB: usize = 1024 * 1024;
 
 /// The limit for which a client was evicted, in MiB.
@@ -29,19 +29,19 @@ pub(crate) enum Exceeded {
 
 /// The limits and the usage of all clients.
 #[derive(Debug)]
-pub(crate) struct Budget {
+pub(crate) struct MemoryBudget {
     client_limit: AtomicUsize,
     total_limit: AtomicUsize,
     used: AtomicUsize,
     gauge: Gauge,
     /// Keyed by the account's memory address.
-    accounts: Mutex<BTreeMap<usize, Weak<Account>>>,
+    accounts: Mutex<BTreeMap<usize, Weak<MemoryAccount>>>,
 }
 
 /// The usage of one client.
 #[derive(Debug)]
-pub(crate) struct Account {
-    budget: Arc<Budget>,
+pub(crate) struct MemoryAccount {
+    budget: Arc<MemoryBudget>,
     used: AtomicUsize,
     evicted: OnceLock<Exceeded>,
     waker: AtomicWaker,
@@ -49,12 +49,12 @@ pub(crate) struct Account {
 
 /// The size of one buffer. Dropping it releases the bytes.
 #[derive(Debug)]
-pub(crate) struct Charge {
-    account: Arc<Account>,
+pub(crate) struct MemoryCharge {
+    account: Arc<MemoryAccount>,
     bytes: usize,
 }
 
-impl Budget {
+impl MemoryBudget {
     /// Unlimited until [`Self::set_limits`] is called.
     pub(crate) fn new(gauge: Gauge) -> Arc<Self> {
         Arc::new(Self {
@@ -85,8 +85,8 @@ impl Budget {
         self.used.load(Relaxed) > self.total_limit.load(Relaxed) / 2
     }
 
-    pub(crate) fn open_account(self: &Arc<Self>) -> Arc<Account> {
-        let account = Arc::new(Account {
+    pub(crate) fn open_memory_account(self: &Arc<Self>) -> Arc<MemoryAccount> {
+        let account = Arc::new(MemoryAccount {
             budget: self.clone(),
             used: AtomicUsize::new(0),
             evicted: OnceLock::new(),
@@ -113,9 +113,9 @@ impl Budget {
     }
 }
 
-impl Account {
-    pub(crate) fn charge(self: &Arc<Self>, bytes: usize) -> Charge {
-        let mut charge = Charge {
+impl MemoryAccount {
+    pub(crate) fn charge(self: &Arc<Self>, bytes: usize) -> MemoryCharge {
+        let mut charge = MemoryCharge {
             account: self.clone(),
             bytes: 0,
         };
@@ -135,7 +135,7 @@ impl Account {
     }
 
     /// Evicts the client and returns false if `bytes` exceed its limit.
-    pub(crate) fn admit(&self, bytes: usize) -> bool {
+    pub(crate) fn enforce_limit(&self, bytes: usize) -> bool {
         let limit = self.budget.client_limit();
         if bytes > limit {
             self.evict(Exceeded::Client(limit / MIB));
@@ -172,7 +172,7 @@ impl Account {
             budget.used.fetch_sub(change, Relaxed);
             return;
         }
-        self.admit(self.used.fetch_add(change, Relaxed) + change);
+        self.enforce_limit(self.used.fetch_add(change, Relaxed) + change);
         let limit = budget.total_limit.load(Relaxed);
         if budget.used.fetch_add(change, Relaxed) + change > limit {
             budget.shrink_to(limit);
@@ -180,28 +180,28 @@ impl Account {
     }
 }
 
-impl Drop for Account {
+impl Drop for MemoryAccount {
     fn drop(&mut self) {
         locked(&self.budget.accounts).remove(&std::ptr::from_ref(self).addr());
     }
 }
 
-impl Charge {
+impl MemoryCharge {
     /// Records the buffer's new size, which may evict this client or others.
     #[inline]
     pub(crate) fn set(&mut self, bytes: usize) {
-        let bytes = bytes - bytes % UNIT;
+        let bytes = bytes - bytes % CHARGE_UNIT_BYTES;
         if bytes != self.bytes {
             self.account.resize(std::mem::replace(&mut self.bytes, bytes), bytes);
         }
     }
 
-    pub(crate) const fn account(&self) -> &Arc<Account> {
+    pub(crate) const fn account(&self) -> &Arc<MemoryAccount> {
         &self.account
     }
 }
 
-impl Drop for Charge {
+impl Drop for MemoryCharge {
     fn drop(&mut self) {
         self.set(0);
     }
@@ -218,9 +218,9 @@ mod tests {
 
     #[test]
     fn only_the_largest_client_is_evicted_for_the_total() {
-        let budget = Budget::new(Gauge::noop());
+        let budget = MemoryBudget::new(Gauge::noop());
         budget.set_limits(4, 6);
-        let mut charges = [4, 2, 1].map(|mib| budget.open_account().charge(mib * MIB));
+        let mut charges = [4, 2, 1].map(|mib| budget.open_memory_account().charge(mib * MIB));
         charges[2].set(3 * MIB);
         let evictions = charges.each_ref().map(|charge| charge.account().eviction());
         assert_eq!(evictions, [Some(Exceeded::Total(6)), None, None]);

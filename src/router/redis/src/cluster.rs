@@ -18,10 +18,10 @@ use quorate_router_core::config::LiveRedisConfig;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::access::NodeAccess;
+use super::access::NodeCredentials;
 use super::commands::Commands;
 use super::dial::{ConnectionLoss, MASTER_SILENCE_MAX};
-use super::durability::Monitors;
+use super::durability::ReplicationMonitors;
 use super::map::SlotMap;
 use super::metrics::RedisMetrics;
 use super::node::Node;
@@ -57,22 +57,22 @@ pub(crate) struct Cluster {
     /// Addresses of nodes with an outstanding reply, which the next poll must include.
     awaited: Mutex<BTreeSet<String>>,
     /// Credentials and TLS settings for connections to nodes.
-    access: ArcSwap<NodeAccess>,
+    credentials: ArcSwap<NodeCredentials>,
     /// Connections (*peers*) with the router's own login for queries other than the topology poll, by address.
     peers: Mutex<BTreeMap<String, Peer>>,
     /// The router's current settings.
     pub(crate) config: LiveRedisConfig,
     /// The tasks that poll replication offsets for `durability: replicated`, one for each master that is written to.
-    pub(crate) monitors: Monitors,
+    pub(crate) replication_monitors: ReplicationMonitors,
     metrics: Arc<RedisMetrics>,
 }
 
 impl Cluster {
-    pub(crate) fn new(config: LiveRedisConfig, access: NodeAccess, metrics: Arc<RedisMetrics>) -> Arc<Self> {
+    pub(crate) fn new(config: LiveRedisConfig, credentials: NodeCredentials, metrics: Arc<RedisMetrics>) -> Arc<Self> {
         Arc::new(Self {
             config,
-            monitors: Monitors::default(),
-            access: ArcSwap::from_pointee(access),
+            replication_monitors: ReplicationMonitors::default(),
+            credentials: ArcSwap::from_pointee(credentials),
             answered: Mutex::default(),
             awaited: Mutex::default(),
             peers: Mutex::default(),
@@ -88,20 +88,20 @@ impl Cluster {
     }
 
     /// The router's own login and TLS settings.
-    pub(crate) fn access(&self) -> Arc<NodeAccess> {
-        self.access.load_full()
+    pub(crate) fn credentials(&self) -> Arc<NodeCredentials> {
+        self.credentials.load_full()
     }
 
     /// Replaces the login and TLS settings for new connections.
-    pub(crate) fn set_access(&self, access: NodeAccess) {
-        self.access.store(Arc::new(access));
+    pub(crate) fn set_credentials(&self, credentials: NodeCredentials) {
+        self.credentials.store(Arc::new(credentials));
         self.peers().clear();
         self.request_poll();
     }
 
     /// The TLS settings for a new connection to a node.
     pub(crate) fn tls(&self) -> Option<Tls> {
-        self.access.load().tls.clone()
+        self.credentials.load().tls.clone()
     }
 
     /// Queries a node with the router's own login. The connection is cached; if it fails, the query is repeated once on
@@ -119,7 +119,7 @@ impl Cluster {
         let map = Arc::clone(&self.map());
         self.peers()
             .retain(|cached, _| cached != address && map.all_nodes().any(|node| node.address == *cached));
-        let peer = Box::pin(self.access().client.peer(address)).await?;
+        let peer = Box::pin(self.credentials().client.peer(address)).await?;
         self.peers().insert(address.to_owned(), peer.clone());
         run_query(peer).await
     }

@@ -37,7 +37,7 @@ pub(crate) struct Commands {
 #[derive(Debug)]
 pub(crate) struct CommandEntry {
     pub(crate) command: Command,
-    pub(crate) special: Option<LocalCommand>,
+    pub(crate) local_command: Option<LocalCommand>,
 }
 
 /// Commands that the router handles itself.
@@ -143,8 +143,8 @@ impl Commands {
             if name == b"msetnx" {
                 command.request_policy = RequestPolicy::Owner;
             }
-            let special = LocalCommand::of(&name);
-            (name, CommandEntry { command, special })
+            let local_command = LocalCommand::of(&name);
+            (name, CommandEntry { command, local_command })
         });
         Self {
             by_name: known.collect(),

@@ -26,7 +26,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 use super::backend_connection::{BackendConnection, Purpose, Role};
-use super::budget::Budget;
+use super::budget::MemoryBudget;
 use super::circuit_breaker::CircuitBreaker;
 use super::cluster::Cluster;
 use super::dial::Login;
@@ -62,7 +62,7 @@ pub(crate) struct ConnectionPool {
     pub(crate) tasks: TaskTracker,
     pub(crate) scripts: Arc<Scripts>,
     pub(crate) metrics: Arc<RedisMetrics>,
-    pub(crate) budget: Arc<Budget>,
+    pub(crate) budget: Arc<MemoryBudget>,
     pub(crate) wait_connections: WaitConnections,
     connections: Mutex<Vec<Arc<BackendConnection>>>,
     parked: Mutex<VecDeque<RoutedRequest>>,
@@ -79,7 +79,7 @@ pub(crate) struct ConnectionPool {
 /// The router-wide state that every pool needs.
 #[derive(Debug, Clone)]
 pub(crate) struct PoolContext {
-    pub(crate) budget: Arc<Budget>,
+    pub(crate) budget: Arc<MemoryBudget>,
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) replicas: Arc<Replicas>,
     pub(crate) scripts: Arc<Scripts>,
@@ -132,7 +132,9 @@ impl ConnectionPool {
     fn try_send(self: &Arc<Self>, map: &SlotMap, mut routed: RoutedRequest) -> Result<(), RoutedRequest> {
         if let Destination::ReplicaOf(slot) = routed.destination {
             if let Some(replica) = self.replica(map, slot) {
-                return self.connection(&replica, Role::Replica, routed.large).send(routed);
+                return self
+                    .connection(&replica, Role::Replica, routed.has_large_values)
+                    .send(routed);
             }
             routed.destination = Destination::Slot(slot);
         }
@@ -143,11 +145,11 @@ impl ConnectionPool {
         // reply to count.
         let is_master = !matches!(routed.destination, Destination::Node(_)) || map.has_master(node);
         let role = if is_master { Role::Master } else { Role::Any };
-        let connection = self.connection(node, role, routed.large);
+        let connection = self.connection(node, role, routed.has_large_values);
         if routed.durability == DurabilityRule::Off {
             return connection.send(routed);
         }
-        self.admit(map, &connection.node.address, routed)
+        self.require_eligible_replica(map, &connection.node.address, routed)
             .map_or(Ok(()), |routed| connection.send(routed))
     }
 
@@ -196,15 +198,15 @@ impl ConnectionPool {
     }
 
     /// Gives a cache request its fallback reply.
-    pub(crate) fn reply_with_fallback(&self, replies: &ReplyQueue, number: u64, miss: Fallback) {
-        let reply = miss.reply(self.login.protocol);
+    pub(crate) fn reply_with_fallback(&self, replies: &ReplyQueue, number: u64, cache_miss: Fallback) {
+        let reply = cache_miss.reply(self.login.protocol);
         self.metrics.missed.increment(1);
         replies.deliver(number, Reply::Large(reply));
     }
 
     /// Opens the circuit breaker after a cache request timed out. A slow replica does not open it, because its master's
     /// writes would then be dropped.
-    pub(crate) fn miss(&self, destination: &Destination) {
+    pub(crate) fn cache_miss(&self, destination: &Destination) {
         if let Some(node) = self.node(destination)
             && self.serving_replicas(destination, &node).is_empty()
         {
@@ -252,8 +254,8 @@ impl ConnectionPool {
         own.map(|connection| at(connection)).max().unwrap_or_default()
     }
 
-    fn connection(self: &Arc<Self>, node: &Arc<Node>, role: Role, large: bool) -> Arc<BackendConnection> {
-        let purpose = Purpose { large, role };
+    fn connection(self: &Arc<Self>, node: &Arc<Node>, role: Role, has_large_values: bool) -> Arc<BackendConnection> {
+        let purpose = Purpose { has_large_values, role };
         let mut connections = locked(&self.connections);
         let with_purpose = || connections.iter().filter(|connection| connection.purpose == purpose);
         let found = with_purpose().find(|connection| Arc::ptr_eq(&connection.node, node));
@@ -270,7 +272,7 @@ impl ConnectionPool {
 
     /// Prepares for another unauthenticated client, which must not inherit the rights that the connections had when
     /// they were opened.
-    pub(super) fn admit_anonymous(&self) {
+    pub(super) fn reset_authentication(&self) {
         locked(&self.connections)
             .iter()
             .for_each(|connection| connection.reset());
@@ -288,17 +290,17 @@ impl ConnectionPool {
     /// Parks a request until the next retry. A cache request gets its fallback reply instead.
     pub(super) fn park_for(&self, mut routed: RoutedRequest, cause: ParkReason) {
         routed.park_reason = cause;
-        if let Some(miss) = routed.fallback {
+        if let Some(cache_miss) = routed.fallback {
             self.metrics
                 .missed
                 .increment(routed.recipient.replies().is_some().into());
             self.cluster.request_poll();
-            return routed.answer(Reply::Large(miss.reply(self.login.protocol)));
+            return routed.answer(Reply::Large(cache_miss.reply(self.login.protocol)));
         }
         if let Destination::ReplicaOf(slot) = routed.destination {
             routed.destination = Destination::Slot(slot);
         }
-        routed.hold();
+        routed.mark_parked();
         let mut parked = locked(&self.parked);
         if parked.len() >= PARKED_MAX {
             drop(parked);

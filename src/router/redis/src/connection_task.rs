@@ -14,10 +14,10 @@ use super::map::SlotMap;
 use super::node::Node;
 use super::refused::RejectedRequests;
 use super::ticket::RoutedRequest;
-use super::wire::Extent;
+use super::wire::FrameLength;
 use super::wire::compose::error;
 use super::wire::frame::{FrameSkipper, Framer};
-use super::wire::outgoing::Outgoing;
+use super::wire::outgoing::OutputBuffer;
 use super::wire::socket::READ_SIZE;
 
 /// A request that has been queued or sent, and awaits its reply.
@@ -34,10 +34,10 @@ pub(super) struct PendingRequest {
 /// The state of the task that drives one shared connection.
 pub(super) struct ConnectionTask {
     pub(super) connection: NodeConnection,
-    pub(super) out: Outgoing,
+    pub(super) out: OutputBuffer,
     /// Unanswered requests, each with the offset of its first byte in the output stream.
     pub(super) pending: VecDeque<(u64, PendingRequest)>,
-    pub(super) refused: RejectedRequests,
+    pub(super) rejected_requests: RejectedRequests,
     /// Bytes queued since the connection was opened.
     pub(super) queued_bytes: u64,
     /// Bytes written to the socket. A request that starts at or after this offset has certainly not been executed.
@@ -60,9 +60,9 @@ impl ConnectionTask {
     pub(super) fn new(connection: NodeConnection, now: Moment) -> Self {
         Self {
             connection,
-            out: Outgoing::shared(),
+            out: OutputBuffer::shared(),
             pending: VecDeque::new(),
-            refused: RejectedRequests::default(),
+            rejected_requests: RejectedRequests::default(),
             queued_bytes: 0,
             written: 0,
             silent_since: None,
@@ -93,12 +93,12 @@ impl ConnectionTask {
     pub(super) fn next_reply(&mut self, limit: usize) -> Result<Option<usize>, ConnectionLoss> {
         if self.oversized.is_none() {
             match self.connection.framer.measure(&self.connection.input)? {
-                Extent::Whole(length) if length <= limit => return Ok(Some(length)),
-                Extent::Missing(more) if self.connection.input.len() + more <= limit => {
+                FrameLength::Whole(length) if length <= limit => return Ok(Some(length)),
+                FrameLength::Missing(more) if self.connection.input.len() + more <= limit => {
                     self.connection.input.reserve(more);
                     return Ok(None);
                 }
-                Extent::Whole(_) | Extent::Missing(_) => self.connection.framer = Framer::default(),
+                FrameLength::Whole(_) | FrameLength::Missing(_) => self.connection.framer = Framer::default(),
             }
         }
         self.skip_reply(limit)

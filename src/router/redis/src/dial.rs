@@ -16,7 +16,7 @@ use super::node::Node;
 use super::wire::compose::{Protocol, command};
 use super::wire::frame::{Framer, is_error, text};
 use super::wire::socket::Socket;
-use super::wire::{Extent, Malformed};
+use super::wire::{FrameLength, Malformed};
 
 /// Timeout for the TCP connect.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -172,7 +172,7 @@ impl NodeConnection {
     pub(crate) async fn reply(&mut self) -> Result<Bytes, ConnectionLoss> {
         loop {
             match self.framer.measure(&self.input)? {
-                Extent::Whole(length) => {
+                FrameLength::Whole(length) => {
                     let reply = self.input.split_to(length).freeze();
                     match self.skip.checked_sub(1) {
                         None => return Ok(reply),
@@ -183,7 +183,7 @@ impl NodeConnection {
                     }
                     continue;
                 }
-                Extent::Missing(more) => self.input.reserve(more),
+                FrameLength::Missing(more) => self.input.reserve(more),
             }
             if self.stream.read_buf(&mut self.input).await? == 0 {
                 return Err(ConnectionLoss::Gone("it closed the connection".to_owned()));

@@ -19,8 +19,8 @@ pub mod rule;
 use quorate_model::redis::Command;
 
 use super::wire::request::Request;
-pub(crate) use barrier::{Barriers, ReplicationBarrier, Waiter};
-pub(crate) use monitors::Monitors;
+pub(crate) use barrier::{ReplicationBarrier, ReplicationBarriers, Waiter};
+pub(crate) use monitors::ReplicationMonitors;
 
 /// What a listener's durability requires of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -19,7 +19,7 @@ const HANDSHAKE: u8 = 0x16;
 
 /// Detects TLS from the first byte and completes the handshake. If TLS is required, a plaintext client gets an error
 /// reply.
-pub(super) async fn admit(mut client: TcpStream, tls: Option<&Arc<ClientTls>>) -> io::Result<Socket> {
+pub(super) async fn negotiate_tls(mut client: TcpStream, tls: Option<&Arc<ClientTls>>) -> io::Result<Socket> {
     let Some(tls) = tls else {
         return Ok(Socket::Plain(client));
     };

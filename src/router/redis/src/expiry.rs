@@ -21,17 +21,17 @@ use super::wire::slot;
 
 /// The keys that a command or a transaction may create.
 #[derive(Debug)]
-pub(crate) struct Expiry {
+pub(crate) struct DefaultTtl {
     ttl: Duration,
     /// A key whose value is replaced unconditionally needs no probe.
-    keys: BTreeMap<Bytes, Option<Arc<Probe>>>,
+    keys: BTreeMap<Bytes, Option<Arc<TtlProbe>>>,
 }
 
 /// Whether a key existed without a TTL before the write.
 #[derive(Debug, Default)]
-pub(crate) struct Probe(AtomicBool);
+pub(crate) struct TtlProbe(AtomicBool);
 
-impl Probe {
+impl TtlProbe {
     /// Records the reply to `TTL`.
     pub(crate) fn record(&self, reply: &[u8]) {
         self.0.store(integer(reply) == Some(-1), Ordering::Relaxed);
@@ -42,7 +42,7 @@ impl Probe {
     }
 }
 
-impl Expiry {
+impl DefaultTtl {
     /// None if the request cannot create a key without a TTL.
     pub(crate) fn of(metadata: &Command, request: &Request, ttl: Duration) -> Option<Box<Self>> {
         let positions = creatable_keys(metadata, request).filter(|positions| !positions.is_empty())?;
@@ -66,7 +66,7 @@ impl Expiry {
     }
 
     /// The requests to send before the write, each with the receiver of its reply.
-    pub(crate) fn probes(&self) -> Vec<(Bytes, Arc<Probe>)> {
+    pub(crate) fn probes(&self) -> Vec<(Bytes, Arc<TtlProbe>)> {
         let probed = self.keys.iter().filter_map(|(key, probe)| Some((key, probe.clone()?)));
         probed.map(|(key, probe)| (command(&[b"TTL", key]), probe)).collect()
     }
@@ -75,7 +75,7 @@ impl Expiry {
     pub(crate) fn commands(&self) -> impl Iterator<Item = (u16, Bytes)> {
         let seconds = self.ttl.as_secs().to_string();
         let keys = self.keys.iter();
-        keys.filter(|(_, probe)| !probe.as_deref().is_some_and(Probe::is_persistent))
+        keys.filter(|(_, probe)| !probe.as_deref().is_some_and(TtlProbe::is_persistent))
             .map(move |(key, _)| (slot(key), command(&[b"EXPIRE", key, seconds.as_bytes(), b"NX"])))
     }
 }

@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use quorate_model::redis::ResponsePolicy;
 use rand::seq::IteratorRandom as _;
 
-use super::budget::Charge;
+use super::budget::MemoryCharge;
 use super::replies::{Reply, ReplyQueue};
 use super::wire::compose;
 use super::wire::frame::{elements_of, integer};
@@ -27,7 +27,7 @@ struct Parts {
     received: Vec<Option<Bytes>>,
     left: usize,
     bytes: usize,
-    charge: Charge,
+    charge: MemoryCharge,
 }
 
 impl ReplyMerger {
@@ -46,7 +46,7 @@ impl ReplyMerger {
                 received: vec![None; parts],
                 left: parts,
                 bytes: 0,
-                charge: replies.new_charge(),
+                charge: replies.new_memory_charge(),
             }),
             replies,
             number,
@@ -159,18 +159,18 @@ mod tests {
     use std::task::Waker;
 
     use super::*;
-    use crate::wire::outgoing::Outgoing;
+    use crate::wire::outgoing::OutputBuffer;
 
     fn joined(response_policy: ResponsePolicy, order: Option<Vec<usize>>, parts: &[&'static [u8]]) -> Bytes {
         let replies = ReplyQueue::unlimited();
-        let gather = ReplyMerger::new(parts.len(), response_policy, order, replies.clone(), replies.reserve());
+        let merger = ReplyMerger::new(parts.len(), response_policy, order, replies.clone(), replies.reserve());
         for (nth, part) in parts.iter().enumerate().rev() {
-            assert!(!replies.collect(&mut Outgoing::default(), Waker::noop()).idle);
-            gather.deliver(nth, Reply::Small(part));
+            assert!(!replies.collect(&mut OutputBuffer::default(), Waker::noop()).idle);
+            merger.deliver(nth, Reply::Small(part));
         }
-        assert!(replies.collect(&mut Outgoing::default(), Waker::noop()).idle);
+        assert!(replies.collect(&mut OutputBuffer::default(), Waker::noop()).idle);
         let parts: Vec<Bytes> = parts.iter().map(|part| Bytes::from_static(part)).collect();
-        gather.join(&parts)
+        merger.join(&parts)
     }
 
     #[test]

@@ -58,11 +58,11 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use access::{NodeAccess, config_error};
-use budget::Budget;
+use access::{NodeCredentials, config_error};
+use budget::MemoryBudget;
 use cluster::{Cluster, Watcher};
 use connection_pool::PoolContext;
-use entry::admit;
+use entry::negotiate_tls;
 use metrics::RedisMetrics;
 use pools::PoolRegistry;
 use replicas::Replicas;
@@ -84,7 +84,7 @@ pub struct Redis {
 #[derive(Debug)]
 pub struct Files {
     /// For connections to the nodes.
-    access: NodeAccess,
+    credentials: NodeCredentials,
     /// For connections from clients.
     clients: Option<Arc<ClientTls>>,
 }
@@ -97,7 +97,7 @@ impl Files {
     pub fn load(config: &Config, redis_config: &RedisSide) -> Result<Self, Error> {
         let clients = config.client_tls.as_ref().map(ClientTls::load).transpose();
         Ok(Self {
-            access: NodeAccess::load(redis_config)?,
+            credentials: NodeCredentials::load(redis_config)?,
             clients: clients
                 .map_err(|error| config_error("client_tls", error.to_string()))?
                 .map(Arc::new),
@@ -115,7 +115,7 @@ impl Redis {
         tasks: &TaskTracker,
         [stop, stopping, stopped]: [&CancellationToken; 3],
     ) -> Arc<Self> {
-        let cluster = Cluster::new(config, files.access, metrics.clone());
+        let cluster = Cluster::new(config, files.credentials, metrics.clone());
         let watcher = Watcher::new(cluster.clone(), published);
         let replicas = Arc::new(Replicas::default());
         tasks.spawn(replicas.clone().watch(cluster.clone(), stop.clone()));
@@ -128,7 +128,7 @@ impl Redis {
             cluster,
             replicas,
             scripts: Arc::new(Scripts::default()),
-            budget: Budget::new(metrics.buffered.clone()),
+            budget: MemoryBudget::new(metrics.buffered.clone()),
             metrics,
             clock: Clock,
             stop: stop.clone(),
@@ -144,20 +144,20 @@ impl Redis {
     }
 
     /// Serves one client until it leaves.
-    pub async fn serve(self: Arc<Self>, client: TcpStream, slot: Option<ConnectionGuard>, mode: ListenerMode) {
+    pub async fn serve(self: Arc<Self>, client: TcpStream, permit: Option<ConnectionGuard>, mode: ListenerMode) {
         if client.set_nodelay(true).is_err() {
             return;
         }
-        let Some(_slot) = slot else {
+        let Some(_slot) = permit else {
             let _ = client.try_write(&error("ERR max number of clients reached (`limits.max_connections`)"));
             return;
         };
         // A client that connects and sends nothing has no timeout, like any idle client.
-        let admitted = self
+        let negotiated = self
             .stopping
-            .run_until_cancelled(admit(client, self.tls.as_ref()))
+            .run_until_cancelled(negotiate_tls(client, self.tls.as_ref()))
             .await;
-        let Some(Ok(client)) = admitted else { return };
+        let Some(Ok(client)) = negotiated else { return };
         let id = self.clients.fetch_add(1, Ordering::Relaxed) + 1;
         let metrics = &self.pools.context().metrics;
         metrics.clients.increment(1.0);
@@ -174,7 +174,7 @@ pub const fn listener_modes(redis_config: &RedisSide) -> (ListenerMode, Listener
     };
     let cache = ListenerMode::Cache {
         wait: redis_config.cache_wait(),
-        keep: redis_config.cache_default_ttl(),
+        default_ttl: redis_config.cache_default_ttl(),
     };
     (store, cache)
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use quorate_model::redis::{NodeId, NodeLine, Role, SLOTS};
 
-use super::durability::{Barriers, ReplicationBarrier};
+use super::durability::{ReplicationBarrier, ReplicationBarriers};
 use super::node::Node;
 
 /// One node's `CLUSTER NODES` output, with the address that was polled and the node's run ID.
@@ -40,7 +40,7 @@ pub(crate) struct SlotMap {
     masters: Vec<Arc<Node>>,
     replicas: Vec<Arc<Node>>,
     torn: BTreeSet<u16>,
-    barriers: Barriers,
+    replication_barriers: ReplicationBarriers,
 }
 
 impl SlotMap {
@@ -63,13 +63,16 @@ impl SlotMap {
     }
 
     /// The replication barrier of the master at `address`; `None` while replicated writes may not be sent to it.
-    pub(crate) fn barrier(&self, address: &str) -> Option<&Arc<ReplicationBarrier>> {
-        self.barriers.get(address)
+    pub(crate) fn replication_barrier(&self, address: &str) -> Option<&Arc<ReplicationBarrier>> {
+        self.replication_barriers.get(address)
     }
 
     /// The same map with these replication barriers.
-    pub(crate) fn with_barriers(self, barriers: Barriers) -> Self {
-        Self { barriers, ..self }
+    pub(crate) fn with_replication_barriers(self, replication_barriers: ReplicationBarriers) -> Self {
+        Self {
+            replication_barriers,
+            ..self
+        }
     }
 
     /// The nodes that own slots, ordered by their first slot.
@@ -193,7 +196,7 @@ impl SlotMap {
             masters: order.iter().filter_map(|id| masters.remove(id)).map(Arc::new).collect(),
             replicas,
             torn: self.torn.clone(),
-            barriers: self.barriers.clone(),
+            replication_barriers: self.replication_barriers.clone(),
         }
     }
 
@@ -286,10 +289,10 @@ impl SlotMap {
             && self.replicas == other.replicas
             && self.torn == other.torn
             && self
-                .barriers
+                .replication_barriers
                 .values()
                 .map(Arc::as_ptr)
-                .eq(other.barriers.values().map(Arc::as_ptr))
+                .eq(other.replication_barriers.values().map(Arc::as_ptr))
     }
 }
 
@@ -329,7 +332,7 @@ pub(crate) fn example(runs: &[&str]) -> SlotMap {
     let reported: Vec<NodeReport> = runs
         .iter()
         .enumerate()
-        .map(|(nth, run_id)| tests::said(nth, run_id, &nodes))
+        .map(|(nth, run_id)| tests::report_from(nth, run_id, &nodes))
         .collect();
     SlotMap::default().merge(&reported)
 }

@@ -28,7 +28,7 @@ pub(super) fn line(id: &str, epoch: u64, slots: RangeInclusive<u16>) -> NodeLine
     }
 }
 
-pub(super) fn said(nth: usize, run: &str, nodes: &BTreeMap<NodeId, NodeLine>) -> NodeReport {
+pub(super) fn report_from(nth: usize, run: &str, nodes: &BTreeMap<NodeId, NodeLine>) -> NodeReport {
     let own = NodeId::new(format!("node{nth}"));
     let mut nodes = nodes.clone();
     nodes.get_mut(&own).unwrap().myself = true;
@@ -59,12 +59,12 @@ fn every_slot_has_the_owner_with_the_latest_claim() {
         line("new", 9, 0..=5460),
         line("node1", 2, 5461..=16383),
     ]);
-    let next = map.merge(&[said(1, "b", &taken)]);
+    let next = map.merge(&[report_from(1, "b", &taken)]);
     assert_eq!(next.owner(0).unwrap().id, NodeId::new("new"));
     assert!(!next.has_master(map.owner(0).unwrap()));
     assert!(next.is_uninterrupted_master(map.owner(6000).unwrap()));
     let back = of(&[line("node0", 10, 0..=5460), line("node1", 2, 5461..=16383)]);
-    let back = next.merge(&[said(1, "b", &back)]);
+    let back = next.merge(&[report_from(1, "b", &back)]);
     assert!(back.has_master(map.owner(0).unwrap()) && !back.is_uninterrupted_master(map.owner(0).unwrap()));
 }
 
@@ -75,7 +75,7 @@ fn masters_keep_their_order_when_one_is_replaced() {
         line("node1", 2, 5461..=10920),
         line("node2", 3, 10921..=16383),
     ]);
-    let map = example(&["a", "b", "c"]).merge(&[said(1, "b", &taken)]);
+    let map = example(&["a", "b", "c"]).merge(&[report_from(1, "b", &taken)]);
     let order: Vec<&str> = map.masters().iter().map(|master| master.id.as_str()).collect();
     assert_eq!(order, ["zz", "node1", "node2"]);
 }
@@ -87,7 +87,7 @@ fn who_does_not_answer_in_time_is_the_same_still() {
         .into_iter()
         .map(|(nth, slots)| line(&format!("node{nth}"), nth + 1, slots))
         .collect();
-    let after = before.merge(&[said(1, "b", &of(&nodes)), said(2, "c", &of(&nodes))]);
+    let after = before.merge(&[report_from(1, "b", &of(&nodes)), report_from(2, "c", &of(&nodes))]);
     assert_eq!(after.masters()[0].run_id, "a");
 }
 
@@ -103,9 +103,9 @@ fn a_node_of_another_cluster_is_never_believed() {
     };
     let ours = of(&[line("node0", 1, 0..=8000), line("node1", 2, 8001..=16383)]);
     let owners = |map: &SlotMap| -> Vec<String> { map.masters().iter().map(|it| it.id.to_string()).collect() };
-    let first = SlotMap::default().merge(&[foreign.clone(), said(0, "a", &ours), said(1, "b", &ours)]);
+    let first = SlotMap::default().merge(&[foreign.clone(), report_from(0, "a", &ours), report_from(1, "b", &ours)]);
     assert_eq!(owners(&first), ["node0", "node1"]);
-    let next = first.merge(&[foreign.clone(), said(1, "b", &ours)]);
+    let next = first.merge(&[foreign.clone(), report_from(1, "b", &ours)]);
     assert!(next.is_equivalent(&first), "{next:?}");
     assert!(
         next.merge(std::slice::from_ref(&foreign)).is_equivalent(&first),
@@ -127,13 +127,13 @@ fn one_that_slept_is_not_believed_alone() {
         line("node1", 2, 5461..=10920),
         line("node2", 3, 10921..=16383),
     ]);
-    let map = before.merge(&[said(1, "b", &taken), said(2, "c", &taken)]);
+    let map = before.merge(&[report_from(1, "b", &taken), report_from(2, "c", &taken)]);
     let slept = of(&[
         line("node0", 1, 0..=5460),
         line("node1", 2, 5461..=10920),
         line("node2", 3, 10921..=16383),
     ]);
-    let after = map.merge(&[said(0, "a", &slept)]);
+    let after = map.merge(&[report_from(0, "a", &slept)]);
     assert_eq!(after.owner(0).unwrap().id, NodeId::new("new"));
     assert_eq!(after.covered(), usize::from(SLOTS));
 }
@@ -141,8 +141,8 @@ fn one_that_slept_is_not_believed_alone() {
 #[test]
 fn a_late_answer_tells_of_a_restart_and_of_nothing_else() {
     let (before, claim) = (example(&["a", "b"]), of(&[line("node1", 9, 0..=16383)]));
-    assert!(before.after_restart(&said(1, "b", &claim)).is_none());
-    let after = before.after_restart(&said(1, "again", &claim)).unwrap();
+    assert!(before.after_restart(&report_from(1, "b", &claim)).is_none());
+    let after = before.after_restart(&report_from(1, "again", &claim)).unwrap();
     assert!(after.is_equivalent(&example(&["a", "again"])));
 }
 
@@ -163,7 +163,7 @@ fn three() -> BTreeMap<NodeId, NodeLine> {
 fn through_balancer(run: &str) -> NodeReport {
     NodeReport {
         address: "balancer:6379".to_owned(),
-        ..said(0, run, &three())
+        ..report_from(0, run, &three())
     }
 }
 
@@ -171,7 +171,7 @@ fn through_balancer(run: &str) -> NodeReport {
 fn a_node_that_answers_at_a_second_address_has_not_moved() {
     let before = example(&["a", "b", "c"]);
     assert!(before.merge(&[through_balancer("a")]).is_equivalent(&before));
-    let restarted = before.merge(&[through_balancer("again"), said(0, "again", &three())]);
+    let restarted = before.merge(&[through_balancer("again"), report_from(0, "again", &three())]);
     assert_eq!(restarted.owner(0).unwrap().address, "node0:6379");
 }
 
@@ -179,8 +179,8 @@ fn a_node_that_answers_at_a_second_address_has_not_moved() {
 fn a_node_that_answers_twice_is_no_majority() {
     let mut taken = three();
     taken.extend(of(&[line("node1", 9, 0..=10921)]));
-    let before = example(&["a", "b", "c"]).merge(&[said(1, "b", &taken)]);
-    let after = before.merge(&[through_balancer("a"), said(0, "a", &three())]);
+    let before = example(&["a", "b", "c"]).merge(&[report_from(1, "b", &taken)]);
+    let after = before.merge(&[through_balancer("a"), report_from(0, "a", &three())]);
     assert_eq!(after.owner(0).unwrap().id, NodeId::new("node1"));
 }
 

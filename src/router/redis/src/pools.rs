@@ -33,7 +33,7 @@ impl PoolRegistry {
         {
             // Only the anonymous login needs this: every other one is first verified on a new connection.
             if *login == Login::default() {
-                pool.admit_anonymous();
+                pool.reset_authentication();
             }
             return pool;
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::expiry::Probe;
+use super::expiry::TtlProbe;
 use super::gather::ReplyMerger;
 use super::replies::{Reply, ReplyQueue};
 use super::scan;
@@ -13,7 +13,7 @@ pub(crate) enum Recipient {
     /// A client.
     Client { replies: Arc<ReplyQueue>, number: u64 },
     /// One part of a merged reply.
-    Part { gather: Arc<ReplyMerger>, part: usize },
+    Part { merger: Arc<ReplyMerger>, part: usize },
     /// A client's `SCAN`, whose cursor must be translated.
     Scan {
         replies: Arc<ReplyQueue>,
@@ -21,7 +21,7 @@ pub(crate) enum Recipient {
         shard: scan::Shard,
     },
     /// The router, which checks the TTL of a key before a write.
-    Probe(Arc<Probe>),
+    TtlProbe(Arc<TtlProbe>),
     /// The reply is discarded, as for the router's own requests.
     Discard,
 }
@@ -31,12 +31,12 @@ impl Recipient {
     pub(crate) fn deliver(&self, reply: Reply<'_>) {
         match self {
             Self::Client { replies, number } => replies.deliver(*number, reply),
-            Self::Part { gather, part } => gather.deliver(*part, reply),
+            Self::Part { merger, part } => merger.deliver(*part, reply),
             Self::Scan { replies, number, shard } => {
                 let translated = shard.translate(reply.bytes());
                 replies.deliver(*number, translated.map_or(reply, Reply::Large));
             }
-            Self::Probe(probe) => probe.record(reply.bytes()),
+            Self::TtlProbe(probe) => probe.record(reply.bytes()),
             Self::Discard => {}
         }
     }
@@ -45,8 +45,8 @@ impl Recipient {
     pub(crate) fn replies(&self) -> Option<&Arc<ReplyQueue>> {
         match self {
             Self::Client { replies, .. } | Self::Scan { replies, .. } => Some(replies),
-            Self::Part { gather, .. } => Some(gather.replies()),
-            Self::Probe(_) | Self::Discard => None,
+            Self::Part { merger, .. } => Some(merger.replies()),
+            Self::TtlProbe(_) | Self::Discard => None,
         }
     }
 }

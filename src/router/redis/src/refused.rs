@@ -47,7 +47,7 @@ impl RejectedRequests {
         let Some(client) = client(&routed).filter(|_| routed.fallback.is_none()) else {
             return pool.handle_reply(routed, reply, responder, replaced);
         };
-        let should_hold = if refused {
+        let should_buffer = if refused {
             pool.clock.now() < routed.deadline && pool.scripts.had_no_effect(&routed.request, reply.bytes())
         } else {
             let mut earlier = self.0.get(&client).into_iter().flatten();
@@ -56,8 +56,8 @@ impl RejectedRequests {
                 || (had_no_effect
                     && earlier.any(|(it, earlier_reply)| lacks_replicas(earlier_reply) || it.slot() == routed.slot()))
         };
-        if should_hold {
-            routed.hold();
+        if should_buffer {
+            routed.mark_parked();
             self.0.entry(client).or_default().push((routed, reply.into_owned()));
             return;
         }

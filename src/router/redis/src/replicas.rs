@@ -88,7 +88,7 @@ impl Replicas {
                 if self.is_wanted() {
                     let map = Arc::clone(&cluster.map());
                     self.eligible
-                        .store(Arc::new(poller.eligible(&map, &cluster.access().client).await));
+                        .store(Arc::new(poller.eligible(&map, &cluster.credentials().client).await));
                     sleep(POLL_INTERVAL).await;
                 } else {
                     self.eligible.store(Arc::default());

@@ -8,10 +8,10 @@ use std::task::Waker;
 
 use bytes::Bytes;
 
-use super::budget::{Account, Charge};
+use super::budget::{MemoryAccount, MemoryCharge};
 use super::node::Node;
 use super::wire::compose::OK;
-use super::wire::outgoing::{LARGE, Outgoing};
+use super::wire::outgoing::{OutputBuffer, ZERO_COPY_MIN};
 
 /// Bytes of replies that may wait for a slow client before its further requests are held back.
 pub(crate) const READY_MAX: usize = 256 * 1024;
@@ -32,8 +32,8 @@ struct Inner {
     waiting: VecDeque<Option<Bytes>>,
     /// Bytes in `waiting`.
     early_bytes: usize,
-    ready: Outgoing,
-    charge: Charge,
+    ready: OutputBuffer,
+    charge: MemoryCharge,
     /// The number of parked requests. Later requests must not overtake them.
     parked: usize,
     /// A decaying maximum of recent reply sizes, in bytes.
@@ -98,12 +98,12 @@ impl Reply<'_> {
 }
 
 impl ReplyQueue {
-    pub(crate) fn new(account: &Arc<Account>) -> Arc<Self> {
+    pub(crate) fn new(account: &Arc<MemoryAccount>) -> Arc<Self> {
         Arc::new(Self(Mutex::new(Inner {
             next: 0,
             waiting: VecDeque::new(),
             early_bytes: 0,
-            ready: Outgoing::default(),
+            ready: OutputBuffer::default(),
             charge: account.charge(0),
             parked: 0,
             largest: 0,
@@ -115,16 +115,16 @@ impl ReplyQueue {
 
     #[cfg(test)]
     pub(crate) fn unlimited() -> Arc<Self> {
-        Self::new(&super::budget::Budget::new(metrics::Gauge::noop()).open_account())
+        Self::new(&super::budget::MemoryBudget::new(metrics::Gauge::noop()).open_memory_account())
     }
 
     /// An empty charge on the same client's account.
-    pub(crate) fn new_charge(&self) -> Charge {
+    pub(crate) fn new_memory_charge(&self) -> MemoryCharge {
         self.lock().charge.account().charge(0)
     }
 
     /// Moves what can be sent to `out` and drops all other replies, future ones too. Returns how many those are.
-    pub(crate) fn abandon(&self, out: &mut Outgoing) -> usize {
+    pub(crate) fn abandon(&self, out: &mut OutputBuffer) -> usize {
         let mut inner = self.lock();
         out.take(&mut inner.ready);
         inner.early_bytes = 0;
@@ -268,7 +268,7 @@ impl ReplyQueue {
     }
 
     /// Moves sendable replies to `out`. `waker` is woken when there are more, or when more requests may be sent.
-    pub(crate) fn collect(&self, out: &mut Outgoing, waker: &Waker) -> Window {
+    pub(crate) fn collect(&self, out: &mut OutputBuffer, waker: &Waker) -> RequestWindow {
         let mut inner = self.lock();
         out.take(&mut inner.ready);
         inner.update_charge();
@@ -277,14 +277,14 @@ impl ReplyQueue {
         }
         // Keep the window small when replies are large, because a reply cannot be stopped once it is requested.
         let fit = (READY_MAX / inner.largest.max(1)).clamp(1, INITIAL_WINDOW + inner.answered);
-        Window {
+        RequestWindow {
             idle: inner.waiting.is_empty(),
             room: if inner.parked > 0 {
                 0
             } else {
                 fit.saturating_sub(inner.waiting.len())
             },
-            large: is_large(inner.largest),
+            has_large_values: is_large(inner.largest),
             next: inner.next,
         }
     }
@@ -296,28 +296,28 @@ impl ReplyQueue {
 
 /// The state of a client's request window.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Window {
+pub(crate) struct RequestWindow {
     /// All requests are answered.
     pub(crate) idle: bool,
     /// How many more requests may be sent.
     pub(crate) room: usize,
     /// Recent replies were large.
-    pub(crate) large: bool,
+    pub(crate) has_large_values: bool,
     /// The number of the first unanswered request.
     pub(crate) next: u64,
 }
 
 /// Whether a message of this length should be passed on without a copy.
 pub(crate) const fn is_large(length: usize) -> bool {
-    length >= LARGE
+    length >= ZERO_COPY_MIN
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn sent(replies: &ReplyQueue) -> (usize, Window) {
-        let mut out = Outgoing::default();
+    fn sent(replies: &ReplyQueue) -> (usize, RequestWindow) {
+        let mut out = OutputBuffer::default();
         let standing = replies.collect(&mut out, Waker::noop());
         (out.len(), standing)
     }

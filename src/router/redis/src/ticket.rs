@@ -8,7 +8,7 @@ use bytes::Bytes;
 use quorate_model::Moment;
 
 use super::durability::{DurabilityRule, ReplicationBarrier};
-use super::expiry::Expiry;
+use super::expiry::DefaultTtl;
 use super::miss::Fallback;
 use super::node::Node;
 use super::recipient::Recipient;
@@ -37,18 +37,18 @@ pub(crate) struct RoutedRequest {
     /// The number of replies to skip before the final one, because a transaction is sent as one request.
     pub(crate) replies_to_skip: u32,
     /// The request or its reply may be large, so it uses a separate connection.
-    pub(crate) large: bool,
+    pub(crate) has_large_values: bool,
     /// On the `redis.cache` listener, the reply to give instead of parking the request, such as a miss.
     pub(crate) fallback: Option<Fallback>,
     /// Keys that get a TTL once it has been executed.
-    pub(crate) expiry: Option<Box<Expiry>>,
+    pub(crate) default_ttl: Option<Box<DefaultTtl>>,
     /// It is parked, and its client's later requests wait for it.
     is_parked: bool,
     /// Why it was parked last.
     pub(crate) park_reason: ParkReason,
     pub(crate) durability: DurabilityRule,
     /// The replication barrier that must confirm the last attempt of a replicated write.
-    pub(crate) barrier: Option<Arc<ReplicationBarrier>>,
+    pub(crate) replication_barrier: Option<Arc<ReplicationBarrier>>,
     /// An earlier attempt of this replicated write may have been executed.
     pub(crate) in_doubt: bool,
 }
@@ -107,13 +107,13 @@ impl RoutedRequest {
             renewals: RENEWALS,
             recipient,
             replies_to_skip: 0,
-            large: false,
+            has_large_values: false,
             fallback: None,
-            expiry: None,
+            default_ttl: None,
             is_parked: false,
             park_reason: ParkReason::NoMaster,
             durability: DurabilityRule::Off,
-            barrier: None,
+            replication_barrier: None,
             in_doubt: false,
         }
     }
@@ -152,7 +152,7 @@ impl RoutedRequest {
 
     /// Delivers the reply.
     pub(crate) fn answer(mut self, reply: Reply<'_>) {
-        self.release();
+        self.clear_parked();
         self.recipient.deliver(reply);
     }
 
@@ -191,14 +191,14 @@ impl RoutedRequest {
 
     /// Extends the deadline to at least `RENEWAL_PERIOD` from now, after the request's master was lost. Works at most
     /// `RENEWALS` times.
-    pub(crate) fn renew(&mut self, now: Moment) {
+    pub(crate) fn extend_deadline(&mut self, now: Moment) {
         if let Some(left) = self.renewals.checked_sub(1) {
             (self.renewals, self.deadline) = (left, self.deadline.max(now.after(RENEWAL_PERIOD)));
         }
     }
 
     /// Marks the request as parked, so that its client's later requests wait for it.
-    pub(crate) fn hold(&mut self) {
+    pub(crate) fn mark_parked(&mut self) {
         if !self.is_parked {
             self.is_parked = true;
             if let Some(replies) = self.recipient.replies() {
@@ -208,7 +208,7 @@ impl RoutedRequest {
     }
 
     /// Marks the request as no longer parked, so that its client's later requests may be sent.
-    pub(crate) fn release(&mut self) {
+    pub(crate) fn clear_parked(&mut self) {
         if self.is_parked {
             self.is_parked = false;
             if let Some(replies) = self.recipient.replies() {

@@ -35,7 +35,7 @@ impl HedgedRequest<'_> {
     pub(super) async fn run_and_recheck_not_found(self) -> Outcome {
         let deadline = Clock.now().after(self.wait);
         let first = match self.run(None).await {
-            Outcome::Response(response) if self.request_info.is_absent(response.status()) => response,
+            Outcome::Response(response) if self.request_info.may_mean_not_found(response.status()) => response,
             outcome => return outcome,
         };
         if let Some(upload) = self.upload

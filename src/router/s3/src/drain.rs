@@ -126,7 +126,7 @@ impl Drain {
     }
 
     /// Waits while a filer stops.
-    pub(super) async fn hold_write(&self) {
+    pub(super) async fn wait_for_stopping_filers(&self) {
         if *self.stopping_filers.borrow() == 0 {
             return;
         }

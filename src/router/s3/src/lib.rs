@@ -108,7 +108,7 @@ impl S3 {
     /// Creates the router from one entry of the configuration's `s3` section (`S3Side`), and starts polling the
     /// gateways.
     pub fn start(
-        side: &S3Side,
+        config: &S3Side,
         identity: &Tls,
         cache: Option<Arc<Cache>>,
         metrics: Arc<S3Metrics>,
@@ -120,11 +120,11 @@ impl S3 {
             let to = |address: &String| Connections::to(address, tls.clone(), tasks, stop);
             addresses.iter().map(to).collect()
         };
-        let filers = Filers::new(connections(&side.filers, side.filers_tls));
+        let filers = Filers::new(connections(&config.filers, config.filers_tls));
         let gateways = Gateways::new(
-            connections(&side.gateways, side.gateways_tls),
+            connections(&config.gateways, config.gateways_tls),
             filers,
-            side.filers_paired,
+            config.filers_paired,
         );
         gateways.watch(tasks, stop);
         if let Some(cache) = &cache {
@@ -135,10 +135,10 @@ impl S3 {
             downloads: Arc::new(DownloadContext {
                 gateways: gateways.clone(),
                 metrics: metrics.clone(),
-                wait: side.wait(),
+                wait: config.wait(),
             }),
             sinks: SinkContext {
-                verify: side.verify,
+                verify: config.verify,
                 tasks: tasks.clone(),
                 mismatches: metrics.mismatches.clone(),
             },
@@ -146,9 +146,9 @@ impl S3 {
             known_directories: directory::KnownDirectories::default(),
             completions: completion::CompletionLocks::default(),
             spool: Arc::new(Spool {
-                dir: side.spool_dir.clone().unwrap_or_else(env::temp_dir),
-                max: side.spool_max(),
-                wait: side.wait(),
+                dir: config.spool_dir.clone().unwrap_or_else(env::temp_dir),
+                max: config.spool_max(),
+                wait: config.wait(),
                 used: AtomicU64::new(0),
                 files: AtomicU64::new(0),
                 tasks: tasks.clone(),
@@ -157,9 +157,9 @@ impl S3 {
             cache,
             metrics,
             failure_log: LogLimit::new(FAILURE_LOG_INTERVAL),
-            wait: side.wait(),
-            allow_unsafe_requests: side.allow_unsafe_requests,
-            refuse_sse: side.refuse_sse,
+            wait: config.wait(),
+            allow_unsafe_requests: config.allow_unsafe_requests,
+            refuse_sse: config.refuse_sse,
             tasks: tasks.clone(),
             stopping: stopping.clone(),
             stopped: stopped.clone(),
@@ -167,12 +167,12 @@ impl S3 {
     }
 
     /// Serves one client until it leaves.
-    pub async fn serve(self: Arc<Self>, client: TcpStream, slot: Option<ConnectionGuard>) {
+    pub async fn serve(self: Arc<Self>, client: TcpStream, permit: Option<ConnectionGuard>) {
         if client.set_nodelay(true).is_err() {
             return;
         }
         self.metrics.clients.increment(1.0);
-        let is_over_limit = slot.is_none();
+        let is_over_limit = permit.is_none();
         let service = service_fn(|request| {
             let s3 = self.clone();
             async move {

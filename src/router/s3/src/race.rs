@@ -364,7 +364,7 @@ impl HedgedRequest<'_> {
             let writes = self.upload.is_some();
             self.gateways
                 .succeeded(writes, if writes { history.begun } else { attempt.begun });
-            if (self.request_info.is_absent(status) || self.request_info.is_possibly_incomplete_listing())
+            if (self.request_info.may_mean_not_found(status) || self.request_info.is_possibly_incomplete_listing())
                 && let Some(gateway) = history.tried.get(attempt.nth)
             {
                 response.extensions_mut().insert(gateway.clone());

@@ -118,7 +118,7 @@ impl RequestInfo {
     }
 
     /// Whether `status` may mean that something is missing. SeaweedFS reports a missing copy source with 400.
-    pub(super) fn is_absent(&self, status: StatusCode) -> bool {
+    pub(super) fn may_mean_not_found(&self, status: StatusCode) -> bool {
         status == StatusCode::NOT_FOUND || (status == StatusCode::BAD_REQUEST && self.copies())
     }
 

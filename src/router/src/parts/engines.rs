@@ -72,7 +72,7 @@ impl Components {
             let Some(socket) = socket else { continue };
             let listener = self.listener(name, socket, connection_limit);
             let redis = redis.clone();
-            let serve = move |client, slot| redis.clone().serve(client, slot, mode);
+            let serve = move |client, connection_permit| redis.clone().serve(client, connection_permit, mode);
             self.tasks
                 .spawn(listener.run(self.clients.clone(), self.accepting.clone(), serve));
         }
@@ -99,7 +99,7 @@ impl Components {
             [&self.stop, &self.stopping, &self.stopped],
         );
         let listener = self.listener("s3", socket, connection_limit);
-        let serve = move |client, slot| s3.clone().serve(client, slot);
+        let serve = move |client, connection_permit| s3.clone().serve(client, connection_permit);
         self.tasks
             .spawn(listener.run(self.clients.clone(), self.accepting.clone(), serve));
     }

@@ -15,12 +15,12 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::world::{CLUSTER, World, endpoint, soon};
+use crate::world::{CLUSTER, Fixture, endpoint, with_timeout};
 
 /// Which connections the proxy admits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Admits {
-    Nobody,
+pub(crate) enum AcceptedClients {
+    NoClients,
     /// `door.routers` lists only other routers.
     OtherRouters,
     Readers(u64),
@@ -29,7 +29,7 @@ pub(crate) enum Admits {
 
 /// The server behind the proxy.
 #[derive(Debug, Clone)]
-enum Behind {
+enum Backend {
     /// Greets with the node's name, then echoes.
     Echo,
     /// A server's socket.
@@ -37,11 +37,11 @@ enum Behind {
 }
 
 /// One node's proxy. It closes when dropped.
-pub(crate) struct Door {
+pub(crate) struct FakeProxy {
     pub(crate) node: String,
     pub(crate) address: SocketAddr,
-    admits: Arc<watch::Sender<Admits>>,
-    knocks: watch::Receiver<u64>,
+    accepted_clients: Arc<watch::Sender<AcceptedClients>>,
+    hello_count: watch::Receiver<u64>,
     sockets: Arc<Mutex<Vec<StdStream>>>,
     stop: CancellationToken,
     listening: CancellationToken,
@@ -49,35 +49,40 @@ pub(crate) struct Door {
 }
 
 #[derive(Clone)]
-struct Porter {
+struct ConnectionHandler {
     node: String,
-    behind: Behind,
-    admits: Arc<watch::Sender<Admits>>,
-    knocks: watch::Sender<u64>,
+    backend: Backend,
+    accepted_clients: Arc<watch::Sender<AcceptedClients>>,
+    hello_count: watch::Sender<u64>,
 }
 
-impl Door {
-    pub(crate) async fn echo(world: &World, node: &str, admits: Admits) -> Self {
-        Self::start(world, node, admits, Behind::Echo).await
+impl FakeProxy {
+    pub(crate) async fn echo(fixture: &Fixture, node: &str, accepted_clients: AcceptedClients) -> Self {
+        Self::start(fixture, node, accepted_clients, Backend::Echo).await
     }
 
-    pub(crate) async fn server(world: &World, node: &str, admits: Admits, socket: PathBuf) -> Self {
-        Self::start(world, node, admits, Behind::Server(socket)).await
+    pub(crate) async fn server(
+        fixture: &Fixture,
+        node: &str,
+        accepted_clients: AcceptedClients,
+        socket: PathBuf,
+    ) -> Self {
+        Self::start(fixture, node, accepted_clients, Backend::Server(socket)).await
     }
 
-    async fn start(world: &World, node: &str, admits: Admits, behind: Behind) -> Self {
-        let acceptor = TlsAcceptor::from(world.tls(Role::Agent, node).server_mutual());
+    async fn start(fixture: &Fixture, node: &str, accepted_clients: AcceptedClients, backend: Backend) -> Self {
+        let acceptor = TlsAcceptor::from(fixture.tls(Role::Agent, node).server_mutual());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let (knocks, heard) = watch::channel(0);
-        let admits = Arc::new(watch::Sender::new(admits));
+        let (hello_count, hello_count_receiver) = watch::channel(0);
+        let accepted_clients = Arc::new(watch::Sender::new(accepted_clients));
         let sockets: Arc<Mutex<Vec<StdStream>>> = Arc::default();
         let stop = CancellationToken::new();
-        let porter = Porter {
+        let handler = ConnectionHandler {
             node: node.to_owned(),
-            behind,
-            admits: admits.clone(),
-            knocks,
+            backend,
+            accepted_clients: accepted_clients.clone(),
+            hello_count,
         };
         let (tasks, ended, kept) = (TaskTracker::new(), stop.clone(), sockets.clone());
         let inner = tasks.clone();
@@ -93,10 +98,10 @@ impl Door {
                 let stream = stream.into_std().unwrap();
                 kept.lock().unwrap().push(stream.try_clone().unwrap());
                 let stream = TcpStream::from_std(stream).unwrap();
-                let (porter, acceptor) = (porter.clone(), acceptor.clone());
+                let (handler, acceptor) = (handler.clone(), acceptor.clone());
                 let handle = kept.lock().unwrap().last().unwrap().try_clone().unwrap();
                 inner.spawn(ended.clone().run_until_cancelled_owned(async move {
-                    porter.serve(acceptor, stream).await;
+                    handler.serve(acceptor, stream).await;
                     // The copy in `sockets` keeps it open otherwise.
                     let _ = handle.shutdown(Shutdown::Both);
                 }));
@@ -105,8 +110,8 @@ impl Door {
         Self {
             node: node.to_owned(),
             address,
-            admits,
-            knocks: heard,
+            accepted_clients,
+            hello_count: hello_count_receiver,
             sockets,
             stop,
             listening,
@@ -118,8 +123,8 @@ impl Door {
         endpoint(&self.node, self.address)
     }
 
-    pub(crate) fn admit(&self, admits: Admits) {
-        self.admits.send_replace(admits);
+    pub(crate) fn set_accepted_clients(&self, accepted_clients: AcceptedClients) {
+        self.accepted_clients.send_replace(accepted_clients);
     }
 
     /// Refuses new connections and closes none, as a firewall does that rejects.
@@ -133,15 +138,15 @@ impl Door {
     }
 
     /// Waits until the proxy has received this many `ProxyHello` frames.
-    pub(crate) async fn knocked(&self, times: u64) {
-        let mut knocks = self.knocks.clone();
-        soon("a knock", knocks.wait_for(|knocks| *knocks >= times))
+    pub(crate) async fn wait_for_hellos(&self, times: u64) {
+        let mut hello_count = self.hello_count.clone();
+        with_timeout("a knock", hello_count.wait_for(|hello_count| *hello_count >= times))
             .await
             .unwrap();
     }
 
-    pub(crate) fn knocks(&self) -> u64 {
-        *self.knocks.borrow()
+    pub(crate) fn hello_count(&self) -> u64 {
+        *self.hello_count.borrow()
     }
 
     /// Whether the kernel reports that the peer has closed every connection that was ever accepted.
@@ -154,7 +159,7 @@ impl Door {
     }
 }
 
-impl Drop for Door {
+impl Drop for FakeProxy {
     fn drop(&mut self) {
         self.stop.cancel();
         for socket in self.sockets.lock().unwrap().drain(..) {
@@ -163,7 +168,7 @@ impl Drop for Door {
     }
 }
 
-impl Porter {
+impl ConnectionHandler {
     async fn serve(self, acceptor: TlsAcceptor, stream: TcpStream) {
         let Ok(mut stream) = acceptor.accept(stream).await else {
             return;
@@ -174,38 +179,42 @@ impl Porter {
             return;
         };
         assert_eq!(hello.cluster, CLUSTER.into());
-        self.knocks.send_modify(|knocks| *knocks += 1);
+        self.hello_count.send_modify(|hello_count| *hello_count += 1);
         let Purpose::Client { router, write, .. } = hello.purpose else {
             panic!("{:?}", hello.purpose)
         };
         assert_eq!(router.as_str(), name.name);
-        let admits = *self.admits.borrow();
-        let welcome = match admits {
-            Admits::Everyone(epoch) if hello.epoch == Epoch(epoch) => ProxyWelcome::Admitted { epoch: hello.epoch },
-            Admits::Readers(epoch) if hello.epoch == Epoch(epoch) && !write => {
+        let accepted_clients = *self.accepted_clients.borrow();
+        let welcome = match accepted_clients {
+            AcceptedClients::Everyone(epoch) if hello.epoch == Epoch(epoch) => {
                 ProxyWelcome::Admitted { epoch: hello.epoch }
             }
-            Admits::Everyone(epoch) if hello.epoch < Epoch(epoch) => ProxyWelcome::Refused {
+            AcceptedClients::Readers(epoch) if hello.epoch == Epoch(epoch) && !write => {
+                ProxyWelcome::Admitted { epoch: hello.epoch }
+            }
+            AcceptedClients::Everyone(epoch) if hello.epoch < Epoch(epoch) => ProxyWelcome::Refused {
                 code: RefusalCode::StaleEpoch,
                 epoch: Epoch(epoch),
-                why: format!("{admits:?}"),
+                why: format!("{accepted_clients:?}"),
             },
-            Admits::OtherRouters => ProxyWelcome::Refused {
+            AcceptedClients::OtherRouters => ProxyWelcome::Refused {
                 code: RefusalCode::UnknownPeer,
                 epoch: hello.epoch,
                 why: "r1 is not declared".to_owned(),
             },
-            Admits::Nobody | Admits::Readers(_) | Admits::Everyone(_) => ProxyWelcome::Refused {
-                code: RefusalCode::NotOpen,
-                epoch: Epoch::ZERO,
-                why: format!("{admits:?}"),
-            },
+            AcceptedClients::NoClients | AcceptedClients::Readers(_) | AcceptedClients::Everyone(_) => {
+                ProxyWelcome::Refused {
+                    code: RefusalCode::NotOpen,
+                    epoch: Epoch::ZERO,
+                    why: format!("{accepted_clients:?}"),
+                }
+            }
         };
         if link::send(&mut stream, &welcome).await.is_err() || matches!(welcome, ProxyWelcome::Refused { .. }) {
             return;
         }
-        match self.behind {
-            Behind::Echo => {
+        match self.backend {
+            Backend::Echo => {
                 // The router reads the greeting as a MySQL packet.
                 let _ = stream.write_all(&[&[2, 0, 0, 0], self.node.as_bytes()].concat()).await;
                 let _ = stream.flush().await;
@@ -216,7 +225,7 @@ impl Porter {
                     }
                 }
             }
-            Behind::Server(socket) => {
+            Backend::Server(socket) => {
                 let Ok(mut server) = UnixStream::connect(socket).await else {
                     return;
                 };

@@ -13,12 +13,12 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UnixListener, UnixStream};
 use tokio_util::task::TaskTracker;
 
-use crate::door::{Admits, Door};
+use crate::door::{AcceptedClients, FakeProxy};
 use crate::supervisor::Supervisor;
-use crate::world::{Running, World, connect, greeting, refusal, rest, soon, table};
+use crate::world::{Fixture, RunningRouter, connect, greeting, refusal, rest, table, with_timeout};
 
 /// The same router's configuration, with the ports that it was given.
-fn again(mut config: Config, router: &Running) -> Config {
+fn config_with_same_ports(mut config: Config, router: &RunningRouter) -> Config {
     config.listen.rw = router.rw;
     config.listen.ro = router.ro;
     config.listen.admin = router.admin;
@@ -35,7 +35,7 @@ async fn echo(client: &mut TcpStream) -> std::io::Result<()> {
 }
 
 /// Repeatedly connects, reads the greeting, exchanges data and disconnects. Returns the failures.
-async fn come_and_go(address: SocketAddr, on: Arc<AtomicBool>, done: Arc<AtomicU64>) -> Vec<String> {
+async fn reconnect_repeatedly(address: SocketAddr, on: Arc<AtomicBool>, done: Arc<AtomicU64>) -> Vec<String> {
     let mut failures = Vec::new();
     while on.load(Ordering::Relaxed) {
         let visit = async {
@@ -57,12 +57,12 @@ async fn come_and_go(address: SocketAddr, on: Arc<AtomicBool>, done: Arc<AtomicU
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nobody_notices_that_another_process_takes_over_under_load() {
-    let world = World::new();
-    let supervisor = Supervisor::start(&world, "s1").await;
-    let m1 = Door::echo(&world, "m1", Admits::Everyone(1)).await;
-    let config = world.config(&[&supervisor]);
-    let mut serving = Running::start(config.clone()).await;
-    let config = again(config, &serving);
+    let fixture = Fixture::new();
+    let supervisor = Supervisor::start(&fixture, "s1").await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let config = fixture.config(&[&supervisor]);
+    let mut serving = RunningRouter::start(config.clone()).await;
+    let config = config_with_same_ports(config, &serving);
     supervisor.push(table(1, 5, Some(&m1), &[]));
     supervisor.confirmed(1).await;
 
@@ -72,19 +72,21 @@ async fn nobody_notices_that_another_process_takes_over_under_load() {
         TaskTracker::new(),
     );
     let load: Vec<_> = (0..8)
-        .map(|_| tasks.spawn(come_and_go(serving.rw, on.clone(), done.clone())))
+        .map(|_| tasks.spawn(reconnect_repeatedly(serving.rw, on.clone(), done.clone())))
         .collect();
     for _ in 0..5 {
         let mut stays = connect(serving.rw).await;
         assert_eq!(greeting(&mut stays).await, "m1");
         let before = done.load(Ordering::Relaxed);
-        let next = Running::of(Router::take_over(config.clone()).await.unwrap());
+        let next = RunningRouter::of(Router::take_over(config.clone()).await.unwrap());
         assert_eq!((next.rw, next.ro, next.admin), (serving.rw, serving.ro, serving.admin));
         while done.load(Ordering::Relaxed) < before + 50 {
             tokio::task::yield_now().await;
         }
         // A client that stayed connected continues with the old router, which exits when its last client has left.
-        soon("an answer of the old one", echo(&mut stays)).await.unwrap();
+        with_timeout("an answer of the old one", echo(&mut stays))
+            .await
+            .unwrap();
         drop(stays);
         serving.stopped().await;
         serving = next;
@@ -94,21 +96,21 @@ async fn nobody_notices_that_another_process_takes_over_under_load() {
         assert_eq!(client.await.unwrap(), Vec::<String>::new());
     }
     serving.stop().await;
-    assert!(!world.path("state/r1.routes.handover").exists());
+    assert!(!fixture.path("state/r1.routes.handover").exists());
 }
 
 #[tokio::test]
 async fn the_old_one_leaves_an_epoch_when_the_new_one_hears_of_it() {
-    let world = World::new();
-    let supervisor = Supervisor::start(&world, "s1").await;
-    let m1 = Door::echo(&world, "m1", Admits::Everyone(1)).await;
-    let config = world.config(&[&supervisor]);
-    let old = Running::start(config.clone()).await;
-    let config = again(config, &old);
+    let fixture = Fixture::new();
+    let supervisor = Supervisor::start(&fixture, "s1").await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let config = fixture.config(&[&supervisor]);
+    let old = RunningRouter::start(config.clone()).await;
+    let config = config_with_same_ports(config, &old);
     supervisor.push(table(1, 5, Some(&m1), &[]));
     let mut client = connect(old.rw).await;
     assert_eq!(greeting(&mut client).await, "m1");
-    let new = Running::of(Router::take_over(config).await.unwrap());
+    let new = RunningRouter::of(Router::take_over(config).await.unwrap());
     supervisor.push(table(2, 6, None, &[]));
     assert!(rest(&mut client).await.is_empty());
     supervisor.confirmed(2).await;
@@ -119,18 +121,18 @@ async fn the_old_one_leaves_an_epoch_when_the_new_one_hears_of_it() {
 /// Regression: an old router without clients exited before it had handed over.
 #[tokio::test]
 async fn an_idle_router_hands_over_before_it_ends() {
-    let world = World::new();
-    let supervisor = Supervisor::start(&world, "s1").await;
-    let config = world.config(&[&supervisor]);
-    let mut serving = Running::start(config.clone()).await;
-    let config = again(config, &serving);
+    let fixture = Fixture::new();
+    let supervisor = Supervisor::start(&fixture, "s1").await;
+    let config = fixture.config(&[&supervisor]);
+    let mut serving = RunningRouter::start(config.clone()).await;
+    let config = config_with_same_ports(config, &serving);
     supervisor.push(table(1, 5, None, &[]));
     supervisor.confirmed(1).await;
     for _ in 0..20 {
         let next = Router::take_over(config.clone()).await.unwrap();
         serving.stopped().await;
-        serving = Running::of(next);
-        while !world.path("state/r1.routes.handover").exists() {
+        serving = RunningRouter::of(next);
+        while !fixture.path("state/r1.routes.handover").exists() {
             tokio::task::yield_now().await;
         }
     }
@@ -141,14 +143,14 @@ async fn an_idle_router_hands_over_before_it_ends() {
 struct Predecessor(UnixListener);
 
 impl Predecessor {
-    fn start(world: &World) -> (Self, PathBuf) {
-        let path = world.path("state/r1.routes.handover");
+    fn start(fixture: &Fixture) -> (Self, PathBuf) {
+        let path = fixture.path("state/r1.routes.handover");
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         (Self(UnixListener::bind(&path).unwrap()), path)
     }
 
     /// Completes a takeover without passing any socket.
-    async fn give(self, path: PathBuf, table: Value) -> UnixStream {
+    async fn hand_over(self, path: PathBuf, table: Value) -> UnixStream {
         let (mut stream, _) = self.0.accept().await.unwrap();
         let _who: Value = link::receive(&mut stream).await.unwrap();
         link::send(&mut stream, &json!({"Offered": []})).await.unwrap();
@@ -162,18 +164,18 @@ impl Predecessor {
 
 #[tokio::test]
 async fn no_epoch_is_confirmed_that_the_old_one_has_not_left() {
-    let world = World::new();
-    let supervisor = Supervisor::start(&world, "s1").await;
-    let (old, path) = Predecessor::start(&world);
+    let fixture = Fixture::new();
+    let supervisor = Supervisor::start(&fixture, "s1").await;
+    let (old, path) = Predecessor::start(&fixture);
     let followed = serde_json::to_value(table(3, 9, None, &[])).unwrap();
-    let config = world.config(&[&supervisor]);
-    let (router, mut old) = tokio::join!(Router::take_over(config), old.give(path, followed));
-    let router = Running::of(router.unwrap());
+    let config = fixture.config(&[&supervisor]);
+    let (router, mut old) = tokio::join!(Router::take_over(config), old.hand_over(path, followed));
+    let router = RunningRouter::of(router.unwrap());
     // The new router never goes back below the old one's table, and forwards the tables that it follows.
     supervisor.push(table(2, 20, None, &[]));
     supervisor.push(table(4, 21, None, &[]));
     loop {
-        let told: quorate_model::mariadb::RouteTable = soon("a table", link::receive(&mut old)).await.unwrap();
+        let told: quorate_model::mariadb::RouteTable = with_timeout("a table", link::receive(&mut old)).await.unwrap();
         assert!(told.epoch >= Epoch(3));
         if told.epoch == Epoch(4) {
             break;
@@ -200,19 +202,19 @@ async fn no_epoch_is_confirmed_that_the_old_one_has_not_left() {
 
 #[tokio::test]
 async fn who_only_asks_or_is_somebody_else_gets_nothing() {
-    let world = World::new();
-    let supervisor = Supervisor::start(&world, "s1").await;
-    let m1 = Door::echo(&world, "m1", Admits::Everyone(1)).await;
-    let config = world.config(&[&supervisor]);
-    let router = Running::start(config.clone()).await;
+    let fixture = Fixture::new();
+    let supervisor = Supervisor::start(&fixture, "s1").await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let config = fixture.config(&[&supervisor]);
+    let router = RunningRouter::start(config.clone()).await;
     supervisor.push(table(1, 5, Some(&m1), &[]));
     supervisor.confirmed(1).await;
-    let mut other = again(config.clone(), &router);
+    let mut other = config_with_same_ports(config.clone(), &router);
     other.cluster = "other".into();
     let error = Router::take_over(other).await.unwrap_err();
     assert!(matches!(error, Error::TakeOver { .. }), "{error}");
 
-    let mut asks = UnixStream::connect(world.path("state/r1.routes.handover"))
+    let mut asks = UnixStream::connect(fixture.path("state/r1.routes.handover"))
         .await
         .unwrap();
     let who = json!({"version": 1, "router": "r1", "cluster": "lab"});
@@ -224,10 +226,10 @@ async fn who_only_asks_or_is_somebody_else_gets_nothing() {
     let mut client = connect(router.rw).await;
     assert_eq!(greeting(&mut client).await, "m1");
     // Sockets that the successor does not claim are closed: `ro` moves to another address.
-    let mut moved = again(config, &router);
+    let mut moved = config_with_same_ports(config, &router);
     moved.listen.ro.set_port(0);
     moved.listen.ro.set_ip([127, 0, 0, 2].into());
-    let new = Running::of(Router::take_over(moved).await.unwrap());
+    let new = RunningRouter::of(Router::take_over(moved).await.unwrap());
     assert!(TcpStream::connect(router.ro).await.is_err());
     assert_eq!((new.rw, new.ro.ip().to_string().as_str()), (router.rw, "127.0.0.2"));
     drop(client);
@@ -236,26 +238,26 @@ async fn who_only_asks_or_is_somebody_else_gets_nothing() {
 
 #[tokio::test]
 async fn without_a_running_one_it_is_an_ordinary_start() {
-    let world = World::new();
-    let router = Running::of(Router::take_over(world.config(&[])).await.unwrap());
+    let fixture = Fixture::new();
+    let router = RunningRouter::of(Router::take_over(fixture.config(&[])).await.unwrap());
     router.stop().await;
     // The socket file of a killed router does not prevent a start.
-    drop(UnixListener::bind(world.path("state/r1.routes.handover")).unwrap());
-    let router = Running::of(Router::take_over(world.config(&[])).await.unwrap());
+    drop(UnixListener::bind(fixture.path("state/r1.routes.handover")).unwrap());
+    let router = RunningRouter::of(Router::take_over(fixture.config(&[])).await.unwrap());
     router.stop().await;
 }
 
 #[tokio::test]
 async fn limits_change_while_it_serves_and_unusable_ones_do_not() {
-    let world = World::new();
-    let supervisor = Supervisor::start(&world, "s1").await;
-    let m1 = Door::echo(&world, "m1", Admits::Everyone(1)).await;
-    let mut config = world.config(&[]);
+    let fixture = Fixture::new();
+    let supervisor = Supervisor::start(&fixture, "s1").await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let mut config = fixture.config(&[]);
     config.limits.max_connections = 1;
     let (changed, changes) = tokio::sync::watch::channel(config.clone());
-    let router = Running::changing(Router::bind(config.clone()).await.unwrap(), changes);
+    let router = RunningRouter::changing(Router::bind(config.clone()).await.unwrap(), changes);
     // A supervisor that was not configured at the start is linked.
-    config.supervisors = world.config(&[&supervisor]).supervisors;
+    config.supervisors = fixture.config(&[&supervisor]).supervisors;
     changed.send_replace(config.clone());
     supervisor.push(table(1, 5, Some(&m1), &[]));
     supervisor.confirmed(1).await;
@@ -270,7 +272,7 @@ async fn limits_change_while_it_serves_and_unusable_ones_do_not() {
     for _ in 0..500 {
         let mut second = connect(router.rw).await;
         let mut heard = [0; 6];
-        soon("an answer", second.read_exact(&mut heard)).await.unwrap();
+        with_timeout("an answer", second.read_exact(&mut heard)).await.unwrap();
         if &heard[4..] == b"m1" {
             return router.stop().await;
         }

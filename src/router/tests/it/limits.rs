@@ -2,17 +2,17 @@
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::door::{Admits, Door};
+use crate::door::{AcceptedClients, FakeProxy};
 use crate::supervisor::Supervisor;
-use crate::world::{Running, World, connect, greeting, refusal, soon, table};
+use crate::world::{Fixture, RunningRouter, connect, greeting, refusal, table, with_timeout};
 
 #[tokio::test]
 async fn a_wait_that_is_too_long_ends_with_the_reason() {
-    let world = World::new();
-    let supervisor = Supervisor::start(&world, "s1").await;
-    let mut config = world.config(&[&supervisor]);
+    let fixture = Fixture::new();
+    let supervisor = Supervisor::start(&fixture, "s1").await;
+    let mut config = fixture.config(&[&supervisor]);
     config.limits.hold_wait_ms = 1500;
-    let router = Running::start(config).await;
+    let router = RunningRouter::start(config).await;
     let (code, text) = refusal(&mut connect(router.rw).await).await;
     assert_eq!(code, 1053);
     assert!(
@@ -25,9 +25,9 @@ async fn a_wait_that_is_too_long_ends_with_the_reason() {
     let (_, text) = refusal(&mut connect(router.ro).await).await;
     assert!(text.contains("no primary is open (epoch 4 since "), "{text}");
 
-    let m1 = Door::echo(&world, "m1", Admits::Nobody).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::NoClients).await;
     supervisor.push(table(4, 11, Some(&m1), &[]));
-    m1.knocked(0).await;
+    m1.wait_for_hellos(0).await;
     supervisor.report(|report| report.index == 11).await;
     let (_, text) = refusal(&mut connect(router.rw).await).await;
     assert!(
@@ -38,13 +38,13 @@ async fn a_wait_that_is_too_long_ends_with_the_reason() {
 
 #[tokio::test]
 async fn too_many_connections_and_too_many_waiting_are_told_apart() {
-    let world = World::new();
-    let supervisor = Supervisor::start(&world, "s1").await;
-    let m1 = Door::echo(&world, "m1", Admits::Everyone(1)).await;
-    let mut config = world.config(&[&supervisor]);
+    let fixture = Fixture::new();
+    let supervisor = Supervisor::start(&fixture, "s1").await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let mut config = fixture.config(&[&supervisor]);
     config.limits.max_connections = 2;
     config.limits.hold_max = 1;
-    let router = Running::start(config).await;
+    let router = RunningRouter::start(config).await;
 
     let mut held = connect(router.rw).await;
     supervisor.report(|report| report.held_connections == 1).await;
@@ -61,9 +61,9 @@ async fn too_many_connections_and_too_many_waiting_are_told_apart() {
 
 #[tokio::test]
 async fn a_client_that_gives_up_waiting_frees_its_place() {
-    let world = World::new();
-    let supervisor = Supervisor::start(&world, "s1").await;
-    let router = world.router(&[&supervisor]).await;
+    let fixture = Fixture::new();
+    let supervisor = Supervisor::start(&fixture, "s1").await;
+    let router = fixture.router(&[&supervisor]).await;
     let held = connect(router.rw).await;
     supervisor.report(|report| report.held_connections == 1).await;
     drop(held);
@@ -72,9 +72,9 @@ async fn a_client_that_gives_up_waiting_frees_its_place() {
 
 #[tokio::test]
 async fn those_who_wait_are_told_when_the_router_stops() {
-    let world = World::new();
-    let supervisor = Supervisor::start(&world, "s1").await;
-    let router = world.router(&[&supervisor]).await;
+    let fixture = Fixture::new();
+    let supervisor = Supervisor::start(&fixture, "s1").await;
+    let router = fixture.router(&[&supervisor]).await;
     let mut held = connect(router.rw).await;
     supervisor.report(|report| report.held_connections == 1).await;
     router.ask_to_stop();
@@ -84,21 +84,23 @@ async fn those_who_wait_are_told_when_the_router_stops() {
     router.stopped().await;
 }
 
-pub(crate) async fn get(router: &Running, path: &str) -> String {
+pub(crate) async fn get(router: &RunningRouter, path: &str) -> String {
     let mut client = connect(router.admin.unwrap()).await;
     let request = format!("GET {path} HTTP/1.1\r\nHost: r1\r\nConnection: close\r\n\r\n");
     client.write_all(request.as_bytes()).await.unwrap();
     let mut answer = String::new();
-    soon("an answer", client.read_to_string(&mut answer)).await.unwrap();
+    with_timeout("an answer", client.read_to_string(&mut answer))
+        .await
+        .unwrap();
     answer
 }
 
 #[tokio::test]
 async fn health_readiness_and_metrics_are_told() {
-    let world = World::new();
-    let supervisor = Supervisor::start(&world, "s1").await;
-    let m1 = Door::echo(&world, "m1", Admits::Everyone(1)).await;
-    let router = world.router(&[&supervisor]).await;
+    let fixture = Fixture::new();
+    let supervisor = Supervisor::start(&fixture, "s1").await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let router = fixture.router(&[&supervisor]).await;
     assert!(get(&router, "/healthz").await.starts_with("HTTP/1.1 200"));
     let answer = get(&router, "/readyz").await;
     assert!(
@@ -130,20 +132,20 @@ async fn health_readiness_and_metrics_are_told() {
 /// Regression: the router stayed ready forever and reported to its clients that no primary was open.
 #[tokio::test]
 async fn a_router_that_hears_only_the_beginning_of_a_failover_finds_that_out() {
-    let world = World::new();
-    let supervisor = Supervisor::start(&world, "s1").await;
-    let m1 = Door::echo(&world, "m1", Admits::Everyone(1)).await;
-    let router = world.router(&[&supervisor]).await;
+    let fixture = Fixture::new();
+    let supervisor = Supervisor::start(&fixture, "s1").await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let router = fixture.router(&[&supervisor]).await;
     supervisor.push(table(1, 4, Some(&m1), &[]));
     assert_eq!(greeting(&mut connect(router.rw).await).await, "m1");
-    let other = Door::echo(&world, "m2", Admits::Everyone(1)).await;
+    let other = FakeProxy::echo(&fixture, "m2", AcceptedClients::Everyone(1)).await;
     supervisor.push(table(1, 5, Some(&other), &[]));
     supervisor.report(|report| report.index == 5).await;
     supervisor.push(table(2, 5, None, &[]));
     supervisor.confirmed(2).await;
-    m1.admit(Admits::Everyone(2));
+    m1.set_accepted_clients(AcceptedClients::Everyone(2));
     for _ in 0..4 {
-        m1.knocked(m1.knocks() + 1).await;
+        m1.wait_for_hellos(m1.hello_count() + 1).await;
     }
     let answer = get(&router, "/readyz").await;
     assert!(
@@ -159,10 +161,10 @@ async fn a_router_that_hears_only_the_beginning_of_a_failover_finds_that_out() {
 /// Regression: no client was served, while `status`, `doctor` and `/readyz` reported no problem.
 #[tokio::test]
 async fn a_door_that_does_not_know_this_router_is_reported() {
-    let world = World::new();
-    let supervisor = Supervisor::start(&world, "s1").await;
-    let m1 = Door::echo(&world, "m1", Admits::OtherRouters).await;
-    let router = world.router(&[&supervisor]).await;
+    let fixture = Fixture::new();
+    let supervisor = Supervisor::start(&fixture, "s1").await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::OtherRouters).await;
+    let router = fixture.router(&[&supervisor]).await;
     supervisor.push(table(1, 4, Some(&m1), &[]));
     let _held = connect(router.rw).await;
     supervisor

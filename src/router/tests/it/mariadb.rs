@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use quorate_testkit::Mariadb;
 
-use crate::door::{Admits, Door};
+use crate::door::{AcceptedClients, FakeProxy};
 use crate::supervisor::Supervisor;
-use crate::world::{Running, World, soon, table};
+use crate::world::{Fixture, RunningRouter, table, with_timeout};
 
 /// Runs the client to its end.
 async fn query(address: SocketAddr, sql: &str) -> Output {
@@ -27,7 +27,7 @@ async fn query(address: SocketAddr, sql: &str) -> Output {
         .arg(sql)
         .kill_on_drop(true)
         .output();
-    soon("the client", client).await.unwrap()
+    with_timeout("the client", client).await.unwrap()
 }
 
 fn text(output: &Output) -> String {
@@ -37,19 +37,19 @@ fn text(output: &Output) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_client_works_is_cut_held_released_and_told_why() {
-    let world = World::new();
+    let fixture = Fixture::new();
     // The redo log has room for the 20 MB row.
     let options = [
         "--skip-networking",
         "--max-allowed-packet=64M",
         "--innodb-log-file-size=96M",
     ];
-    let mut server = Mariadb::start(&world.path("m1"), &options).unwrap();
-    let supervisor = Supervisor::start(&world, "s1").await;
-    let m1 = Door::server(&world, "m1", Admits::Everyone(1), server.socket()).await;
-    let mut config = world.config(&[&supervisor]);
+    let mut server = Mariadb::start(&fixture.path("m1"), &options).unwrap();
+    let supervisor = Supervisor::start(&fixture, "s1").await;
+    let m1 = FakeProxy::server(&fixture, "m1", AcceptedClients::Everyone(1), server.socket()).await;
+    let mut config = fixture.config(&[&supervisor]);
     config.limits.hold_wait_ms = 3000;
-    let router = Running::start(config).await;
+    let router = RunningRouter::start(config).await;
     supervisor.push(table(1, 5, Some(&m1), &[]));
     wait_until_up(router.rw).await;
 
@@ -93,7 +93,7 @@ async fn the_client_works_is_cut_held_released_and_told_why() {
     let release = async {
         supervisor.report(|report| report.held_connections == 1).await;
         server.restart().unwrap();
-        m1.admit(Admits::Everyone(2));
+        m1.set_accepted_clients(AcceptedClients::Everyone(2));
         supervisor.push(table(2, 8, Some(&m1), &[]));
     };
     let (held, ()) = tokio::join!(query(router.rw, "SELECT 'released'"), release);

@@ -6,17 +6,17 @@ use quorate_router::ServiceAccount;
 use tokio::io::AsyncReadExt as _;
 use tokio::task::spawn_blocking;
 
-use crate::door::{Admits, Door};
+use crate::door::{AcceptedClients, FakeProxy};
 use crate::limits::get;
 use crate::pair::{ACCOUNT, Pair};
 use crate::supervisor::Supervisor;
-use crate::world::{Running, World, connect, endpoint, greeting, soon, table, write_file};
+use crate::world::{Fixture, RunningRouter, connect, endpoint, greeting, table, with_timeout, write_file};
 
-fn account(world: &World) -> ServiceAccount {
-    write_file(&world.path("secrets/router"), ACCOUNT.1);
+fn account(fixture: &Fixture) -> ServiceAccount {
+    write_file(&fixture.path("secrets/router"), ACCOUNT.1);
     ServiceAccount {
         user: ACCOUNT.0.to_owned(),
-        password_file: world.path("secrets/router"),
+        password_file: fixture.path("secrets/router"),
         refresh_ms: 60_000,
     }
 }
@@ -25,13 +25,13 @@ fn account(world: &World) -> ServiceAccount {
 /// from again in that epoch, and a switchover could pick one that no router reaches.
 #[tokio::test]
 async fn replicas_are_still_watched_after_the_primary_was_given_up() {
-    let world = World::new();
-    let supervisor = Supervisor::start(&world, "s1").await;
-    let mut config = world.config(&[&supervisor]);
-    config.service = Some(account(&world));
+    let fixture = Fixture::new();
+    let supervisor = Supervisor::start(&fixture, "s1").await;
+    let mut config = fixture.config(&[&supervisor]);
+    config.service = Some(account(&fixture));
     config.limits.hold_wait_ms = 50;
     config.limits.dial_timeout_ms = 300;
-    let _router = Running::start(config).await;
+    let _router = RunningRouter::start(config).await;
     // The kernel accepts connections, but no process responds.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let door = |node| endpoint(node, silent.local_addr().unwrap());
@@ -45,26 +45,26 @@ async fn replicas_are_still_watched_after_the_primary_was_given_up() {
 /// unreachable, a statement hung until TCP gave up.
 #[tokio::test]
 async fn connections_to_a_node_that_refuses_new_ones_are_given_up() {
-    connections_are_given_up(Door::stop_listening).await;
+    connections_are_given_up(FakeProxy::stop_listening).await;
 }
 
 /// One failed handshake must not end the monitoring.
 #[tokio::test]
 async fn connections_to_a_former_replica_whose_address_is_reused_are_given_up() {
-    connections_are_given_up(Door::fail_handshakes).await;
+    connections_are_given_up(FakeProxy::fail_handshakes).await;
 }
 
 /// The primary and a replica refuse connections. `lose` happens to another replica, which leaves the table.
-async fn connections_are_given_up(lose: fn(&Door)) {
-    let world = World::new();
-    let supervisor = Supervisor::start(&world, "s1").await;
-    let primary = Door::echo(&world, "m1", Admits::Everyone(1)).await;
-    let listed = Door::echo(&world, "m2", Admits::Readers(1)).await;
-    let unlisted = Door::echo(&world, "m3", Admits::Readers(1)).await;
-    let mut config = world.config(&[&supervisor]);
-    config.service = Some(account(&world));
+async fn connections_are_given_up(lose: fn(&FakeProxy)) {
+    let fixture = Fixture::new();
+    let supervisor = Supervisor::start(&fixture, "s1").await;
+    let primary = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let listed = FakeProxy::echo(&fixture, "m2", AcceptedClients::Readers(1)).await;
+    let unlisted = FakeProxy::echo(&fixture, "m3", AcceptedClients::Readers(1)).await;
+    let mut config = fixture.config(&[&supervisor]);
+    config.service = Some(account(&fixture));
     config.limits.hold_wait_ms = 3000;
-    let router = Running::start(config).await;
+    let router = RunningRouter::start(config).await;
     let mut clients = Vec::new();
     // Without replicas, readers go to the primary.
     let tables = [
@@ -82,19 +82,19 @@ async fn connections_are_given_up(lose: fn(&Door)) {
                 }
             }
         };
-        clients.push((&door.node, soon(&door.node, reader).await));
+        clients.push((&door.node, with_timeout(&door.node, reader).await));
     }
     primary.stop_listening();
     listed.stop_listening();
     lose(&unlisted);
     supervisor.push(table(1, 8, Some(&primary), &[&listed]));
     for (node, mut client) in clients {
-        let _closed_or_reset = soon(node, client.read_to_end(&mut Vec::new())).await;
+        let _closed_or_reset = with_timeout(node, client.read_to_end(&mut Vec::new())).await;
     }
 }
 
 /// Waits until so many replicas are in this state.
-async fn replicas(router: &Running, state: &str, count: u32) {
+async fn replicas(router: &RunningRouter, state: &str, count: u32) {
     let wanted = format!("quorate_router_replicas{{state=\"{state}\"}} {count}");
     let mut last = String::new();
     for _ in 0..300 {
@@ -113,17 +113,17 @@ async fn replicas(router: &Running, state: &str, count: u32) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_is_fit_falls_behind_catches_up_dies_and_returns() {
-    let world = World::new();
-    let dir = world.path("servers");
+    let fixture = Fixture::new();
+    let dir = fixture.path("servers");
     std::fs::create_dir(&dir).unwrap();
     let mut pair = spawn_blocking(move || Pair::start(&dir)).await.unwrap();
-    let supervisor = Supervisor::start(&world, "s1").await;
-    let m1 = Door::server(&world, "m1", Admits::Everyone(1), pair.primary.socket()).await;
-    let m2 = Door::server(&world, "m2", Admits::Readers(1), pair.replica.socket()).await;
-    let mut config = world.config(&[&supervisor]);
-    config.service = Some(account(&world));
+    let supervisor = Supervisor::start(&fixture, "s1").await;
+    let m1 = FakeProxy::server(&fixture, "m1", AcceptedClients::Everyone(1), pair.primary.socket()).await;
+    let m2 = FakeProxy::server(&fixture, "m2", AcceptedClients::Readers(1), pair.replica.socket()).await;
+    let mut config = fixture.config(&[&supervisor]);
+    config.service = Some(account(&fixture));
     config.reads.max_lag_ms = 1500;
-    let router = Running::start(config).await;
+    let router = RunningRouter::start(config).await;
     supervisor.push(table(1, 5, Some(&m1), &[&m2]));
     replicas(&router, "fit", 1).await;
 

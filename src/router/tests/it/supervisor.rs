@@ -13,7 +13,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::world::{CLUSTER, World, soon};
+use crate::world::{CLUSTER, Fixture, with_timeout};
 
 /// A fake supervisor that sends tables and receives reports. It stops when dropped.
 pub(crate) struct Supervisor {
@@ -25,24 +25,24 @@ pub(crate) struct Supervisor {
 }
 
 #[derive(Clone)]
-struct Desk {
+struct LinkHandler {
     id: SupervisorId,
     tables: watch::Receiver<Option<RouteTable>>,
     reports: watch::Sender<Option<RouterReport>>,
 }
 
 impl Supervisor {
-    pub(crate) async fn start(world: &World, id: &str) -> Self {
-        let acceptor = TlsAcceptor::from(world.tls(Role::Supervisor, id).server_mutual());
+    pub(crate) async fn start(fixture: &Fixture, id: &str) -> Self {
+        let acceptor = TlsAcceptor::from(fixture.tls(Role::Supervisor, id).server_mutual());
         let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = socket.local_addr().unwrap();
         let tables = watch::Sender::new(None);
-        let (said, reports) = watch::channel(None);
+        let (report_sender, reports) = watch::channel(None);
         let stop = CancellationToken::new();
-        let desk = Desk {
+        let handler = LinkHandler {
             id: id.into(),
             tables: tables.subscribe(),
-            reports: said,
+            reports: report_sender,
         };
         let (tasks, ended) = (TaskTracker::new(), stop.clone());
         let inner = tasks.clone();
@@ -50,8 +50,8 @@ impl Supervisor {
             loop {
                 let (stream, _) = socket.accept().await.unwrap();
                 stream.set_nodelay(true).unwrap();
-                let (desk, acceptor) = (desk.clone(), acceptor.clone());
-                inner.spawn(ended.clone().run_until_cancelled_owned(desk.serve(acceptor, stream)));
+                let (handler, acceptor) = (handler.clone(), acceptor.clone());
+                inner.spawn(ended.clone().run_until_cancelled_owned(handler.serve(acceptor, stream)));
             }
         }));
         Self {
@@ -69,7 +69,7 @@ impl Supervisor {
 
     pub(crate) async fn report(&self, which: impl Fn(&RouterReport) -> bool) -> RouterReport {
         let mut reports = self.reports.clone();
-        let found = soon("a report", reports.wait_for(|last| last.as_ref().is_some_and(&which))).await;
+        let found = with_timeout("a report", reports.wait_for(|last| last.as_ref().is_some_and(&which))).await;
         found.unwrap().clone().unwrap()
     }
 
@@ -88,7 +88,7 @@ impl Drop for Supervisor {
     }
 }
 
-impl Desk {
+impl LinkHandler {
     async fn serve(self, acceptor: TlsAcceptor, stream: TcpStream) {
         let Ok(mut stream) = acceptor.accept(stream).await else {
             return;

@@ -17,28 +17,28 @@ use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::door::Door;
+use crate::door::FakeProxy;
 use crate::supervisor::Supervisor;
 
 pub(crate) const CLUSTER: &str = "lab";
 
 /// Far beyond anything that a passing test waits for.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(crate) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, future)
+pub(crate) async fn with_timeout<T>(what: &str, future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(WAIT_TIMEOUT, future)
         .await
         .unwrap_or_else(|_| panic!("waited in vain: {what}"))
 }
 
 /// A temporary directory with a certificate authority.
-pub(crate) struct World {
+pub(crate) struct Fixture {
     dir: TempDir,
     authority: Authority,
 }
 
 /// A running router.
-pub(crate) struct Running {
+pub(crate) struct RunningRouter {
     pub(crate) rw: SocketAddr,
     pub(crate) ro: SocketAddr,
     pub(crate) admin: Option<SocketAddr>,
@@ -46,7 +46,7 @@ pub(crate) struct Running {
     tasks: TaskTracker,
 }
 
-impl World {
+impl Fixture {
     pub(crate) fn new() -> Self {
         let dir = quorate_testkit::scratch().unwrap();
         let authority = Authority::create(&dir.path().join("pki"), "test")
@@ -122,12 +122,12 @@ impl World {
         }
     }
 
-    pub(crate) async fn router(&self, supervisors: &[&Supervisor]) -> Running {
-        Running::start(self.config(supervisors)).await
+    pub(crate) async fn router(&self, supervisors: &[&Supervisor]) -> RunningRouter {
+        RunningRouter::start(self.config(supervisors)).await
     }
 }
 
-impl Running {
+impl RunningRouter {
     pub(crate) async fn start(config: Config) -> Self {
         Self::of(Router::bind(config).await.unwrap())
     }
@@ -159,7 +159,7 @@ impl Running {
     }
 
     pub(crate) async fn stopped(&self) {
-        soon("the router stops", self.tasks.wait()).await;
+        with_timeout("the router stops", self.tasks.wait()).await;
     }
 
     pub(crate) async fn stop(self) {
@@ -168,20 +168,20 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for RunningRouter {
     fn drop(&mut self) {
         self.shutdown.cancel();
     }
 }
 
 /// A table of the test cluster.
-pub(crate) fn table(epoch: u64, index: u64, writable: Option<&Door>, readable: &[&Door]) -> RouteTable {
+pub(crate) fn table(epoch: u64, index: u64, writable: Option<&FakeProxy>, readable: &[&FakeProxy]) -> RouteTable {
     RouteTable {
         cluster: CLUSTER.into(),
         epoch: Epoch(epoch),
         index,
         revision: 0,
-        writable: writable.map(Door::endpoint),
+        writable: writable.map(FakeProxy::endpoint),
         elected: None,
         standby: Vec::new(),
         lazy_confirmation: false,
@@ -203,14 +203,16 @@ pub(crate) async fn connect(address: SocketAddr) -> TcpStream {
 /// Reads a fake proxy's greeting, which names its node.
 pub(crate) async fn greeting(client: &mut TcpStream) -> String {
     let mut packet = [0; 6];
-    soon("a greeting", client.read_exact(&mut packet)).await.unwrap();
+    with_timeout("a greeting", client.read_exact(&mut packet))
+        .await
+        .unwrap();
     String::from_utf8(packet[4..].to_vec()).unwrap()
 }
 
 /// Everything until the connection is closed in order; a reset fails the test.
 pub(crate) async fn rest(client: &mut TcpStream) -> Vec<u8> {
     let mut bytes = Vec::new();
-    soon("the end of the connection", client.read_to_end(&mut bytes))
+    with_timeout("the end of the connection", client.read_to_end(&mut bytes))
         .await
         .unwrap();
     bytes

@@ -100,8 +100,8 @@ impl Agents {
         };
         loop {
             tokio::select! {
-                verdict = self.check_once(&request) => match verdict {
-                    Ok(verdict) => return verdict,
+                auth_result = self.check_once(&request) => match auth_result {
+                    Ok(auth_result) => return auth_result,
                     // The caller then reloads the accounts, which include their hashes under an older agent.
                     Err(AgentRequestError::Outdated) => return None,
                     Err(error) => *last_error = error,
@@ -120,7 +120,7 @@ impl Agents {
         request: &AccountRequest,
     ) -> Result<Option<(VerifiedCredential, u64)>, AgentRequestError> {
         let route = self.routes.borrow().clone();
-        let verdict = async |endpoint, access| match receive_reply(
+        let auth_result = async |endpoint, access| match receive_reply(
             &mut self.request(endpoint, route.epoch(), access, request).await?,
         )
         .await?
@@ -129,18 +129,18 @@ impl Agents {
             AccountReply::Invalid => Ok(None),
             _ => Err(AgentRequestError::Unexpected),
         };
-        let primary_verdict = match route.writable() {
-            Some(endpoint) => verdict(endpoint, Access::Write).await,
+        let primary_result = match route.writable() {
+            Some(endpoint) => auth_result(endpoint, Access::Write).await,
             None => Err(AgentRequestError::NoPrimary),
         };
-        if !matches!(primary_verdict, Ok(_) | Err(AgentRequestError::RateLimited)) {
+        if !matches!(primary_result, Ok(_) | Err(AgentRequestError::RateLimited)) {
             for endpoint in route.readable() {
-                if let accepted @ Ok(Some(_)) = verdict(endpoint, Access::Read).await {
+                if let accepted @ Ok(Some(_)) = auth_result(endpoint, Access::Read).await {
                     return accepted;
                 }
             }
         }
-        primary_verdict
+        primary_result
     }
 
     async fn request(

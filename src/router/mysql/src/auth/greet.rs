@@ -14,7 +14,7 @@ use super::context::HandshakeContext;
 use super::flags::{CONNECT_ATTRS, CONNECT_WITH_DB, PLUGIN_AUTH_LENENC, REQUIRED_FLAGS, SECURE_CONNECTION, SSL};
 use super::handshake_budget::{ClientHandshakeError, HandshakeBudget};
 use super::hello::ServerGreeting;
-use super::identify::{PresentedCredentials, Verdict, authenticate, scramble};
+use super::identify::{AuthResult, PresentedCredentials, authenticate, scramble};
 use super::login::Login;
 use super::names;
 use super::packet::{HANDSHAKE_PACKET_MAX, PacketError, Packets};
@@ -146,9 +146,9 @@ async fn receive<S: AsyncRead + AsyncWrite + Unpin>(
         tls,
     };
     let mut packets = Packets::new(stream, next);
-    let verdict = authenticate(&mut packets, context, &presented, handshake_budget).await;
+    let auth_result = authenticate(&mut packets, context, &presented, handshake_budget).await;
     let sequence = packets.next();
-    let secret = into_secret(verdict, sequence)?;
+    let secret = into_secret(auth_result, sequence)?;
     let login = Login {
         user,
         database: response.database.map(|name| names::decode(name, response.collation)),
@@ -193,9 +193,9 @@ pub(crate) async fn change<S: AsyncRead + AsyncWrite + Unpin>(
         peer,
         tls,
     };
-    let verdict = authenticate(&mut packets, context, &presented, &mut handshake_budget).await;
+    let auth_result = authenticate(&mut packets, context, &presented, &mut handshake_budget).await;
     let sequence = packets.next();
-    let secret = match into_secret(verdict, sequence) {
+    let secret = match into_secret(auth_result, sequence) {
         Ok(secret) => secret,
         Err((error, _)) => {
             let refusal = match &error {
@@ -225,12 +225,12 @@ pub(crate) async fn change<S: AsyncRead + AsyncWrite + Unpin>(
 }
 
 fn into_secret(
-    verdict: Result<Verdict, ClientHandshakeError>,
+    auth_result: Result<AuthResult, ClientHandshakeError>,
     sequence: u8,
 ) -> Result<super::secret::Secret, (ClientHandshakeError, u8)> {
-    match verdict {
-        Ok(Verdict::Authenticated(secret)) => Ok(secret),
-        Ok(Verdict::Refused(refusal)) => Err((ClientHandshakeError::Refused(refusal), sequence)),
+    match auth_result {
+        Ok(AuthResult::Authenticated(secret)) => Ok(secret),
+        Ok(AuthResult::Refused(refusal)) => Err((ClientHandshakeError::Refused(refusal), sequence)),
         Err(error) => Err((error, sequence)),
     }
 }

@@ -43,7 +43,7 @@ pub(super) struct PresentedCredentials<'a> {
 
 /// The result of authentication.
 #[derive(Debug)]
-pub(super) enum Verdict {
+pub(super) enum AuthResult {
     /// The client is authenticated, and this secret logs it in to servers.
     Authenticated(Secret),
     /// The error to send to the client.
@@ -102,7 +102,7 @@ pub(super) async fn authenticate<S: AsyncRead + AsyncWrite + Unpin>(
     context: &HandshakeContext,
     presented: &PresentedCredentials<'_>,
     handshake_budget: &mut HandshakeBudget,
-) -> Result<Verdict, ClientHandshakeError> {
+) -> Result<AuthResult, ClientHandshakeError> {
     let mut responses = AuthResponses::default();
     if presented
         .plugin
@@ -111,34 +111,35 @@ pub(super) async fn authenticate<S: AsyncRead + AsyncWrite + Unpin>(
         responses.native = Some((*presented.scramble, Zeroizing::new(presented.auth_response.to_vec())));
     }
     let known = context.accounts.latest(context.lookup_timeout()).await?;
-    if let SnapshotVerdict::Authenticated(secret) =
+    if let SnapshotAuthResult::Authenticated(secret) =
         check_against_snapshot(packets, context, presented, &known, &mut responses, handshake_budget).await?
     {
-        return Ok(Verdict::Authenticated(secret));
+        return Ok(AuthResult::Authenticated(secret));
     }
     // The password or the account may be newer than the snapshot.
     let fresh = context.accounts.fresh(context.lookup_timeout()).await?;
-    let verdict = check_against_snapshot(packets, context, presented, &fresh, &mut responses, handshake_budget).await?;
-    let text = match verdict {
-        SnapshotVerdict::Authenticated(secret) => return Ok(Verdict::Authenticated(secret)),
-        SnapshotVerdict::Denied => {
+    let auth_result =
+        check_against_snapshot(packets, context, presented, &fresh, &mut responses, handshake_budget).await?;
+    let text = match auth_result {
+        SnapshotAuthResult::Authenticated(secret) => return Ok(AuthResult::Authenticated(secret)),
+        SnapshotAuthResult::Denied => {
             if let Some(lockout) = &context.lockout
                 && let Some(blocked) = lockout
                     .report(presented.user, presented.collation, presented.peer)
                     .await
             {
-                return Ok(Verdict::Refused(blocked));
+                return Ok(AuthResult::Refused(blocked));
             }
             denied(presented, &responses)
         }
-        SnapshotVerdict::Unusable(why) => format!("{}: {why}", denied(presented, &responses)),
+        SnapshotAuthResult::Unusable(why) => format!("{}: {why}", denied(presented, &responses)),
     };
     let text = super::names::encode(&text, presented.collation);
-    Ok(Verdict::Refused(ServerError::new(1045, *b"28000", text)))
+    Ok(AuthResult::Refused(ServerError::new(1045, *b"28000", text)))
 }
 
 /// The result of authenticating against one snapshot.
-enum SnapshotVerdict {
+enum SnapshotAuthResult {
     Authenticated(Secret),
     Denied,
     Unusable(String),
@@ -151,7 +152,7 @@ async fn check_against_snapshot<S: AsyncRead + AsyncWrite + Unpin>(
     snapshot: &Snapshot,
     responses: &mut AuthResponses,
     handshake_budget: &mut HandshakeBudget,
-) -> Result<SnapshotVerdict, ClientHandshakeError> {
+) -> Result<SnapshotAuthResult, ClientHandshakeError> {
     let dummy_methods = [Method::Native(None)];
     let account = snapshot.find(presented.user, &presented.peer.origin);
     let methods = account.map_or(dummy_methods.as_slice(), |account| &account.methods);
@@ -177,16 +178,16 @@ async fn check_against_snapshot<S: AsyncRead + AsyncWrite + Unpin>(
                 return Ok(check_tls_requirement(account.map(AsRef::as_ref), presented, secret));
             }
             Outcome::Wrong => {}
-            Outcome::Unusable(why) => return Ok(SnapshotVerdict::Unusable(why)),
+            Outcome::Unusable(why) => return Ok(SnapshotAuthResult::Unusable(why)),
             Outcome::UnsupportedPlugin(plugin) => unsupported_plugin = Some(plugin),
         }
     }
     Ok(match unsupported_plugin {
-        Some(plugin) if !native => SnapshotVerdict::Unusable(format!(
+        Some(plugin) if !native => SnapshotAuthResult::Unusable(format!(
             "the account uses the plugin `{plugin}`, which a router cannot carry; \
              ALTER USER … IDENTIFIED VIA mysql_native_password or ed25519"
         )),
-        Some(_) | None => SnapshotVerdict::Denied,
+        Some(_) | None => SnapshotAuthResult::Denied,
     })
 }
 
@@ -306,15 +307,15 @@ fn check_tls_requirement(
     account: Option<&Account>,
     presented: &PresentedCredentials<'_>,
     secret: Secret,
-) -> SnapshotVerdict {
+) -> SnapshotAuthResult {
     match account {
-        Some(account) if account.needs_tls && presented.tls => SnapshotVerdict::Unusable(
+        Some(account) if account.needs_tls && presented.tls => SnapshotAuthResult::Unusable(
             "the account requires TLS up to the server, which a router cannot provide; \
              ALTER USER … REQUIRE NONE and set the router's `client_tls.required`"
                 .to_owned(),
         ),
-        Some(account) if account.needs_tls => SnapshotVerdict::Denied,
-        Some(_) | None => SnapshotVerdict::Authenticated(secret),
+        Some(account) if account.needs_tls => SnapshotAuthResult::Denied,
+        Some(_) | None => SnapshotAuthResult::Authenticated(secret),
     }
 }
 

@@ -69,14 +69,14 @@ impl VerifierCache {
         proof: &Proof,
         limit: Duration,
     ) -> Result<Option<Verifier>, AgentRequestError> {
-        if let Some(cached_verdict) = self.cached_verdict(account, proof) {
-            return Ok(cached_verdict);
+        if let Some(cached_result) = self.cached_result(account, proof) {
+            return Ok(cached_result);
         }
         let mut last_error = AgentRequestError::Queued;
         let request = async {
             let _turn = self.request.acquire().await;
-            if let Some(cached_verdict) = self.cached_verdict(account, proof) {
-                return cached_verdict;
+            if let Some(cached_result) = self.cached_result(account, proof) {
+                return cached_result;
             }
             last_error = AgentRequestError::Timeout;
             let (proven, version) = self
@@ -98,7 +98,7 @@ impl VerifierCache {
 
     /// The result from the cache, if it is conclusive: a verifier accepts the proof, or all of the account's passwords
     /// are cached and none does.
-    fn cached_verdict(&self, account: &Account, proof: &Proof) -> Option<Option<Verifier>> {
+    fn cached_result(&self, account: &Account, proof: &Proof) -> Option<Option<Verifier>> {
         let learned = self.learned.load();
         let known = || {
             learned

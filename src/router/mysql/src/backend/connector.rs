@@ -20,7 +20,7 @@ use crate::agent_proxy::{AgentProxyError, ProxyStream, RouterIdentity};
 use crate::auth::login::{Accepted, Login, LoginError, login};
 use crate::auth::proxy_protocol::proxy_header;
 use crate::fleet::key::{ConnectionProperties, PoolKey};
-use crate::fleet::pool::{AcquireError, Grant, Pool};
+use crate::fleet::pool::{AcquireError, Pool, PoolGrant};
 use crate::fleet::positions::Server;
 use crate::fleet::privileges::{Grants, PrivilegeVersion};
 use crate::session::backend_state::ROLE_OFF;
@@ -127,7 +127,7 @@ impl Connector {
                 .read_login_settings()
                 .await?
                 .map_or(PrivilegeVersion::PasswordExpired, |found| {
-                    let account = (identity.login.user.clone(), self.announced_address(identity));
+                    let account = (identity.login.user.clone(), self.proxy_header_address(identity));
                     PrivilegeVersion::Known {
                         since: self.grants.since(account, found.grants, found.position),
                         grants: found.grants,
@@ -153,7 +153,7 @@ impl Connector {
         u8::try_from(at).unwrap_or(u8::MAX)
     }
 
-    fn announced_address(&self, identity: &SessionIdentity) -> Option<IpAddr> {
+    fn proxy_header_address(&self, identity: &SessionIdentity) -> Option<IpAddr> {
         (self.config.load().server.proxy_protocol != ProxyProtocol::None).then(|| identity.addresses.0.ip())
     }
 
@@ -167,7 +167,7 @@ impl Connector {
             credential_hash: login.secret.fingerprint(),
             capability_bits: identity.capabilities().pool_bits().bits(),
             collation: login.collation,
-            client: self.announced_address(identity),
+            client: self.proxy_header_address(identity),
             has_database: target.database.is_some(),
         };
         PoolKey(Arc::new(properties), identity.privilege_version)
@@ -177,21 +177,21 @@ impl Connector {
         let Target { server, epoch, .. } = target;
         let key = self.pool_key(identity, target);
         let mut permit = match self.pool.take(&key).await? {
-            Grant::Idle(pool_permit, mut backend) => {
+            PoolGrant::Idle(pool_permit, mut backend) => {
                 backend.reuse(pool_permit, server);
                 if identity.privilege_version == PrivilegeVersion::NotQueried {
                     Box::pin(log_in_again(&mut backend, &identity.login)).await?;
                 }
                 return Ok(backend);
             }
-            Grant::Dial(permit) => permit,
+            PoolGrant::Dial(permit) => permit,
         };
         // Registered only after the wait for the pool, because a waiting session must not keep an epoch from draining.
         let epoch_guard = self.connections.enter_for_node(epoch, server.node());
         let epoch_guard = epoch_guard.ok_or(ConnectError::Ended(epoch))?;
         let dialled = tokio::select! {
             biased;
-            dialled = self.dial(identity, target, || permit.awaiting_admission()) => dialled,
+            dialled = self.dial(identity, target, || permit.awaiting_proxy()) => dialled,
             () = epoch_guard.ended() => Err(ConnectError::Ended(epoch)),
         };
         match dialled {

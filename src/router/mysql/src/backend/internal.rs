@@ -19,7 +19,7 @@ pub(crate) type Refusal = (ErrorCode, String);
 
 /// The result of the internal commands that precede a client's.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum PreambleOutcome {
+pub(crate) enum SetupOutcome {
     Done,
     /// The replica did not reach the position in time.
     Behind,
@@ -31,20 +31,20 @@ pub(crate) enum PreambleOutcome {
 
 impl<S: Stream> Connection<S> {
     /// Reads the replies to the queued internal commands, which must have been sent.
-    pub(crate) async fn read_preamble_replies(&mut self) -> Result<PreambleOutcome, ConnectionLost> {
-        let mut result = PreambleOutcome::Done;
+    pub(crate) async fn read_setup_replies(&mut self) -> Result<SetupOutcome, ConnectionLost> {
+        let mut result = SetupOutcome::Done;
         while let Some(expected) = self.state.internal_replies.pop_front() {
             let outcome = self.read_internal_reply(ReplyShape::ResultSets).await?;
             let is_wait = expected == InternalReply::Wait;
             match outcome.end {
-                End::Err { code, .. } if is_wait && code == QUERY_INTERRUPTED.0 => return Ok(PreambleOutcome::Killed),
-                _ if matches!(result, PreambleOutcome::Refused(_)) => {}
+                End::Err { code, .. } if is_wait && code == QUERY_INTERRUPTED.0 => return Ok(SetupOutcome::Killed),
+                _ if matches!(result, SetupOutcome::Refused(_)) => {}
                 End::Err { code, .. } => {
                     let text = outcome.message.as_deref().unwrap_or_default();
-                    result = PreambleOutcome::Refused(format!("{text} ({code})"));
+                    result = SetupOutcome::Refused(format!("{text} ({code})"));
                 }
                 End::Ok if is_wait && outcome.first_value.and_then(|it| it.number()) != Some(0) => {
-                    result = PreambleOutcome::Behind;
+                    result = SetupOutcome::Behind;
                 }
                 End::Ok => {}
             }
@@ -53,18 +53,18 @@ impl<S: Stream> Connection<S> {
     }
 
     /// Sends the queued commands and reads the replies to the internal ones. Returns the first refusal.
-    pub(crate) async fn synchronise(&mut self) -> Result<Option<String>, ConnectionLost> {
+    pub(crate) async fn run_queued_commands(&mut self) -> Result<Option<String>, ConnectionLost> {
         self.flush().await?;
-        Ok(match self.read_preamble_replies().await? {
-            PreambleOutcome::Refused(why) => Some(why),
-            PreambleOutcome::Done | PreambleOutcome::Behind | PreambleOutcome::Killed => None,
+        Ok(match self.read_setup_replies().await? {
+            SetupOutcome::Refused(why) => Some(why),
+            SetupOutcome::Done | SetupOutcome::Behind | SetupOutcome::Killed => None,
         })
     }
 
     /// Runs an internal statement, and keeps the first value of its result.
     pub(crate) async fn query(&mut self, sql: &[u8]) -> Result<Result<Outcome, Refusal>, ConnectionLost> {
         self.put_query(sql);
-        let refused = self.synchronise().await?;
+        let refused = self.run_queued_commands().await?;
         let outcome = self.read_internal_reply(ReplyShape::ResultSets).await?;
         Ok(match (refused, outcome.end) {
             (Some(why), _) => Err((UNKNOWN_ERROR, why)),
@@ -76,7 +76,7 @@ impl<S: Stream> Connection<S> {
     /// Runs an internal statement, and keeps its whole result.
     pub(crate) async fn rows(&mut self, sql: &[u8]) -> Result<Result<ResultSet, Refusal>, ConnectionLost> {
         self.put_query(sql);
-        let refused = self.synchronise().await?;
+        let refused = self.run_queued_commands().await?;
         let result = self.next_rows().await?;
         Ok(refused.map_or(result, |why| Err((UNKNOWN_ERROR, why))))
     }

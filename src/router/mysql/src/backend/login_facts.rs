@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::connection::ConnectionLost;
 use super::pooled::Backend;
-use crate::session::defaults::Defaults;
+use crate::session::defaults::SessionDefaults;
 use crate::wire::checksum::Checksum;
 
 /// The position in the router's GTID domain; negative if a role is enabled.
@@ -27,7 +27,7 @@ pub(super) struct Privileges {
 impl Backend {
     /// For a connection that has just logged in. Returns none if the user must change the password first.
     pub(super) async fn read_login_settings(&mut self) -> Result<Option<Privileges>, ConnectionLost> {
-        let defaults = Defaults::of_connection(&self.accepted.version);
+        let defaults = SessionDefaults::of_connection(&self.accepted.version);
         let settings = format!("SELECT {POSITION},@@SESSION.max_user_connections,{defaults} LIMIT 1");
         self.connection.put_query(b"SHOW GRANTS");
         self.connection.put_query(settings.as_bytes());
@@ -56,7 +56,10 @@ impl Backend {
 
     /// Reads the variable values of a connection that was just reset.
     pub(crate) async fn read_defaults(&mut self) -> Result<(), ConnectionLost> {
-        let sql = format!("SELECT {} LIMIT 1", Defaults::of_connection(&self.accepted.version));
+        let sql = format!(
+            "SELECT {} LIMIT 1",
+            SessionDefaults::of_connection(&self.accepted.version)
+        );
         let result = self.connection.rows(sql.as_bytes()).await?.ok();
         self.set_defaults(result.as_ref().and_then(|result| result.value(0)));
         Ok(())
@@ -65,7 +68,10 @@ impl Backend {
     /// Keeps sharing the server's copy if the values are equal.
     fn set_defaults(&mut self, value: Option<&[u8]>) {
         let known = &mut self.connection.state.defaults;
-        if let Some(defaults) = value.and_then(Defaults::parse).filter(|defaults| *defaults != **known) {
+        if let Some(defaults) = value
+            .and_then(SessionDefaults::parse)
+            .filter(|defaults| *defaults != **known)
+        {
             *known = Arc::new(defaults);
         }
     }

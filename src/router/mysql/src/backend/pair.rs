@@ -9,7 +9,7 @@ use super::pooled::Backend;
 use crate::agent_proxy::ProxyStream;
 use crate::fleet::registry::{self, SessionInfo};
 use crate::session::interrupted;
-use crate::session::route::{RoutingState, Side};
+use crate::session::route::{RoutingState, ServerRole};
 use crate::session::state::{DeferredError, SessionState};
 
 /// Keeps the session's registry entry and state in step with its connections.
@@ -29,99 +29,106 @@ impl Backends {
         }
     }
 
-    pub(crate) fn get(&self, side: Side) -> Option<&Backend> {
-        match side {
-            Side::Primary => self.primary.as_deref(),
-            Side::Replica => self.replica.as_deref(),
+    pub(crate) fn get(&self, server_role: ServerRole) -> Option<&Backend> {
+        match server_role {
+            ServerRole::Primary => self.primary.as_deref(),
+            ServerRole::Replica => self.replica.as_deref(),
         }
     }
 
-    pub(crate) fn get_mut(&mut self, side: Side) -> Option<&mut Backend> {
-        self.slot(side).as_deref_mut()
+    pub(crate) fn get_mut(&mut self, server_role: ServerRole) -> Option<&mut Backend> {
+        self.slot(server_role).as_deref_mut()
     }
 
     /// The connection to the primary or the replica. A missing one is reported as closed.
-    pub(crate) fn connection(&mut self, side: Side) -> Result<&mut Connection<ProxyStream>, ConnectionLost> {
-        let backend = self.get_mut(side).ok_or(ConnectionLost::Closed)?;
+    pub(crate) fn connection(
+        &mut self,
+        server_role: ServerRole,
+    ) -> Result<&mut Connection<ProxyStream>, ConnectionLost> {
+        let backend = self.get_mut(server_role).ok_or(ConnectionLost::Closed)?;
         Ok(&mut backend.connection)
     }
 
-    pub(crate) fn has(&self, side: Side) -> bool {
-        self.get(side).is_some()
+    pub(crate) fn has(&self, server_role: ServerRole) -> bool {
+        self.get(server_role).is_some()
     }
 
     pub(crate) const fn is_empty(&self) -> bool {
         self.primary.is_none() && self.replica.is_none()
     }
 
-    pub(crate) fn in_transaction(&self, side: Side) -> bool {
-        self.get(side).is_some_and(|it| it.connection.state.in_transaction())
+    pub(crate) fn in_transaction(&self, server_role: ServerRole) -> bool {
+        self.get(server_role)
+            .is_some_and(|it| it.connection.state.in_transaction())
     }
 
     /// Whether the attached primary has the session's open transaction, if there is one.
     pub(crate) fn has_transaction_of(&self, state: &SessionState) -> bool {
-        !state.has_logged_statements() || self.in_transaction(Side::Primary)
+        !state.has_logged_statements() || self.in_transaction(ServerRole::Primary)
     }
 
     /// The input of the routing decision.
     pub(crate) fn routing_state<'a>(&self, state: &'a SessionState) -> RoutingState<'a> {
-        state.routing_state(self.in_transaction(Side::Primary), self.in_transaction(Side::Replica))
+        state.routing_state(
+            self.in_transaction(ServerRole::Primary),
+            self.in_transaction(ServerRole::Replica),
+        )
     }
 
     /// The session takes on the privileges of a connection to the primary.
     pub(crate) fn attach(&mut self, backend: Backend, identity: &mut SessionIdentity) {
-        let side = backend.connection.state.side;
-        if side == Side::Primary {
+        let server_role = backend.connection.state.server_role;
+        if server_role == ServerRole::Primary {
             identity.privilege_version = backend.privilege_version();
         }
         let thread = registry::Backend {
             node: backend.node().clone(),
             thread: u64::from(backend.thread_id()),
         };
-        self.session_info.set_backend(side, Some(thread));
-        *self.slot(side) = Some(Box::new(backend));
+        self.session_info.set_backend(server_role, Some(thread));
+        *self.slot(server_role) = Some(Box::new(backend));
     }
 
     /// Takes the connection to the primary or the replica away from the session.
-    pub(crate) fn detach(&mut self, side: Side, state: &mut SessionState) -> Option<Box<Backend>> {
-        self.session_info.set_backend(side, None);
-        state.detached(side);
-        self.slot(side).take()
+    pub(crate) fn detach(&mut self, server_role: ServerRole, state: &mut SessionState) -> Option<Box<Backend>> {
+        self.session_info.set_backend(server_role, None);
+        state.detached(server_role);
+        self.slot(server_role).take()
     }
 
     /// Closes the connection to the primary or the replica.
-    pub(crate) fn close(&mut self, side: Side, state: &mut SessionState) {
-        self.detach(side, state);
+    pub(crate) fn close(&mut self, server_role: ServerRole, state: &mut SessionState) {
+        self.detach(server_role, state);
     }
 
     /// Closes a connection that was lost between two commands. The next command reports what was lost with it.
-    pub(crate) fn close_lost(&mut self, side: Side, state: &mut SessionState) {
-        if side == Side::Replica && self.in_transaction(side) {
+    pub(crate) fn close_lost(&mut self, server_role: ServerRole, state: &mut SessionState) {
+        if server_role == ServerRole::Replica && self.in_transaction(server_role) {
             state.deferred_error = Some(DeferredError {
                 failure: interrupted::read_only_transaction_lost(),
                 ends_session: false,
             });
         }
-        self.close(side, state);
-        if side == Side::Primary {
+        self.close(server_role, state);
+        if server_role == ServerRole::Primary {
             interrupted::while_idle(state);
         }
     }
 
     /// Whether neither a command in progress nor the session's state needs this connection.
-    pub(crate) fn is_releasable(&self, side: Side, state: &SessionState) -> bool {
-        !state.is_bound_to(side)
+    pub(crate) fn is_releasable(&self, server_role: ServerRole, state: &SessionState) -> bool {
+        !state.is_bound_to(server_role)
             && self
-                .get(side)
+                .get(server_role)
                 .is_some_and(|backend| backend.connection.is_idle_and_clean())
     }
 
     /// Returns the connection to the primary or the replica to the pool, if it is releasable.
-    pub(crate) fn release(&mut self, side: Side, state: &mut SessionState, connector: &Connector) {
+    pub(crate) fn release(&mut self, server_role: ServerRole, state: &mut SessionState, connector: &Connector) {
         // The order matters: a KILL registers itself and then reads the session's threads, so it is checked after the
         // detach.
-        if self.is_releasable(side, state)
-            && let Some(backend) = self.detach(side, state)
+        if self.is_releasable(server_role, state)
+            && let Some(backend) = self.detach(server_role, state)
             && !self.session_info.has_kill_in_flight()
         {
             connector.release(backend);
@@ -132,7 +139,7 @@ impl Backends {
     /// reported elsewhere.
     pub(crate) fn close_ended_replica(&mut self, state: &mut SessionState) {
         if self.idle_replica().is_some_and(|it| it.connection.has_epoch_ended()) {
-            self.close(Side::Replica, state);
+            self.close(ServerRole::Replica, state);
         }
     }
 
@@ -147,33 +154,35 @@ impl Backends {
     }
 
     /// Resolves when an idle connection is lost; see [`Connection::lost`].
-    pub(crate) async fn lost(&mut self) -> (Side, Option<ConnectionLost>) {
+    pub(crate) async fn lost(&mut self) -> (ServerRole, Option<ConnectionLost>) {
         tokio::select! {
             biased;
-            lost = lost(self.primary.as_deref_mut()) => (Side::Primary, lost),
-            lost = lost(self.replica.as_deref_mut()) => (Side::Replica, lost),
+            lost = lost(self.primary.as_deref_mut()) => (ServerRole::Primary, lost),
+            lost = lost(self.replica.as_deref_mut()) => (ServerRole::Replica, lost),
         }
     }
 
     /// Resolves with the connection to close when the primary's is lost, or the epoch of an idle replica's has ended.
-    pub(crate) async fn unusable(&mut self) -> Side {
+    pub(crate) async fn unusable(&mut self) -> ServerRole {
         let replica = self.replica.as_deref();
         let replica = replica.filter(|it| !it.connection.state.in_transaction());
         tokio::select! {
             biased;
-            _lost = lost(self.primary.as_deref_mut()) => Side::Primary,
-            () = epoch_ended(replica) => Side::Replica,
+            _lost = lost(self.primary.as_deref_mut()) => ServerRole::Primary,
+            () = epoch_ended(replica) => ServerRole::Replica,
         }
     }
 
     fn idle_replica(&self) -> Option<&Backend> {
-        self.replica.as_deref().filter(|_| !self.in_transaction(Side::Replica))
+        self.replica
+            .as_deref()
+            .filter(|_| !self.in_transaction(ServerRole::Replica))
     }
 
-    const fn slot(&mut self, side: Side) -> &mut Option<Box<Backend>> {
-        match side {
-            Side::Primary => &mut self.primary,
-            Side::Replica => &mut self.replica,
+    const fn slot(&mut self, server_role: ServerRole) -> &mut Option<Box<Backend>> {
+        match server_role {
+            ServerRole::Primary => &mut self.primary,
+            ServerRole::Replica => &mut self.replica,
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::fleet::pool::{Permit, Pool, Pooled};
 use crate::fleet::positions::Server;
 use crate::fleet::privileges::PrivilegeVersion;
 use crate::session::backend_state::{BackendState, Role};
-use crate::session::route::Side;
+use crate::session::route::ServerRole;
 use crate::wire::capabilities::Capabilities;
 use crate::wire::ok::Status;
 
@@ -76,12 +76,12 @@ impl Backend {
         server: Arc<Server>,
         accepted: Accepted,
     ) -> Self {
-        let side = match key.0.access {
-            Access::Write => Side::Primary,
-            Access::Read => Side::Replica,
+        let server_role = match key.0.access {
+            Access::Write => ServerRole::Primary,
+            Access::Read => ServerRole::Replica,
         };
         let caches_metadata = Capabilities::from_bits(key.0.capability_bits).has(Capabilities::CACHE_METADATA);
-        let state = BackendState::new(side, Status(accepted.status), caches_metadata, server.defaults());
+        let state = BackendState::new(server_role, Status(accepted.status), caches_metadata, server.defaults());
         Self {
             connection: Connection::new(stream, state, key.0.epoch, epoch_guard.epoch_end()),
             server,

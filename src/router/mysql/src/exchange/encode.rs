@@ -10,7 +10,7 @@ use crate::backend::internal::Refusal;
 use crate::session::backend_state::{BackendState, TRACK_TRANSACTIONS};
 use crate::session::needs::Effect;
 use crate::session::request::{ClientCommand, Encoding, Request};
-use crate::session::route::Side;
+use crate::session::route::ServerRole;
 use crate::session::state::SessionState;
 use crate::session::statements::{ParseContext, ServerStatement};
 use crate::sql::verdict::Facts;
@@ -48,10 +48,10 @@ pub(crate) async fn encode<S: Stream>(
     connection: &mut Connection<S>,
     state: &mut SessionState,
     command: &ClientCommand<'_>,
-    dialect: ClientProtocol,
+    protocol: ClientProtocol,
     wait: Option<(u64, Duration)>,
 ) -> Result<Reply, EncodeError> {
-    let (request, side) = (command.request, connection.state.side);
+    let (request, server_role) = (command.request, connection.state.server_role);
     if let Encoding::Statement(id) = request.encoding
         && !has_statement(&mut connection.state, state, id, request.command)
     {
@@ -62,19 +62,19 @@ pub(crate) async fn encode<S: Stream>(
     }
     // A server executes a pipelined command even after it has refused a setting, so a command with lasting effects waits.
     if !connection.state.restore(state)
-        && side == Side::Primary
+        && server_role == ServerRole::Primary
         && !request.profile.is_undone_by_disconnect()
-        && let Some(why) = Box::pin(connection.synchronise()).await?
+        && let Some(why) = Box::pin(connection.run_queued_commands()).await?
     {
         return Err(EncodeError::StateRefused(why));
     }
     let backend = &mut connection.state;
-    if request.profile.sets_next_transaction && side == Side::Primary {
+    if request.profile.sets_next_transaction && server_role == ServerRole::Primary {
         backend.queue(TRACK_TRANSACTIONS);
     }
     if request.profile.facts.has(Facts::NEEDS_LAST_STATEMENT)
-        && side == Side::Primary
-        && state.last_side == Side::Replica
+        && server_role == ServerRole::Primary
+        && state.last_server_role == ServerRole::Replica
     {
         backend.queue(PLACEHOLDER_READ);
     }
@@ -87,23 +87,23 @@ pub(crate) async fn encode<S: Stream>(
         let text = "Incorrect arguments to mysqld_stmt_execute";
         return Err(EncodeError::Rejected((WRONG_ARGUMENTS, text.to_owned())));
     }
-    Ok(expected_reply(backend, state, command, dialect))
+    Ok(expected_reply(backend, state, command, protocol))
 }
 
 fn expected_reply(
     backend: &mut BackendState,
     state: &mut SessionState,
     command: &ClientCommand<'_>,
-    dialect: ClientProtocol,
+    protocol: ClientProtocol,
 ) -> Reply {
     let request = command.request;
     // The queued settings may change the flags.
     let status = backend.status.persistent().with_settings_of(state.status);
     let mut reply = match request.command {
         Command::StmtPrepare => {
-            Reply::prepare(state.reserved_statement_id, dialect, status).capturing_definitions(backend.caches_metadata)
+            Reply::prepare(state.reserved_statement_id, protocol, status).capturing_definitions(backend.caches_metadata)
         }
-        _ => Reply::new(request.reply_shape(), dialect, status),
+        _ => Reply::new(request.reply_shape(), protocol, status),
     };
     if let Some(server_statement) = cached_columns(backend, state, request) {
         reply = reply
@@ -181,7 +181,7 @@ pub(crate) async fn prepare<S: Stream>(
     put_command(&mut backend.outbound, 0, &parts);
     let reply = Reply::internal(ReplyShape::Prepare, backend.caches_metadata)
         .capturing_definitions(statement.columns.is_some());
-    if connection.synchronise().await?.is_some() {
+    if connection.run_queued_commands().await?.is_some() {
         return Err(ConnectionLost::STATE_REFUSED.into());
     }
     let (outcome, _) = connection.read_reply(reply).await?;

@@ -10,11 +10,11 @@ use tokio::io::AsyncWriteExt as _;
 use super::client::Client;
 use super::error::{Delivered, ExchangeError};
 use crate::backend::connection::{Connection, ConnectionLost, Stream};
-use crate::backend::internal::PreambleOutcome;
+use crate::backend::internal::SetupOutcome;
 use crate::fleet::positions::Fleet;
 use crate::fleet::stall_detector::StallDetector;
 use crate::session::request::Request;
-use crate::session::route::Side;
+use crate::session::route::ServerRole;
 use crate::wire::checksum::Checksum;
 use crate::wire::codes::READ_ONLY_TRANSACTION;
 use crate::wire::command::{InputScanner, ReplyShape};
@@ -84,7 +84,7 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
             ControlFlow::Break(response) => return Ok(response),
         };
         let mut delivered = Delivered::NOTHING;
-        let is_replica = self.connection.state.side == Side::Replica;
+        let is_replica = self.connection.state.server_role == ServerRole::Replica;
         let response = if is_replica && self.request.executes() && self.request.profile.may_run_stored_code() {
             Box::pin(self.deliver_unless_locked(reply, started, &mut delivered)).await
         } else {
@@ -109,21 +109,23 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
         if !request.fully_buffered {
             Box::pin(self.upload(&mut InputScanner::command(), request.len)).await?;
         }
-        let preamble = if self.connection.state.internal_replies.is_empty() {
-            PreambleOutcome::Done
+        let setup_outcome = if self.connection.state.internal_replies.is_empty() {
+            SetupOutcome::Done
         } else {
-            self.connection.read_preamble_replies().await?
+            self.connection.read_setup_replies().await?
         };
         let started = clock.now();
-        let withheld = match preamble {
-            PreambleOutcome::Killed => return Ok(ControlFlow::Break(Response::Killed)),
-            PreambleOutcome::Refused(why) => return Ok(ControlFlow::Break(Response::StateRefused(why))),
+        let withheld = match setup_outcome {
+            SetupOutcome::Killed => return Ok(ControlFlow::Break(Response::Killed)),
+            SetupOutcome::Refused(why) => return Ok(ControlFlow::Break(Response::StateRefused(why))),
             _ if request.reply_shape() == ReplyShape::None => return Ok(ControlFlow::Break(Response::None)),
-            PreambleOutcome::Behind => Some(Response::ReplicaBehind),
-            PreambleOutcome::Done if request.fully_buffered && self.connection.state.side == Side::Replica => {
+            SetupOutcome::Behind => Some(Response::ReplicaBehind),
+            SetupOutcome::Done
+                if request.fully_buffered && self.connection.state.server_role == ServerRole::Replica =>
+            {
                 self.replica_specific_error().await?
             }
-            PreambleOutcome::Done => None,
+            SetupOutcome::Done => None,
         };
         let Some(response) = withheld else {
             return Ok(ControlFlow::Continue(started));

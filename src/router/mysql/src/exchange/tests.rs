@@ -20,10 +20,10 @@ use crate::fleet::positions::Fleet;
 use crate::fleet::stall_detector::StallDetector;
 use crate::recover::plan::ReplyProgress;
 use crate::session::backend_state::{BackendState, READ_ONLY, TRACKING};
-use crate::session::defaults::Defaults;
+use crate::session::defaults::SessionDefaults;
 use crate::session::pins::Pin;
 use crate::session::request::Request;
-use crate::session::route::Side;
+use crate::session::route::ServerRole;
 use crate::session::state::SessionState;
 use crate::session::update::StateUpdate;
 use crate::sql::classify::classify;
@@ -46,9 +46,14 @@ struct Bench {
     silence: Arc<StallDetector>,
 }
 
-fn connection(side: Side) -> (Connection<DuplexStream>, DuplexStream) {
+fn connection(server_role: ServerRole) -> (Connection<DuplexStream>, DuplexStream) {
     let (near, far) = duplex(1 << 16);
-    let state = BackendState::new(side, Status::AUTOCOMMIT, false, Arc::new(Defaults::with(&[])));
+    let state = BackendState::new(
+        server_role,
+        Status::AUTOCOMMIT,
+        false,
+        Arc::new(SessionDefaults::with(&[])),
+    );
     (Connection::new(near, state, Epoch(1), CancellationToken::new()), far)
 }
 
@@ -86,8 +91,8 @@ fn unread(stream: &mut DuplexStream) -> Vec<u8> {
 }
 
 impl Bench {
-    fn new(side: Side) -> Self {
-        let ((near, application), (connection, server)) = (duplex(1 << 16), connection(side));
+    fn new(server_role: ServerRole) -> Self {
+        let ((near, application), (connection, server)) = (duplex(1 << 16), connection(server_role));
         Self {
             client: Client::new(near, DIALECT),
             connection,
@@ -147,13 +152,13 @@ impl Bench {
 
 #[tokio::test]
 async fn a_new_connection_gets_the_sessions_state_and_the_client_only_its_own_reply() {
-    let mut bench = Bench::new(Side::Primary);
+    let mut bench = Bench::new(ServerRole::Primary);
     bench.run("SET @x = 1", None, &[ok(), ok()]).await.unwrap();
     assert_eq!(unread(&mut bench.application), ok());
     bench
         .state
-        .start_with(Arc::new(Defaults::with(&[("time_zone", "+09:00")])), 45);
-    (bench.connection, bench.server) = connection(Side::Replica);
+        .start_with(Arc::new(SessionDefaults::with(&[("time_zone", "+09:00")])), 45);
+    (bench.connection, bench.server) = connection(ServerRole::Replica);
     let replies = [ok(), ok(), ok(), ok(), value("0"), value("1")];
     bench.run("SELECT @x", Some(7), &replies).await.unwrap();
     let wait = "SELECT MASTER_GTID_WAIT('0-1-7',1.000)";
@@ -169,7 +174,7 @@ async fn a_new_connection_gets_the_sessions_state_and_the_client_only_its_own_re
 
 #[tokio::test]
 async fn a_write_is_not_sent_after_a_refused_setting() {
-    let mut bench = Bench::new(Side::Primary);
+    let mut bench = Bench::new(ServerRole::Primary);
     bench.state.journal.record("role", "SET ROLE gone").unwrap();
     let response = bench.run("DELETE FROM t", None, &[ok(), error(1959)]).await;
     assert!(matches!(response, Ok(Response::StateRefused(_))));
@@ -178,7 +183,7 @@ async fn a_write_is_not_sent_after_a_refused_setting() {
 
 #[tokio::test]
 async fn a_stale_or_replica_specific_reply_never_reaches_the_client() {
-    let mut bench = Bench::new(Side::Replica);
+    let mut bench = Bench::new(ServerRole::Replica);
     let replies = [ok(), ok(), value("-1"), value("old")];
     let response = bench.run("SELECT v FROM t", Some(7), &replies);
     assert!(matches!(response.await, Ok(Response::ReplicaBehind)));
@@ -193,7 +198,7 @@ async fn a_stale_or_replica_specific_reply_never_reaches_the_client() {
 async fn a_loss_at_any_byte_reports_what_the_client_has() {
     let reply = value("0123456789");
     for cut in 0..reply.len() {
-        let mut bench = Bench::new(Side::Primary);
+        let mut bench = Bench::new(ServerRole::Primary);
         bench.server.write_all(&[&ok(), &reply[..cut]].concat()).await.unwrap();
         bench.server.shutdown().await.unwrap();
         let Err(ExchangeError::Server(ConnectionLost::Closed, delivered)) = bench.run("SELECT 1", None, &[]).await
@@ -230,7 +235,7 @@ async fn a_read_leaves_a_silent_replica_only_before_its_reply_begins() {
         (vec![ok(), ok()], true),
         (vec![ok(), ok(), reply[..reply.len() - 1].into()], false),
     ] {
-        let mut bench = Bench::new(Side::Replica);
+        let mut bench = Bench::new(ServerRole::Replica);
         bench.silence.requested(Clock.now());
         bench.silence.confirm();
         let result = bench.run("SELECT v FROM t", None, &replies).now_or_never();
@@ -248,7 +253,7 @@ async fn a_read_leaves_a_silent_replica_only_before_its_reply_begins() {
 #[tokio::test]
 async fn a_disconnect_ends_the_wait_unless_another_command_follows() {
     for (following, ends) in [(None, true), (Some(Command::Quit), true), (Some(Command::Ping), false)] {
-        let (mut bench, mut input) = (Bench::new(Side::Primary), BytesMut::new());
+        let (mut bench, mut input) = (Bench::new(ServerRole::Primary), BytesMut::new());
         if let Some(command) = following {
             put_command(&mut input, 0, &[&[command.byte()]]);
         }
@@ -274,7 +279,7 @@ async fn stored_code_is_noted_without_a_pin() {
         ("INSERT INTO d.t (a) VALUES (NOW())", ok(), false, true),
         ("DO SLEEP(0)", ok(), false, false),
     ] {
-        let mut bench = Bench::new(Side::Primary);
+        let mut bench = Bench::new(ServerRole::Primary);
         let failed = reply[4] == 0xff;
         bench.run(sql, None, &[ok(), reply]).await.unwrap();
         let holdings = &bench.state.resources;

@@ -18,7 +18,7 @@ pub(crate) struct Permit<K: Key, B: Pooled> {
 
 /// The pool's response to a request for a connection.
 #[derive(Debug)]
-pub(crate) enum Grant<K: Key, B: Pooled> {
+pub(crate) enum PoolGrant<K: Key, B: Pooled> {
     /// A matching idle connection.
     Idle(Permit<K, B>, B),
     /// A permit to open a new connection.
@@ -31,7 +31,7 @@ pub(crate) enum Grant<K: Key, B: Pooled> {
 pub(crate) struct Dial<K: Key, B: Pooled> {
     /// `None` once the dial's outcome has been reported.
     server_pool: Option<Arc<ServerPool<K, B>>>,
-    awaiting_admission: bool,
+    awaiting_proxy: bool,
 }
 
 impl<K: Key, B: Pooled> Permit<K, B> {
@@ -59,16 +59,16 @@ impl<K: Key, B: Pooled> Dial<K, B> {
     pub(super) const fn new(server_pool: Arc<ServerPool<K, B>>) -> Self {
         Self {
             server_pool: Some(server_pool),
-            awaiting_admission: false,
+            awaiting_proxy: false,
         }
     }
 
     /// Reports that the handshake is done and only the reply of the agent's proxy is pending, so that another handshake
     /// may start.
-    pub(crate) fn awaiting_admission(&mut self) {
-        if let Some(server_pool) = self.server_pool.as_ref().filter(|_| !self.awaiting_admission) {
-            self.awaiting_admission = true;
-            server_pool.dial_awaits_admission();
+    pub(crate) fn awaiting_proxy(&mut self) {
+        if let Some(server_pool) = self.server_pool.as_ref().filter(|_| !self.awaiting_proxy) {
+            self.awaiting_proxy = true;
+            server_pool.dial_awaits_proxy();
         }
     }
 
@@ -76,7 +76,7 @@ impl<K: Key, B: Pooled> Dial<K, B> {
     pub(crate) fn succeeded(mut self) -> Permit<K, B> {
         let server_pool = self.server_pool.take();
         if let Some(server_pool) = &server_pool {
-            server_pool.dial_ended(DialOutcome::Succeeded, self.awaiting_admission, false);
+            server_pool.dial_ended(DialOutcome::Succeeded, self.awaiting_proxy, false);
         }
         Permit { server_pool }
     }
@@ -84,7 +84,7 @@ impl<K: Key, B: Pooled> Dial<K, B> {
     /// Reports a failure that more concurrent dials could worsen.
     pub(crate) fn failed(mut self) {
         if let Some(server_pool) = self.server_pool.take() {
-            server_pool.dial_ended(DialOutcome::Failed, self.awaiting_admission, false);
+            server_pool.dial_ended(DialOutcome::Failed, self.awaiting_proxy, false);
         }
     }
 
@@ -92,7 +92,7 @@ impl<K: Key, B: Pooled> Dial<K, B> {
     /// size until its next periodic cleanup.
     pub(crate) fn server_full(mut self) {
         if let Some(server_pool) = self.server_pool.take() {
-            server_pool.dial_ended(DialOutcome::Failed, self.awaiting_admission, true);
+            server_pool.dial_ended(DialOutcome::Failed, self.awaiting_proxy, true);
         }
     }
 }
@@ -100,7 +100,7 @@ impl<K: Key, B: Pooled> Dial<K, B> {
 impl<K: Key, B: Pooled> Drop for Dial<K, B> {
     fn drop(&mut self) {
         if let Some(server_pool) = self.server_pool.take() {
-            server_pool.dial_ended(DialOutcome::Abandoned, self.awaiting_admission, false);
+            server_pool.dial_ended(DialOutcome::Abandoned, self.awaiting_proxy, false);
         }
     }
 }

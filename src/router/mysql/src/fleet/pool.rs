@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use super::permit::{Grant, Permit};
+pub(crate) use super::permit::{Permit, PoolGrant};
 pub(crate) use super::pooled::{AcquireError, Key, Pooled};
 use super::server_pool::{Acquisition, Counts, ServerPool};
 use quorate_router_core::config::LiveConfig;
@@ -64,11 +64,11 @@ impl<K: Key, B: Pooled> Pool<K, B> {
     ///
     /// # Errors
     /// See [`AcquireError`].
-    pub(crate) async fn take(&self, key: &K) -> Result<Grant<K, B>, AcquireError> {
+    pub(crate) async fn take(&self, key: &K) -> Result<PoolGrant<K, B>, AcquireError> {
         let granted = self.wait_for(key).await;
         match &granted {
-            Ok(Grant::Idle(..)) => self.metrics.fleet.granted(Granted::Idle),
-            Ok(Grant::Dial(_)) => self.metrics.fleet.granted(Granted::Dial),
+            Ok(PoolGrant::Idle(..)) => self.metrics.fleet.granted(Granted::Idle),
+            Ok(PoolGrant::Dial(_)) => self.metrics.fleet.granted(Granted::Dial),
             Err(AcquireError::QueueFull(_)) => self.metrics.fleet.not_granted(NotGranted::Full),
             Err(AcquireError::TimedOut(_)) => self.metrics.fleet.not_granted(NotGranted::TimedOut),
             Err(AcquireError::EpochEnded(_)) => self.metrics.fleet.not_granted(NotGranted::EpochEnded),
@@ -76,7 +76,7 @@ impl<K: Key, B: Pooled> Pool<K, B> {
         granted
     }
 
-    async fn wait_for(&self, key: &K) -> Result<Grant<K, B>, AcquireError> {
+    async fn wait_for(&self, key: &K) -> Result<PoolGrant<K, B>, AcquireError> {
         let server_pool = self.server_pool(key.node());
         let mut min_epoch = self.min_epoch.clone();
         let granted = match server_pool.take(key)? {
@@ -101,7 +101,7 @@ impl<K: Key, B: Pooled> Pool<K, B> {
     }
 
     /// The number of concurrent dials allowed to a server.
-    pub(crate) fn dial_window(&self, node: &NodeId) -> u32 {
+    pub(crate) fn dial_limit(&self, node: &NodeId) -> u32 {
         self.server_pool(node).dials()
     }
 

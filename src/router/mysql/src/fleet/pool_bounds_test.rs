@@ -44,17 +44,17 @@ struct Play {
     epoch: u64,
     held: Vec<(TestKey, TestPlace, Connection)>,
     dialling: Vec<(TestKey, Dial<TestKey, Connection>)>,
-    waiting: Vec<(TestKey, oneshot::Receiver<Grant<TestKey, Connection>>)>,
+    waiting: Vec<(TestKey, oneshot::Receiver<PoolGrant<TestKey, Connection>>)>,
 }
 
 impl Play {
-    fn granted(&mut self, key: TestKey, grant: Grant<TestKey, Connection>) {
+    fn granted(&mut self, key: TestKey, grant: PoolGrant<TestKey, Connection>) {
         match grant {
-            Grant::Idle(..) => {
+            PoolGrant::Idle(..) => {
                 let (place, connection) = self.world.connected(&key, grant);
                 self.held.push((key, place, connection));
             }
-            Grant::Dial(dial) => self.dialling.push((key, dial)),
+            PoolGrant::Dial(dial) => self.dialling.push((key, dial)),
         }
     }
 
@@ -91,7 +91,7 @@ impl Play {
                     dial.failed();
                 }
             }
-            Step::Waits(at) if !self.dialling.is_empty() => self.dialling[at % dialling].1.awaiting_admission(),
+            Step::Waits(at) if !self.dialling.is_empty() => self.dialling[at % dialling].1.awaiting_proxy(),
             Step::Put(at) if !self.held.is_empty() => {
                 let (key, place, connection) = self.held.remove(at % held);
                 world.pool.put(place, key, connection);

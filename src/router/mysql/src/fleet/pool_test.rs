@@ -91,14 +91,14 @@ impl World {
     }
 
     /// A connection for `key` from whatever the pool granted.
-    fn connected(&self, key: &TestKey, grant: Grant<TestKey, Connection>) -> (TestPlace, Connection) {
+    fn connected(&self, key: &TestKey, grant: PoolGrant<TestKey, Connection>) -> (TestPlace, Connection) {
         match grant {
-            Grant::Idle(place, connection) => {
+            PoolGrant::Idle(place, connection) => {
                 assert_eq!(connection.key, *key);
                 assert!(connection.has_no_pending_input());
                 (place, connection)
             }
-            Grant::Dial(dial) => (dial.succeeded(), self.dialled(key)),
+            PoolGrant::Dial(dial) => (dial.succeeded(), self.dialled(key)),
         }
     }
 
@@ -121,7 +121,7 @@ fn key(node: &str, epoch: u64, user: u8) -> TestKey {
     TestKey(node.into(), Epoch(epoch), user)
 }
 
-fn granted(waiting: Result<Acquisition<TestKey, Connection>, AcquireError>) -> Grant<TestKey, Connection> {
+fn granted(waiting: Result<Acquisition<TestKey, Connection>, AcquireError>) -> PoolGrant<TestKey, Connection> {
     match waiting {
         Ok(Acquisition::Granted(grant)) => grant,
         other => panic!("{other:?}"),
@@ -136,8 +136,8 @@ async fn the_last_one_given_back_is_given_out_first_and_only_to_whom_it_fits() {
     let warm = second.1.quiet.clone();
     world.pool.put(first.0, ada.clone(), first.1);
     world.pool.put(second.0, ada.clone(), second.1);
-    assert!(matches!(world.pool.take(&bob).await, Ok(Grant::Dial(_))));
-    let Ok(Grant::Idle(_, connection)) = world.pool.take(&ada).await else {
+    assert!(matches!(world.pool.take(&bob).await, Ok(PoolGrant::Dial(_))));
+    let Ok(PoolGrant::Idle(_, connection)) = world.pool.take(&ada).await else {
         panic!("there was one");
     };
     assert!(Arc::ptr_eq(&connection.quiet, &warm));
@@ -157,13 +157,13 @@ async fn who_waits_makes_others_give_back_and_is_served_in_order() {
     assert!(place.has_waiters());
     assert_eq!(world.pool.counts().read(), (0, 1, 2));
     world.pool.put(place, ada.clone(), connection);
-    let Ok(Grant::Idle(place, connection)) = one.try_recv() else {
+    let Ok(PoolGrant::Idle(place, connection)) = one.try_recv() else {
         panic!("handed over");
     };
     assert!(two.try_recv().is_err() && place.has_waiters());
     // The connection does not match the next session, which gets its permit instead.
     world.pool.put(place, ada, connection);
-    let Ok(Grant::Dial(dial)) = two.try_recv() else {
+    let Ok(PoolGrant::Dial(dial)) = two.try_recv() else {
         panic!("a place");
     };
     assert_eq!(world.living.load(Ordering::Relaxed), 0);
@@ -183,10 +183,10 @@ async fn while_the_window_is_full_connections_that_come_back_serve_who_waits() {
     // The first success lets two more dial, by the order in which they came.
     let (place, connection) = world.connected(&ada, dialling.pop().unwrap());
     assert!(place.has_waiters());
-    assert!(matches!(one.try_recv(), Ok(Grant::Dial(_))));
-    assert!(matches!(two.try_recv(), Ok(Grant::Dial(_))));
+    assert!(matches!(one.try_recv(), Ok(PoolGrant::Dial(_))));
+    assert!(matches!(two.try_recv(), Ok(PoolGrant::Dial(_))));
     // `one` and `two` were dropped: there is room for the third.
-    assert!(matches!(three.try_recv(), Ok(Grant::Dial(_))));
+    assert!(matches!(three.try_recv(), Ok(PoolGrant::Dial(_))));
     dialling.push(granted(world.try_take(&ada)));
     dialling.push(granted(world.try_take(&ada)));
     let (Ok(Acquisition::Queued(mut other)), Ok(Acquisition::Queued(mut same))) =
@@ -196,15 +196,18 @@ async fn while_the_window_is_full_connections_that_come_back_serve_who_waits() {
     };
     world.pool.put(place, ada, connection);
     assert!(other.try_recv().is_err(), "it does not fit");
-    assert!(matches!(same.try_recv(), Ok(Grant::Idle(..))), "it fits who came later");
-    let Some(Grant::Dial(failed)) = dialling.pop() else {
+    assert!(
+        matches!(same.try_recv(), Ok(PoolGrant::Idle(..))),
+        "it fits who came later"
+    );
+    let Some(PoolGrant::Dial(failed)) = dialling.pop() else {
         panic!("a dial");
     };
     failed.failed();
     assert!(other.try_recv().is_err(), "the window has shrunk");
-    assert_eq!(world.pool.dial_window(&"m1".into()), 4);
+    assert_eq!(world.pool.dial_limit(&"m1".into()), 4);
     dialling.truncate(3);
-    assert!(matches!(other.try_recv(), Ok(Grant::Dial(_))));
+    assert!(matches!(other.try_recv(), Ok(PoolGrant::Dial(_))));
 }
 
 #[tokio::test]
@@ -255,7 +258,7 @@ async fn a_server_with_too_many_connections_makes_sessions_wait_for_each_other()
     let world = World::new(4, 4, 8);
     let ada = key("m1", 1, 1);
     let (place, connection) = world.connected(&ada, granted(world.try_take(&ada)));
-    let Grant::Dial(refused) = granted(world.try_take(&ada)) else {
+    let PoolGrant::Dial(refused) = granted(world.try_take(&ada)) else {
         panic!("a place");
     };
     refused.server_full();
@@ -264,7 +267,7 @@ async fn a_server_with_too_many_connections_makes_sessions_wait_for_each_other()
     };
     assert!(place.has_waiters());
     world.pool.put(place, ada.clone(), connection);
-    let Ok(Grant::Idle(place, _)) = waits.try_recv() else {
+    let Ok(PoolGrant::Idle(place, _)) = waits.try_recv() else {
         panic!("handed over");
     };
     // The next sweep allows another attempt.
@@ -272,7 +275,7 @@ async fn a_server_with_too_many_connections_makes_sessions_wait_for_each_other()
         panic!("still crowded");
     };
     world.pool.sweep(|_, _, _| true);
-    assert!(matches!(tries.try_recv(), Ok(Grant::Dial(_))));
+    assert!(matches!(tries.try_recv(), Ok(PoolGrant::Dial(_))));
     drop(place);
 }
 

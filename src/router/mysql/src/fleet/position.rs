@@ -6,14 +6,14 @@ use bytes::Bytes;
 use quorate_model::{Epoch, Moment};
 
 use super::lag::{Heartbeat, PollSample};
-use crate::session::defaults::Defaults;
+use crate::session::defaults::SessionDefaults;
 
 /// Returns one row: the applied position, the binlog position, the latest heartbeat, and the defaults for new sessions.
 pub(crate) static POLL_QUERY: LazyLock<String> = LazyLock::new(|| {
     format!(
         "SELECT @@GLOBAL.gtid_slave_pos, @@GLOBAL.gtid_binlog_pos, \
          (SELECT CONCAT(epoch, ':', beat) FROM quorate.heartbeat WHERE id = 1), {}",
-        Defaults::of_server()
+        SessionDefaults::of_server()
     )
 });
 /// The query for the [read index](super::read_index).
@@ -30,7 +30,7 @@ pub(crate) enum Role {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PollResult {
     pub(crate) reading: PollSample,
-    pub(crate) defaults: Defaults,
+    pub(crate) defaults: SessionDefaults,
 }
 
 /// Parses the result of `POLL_QUERY`; `None` if it is malformed.
@@ -54,7 +54,7 @@ pub(crate) fn parse(rows: &[Vec<Option<Bytes>>], role: Role, sent_at: Moment) ->
     };
     Some(PollResult {
         reading,
-        defaults: defaults.as_deref().and_then(Defaults::parse).unwrap_or_default(),
+        defaults: defaults.as_deref().and_then(SessionDefaults::parse).unwrap_or_default(),
     })
 }
 
@@ -102,7 +102,7 @@ mod tests {
         let heartbeat = of(Role::Replica).heartbeat.unwrap();
         assert_eq!((heartbeat.epoch, heartbeat.written_ms), (Epoch(2), 1234));
         let answer = parse(&rows, Role::Primary, Moment::ZERO).unwrap();
-        assert_eq!(answer.defaults, Defaults::with(&[]));
+        assert_eq!(answer.defaults, SessionDefaults::with(&[]));
     }
 
     #[test]

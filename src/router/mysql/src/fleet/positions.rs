@@ -19,7 +19,7 @@ use super::agent_positions::AgentPositions;
 use super::liveness::Liveness;
 use super::read_index::ReadIndex;
 use super::stall_detector::StallDetector;
-use crate::session::defaults::Defaults;
+use crate::session::defaults::SessionDefaults;
 
 /// How long a failed server is avoided. The supervisors remove it from the route table in about the same time.
 const FAILURE_BACKOFF: Duration = Duration::from_secs(1);
@@ -74,7 +74,7 @@ pub(crate) struct Server {
     /// The lag in the low bits and the measurement time in the rest, both in milliseconds; 0 if unknown.
     lag: AtomicU64,
     /// Its global variable values at the last poll.
-    defaults: ArcSwap<Defaults>,
+    defaults: ArcSwap<SessionDefaults>,
 }
 
 /// A node's load, latency and health.
@@ -291,11 +291,11 @@ impl Server {
     }
 
     /// The variable values that a new connection to it starts with.
-    pub(crate) fn defaults(&self) -> Arc<Defaults> {
+    pub(crate) fn defaults(&self) -> Arc<SessionDefaults> {
         self.defaults.load_full()
     }
 
-    pub(crate) fn set_defaults(&self, defaults: Defaults) {
+    pub(crate) fn set_defaults(&self, defaults: SessionDefaults) {
         if **self.defaults.load() != defaults {
             self.defaults.store(Arc::new(defaults));
         }

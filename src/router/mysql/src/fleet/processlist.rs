@@ -160,7 +160,7 @@ mod tests {
 
     use super::super::registry::Registry;
     use super::*;
-    use crate::session::route::Side;
+    use crate::session::route::ServerRole;
 
     fn nodes() -> Vec<NodeId> {
         ["m1", "m2", "m3"].map(NodeId::from).into()
@@ -197,9 +197,9 @@ mod tests {
             info.set_user(user);
             info
         });
-        for (side, node, thread) in [(Side::Primary, "m1", 10), (Side::Replica, "m2", 10)] {
+        for (server_role, node, thread) in [(ServerRole::Primary, "m1", 10), (ServerRole::Replica, "m2", 10)] {
             let node = node.into();
-            reading.set_backend(side, Some(Backend { node, thread }));
+            reading.set_backend(server_role, Some(Backend { node, thread }));
         }
         let primary = listing("m1", &[("10", "app", "Sleep"), ("11", "app", "Sleep")]);
         let replica = [

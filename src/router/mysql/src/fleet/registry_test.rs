@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::fleet::session_info::CAUSE_CHARS;
-use crate::session::route::Side;
+use crate::session::route::ServerRole;
 
 const NOW: Moment = Moment::from_micros(1_000_000);
 
@@ -79,7 +79,7 @@ fn a_card_tells_what_a_person_asks() {
         node: "m1".into(),
         thread: 42,
     };
-    session.set_backend(Side::Primary, Some(thread.clone()));
+    session.set_backend(ServerRole::Primary, Some(thread.clone()));
     let [seen] = <[_; 1]>::try_from(registry.snapshot()).unwrap();
     assert_eq!(
         (seen.user.as_str(), seen.database.as_str(), seen.current_command),
@@ -88,7 +88,7 @@ fn a_card_tells_what_a_person_asks() {
     assert_eq!(seen.backends, [Some(thread), None]);
     assert_eq!(seen.pins.len(), 1);
     assert!(seen.pins[0].cause.starts_with("SELECT GET_LOCK") && seen.pins[0].cause.len() == CAUSE_CHARS);
-    session.end(Side::Replica);
+    session.end(ServerRole::Replica);
     session.set_pins(&[], NOW);
     let seen = session.snapshot();
     assert_eq!(

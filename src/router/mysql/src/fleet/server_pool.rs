@@ -13,7 +13,7 @@ use quorate_model::{Epoch, Moment};
 use quorate_router_core::config::LiveConfig;
 use tokio::sync::{oneshot, watch};
 
-use super::permit::{Dial, Grant, Permit};
+use super::permit::{Dial, Permit, PoolGrant};
 use super::pooled::{AcquireError, Key, Pooled};
 use super::slow_start::{DialOutcome, Dials};
 
@@ -62,14 +62,14 @@ struct Idle<K, B> {
 #[derive(Debug)]
 struct Waiter<K: Key, B: Pooled> {
     key: K,
-    sender: oneshot::Sender<Grant<K, B>>,
+    sender: oneshot::Sender<PoolGrant<K, B>>,
 }
 
 /// An immediate or a pending grant.
 #[derive(Debug)]
 pub(super) enum Acquisition<K: Key, B: Pooled> {
-    Granted(Grant<K, B>),
-    Queued(oneshot::Receiver<Grant<K, B>>),
+    Granted(PoolGrant<K, B>),
+    Queued(oneshot::Receiver<PoolGrant<K, B>>),
 }
 
 /// The pool's counters, for tests.
@@ -93,8 +93,8 @@ struct Deferred<K: Key, B: Pooled> {
 
 /// A waiter and its grant.
 struct Served<K: Key, B: Pooled> {
-    sender: oneshot::Sender<Grant<K, B>>,
-    grant: Grant<K, B>,
+    sender: oneshot::Sender<PoolGrant<K, B>>,
+    grant: PoolGrant<K, B>,
 }
 
 impl Counts {
@@ -238,7 +238,7 @@ impl<K: Key, B: Pooled> ServerPool<K, B> {
     }
 
     /// Records that a dial is waiting for the agent's proxy to open.
-    pub(super) fn dial_awaits_admission(self: &Arc<Self>) {
+    pub(super) fn dial_awaits_proxy(self: &Arc<Self>) {
         let mut deferred = Deferred::new();
         {
             let mut state = self.lock();
@@ -313,12 +313,12 @@ impl<K: Key, B: Pooled> ServerPool<K, B> {
         key: &K,
         max: usize,
         deferred: &mut Deferred<K, B>,
-    ) -> Option<Grant<K, B>> {
+    ) -> Option<PoolGrant<K, B>> {
         while let Some(at) = state.idle.iter().rposition(|idle| idle.key.fits(key)) {
             let idle = state.idle.remove(at);
             self.counts.idle.fetch_sub(1, Ordering::Relaxed);
             if idle.connection.has_no_pending_input() {
-                return Some(Grant::Idle(Permit::new(self.clone()), idle.connection));
+                return Some(PoolGrant::Idle(Permit::new(self.clone()), idle.connection));
             }
             self.release_permits(state, 1);
             deferred.dropped.push(idle);
@@ -331,7 +331,7 @@ impl<K: Key, B: Pooled> ServerPool<K, B> {
         }
         state.open += 1;
         self.counts.open.fetch_add(1, Ordering::Relaxed);
-        Some(Grant::Dial(Dial::new(self.clone())))
+        Some(PoolGrant::Dial(Dial::new(self.clone())))
     }
 
     /// Closes an idle connection.

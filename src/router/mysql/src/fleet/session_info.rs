@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use quorate_model::{Moment, NodeId};
 use tokio::sync::Notify;
 
-use crate::session::route::Side;
+use crate::session::route::ServerRole;
 
 /// Most characters shown of the statement that caused a pin.
 pub(super) const CAUSE_CHARS: usize = 120;
@@ -126,9 +126,9 @@ impl SessionInfo {
     }
 
     /// Records the end of a command.
-    pub(crate) fn end(&self, on: Side) {
+    pub(crate) fn end(&self, on: ServerRole) {
         self.current_command.fetch_and(!COMMAND_MASK, Ordering::Relaxed);
-        if on == Side::Replica {
+        if on == ServerRole::Replica {
             self.on_replica.fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -144,12 +144,12 @@ impl SessionInfo {
     }
 
     /// Records that a server connection was attached or released.
-    pub(crate) fn set_backend(&self, side: Side, backend: Option<Backend>) {
+    pub(crate) fn set_backend(&self, server_role: ServerRole, backend: Option<Backend>) {
         let mut details = self.details();
         let [primary, replica] = &mut details.backends;
-        match side {
-            Side::Primary => *primary = backend,
-            Side::Replica => *replica = backend,
+        match server_role {
+            ServerRole::Primary => *primary = backend,
+            ServerRole::Replica => *replica = backend,
         }
     }
 

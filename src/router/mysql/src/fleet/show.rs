@@ -75,7 +75,11 @@ pub(crate) fn routes(fleet: &Fleet, dials: impl Fn(&NodeId) -> u32, reads: &Read
 }
 
 fn route(view: &FleetView, server: &Server, reads: &Reads, now: Moment) -> Vec<String> {
-    let is = |leader: &Option<Arc<Server>>| leader.as_ref().is_some_and(|leader| leader.node() == server.node());
+    let is = |candidate: &Option<Arc<Server>>| {
+        candidate
+            .as_ref()
+            .is_some_and(|candidate| candidate.node() == server.node())
+    };
     let (is_primary, is_elected) = (is(&view.primary), is(&view.elected));
     let read = match check_eligible(server, &ReadRequest::unconstrained(now, reads)) {
         Ok(()) => "yes".to_owned(),

@@ -30,7 +30,7 @@ impl TargetTable {
 
     /// The table that a statement changes.
     pub(crate) fn of(sql: &[u8]) -> Self {
-        ParsedDml::of_table(sql).map_or(Self::ANY, |shape| Self::named(shape.table))
+        ParsedDml::of_table(sql).map_or(Self::ANY, |dml| Self::named(dml.table))
     }
 
     /// Whether the two may be the same table.

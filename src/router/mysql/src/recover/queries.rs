@@ -91,12 +91,14 @@ pub(super) async fn look_up_tables<S: AsyncRead + AsyncWrite + Unpin>(
     ready: &[OutcomeQuery],
 ) -> Result<TableDefinitions, QueryError> {
     let mut columns = TableDefinitions::new();
-    for question in ready {
-        let Some(LoggedAs::Rows(tally)) = search.found(question.marker()).and_then(|found| found.logged.as_ref())
+    for outcome_query in ready {
+        let Some(LoggedAs::Rows(tally)) = search
+            .found(outcome_query.marker())
+            .and_then(|found| found.logged.as_ref())
         else {
             continue;
         };
-        let Some((schema, name, count)) = tally.table_to_look_up(question.counts_matched_rows()) else {
+        let Some((schema, name, count)) = tally.table_to_look_up(outcome_query.counts_matched_rows()) else {
             continue;
         };
         let key = table_key((schema, name, count));

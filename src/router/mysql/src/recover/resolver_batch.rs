@@ -31,7 +31,7 @@ use crate::auth::rows::QueryError;
 /// An outcome query that has no verdict yet.
 #[derive(Debug)]
 pub(super) struct Pending {
-    pub(super) question: OutcomeQuery,
+    pub(super) outcome_query: OutcomeQuery,
     pub(super) answer: oneshot::Sender<Verdict>,
     pub(super) until: Instant,
     /// Why the last round reached no verdict.
@@ -60,14 +60,14 @@ pub(super) async fn round<P: Primary>(
 ) -> Result<(), String> {
     let failed = |error: QueryError| format!("the current primary cannot be queried ({error})");
     // In a later epoch the primary is another server, where the thread id is meaningless.
-    let is_current_epoch = |question: &OutcomeQuery| question.epoch >= epoch;
-    let has_failed_over = pending.iter().any(|pending| !is_current_epoch(&pending.question));
+    let is_current_epoch = |outcome_query: &OutcomeQuery| outcome_query.epoch >= epoch;
+    let has_failed_over = pending.iter().any(|pending| !is_current_epoch(&pending.outcome_query));
     let (mut control, preopened) = connect(primary, has_failed_over).await?;
     let current_threads: Vec<_> = pending
         .iter()
-        .map(|pending| pending.question)
+        .map(|pending| pending.outcome_query)
         .filter(is_current_epoch)
-        .map(|question| question.thread)
+        .map(|outcome_query| outcome_query.thread)
         .collect();
     let running = match current_threads.as_slice() {
         [] => Some(Vec::new()),
@@ -83,20 +83,20 @@ pub(super) async fn round<P: Primary>(
         return Ok(());
     }
     let is_gone = |thread: u32| running.as_ref().is_some_and(|ids| !ids.contains(&u64::from(thread)));
-    let is_ready = |question: &OutcomeQuery| {
-        position.last >= until(question) || is_current_epoch(question) && is_gone(question.thread)
+    let is_ready = |outcome_query: &OutcomeQuery| {
+        position.last >= until(outcome_query) || is_current_epoch(outcome_query) && is_gone(outcome_query.thread)
     };
     let ready: Vec<OutcomeQuery> = pending
         .iter()
-        .map(|pending| pending.question)
+        .map(|pending| pending.outcome_query)
         .filter(is_ready)
         .collect();
-    let lowest = ready.iter().map(|question| question.after).min();
+    let lowest = ready.iter().map(|outcome_query| outcome_query.after).min();
     let (search, scanned) = search_for(&ready, primary, preopened, limits, &position).await;
     let columns = look_up_tables(&mut control, &search, &ready).await.map_err(failed)?;
-    let is_ambiguous = |question: &&OutcomeQuery| {
+    let is_ambiguous = |outcome_query: &&OutcomeQuery| {
         search
-            .ambiguity_between(question.after, until(question), TargetTable::ANY)
+            .ambiguity_between(outcome_query.after, until(outcome_query), TargetTable::ANY)
             .is_some()
     };
     let names = match ready.iter().find(is_ambiguous) {
@@ -105,15 +105,21 @@ pub(super) async fn round<P: Primary>(
     };
     // There is no await below, so cancelling the round cannot lose a query.
     for mut entry in std::mem::take(pending) {
-        let question = &entry.question;
+        let outcome_query = &entry.outcome_query;
         let verdict = match &scanned {
-            _ if !is_ready(question) && running.is_some() => Err(THREAD_STILL_ACTIVE.to_owned()),
-            _ if !is_ready(question) => Err(NO_PROCESS_PRIVILEGE.to_owned()),
+            _ if !is_ready(outcome_query) && running.is_some() => Err(THREAD_STILL_ACTIVE.to_owned()),
+            _ if !is_ready(outcome_query) => Err(NO_PROCESS_PRIVILEGE.to_owned()),
             // A failed scan is final only for the queries that needed its start position. The others can retry from a
             // later one.
-            Err(why) if Some(question.after) == lowest => Ok(Verdict::Unprovable { why: why.clone() }),
+            Err(why) if Some(outcome_query.after) == lowest => Ok(Verdict::Unprovable { why: why.clone() }),
             Err(why) => Err(why.clone()),
-            Ok(()) => decide(&search, question, &position, primary.replicated(), (&columns, &names)),
+            Ok(()) => decide(
+                &search,
+                outcome_query,
+                &position,
+                primary.replicated(),
+                (&columns, &names),
+            ),
         };
         match verdict {
             Ok(verdict) => drop(entry.answer.send(verdict)),
@@ -129,19 +135,23 @@ pub(super) async fn round<P: Primary>(
 /// Searches the binlog for the queries' markers, from the earliest position that any of them needs. Also returns
 /// whether the scan succeeded.
 async fn search_for<P: Primary>(
-    questions: &[OutcomeQuery],
+    outcome_queries: &[OutcomeQuery],
     primary: &P,
     preopened: Option<Binlog<P::Stream>>,
     limits: Limits,
     position: &Position,
 ) -> (BinlogSearch, Result<(), String>) {
-    let mut search = BinlogSearch::new(questions.iter().map(|question| (question.marker(), question.after)));
-    let first = questions.iter().min_by_key(|question| question.after);
+    let mut search = BinlogSearch::new(
+        outcome_queries
+            .iter()
+            .map(|outcome_query| (outcome_query.marker(), outcome_query.after)),
+    );
+    let first = outcome_queries.iter().min_by_key(|outcome_query| outcome_query.after);
     let Some(first) = first.filter(|first| position.last > first.after) else {
         return (search, Ok(()));
     };
     let start_candidates = position.start_candidates(first.after, first.epoch.first_seq());
-    let keys: Vec<Key> = questions.iter().map(|question| question.key).collect();
+    let keys: Vec<Key> = outcome_queries.iter().map(|outcome_query| outcome_query.key).collect();
     let scanned = scan(primary, preopened, limits, (start_candidates, &keys), &mut search).await;
     (search, scanned)
 }
@@ -166,36 +176,39 @@ async fn connect<P: Primary>(primary: &P, failed_over: bool) -> Result<(P::Strea
 /// The verdict for one query, or the reason why there is none yet.
 fn decide(
     binlog_search: &BinlogSearch,
-    question: &OutcomeQuery,
+    outcome_query: &OutcomeQuery,
     position: &Position,
     replicated: u64,
     (columns, names): (&TableDefinitions, &TableNames),
 ) -> Result<Verdict, String> {
-    let until = until(question);
+    let until = until(outcome_query);
     // The search ignores markers up to `after`, so it has covered none of the write's epoch.
-    if question.after >= until {
+    if outcome_query.after >= until {
         let why = BOUND_BEYOND_EPOCH.to_owned();
         return Ok(Verdict::Unprovable { why });
     }
     let epoch_has_ended = binlog_search.last_seq() >= until;
-    if let Some(found) = binlog_search.found(question.marker()).filter(|found| found.seq < until) {
+    if let Some(found) = binlog_search
+        .found(outcome_query.marker())
+        .filter(|found| found.seq < until)
+    {
         // The next epoch's first transaction was acknowledged, which makes everything before it durable.
         return if epoch_has_ended || replicated >= found.seq {
-            Ok(confirm(found, question, columns))
+            Ok(confirm(found, outcome_query, columns))
         } else {
             Err(format!("sequence number {} is on no replica yet", found.seq))
         };
     }
     let is_fully_scanned =
-        epoch_has_ended || position.last < until && binlog_search.last_seq().max(question.after) >= position.last;
-    if !is_fully_scanned || position.last < question.after {
+        epoch_has_ended || position.last < until && binlog_search.last_seq().max(outcome_query.after) >= position.last;
+    if !is_fully_scanned || position.last < outcome_query.after {
         return Err(format!(
             "the primary's binlog ends at sequence number {}, before the next epoch",
             position.last
         ));
     }
     Ok(
-        match binlog_search.ambiguity_between(question.after, until, names.resolve_target(question.target)) {
+        match binlog_search.ambiguity_between(outcome_query.after, until, names.resolve_target(outcome_query.target)) {
             Some(why) => Verdict::Unprovable { why: why.to_owned() },
             None => Verdict::NotCommitted,
         },
@@ -203,15 +216,15 @@ fn decide(
 }
 
 /// The verdict for a write whose marker was found, with its result if that can be reconstructed.
-fn confirm(found: &MarkerMatch, question: &OutcomeQuery, columns: &TableDefinitions) -> Verdict {
+fn confirm(found: &MarkerMatch, outcome_query: &OutcomeQuery, columns: &TableDefinitions) -> Verdict {
     let seq = found.seq;
     let may_be_bulk = matches!(&found.logged, Some(LoggedAs::Rows(tally)) if tally.may_span_transactions());
-    if matches!(question.kind, LookupKind::Statement { .. }) && (may_be_bulk || found.is_repeated) {
+    if matches!(outcome_query.kind, LookupKind::Statement { .. }) && (may_be_bulk || found.is_repeated) {
         return Verdict::Unprovable {
             why: format!("it was carried out row by row from sequence number {seq}, and some rows may be missing"),
         };
     }
-    let result = match (question.kind, &found.logged) {
+    let result = match (outcome_query.kind, &found.logged) {
         (LookupKind::Transaction, _) => Ok((0, InsertId::default())),
         _ if !found.transactional && !matches!(found.logged, Some(LoggedAs::Text { .. })) => Err(PARTIAL),
         (LookupKind::Ddl, Some(LoggedAs::Text { error: 0, affected })) => Ok((*affected, InsertId::default())),
@@ -293,8 +306,8 @@ fn unreachable(error: &io::Error) -> String {
 }
 
 /// The first sequence number of the next epoch, an exclusive upper bound for the write.
-const fn until(question: &OutcomeQuery) -> u64 {
-    question.epoch.next().first_seq()
+const fn until(outcome_query: &OutcomeQuery) -> u64 {
+    outcome_query.epoch.next().first_seq()
 }
 
 #[cfg(test)]
@@ -303,7 +316,7 @@ mod tests {
 
     /// The verdict on a write of epoch 3, from a search that has reached epoch 4 without finding its marker.
     fn verdict(after: u64) -> Result<Verdict, String> {
-        let question = OutcomeQuery {
+        let outcome_query = OutcomeQuery {
             key: Key::new(1),
             after,
             kind: LookupKind::Transaction,
@@ -315,11 +328,11 @@ mod tests {
         position.last = Epoch(4).first_seq() + 1;
         // The event's header, sequence number, domain and flags.
         let gtid_event = [&[0, 0, 0, 0, 162][..], &[0; 14], &position.last.to_le_bytes(), &[0; 5]].concat();
-        let mut search = BinlogSearch::new([(question.marker(), after)]);
+        let mut search = BinlogSearch::new([(outcome_query.marker(), after)]);
         search.process_event(&gtid_event, false).unwrap();
         decide(
             &search,
-            &question,
+            &outcome_query,
             &position,
             0,
             (&TableDefinitions::new(), &TableNames::default()),

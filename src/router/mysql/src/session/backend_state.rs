@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 
-use super::defaults::Defaults;
+use super::defaults::SessionDefaults;
 use super::journal::Entry;
-use super::route::Side;
+use super::route::ServerRole;
 use super::state::SessionState;
 use super::statements::{ParseContext, ServerStatement};
 use crate::wire::command::Command;
@@ -32,12 +32,12 @@ pub(crate) const ROLE_KEY: &str = "role";
 /// The server-side state of a connection, as it will be once `outbound` has been executed.
 #[derive(Debug)]
 pub(crate) struct BackendState {
-    pub(crate) side: Side,
+    pub(crate) server_role: ServerRole,
     pub(crate) status: Status,
     /// Whether the server may omit column definitions.
     pub(crate) caches_metadata: bool,
     /// The variable values that it has after a reset.
-    pub(crate) defaults: Arc<Defaults>,
+    pub(crate) defaults: Arc<SessionDefaults>,
     /// The journal version applied to this connection.
     pub(crate) journal_version: u64,
     pub(crate) database: Option<Box<str>>,
@@ -81,9 +81,14 @@ pub(crate) enum InternalReply {
 
 impl BackendState {
     /// The state after a login.
-    pub(crate) fn new(side: Side, status: Status, caches_metadata: bool, defaults: Arc<Defaults>) -> Self {
+    pub(crate) fn new(
+        server_role: ServerRole,
+        status: Status,
+        caches_metadata: bool,
+        defaults: Arc<SessionDefaults>,
+    ) -> Self {
         Self {
-            side,
+            server_role,
             status,
             caches_metadata,
             defaults,
@@ -138,7 +143,7 @@ impl BackendState {
             self.select_database(database);
             self.database = Some(database.clone());
         }
-        let is_primary = self.side == Side::Primary;
+        let is_primary = self.server_role == ServerRole::Primary;
         let wanted = |entry: &&Entry| is_primary || !entry.is(READ_ONLY_KEY);
         for entry in session.journal.since(self.journal_version).filter(wanted) {
             self.queue(&entry.sql);
@@ -170,10 +175,10 @@ impl BackendState {
             self.queue(&statement);
             cannot_fail = false;
         }
-        match (self.side, session.last_insert_id.value) {
-            (Side::Replica, _) => self.queue(READ_ONLY),
-            (Side::Primary, 0) => {}
-            (Side::Primary, id) => self.queue(&format!("SET last_insert_id={id}")),
+        match (self.server_role, session.last_insert_id.value) {
+            (ServerRole::Replica, _) => self.queue(READ_ONLY),
+            (ServerRole::Primary, 0) => {}
+            (ServerRole::Primary, id) => self.queue(&format!("SET last_insert_id={id}")),
         }
         cannot_fail
     }

@@ -18,9 +18,9 @@ static SESSION_11: LazyLock<String> = LazyLock::new(|| SESSION_10.replace(ISOLAT
 
 /// The values of [`SESSION_DEFAULTS`], in that order. Empty if they are unknown.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Defaults(Box<str>);
+pub(crate) struct SessionDefaults(Box<str>);
 
-impl Defaults {
+impl SessionDefaults {
     /// The SQL expression for a server's global values.
     pub(crate) fn of_server() -> &'static str {
         &GLOBAL
@@ -80,8 +80,8 @@ mod tests {
 
     #[test]
     fn only_differing_values_are_set() {
-        let server = Defaults::with(&[("time_zone", "SYSTEM"), (ISOLATION, "REPEATABLE-READ")]);
-        let session = Defaults::with(&[("time_zone", "+09:00"), (ISOLATION, "READ-COMMITTED")]);
+        let server = SessionDefaults::with(&[("time_zone", "SYSTEM"), (ISOLATION, "REPEATABLE-READ")]);
+        let session = SessionDefaults::with(&[("time_zone", "+09:00"), (ISOLATION, "READ-COMMITTED")]);
         assert_eq!(
             session.statements(&server),
             [
@@ -94,9 +94,9 @@ mod tests {
 
     #[test]
     fn unknown_values_are_not_set_and_never_assumed() {
-        let (known, unknown) = (Defaults::with(&[]), Defaults::default());
+        let (known, unknown) = (SessionDefaults::with(&[]), SessionDefaults::default());
         assert!(unknown.statements(&known).is_empty());
         assert_eq!(known.statements(&unknown).len(), SESSION_DEFAULTS.len());
-        assert_eq!(Defaults::parse(b"ON|1"), None);
+        assert_eq!(SessionDefaults::parse(b"ON|1"), None);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::needs::{Effect, Placement};
 use super::request::{ClientCommand, find};
-use super::route::Side;
+use super::route::ServerRole;
 use super::state::SessionState;
 use crate::sql::set::values::unscoped_assignments;
 use crate::sql::verdict::Facts;
@@ -30,7 +30,7 @@ pub(crate) enum FollowUp {
 pub(crate) fn required_follow_up(
     state: &SessionState,
     command: &ClientCommand<'_>,
-    side: Side,
+    server_role: ServerRole,
     outcome: &Outcome,
 ) -> Option<FollowUp> {
     let request = command.request;
@@ -43,7 +43,7 @@ pub(crate) fn required_follow_up(
     if may_set_variables && mentions_tracking(command.text()) {
         return Some(FollowUp::Tracking);
     }
-    if side == Side::Primary && failed && request.executes() {
+    if server_role == ServerRole::Primary && failed && request.executes() {
         let autocommits = state.transaction.is_none();
         let may_have_effects = match profile.effect {
             Effect::Unknown | Effect::Ddl | Effect::Session => true,
@@ -53,7 +53,7 @@ pub(crate) fn required_follow_up(
         };
         return may_have_effects.then_some(FollowUp::Failure);
     }
-    if request.command == Command::StmtBulkExecute && side == Side::Primary && outcome.gtid.is_none() {
+    if request.command == Command::StmtBulkExecute && server_role == ServerRole::Primary && outcome.gtid.is_none() {
         // In a transaction, the COMMIT reports it.
         return (!state.status.any(Status::IN_TRANS)).then_some(FollowUp::Position);
     }
@@ -62,7 +62,9 @@ pub(crate) fn required_follow_up(
             .next()
             .map(|_| FollowUp::Unscoped),
         // Such statements are rare. After others, the id is read when the session leaves its connection.
-        Effect::DmlReturning | Effect::Read if side == Side::Primary && state.last_insert_id.was_set_by(command) => {
+        Effect::DmlReturning | Effect::Read
+            if server_role == ServerRole::Primary && state.last_insert_id.was_set_by(command) =>
+        {
             Some(FollowUp::LastInsertId)
         }
         Effect::Read

@@ -107,8 +107,8 @@ fn in_flight(command: &ClientCommand<'_>) -> InFlight {
         (_, Effect::Session) if fully_buffered && command.mentions(b"autocommit") => InFlight::ImplicitCommit,
         (_, Effect::Savepoint | Effect::Session) if fully_buffered => InFlight::Repeatable,
         _ => match binlog_form(request) {
-            Some(mark) if profile.is_marked() => InFlight::Write {
-                binlog_form: mark,
+            Some(form) if profile.is_marked() => InFlight::Write {
+                binlog_form: form,
                 repeatable: fully_buffered && profile.effect != Effect::Load(true),
             },
             _ => InFlight::Other,

@@ -127,7 +127,7 @@ pub(crate) struct StatementProfile {
 impl StatementProfile {
     /// Whether it calls a routine, or could not be parsed.
     pub(crate) fn may_run_stored_code(&self) -> bool {
-        self.resource_change == ResourceChange::Opaque || self.facts.has(Facts::CALLS_ROUTINE)
+        self.resource_change == ResourceChange::Unknown || self.facts.has(Facts::CALLS_ROUTINE)
     }
 
     /// The profile of an unclassified statement.
@@ -154,14 +154,14 @@ impl StatementProfile {
     };
 
     /// The profile of a classified statement.
-    pub(crate) fn of(text: &[u8], verdict: &Classification<'_>) -> Self {
-        let placement = match verdict.class {
+    pub(crate) fn of(text: &[u8], classification: &Classification<'_>) -> Self {
+        let placement = match classification.class {
             Class::Read => Placement::Anywhere,
             Class::ReadOnPreviousServer => Placement::SameAsPrevious,
             _ => Placement::Primary,
         };
-        let read_only = matches!(verdict.class, Class::Begin(begin) if begin.read_only == Some(true));
-        let effect = effect(&verdict.class);
+        let read_only = matches!(classification.class, Class::Begin(begin) if begin.read_only == Some(true));
+        let effect = effect(&classification.class);
         let binlog_form = match effect {
             Effect::Dml | Effect::DmlReturning | Effect::Load(_) | Effect::Ddl => binlog_form_of(text),
             _ => BinlogForm::None,
@@ -170,17 +170,17 @@ impl StatementProfile {
             placement,
             effect,
             binlog_form,
-            facts: verdict.facts,
-            reads_data: verdict.accesses_data,
-            sets_next_transaction: matches!(verdict.class, Class::SetNextTransaction),
+            facts: classification.facts,
+            reads_data: classification.accesses_data,
+            sets_next_transaction: matches!(classification.class, Class::SetNextTransaction),
             read_only,
-            in_read_only_transaction: in_read_only_transaction(verdict),
-            is_kill: matches!(verdict.class, Class::Kill(_)),
-            resource_change: resource_change(verdict),
-            pin: pin(verdict),
-            why: verdict.why,
-            digest_hash: verdict.digest,
-            hints: hints(verdict),
+            in_read_only_transaction: in_read_only_transaction(classification),
+            is_kill: matches!(classification.class, Class::Kill(_)),
+            resource_change: resource_change(classification),
+            pin: pin(classification),
+            why: classification.why,
+            digest_hash: classification.digest,
+            hints: hints(classification),
         }
     }
 
@@ -235,12 +235,12 @@ fn effect(class: &Class<'_>) -> Effect {
     }
 }
 
-fn in_read_only_transaction(verdict: &Classification<'_>) -> InReadOnlyTransaction {
+fn in_read_only_transaction(classification: &Classification<'_>) -> InReadOnlyTransaction {
     // DDL on temporary tables does not commit implicitly.
     let temporary = [Facts::CREATES_TEMPORARY, Facts::DROPS_TEMPORARY];
-    match verdict.class {
+    match classification.class {
         Class::Begin(begin) if begin.read_only != Some(true) => InReadOnlyTransaction::End,
-        Class::Write(WriteKind::Ddl) if !temporary.iter().any(|fact| verdict.facts.has(*fact)) => {
+        Class::Write(WriteKind::Ddl) if !temporary.iter().any(|fact| classification.facts.has(*fact)) => {
             InReadOnlyTransaction::End
         }
         Class::SetGlobal | Class::SetPassword | Class::Write(WriteKind::Other) => InReadOnlyTransaction::Outside,
@@ -254,9 +254,9 @@ fn is_plain(completion: &Completion) -> bool {
     completion.chain != Some(true) && completion.release != Some(true)
 }
 
-fn pin(verdict: &Classification<'_>) -> Option<Pin> {
-    let facts = verdict.facts;
-    match verdict.class {
+fn pin(classification: &Classification<'_>) -> Option<Pin> {
+    let facts = classification.facts;
+    match classification.class {
         Class::TextPrepare { .. } => Some(Pin::PreparedText),
         Class::LockTables => Some(Pin::LockedTables),
         Class::Xa(Xa::Start | Xa::Within) => Some(Pin::XaTransaction),
@@ -272,15 +272,15 @@ fn pin(verdict: &Classification<'_>) -> Option<Pin> {
     }
 }
 
-fn resource_change(verdict: &Classification<'_>) -> ResourceChange {
-    let facts = verdict.facts;
-    match verdict.class {
+fn resource_change(classification: &Classification<'_>) -> ResourceChange {
+    let facts = classification.facts;
+    match classification.class {
         Class::UnlockTables => ResourceChange::UnlockTables,
         Class::Xa(Xa::End) => ResourceChange::EndXa,
         Class::TextPrepare { .. } => ResourceChange::PrepareText,
         Class::TextExecute { .. } => ResourceChange::ExecuteText,
         Class::TextDeallocate { .. } => ResourceChange::DeallocateText,
-        Class::Write(WriteKind::Call) | Class::Multi | Class::Unknown => ResourceChange::Opaque,
+        Class::Write(WriteKind::Call) | Class::Multi | Class::Unknown => ResourceChange::Unknown,
         _ if facts.has(Facts::RELEASES_ALL_LOCKS) => ResourceChange::ReleaseLocks,
         _ if facts.has(Facts::TAKES_USER_LOCK) => ResourceChange::TakeLock(facts.has(Facts::ONE_LOCK_CALL)),
         _ if facts.has(Facts::ONE_LOCK_CALL) => ResourceChange::ReleaseLock,
@@ -290,14 +290,14 @@ fn resource_change(verdict: &Classification<'_>) -> ResourceChange {
         Class::Read | Class::ReadPrimary | Class::ReadOnPreviousServer | Class::Session | Class::SetGlobal
             if facts.has(Facts::CALLS_ROUTINE) =>
         {
-            ResourceChange::Opaque
+            ResourceChange::Unknown
         }
         _ => ResourceChange::None,
     }
 }
 
-fn hints(verdict: &Classification<'_>) -> RoutingHints {
-    let Some(hint) = verdict.hint else {
+fn hints(classification: &Classification<'_>) -> RoutingHints {
+    let Some(hint) = classification.hint else {
         return RoutingHints::default();
     };
     let placement = hint.route.map(|route| match route {

@@ -32,7 +32,7 @@ pub(crate) enum Pin {
     /// Too many settings to replay, or settings whose values change by themselves.
     Settings,
     /// State that the server reported and that no statement explains.
-    Unexplained,
+    UnknownState,
 }
 
 impl Pin {
@@ -48,7 +48,7 @@ impl Pin {
         Self::InsertId,
         Self::Profiling,
         Self::Settings,
-        Self::Unexplained,
+        Self::UnknownState,
     ];
 
     /// The name shown to users.
@@ -65,7 +65,7 @@ impl Pin {
             Self::InsertId => "next id",
             Self::Profiling => "measurements",
             Self::Settings => "settings",
-            Self::Unexplained => "unexplained state",
+            Self::UnknownState => "unexplained state",
         }
     }
 
@@ -77,7 +77,7 @@ impl Pin {
             | Self::Handler
             | Self::Profiling
             | Self::Settings
-            | Self::Unexplained => true,
+            | Self::UnknownState => true,
             // Only the reads that mention the temporary table, prepared statement or variable go to the primary.
             Self::TemporaryTable
             | Self::PreparedText

@@ -75,7 +75,7 @@ impl Request {
     }
 
     /// Whether it neither executes anything nor needs the open transaction. Drivers ignore the errors of such commands.
-    pub(crate) const fn is_auxiliary(&self) -> bool {
+    pub(crate) const fn is_prepare_or_utility(&self) -> bool {
         matches!(
             self.command,
             Command::StmtPrepare | Command::Ping | Command::Statistics | Command::SetOption

@@ -26,7 +26,7 @@ pub(crate) enum ResourceChange {
     /// Ends the session's XA transaction. A session that has one cannot end another session's.
     EndXa,
     /// May acquire resources that its text does not show.
-    Opaque,
+    Unknown,
 }
 
 impl ResourceChange {

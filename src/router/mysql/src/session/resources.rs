@@ -34,7 +34,7 @@ pub(crate) struct SessionResources {
 struct TextStatement {
     name: Box<[u8]>,
     /// Executing it may acquire resources that its text does not show.
-    opaque: bool,
+    may_acquire_resources: bool,
 }
 
 impl SessionResources {
@@ -94,7 +94,7 @@ impl SessionResources {
             }
             ResourceChange::UnlockTables => return Some(Pin::LockedTables),
             ResourceChange::EndXa => return Some(Pin::XaTransaction),
-            ResourceChange::Opaque => (self.locks_unsure, self.handlers_unsure) = (true, true),
+            ResourceChange::Unknown => (self.locks_unsure, self.handlers_unsure) = (true, true),
             ResourceChange::None
             | ResourceChange::ReleaseLock
             | ResourceChange::PrepareText
@@ -105,16 +105,19 @@ impl SessionResources {
     }
 
     /// A statement was prepared as text.
-    pub(crate) fn prepared(&mut self, name: &[u8], opaque: bool) {
+    pub(crate) fn prepared(&mut self, name: &[u8], may_acquire_resources: bool) {
         if let Some(text) = self
             .text_statements
             .iter_mut()
             .find(|text| text.name.eq_ignore_ascii_case(name))
         {
-            text.opaque = opaque;
+            text.may_acquire_resources = may_acquire_resources;
         } else if self.text_statements.len() < TEXT_STATEMENTS_MAX {
             let name = name.into();
-            self.text_statements.push(TextStatement { name, opaque });
+            self.text_statements.push(TextStatement {
+                name,
+                may_acquire_resources,
+            });
         } else {
             self.text_statements_unsure = true;
         }
@@ -126,8 +129,8 @@ impl SessionResources {
             .text_statements
             .iter()
             .find(|text| text.name.eq_ignore_ascii_case(name));
-        if known.is_none_or(|text| text.opaque) {
-            self.apply_change(ResourceChange::Opaque, None);
+        if known.is_none_or(|text| text.may_acquire_resources) {
+            self.apply_change(ResourceChange::Unknown, None);
         }
     }
 
@@ -179,7 +182,7 @@ mod tests {
         for unseen in [
             ResourceChange::TakeLock(false),
             ResourceChange::TakeLock(true),
-            ResourceChange::Opaque,
+            ResourceChange::Unknown,
         ] {
             let mut held = SessionResources::default();
             held.apply_change(ResourceChange::TakeLock(true), Some(1));
@@ -212,7 +215,7 @@ mod tests {
             Some(Pin::Handler)
         );
         held.apply_change(ResourceChange::OpenHandler, None);
-        held.apply_change(ResourceChange::Opaque, None);
+        held.apply_change(ResourceChange::Unknown, None);
         assert_eq!(held.apply_change(ResourceChange::CloseHandler, None), None);
     }
 

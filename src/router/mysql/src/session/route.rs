@@ -10,7 +10,7 @@ use crate::sql::verdict::Facts;
 
 /// One of a session's two server connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Side {
+pub(crate) enum ServerRole {
     /// The primary.
     Primary,
     /// A replica, or the primary if none is eligible.
@@ -30,13 +30,13 @@ pub(crate) struct RoutingState<'a> {
     pub(crate) has_characteristics: bool,
     pub(crate) pins: &'a Pins,
     /// Where the last statement ran.
-    pub(crate) last_side: Side,
+    pub(crate) last_server_role: ServerRole,
 }
 
 /// A routing decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RouteDecision {
-    pub(crate) side: Side,
+    pub(crate) server_role: ServerRole,
     /// A node by the hash of its name, if a hint named one.
     pub(crate) node: Option<u64>,
     /// The reason, for display.
@@ -46,12 +46,12 @@ pub(crate) struct RouteDecision {
 /// Routes one statement by the rule in the module documentation.
 pub(crate) fn decide_route(profile: &StatementProfile, routing_state: &RoutingState<'_>) -> RouteDecision {
     let primary = |why| RouteDecision {
-        side: Side::Primary,
+        server_role: ServerRole::Primary,
         node: None,
         why,
     };
     let replica = |why| RouteDecision {
-        side: Side::Replica,
+        server_role: ServerRole::Replica,
         node: None,
         why,
     };
@@ -80,7 +80,8 @@ pub(crate) fn decide_route(profile: &StatementProfile, routing_state: &RoutingSt
     }
     match profile.placement {
         Placement::SameAsPrevious
-            if routing_state.last_side == Side::Replica && reads_pinned_variable(profile, routing_state.pins) =>
+            if routing_state.last_server_role == ServerRole::Replica
+                && reads_pinned_variable(profile, routing_state.pins) =>
         {
             primary(Pin::UserVariable.name())
         }
@@ -93,7 +94,7 @@ pub(crate) fn decide_route(profile: &StatementProfile, routing_state: &RoutingSt
         }
         Placement::Primary => primary(profile.why),
         Placement::SameAsPrevious => RouteDecision {
-            side: routing_state.last_side,
+            server_role: routing_state.last_server_role,
             node: None,
             why: profile.why,
         },
@@ -121,18 +122,20 @@ fn reads_pinned_variable(profile: &StatementProfile, pins: &Pins) -> bool {
 fn route_by_hint(placement: HintTarget, profile: &StatementProfile, routing_state: &RoutingState<'_>) -> RouteDecision {
     let reads = profile.effect == Effect::Read || profile.effect == Effect::Begin && profile.read_only;
     let writes = !reads || profile.facts.has(Facts::MAY_WRITE);
-    let to = |side, node, why| RouteDecision { side, node, why };
+    let to = |server_role, node, why| RouteDecision { server_role, node, why };
     let begins = profile.effect == Effect::Begin;
     match placement {
-        HintTarget::Primary => to(Side::Primary, None, "requested by a hint"),
+        HintTarget::Primary => to(ServerRole::Primary, None, "requested by a hint"),
         _ if begins && !routing_state.pins.is_empty() => {
-            to(Side::Primary, None, "a pin applies to the whole transaction")
+            to(ServerRole::Primary, None, "a pin applies to the whole transaction")
         }
-        _ if reads_pinned_variable(profile, routing_state.pins) => to(Side::Primary, None, Pin::UserVariable.name()),
-        _ if writes => to(Side::Primary, None, "a hint cannot send a write to a replica"),
-        HintTarget::Replica => to(Side::Replica, None, "requested by a hint"),
-        HintTarget::Last => to(routing_state.last_side, None, "requested by a hint"),
-        HintTarget::Node(node) => to(Side::Replica, Some(node), "a hint names the node"),
+        _ if reads_pinned_variable(profile, routing_state.pins) => {
+            to(ServerRole::Primary, None, Pin::UserVariable.name())
+        }
+        _ if writes => to(ServerRole::Primary, None, "a hint cannot send a write to a replica"),
+        HintTarget::Replica => to(ServerRole::Replica, None, "requested by a hint"),
+        HintTarget::Last => to(routing_state.last_server_role, None, "requested by a hint"),
+        HintTarget::Node(node) => to(ServerRole::Replica, Some(node), "a hint names the node"),
     }
 }
 

@@ -13,7 +13,7 @@ fn rested(pins: &Pins) -> RoutingState<'_> {
         autocommit: true,
         has_characteristics: false,
         pins,
-        last_side: Side::Primary,
+        last_server_role: ServerRole::Primary,
     }
 }
 
@@ -22,8 +22,8 @@ fn decided(text: &str, standing: &RoutingState<'_>) -> RouteDecision {
     decide_route(&StatementProfile::of(text.as_bytes(), &verdict), standing)
 }
 
-fn side(text: &str, standing: &RoutingState<'_>) -> Side {
-    decided(text, standing).side
+fn server_role(text: &str, standing: &RoutingState<'_>) -> ServerRole {
+    decided(text, standing).server_role
 }
 
 const READS: [&str; 4] = [
@@ -37,7 +37,7 @@ const READS: [&str; 4] = [
 fn a_session_at_rest_reads_from_replicas_and_writes_to_the_primary() {
     let pins = Pins::default();
     for text in READS {
-        assert_eq!(side(text, &rested(&pins)), Side::Replica, "{text}");
+        assert_eq!(server_role(text, &rested(&pins)), ServerRole::Replica, "{text}");
     }
     for text in [
         "INSERT INTO t VALUES (1)",
@@ -50,7 +50,7 @@ fn a_session_at_rest_reads_from_replicas_and_writes_to_the_primary() {
         "CALL p()",
         "not SQL at all",
     ] {
-        assert_eq!(side(text, &rested(&pins)), Side::Primary, "{text}");
+        assert_eq!(server_role(text, &rested(&pins)), ServerRole::Primary, "{text}");
     }
 }
 
@@ -62,10 +62,13 @@ fn without_autocommit_everything_goes_to_the_primary() {
         ..rested(&pins)
     };
     for text in READS {
-        assert_eq!(side(text, &standing), Side::Primary, "{text}");
+        assert_eq!(server_role(text, &standing), ServerRole::Primary, "{text}");
     }
     let hinted = decided("/* quorate route to replica */ SELECT 1", &standing);
-    assert_eq!((hinted.side, hinted.why), (Side::Primary, "autocommit is off"));
+    assert_eq!(
+        (hinted.server_role, hinted.why),
+        (ServerRole::Primary, "autocommit is off")
+    );
 }
 
 #[test]
@@ -76,10 +79,10 @@ fn a_read_only_transaction_stays_on_one_replica_with_all_that_is_in_it() {
         "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY",
         "/* quorate route to replica */ START TRANSACTION READ ONLY",
     ] {
-        assert_eq!(side(begin, &rested(&pins)), Side::Replica, "{begin}");
+        assert_eq!(server_role(begin, &rested(&pins)), ServerRole::Replica, "{begin}");
     }
     let primary = "/* quorate route to primary */ START TRANSACTION READ ONLY";
-    assert_eq!(side(primary, &rested(&pins)), Side::Primary);
+    assert_eq!(server_role(primary, &rested(&pins)), ServerRole::Primary);
     let inside = RoutingState {
         in_replica_transaction: true,
         ..rested(&pins)
@@ -91,7 +94,7 @@ fn a_read_only_transaction_stays_on_one_replica_with_all_that_is_in_it() {
         "COMMIT",
         "/* quorate route to primary */ SELECT 1",
     ] {
-        assert_eq!(side(text, &inside), Side::Replica, "{text}");
+        assert_eq!(server_role(text, &inside), ServerRole::Replica, "{text}");
     }
     // These run outside the transaction, or end it.
     for text in [
@@ -102,10 +105,10 @@ fn a_read_only_transaction_stays_on_one_replica_with_all_that_is_in_it() {
         "GRANT SELECT ON t TO u",
         "BEGIN",
     ] {
-        assert_eq!(side(text, &inside), Side::Primary, "{text}");
+        assert_eq!(server_role(text, &inside), ServerRole::Primary, "{text}");
     }
     for text in ["DROP TEMPORARY TABLE t", "CALL p()", "SET @a = 1", "SELECT 1; SELECT 2"] {
-        assert_eq!(side(text, &inside), Side::Replica, "{text}");
+        assert_eq!(server_role(text, &inside), ServerRole::Replica, "{text}");
     }
 }
 
@@ -121,7 +124,7 @@ fn what_set_transaction_announced_happens_where_it_was_said() {
         "START TRANSACTION READ ONLY",
         "/* quorate route to replica */ SELECT 1",
     ] {
-        assert_eq!(side(text, &announced), Side::Primary, "{text}");
+        assert_eq!(server_role(text, &announced), ServerRole::Primary, "{text}");
     }
 }
 
@@ -134,7 +137,7 @@ fn a_pin_holds_all_of_a_read_only_transaction() {
         "/* quorate route to replica */ START TRANSACTION READ ONLY",
         "/* quorate route to node db2 */ START TRANSACTION READ ONLY",
     ] {
-        assert_eq!(side(begin, &rested(&pins)), Side::Primary, "{begin}");
+        assert_eq!(server_role(begin, &rested(&pins)), ServerRole::Primary, "{begin}");
     }
 }
 
@@ -144,7 +147,7 @@ fn a_variable_that_only_the_primary_knows_is_asked_for_there() {
     let mut pins = Pins::default();
     pins.set(Pin::UserVariable, "");
     let standing = RoutingState {
-        last_side: Side::Replica,
+        last_server_role: ServerRole::Replica,
         ..rested(&pins)
     };
     for text in [
@@ -154,10 +157,10 @@ fn a_variable_that_only_the_primary_knows_is_asked_for_there() {
         "/* quorate route to last */ SELECT @x",
         "/* quorate route to node db2 */ SELECT @x",
     ] {
-        assert_eq!(side(text, &standing), Side::Primary, "{text}");
+        assert_eq!(server_role(text, &standing), ServerRole::Primary, "{text}");
     }
     for text in ["SELECT 1", "SELECT * FROM information_schema.session_status"] {
-        assert_eq!(side(text, &standing), Side::Replica, "{text}");
+        assert_eq!(server_role(text, &standing), ServerRole::Replica, "{text}");
     }
 }
 
@@ -166,7 +169,7 @@ fn a_transaction_that_writes_stays_on_the_primary() {
     let pins = Pins::default();
     let inside = RoutingState {
         in_primary_transaction: true,
-        last_side: Side::Replica,
+        last_server_role: ServerRole::Replica,
         ..rested(&pins)
     };
     for text in [
@@ -175,7 +178,7 @@ fn a_transaction_that_writes_stays_on_the_primary() {
         "/* quorate route to replica */ SELECT 1",
         "COMMIT",
     ] {
-        assert_eq!(side(text, &inside), Side::Primary, "{text}");
+        assert_eq!(server_role(text, &inside), ServerRole::Primary, "{text}");
     }
 }
 
@@ -195,12 +198,12 @@ fn reads_that_may_write_or_lock_go_to_the_primary() {
         "SELECT GET_LOCK('a', 1)",
         "SELECT LAST_INSERT_ID()",
     ] {
-        assert_eq!(side(text, &rested(&pins)), Side::Primary, "{text}");
+        assert_eq!(server_role(text, &rested(&pins)), ServerRole::Primary, "{text}");
     }
     for text in ["SELECT writes(1)", "SELECT NEXTVAL(s)", "UPDATE t SET a=1"] {
         let hinted = decided(&format!("/* quorate route to node db2 */ {text}"), &rested(&pins));
-        let expected = (Side::Primary, None, "a hint cannot send a write to a replica");
-        assert_eq!((hinted.side, hinted.node, hinted.why), expected, "{text}");
+        let expected = (ServerRole::Primary, None, "a hint cannot send a write to a replica");
+        assert_eq!((hinted.server_role, hinted.node, hinted.why), expected, "{text}");
     }
 }
 
@@ -208,37 +211,40 @@ fn reads_that_may_write_or_lock_go_to_the_primary() {
 fn hints_say_where() {
     let pins = Pins::default();
     let last = RoutingState {
-        last_side: Side::Replica,
+        last_server_role: ServerRole::Replica,
         ..rested(&pins)
     };
     for (text, expected) in [
-        ("/* quorate route to primary */ SELECT 1", Side::Primary),
-        ("-- maxscale route to slave\nSELECT 1", Side::Replica),
-        ("/* quorate route to last */ SELECT 1", Side::Replica),
-        ("SHOW WARNINGS", Side::Replica),
+        ("/* quorate route to primary */ SELECT 1", ServerRole::Primary),
+        ("-- maxscale route to slave\nSELECT 1", ServerRole::Replica),
+        ("/* quorate route to last */ SELECT 1", ServerRole::Replica),
+        ("SHOW WARNINGS", ServerRole::Replica),
     ] {
-        assert_eq!(side(text, &last), expected, "{text}");
+        assert_eq!(server_role(text, &last), expected, "{text}");
     }
-    assert_eq!(side("SHOW WARNINGS", &rested(&pins)), Side::Primary);
+    assert_eq!(server_role("SHOW WARNINGS", &rested(&pins)), ServerRole::Primary);
     let named = decided("/* quorate route to node db2 */ SELECT 1", &rested(&pins));
-    assert_eq!((named.side, named.node), (Side::Replica, Some(node_hash(b"db2"))));
+    assert_eq!(
+        (named.server_role, named.node),
+        (ServerRole::Replica, Some(node_hash(b"db2")))
+    );
 }
 
 #[test]
 fn pins_hold_what_depends_on_them() {
     for (pin, text, expected) in [
-        (Pin::LockedTables, "SELECT 1", Side::Primary),
-        (Pin::Settings, "SELECT 1", Side::Primary),
-        (Pin::UserLock, "SELECT 1", Side::Replica),
-        (Pin::UserVariable, "SELECT 1", Side::Replica),
-        (Pin::UserVariable, "SELECT @x", Side::Primary),
-        (Pin::TemporaryTable, "SELECT 1", Side::Replica),
+        (Pin::LockedTables, "SELECT 1", ServerRole::Primary),
+        (Pin::Settings, "SELECT 1", ServerRole::Primary),
+        (Pin::UserLock, "SELECT 1", ServerRole::Replica),
+        (Pin::UserVariable, "SELECT 1", ServerRole::Replica),
+        (Pin::UserVariable, "SELECT @x", ServerRole::Primary),
+        (Pin::TemporaryTable, "SELECT 1", ServerRole::Replica),
     ] {
         let mut pins = Pins::default();
         pins.set(pin, "");
         let decision = decided(text, &rested(&pins));
-        assert_eq!(decision.side, expected, "{pin}: {text}");
-        if expected == Side::Primary {
+        assert_eq!(decision.server_role, expected, "{pin}: {text}");
+        if expected == ServerRole::Primary {
             assert_eq!(decision.why, pin.name());
         }
     }

@@ -5,12 +5,12 @@ use super::journal::{changes_results, set_variable};
 use super::last_insert_id::LastInsertId;
 use super::needs::Effect;
 use super::pins::Pin;
-use super::route::Side;
+use super::route::ServerRole;
 use super::update::StateUpdate;
 use crate::sql::hint::parse_causal_position;
 use crate::sql::lex::unquote_or_same;
 use crate::sql::set::values::{Clock, VariableBehaviour, behaviour_of, clock};
-use crate::sql::set::{Target, causal_value, effects};
+use crate::sql::set::{Target, causal_value, set_assignments};
 use crate::sql::verdict::Facts;
 use crate::wire::reply::{Change, Outcome};
 
@@ -31,7 +31,7 @@ impl StateUpdate<'_> {
         for change in &outcome.changes {
             match change {
                 // Replicas report this after each access to a view, whatever the session has selected.
-                Change::Schema(name) if name.is_empty() && self.backend.side == Side::Replica => {}
+                Change::Schema(name) if name.is_empty() && self.backend.server_role == ServerRole::Replica => {}
                 Change::Schema(name) => self.database((!name.is_empty()).then_some(name)),
                 Change::Variable { .. } if temporary => {}
                 Change::Variable { name, value } if behaviour_of(name) != VariableBehaviour::Constant => {
@@ -58,7 +58,7 @@ impl StateUpdate<'_> {
                 self.state.pin_for(Pin::Profiling, self.command);
             }
             // Set within a read-only transaction; it must not apply to the replica.
-            "tx_read_only" if self.backend.side == Side::Replica => self.backend.queue(READ_ONLY),
+            "tx_read_only" if self.backend.server_role == ServerRole::Replica => self.backend.queue(READ_ONLY),
             _ => {}
         }
         // NULL is reported as an empty value, which is no character set.
@@ -125,20 +125,24 @@ impl StateUpdate<'_> {
         let (command, dialect) = (self.command, self.state.dialect);
         let mut settings = Vec::new();
         let mut set_names = false;
-        for effect in effects(command.text(), dialect) {
-            match effect.target {
+        for assignment in set_assignments(command.text(), dialect) {
+            match assignment.target {
                 Target::CausalReads => {
-                    self.state.causal = causal_value(effect.value, dialect).unwrap_or(self.state.default_causal);
+                    self.state.causal = causal_value(assignment.value, dialect).unwrap_or(self.state.default_causal);
                 }
                 Target::CausalPosition => {
-                    let position = parse_causal_position(&unquote_or_same(effect.value, dialect)).unwrap_or_default();
+                    let position =
+                        parse_causal_position(&unquote_or_same(assignment.value, dialect)).unwrap_or_default();
                     self.state.causal_position = self.state.causal_position.max(position);
                 }
                 Target::User(_) | Target::Role | Target::Names | Target::Charset
-                    if effect.literal && !effect.depends_on_dialect() =>
+                    if assignment.literal && !assignment.depends_on_dialect() =>
                 {
-                    set_names |= matches!(effect.target, Target::Names | Target::Charset);
-                    settings.push((effect.key(), String::from_utf8_lossy(&effect.sql()).into_owned()));
+                    set_names |= matches!(assignment.target, Target::Names | Target::Charset);
+                    settings.push((
+                        assignment.key(),
+                        String::from_utf8_lossy(&assignment.sql()).into_owned(),
+                    ));
                 }
                 // `SET NAMES x, character_set_connection=y`: the reported value must follow the names.
                 Target::Variable(name) if set_names => {

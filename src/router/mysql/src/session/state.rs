@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate_api::binlog::Key;
 use quorate_model::Moment;
 
-use super::defaults::Defaults;
+use super::defaults::SessionDefaults;
 use super::diagnostics::Diagnostics;
 use super::journal::Journal;
 use super::last_insert_id::LastInsertId;
@@ -14,7 +14,7 @@ use super::observed::ReadHistory;
 use super::pins::{Pin, Pins};
 use super::request::{ClientCommand, Encoding, Request};
 use super::resources::SessionResources;
-use super::route::{RoutingState, Side};
+use super::route::{RoutingState, ServerRole};
 use super::statements::Statements;
 use crate::recover::failure::Failure;
 use crate::recover::marker::Marker;
@@ -33,7 +33,7 @@ use crate::wire::ok::Status;
 #[expect(clippy::struct_excessive_bools, reason = "independent session settings")]
 pub(crate) struct SessionState {
     /// The variable values at the login or the last reset; the journal overrides them.
-    pub(crate) defaults: Arc<Defaults>,
+    pub(crate) defaults: Arc<SessionDefaults>,
     pub(crate) journal: Journal,
     pub(crate) pins: Pins,
     pub(crate) resources: SessionResources,
@@ -56,11 +56,11 @@ pub(crate) struct SessionState {
     /// The server's flags after the last command.
     pub(crate) status: Status,
     /// Where the last statement ran.
-    pub(crate) last_side: Side,
+    pub(crate) last_server_role: ServerRole,
     /// When the session last moved from one replica to another.
     pub(crate) last_replica_switch: Option<Moment>,
     /// Where a cursor is open, or long data waits for its execution.
-    pub(crate) cursor_side: Option<Side>,
+    pub(crate) cursor_server_role: Option<ServerRole>,
     /// Prepended to every write that can be found in the binlog by it.
     pub(crate) marker: Marker,
     /// Proves that a marker is this session's.
@@ -98,7 +98,7 @@ pub(crate) struct DeferredError {
 impl DeferredError {
     /// A rollback is reported to a statement: drivers ignore errors of `PREPARE` and pings, and would commit the rest.
     pub(crate) const fn applies_to(&self, request: &Request) -> bool {
-        !matches!(request.reply_shape(), ReplyShape::None) && (self.ends_session || !request.is_auxiliary())
+        !matches!(request.reply_shape(), ReplyShape::None) && (self.ends_session || !request.is_prepare_or_utility())
     }
 }
 
@@ -120,9 +120,9 @@ impl SessionState {
             read_committed: false,
             running_since: Moment::ZERO,
             status: Status::AUTOCOMMIT,
-            last_side: Side::Primary,
+            last_server_role: ServerRole::Primary,
             last_replica_switch: None,
-            cursor_side: None,
+            cursor_server_role: None,
             marker: Marker::of(marker_key),
             marker_key,
             transaction: None,
@@ -147,7 +147,7 @@ impl SessionState {
         self.pins.clear_all();
         self.registry_is_stale = true;
         self.resources = SessionResources::default();
-        self.cursor_side = None;
+        self.cursor_server_role = None;
         self.transaction = None;
         self.temporary_tables.clear();
         self.last_insert_id = LastInsertId::default();
@@ -158,7 +158,7 @@ impl SessionState {
     }
 
     /// Starts from these values, after a login with this collation or a reset.
-    pub(crate) fn start_with(&mut self, defaults: Arc<Defaults>, collation: u8) {
+    pub(crate) fn start_with(&mut self, defaults: Arc<SessionDefaults>, collation: u8) {
         self.dialect = Dialect::default().with_collation(collation);
         self.dialect.no_backslash_escapes = self.status.any(Status::NO_BACKSLASH_ESCAPES);
         (self.auto_is_null, self.read_committed, self.commit_chains) = (false, false, false);
@@ -201,8 +201,8 @@ impl SessionState {
     }
 
     /// A statement's routing requirements and effects in this session.
-    pub(crate) fn profile(&self, text: &[u8], verdict: &Classification<'_>) -> StatementProfile {
-        let profile = StatementProfile::of(text, verdict);
+    pub(crate) fn profile(&self, text: &[u8], classification: &Classification<'_>) -> StatementProfile {
+        let profile = StatementProfile::of(text, classification);
         match self.required_placement(&profile, text) {
             Some((placement, why)) => StatementProfile {
                 placement,
@@ -214,8 +214,8 @@ impl SessionState {
     }
 
     /// Completes the request for a COM_QUERY.
-    pub(crate) fn classify_query(&self, request: Request, text: &[u8], verdict: &Classification<'_>) -> Request {
-        let mut profile = self.profile(text, verdict);
+    pub(crate) fn classify_query(&self, request: Request, text: &[u8], classification: &Classification<'_>) -> Request {
+        let mut profile = self.profile(text, classification);
         if self.markers_disabled {
             profile = profile.unmarked();
         }
@@ -276,23 +276,24 @@ impl SessionState {
             autocommit: self.status.any(Status::AUTOCOMMIT),
             has_characteristics: !self.journal.transaction_characteristics().is_empty(),
             pins: &self.pins,
-            last_side: self.last_side,
+            last_server_role: self.last_server_role,
         }
     }
 
     /// Whether the connection to the primary or the replica has state that cannot be restored on another.
-    pub(crate) fn is_bound_to(&self, side: Side) -> bool {
-        side == Side::Primary && (!self.pins.is_empty() || !self.journal.transaction_characteristics().is_empty())
-            || self.cursor_side == Some(side)
-            || self.needs_same_connection && self.last_side == side
+    pub(crate) fn is_bound_to(&self, server_role: ServerRole) -> bool {
+        server_role == ServerRole::Primary
+            && (!self.pins.is_empty() || !self.journal.transaction_characteristics().is_empty())
+            || self.cursor_server_role == Some(server_role)
+            || self.needs_same_connection && self.last_server_role == server_role
     }
 
     /// The connection to the primary or the replica was closed or returned to the pool.
-    pub(crate) fn detached(&mut self, side: Side) {
-        if side == Side::Primary {
+    pub(crate) fn detached(&mut self, server_role: ServerRole) {
+        if server_role == ServerRole::Primary {
             self.last_insert_id.connection_lost();
             self.resources.connection_lost();
-        } else if self.cursor_side == Some(Side::Replica) {
+        } else if self.cursor_server_role == Some(ServerRole::Replica) {
             self.statements.server_state_lost();
             self.cursor_closed();
         }
@@ -319,7 +320,7 @@ impl SessionState {
     /// Clears the cursor pin unless another statement has a cursor or long data.
     pub(crate) fn cursor_closed(&mut self) {
         if !self.statements.any_has_server_state() {
-            self.cursor_side = None;
+            self.cursor_server_role = None;
             self.unpin(Pin::Cursor);
         }
     }

@@ -29,7 +29,7 @@ pub(super) fn record(
 ) {
     let (request, text) = (command.request, command.text());
     // It may have reached a new primary before the replay. Statements are prepared again on demand.
-    if request.is_auxiliary() {
+    if request.is_prepare_or_utility() {
         return;
     }
     let open = match outcome.end {

@@ -7,7 +7,7 @@ use super::pins::Pin;
 use super::request::ClientCommand;
 use super::resource_change::ResourceChange;
 use super::resources::SessionResources;
-use super::route::Side;
+use super::route::ServerRole;
 use super::state::SessionState;
 use super::transaction_log;
 use crate::sql::classify::classify;
@@ -27,16 +27,16 @@ pub(crate) struct StateUpdate<'a> {
 impl StateUpdate<'_> {
     /// Applies the reply that the client has received.
     pub(crate) fn apply_reply(&mut self, outcome: &Outcome, checksum: Option<Box<Checksum>>) {
-        let (request, side) = (self.command.request, self.backend.side);
+        let (request, server_role) = (self.command.request, self.backend.server_role);
         let (state, profile) = (&mut *self.state, &request.profile);
         if request.executes() {
-            state.last_side = side;
+            state.last_server_role = server_role;
         }
-        if let Some(status) = outcome.status.filter(|_| !request.is_auxiliary()) {
-            state.status = match side {
-                Side::Primary => status,
+        if let Some(status) = outcome.status.filter(|_| !request.is_prepare_or_utility()) {
+            state.status = match server_role {
+                ServerRole::Primary => status,
                 // Autocommit can change in a read-only transaction too.
-                Side::Replica => state.status.with_settings_of(status),
+                ServerRole::Replica => state.status.with_settings_of(status),
             };
         }
         if let Some(gtid) = outcome.gtid {
@@ -44,7 +44,7 @@ impl StateUpdate<'_> {
         }
         state.pending_tracking.clone_from(&outcome.pending_tracking);
         let id_before = state.last_insert_id.value;
-        if side == Side::Primary {
+        if server_role == ServerRole::Primary {
             state.last_insert_id.replied(self.command, outcome.last_insert_id);
             if outcome.last_insert_id != 0 {
                 state.unpin(Pin::InsertId);
@@ -61,7 +61,7 @@ impl StateUpdate<'_> {
         if profile.effect == Effect::Unknown {
             self.backend.role = self.backend.role.max(Role::Maybe);
         }
-        if side == Side::Primary {
+        if server_role == ServerRole::Primary {
             self.connection_state(outcome);
             transaction_log::record(self.state, self.command, outcome, checksum.as_deref(), id_before);
         }
@@ -104,7 +104,7 @@ impl StateUpdate<'_> {
             self.state.pin_for(Pin::UserVariable, self.command);
         }
         self.state.resources.record_statement(profile);
-        if took_effect || profile.resource_change == ResourceChange::Opaque {
+        if took_effect || profile.resource_change == ResourceChange::Unknown {
             let resources = &mut self.state.resources;
             let released = match profile.resource_change {
                 ResourceChange::PrepareText | ResourceChange::ExecuteText | ResourceChange::DeallocateText => {
@@ -131,8 +131,8 @@ impl StateUpdate<'_> {
         };
         // Servers report what `SET STATEMENT` sets, but not its end.
         let changed = outcome.state_changed && !profile.facts.has(Facts::SET_STATEMENT);
-        let unexplained = (changed && may_run_stored_code).then_some(Pin::Unexplained);
-        let Some(pin) = profile.pin.or(unexplained) else {
+        let unknown_state = (changed && may_run_stored_code).then_some(Pin::UnknownState);
+        let Some(pin) = profile.pin.or(unknown_state) else {
             return;
         };
         if pin == Pin::TemporaryTable {
@@ -148,11 +148,11 @@ impl StateUpdate<'_> {
 fn named_statement(resources: &mut SessionResources, text: &[u8], dialect: Dialect) -> Option<Pin> {
     match classify(text, dialect).class {
         Class::TextPrepare { name, literal } => {
-            let opaque = literal.is_none_or(|literal| {
+            let may_acquire_resources = literal.is_none_or(|literal| {
                 let inner = unquote_or_same(literal, dialect);
                 StatementProfile::of(&inner, &classify(&inner, dialect)).resource_change != ResourceChange::None
             });
-            resources.prepared(name, opaque);
+            resources.prepared(name, may_acquire_resources);
         }
         Class::TextExecute { name } => resources.executed(name),
         Class::TextDeallocate { name } => return resources.deallocated(name),

@@ -16,7 +16,7 @@ use crate::exchange::error::SessionEnd;
 use crate::fleet::registry::Kill;
 use crate::recover::failure::Failure;
 use crate::session::request::Request;
-use crate::session::route::{RouteDecision, Side};
+use crate::session::route::{RouteDecision, ServerRole};
 
 impl Session {
     /// Attaches a server, and returns its role and the sequence number to wait for. None if the client has received an
@@ -25,21 +25,21 @@ impl Session {
         &mut self,
         decision: &RouteDecision,
         request: &Request,
-    ) -> Result<Option<(Side, Option<u64>)>, SessionEnd> {
-        if decision.side == Side::Replica {
+    ) -> Result<Option<(ServerRole, Option<u64>)>, SessionEnd> {
+        if decision.server_role == ServerRole::Replica {
             let began = self.listener.clock.now();
             let target = match self.read_router().attach(decision, &request.profile, began).await {
                 Some(target) => Some(target),
                 None => Box::pin(self.hold_read(decision, request, began)).await?,
             };
             match target {
-                Some(ReadTarget::Replica { wait }) => return Ok(Some((Side::Replica, wait))),
+                Some(ReadTarget::Replica { wait }) => return Ok(Some((ServerRole::Replica, wait))),
                 Some(ReadTarget::Primary) => {}
                 None => return Ok(None),
             }
         }
-        let attached = self.attach_primary(!request.is_auxiliary()).await?;
-        Ok(attached.then_some((Side::Primary, None)))
+        let attached = self.attach_primary(!request.is_prepare_or_utility()).await?;
+        Ok(attached.then_some((ServerRole::Primary, None)))
     }
 
     /// Holds a read until some server may run it. During a failover, replicas are often ready first.
@@ -51,7 +51,7 @@ impl Session {
     ) -> Result<Option<ReadTarget>, SessionEnd> {
         let (listener, info, profile) = (self.listener.clone(), Arc::clone(&self.info), &request.profile);
         let mut reads = self.read_router();
-        let Some(ticket) = listener.hold_queue.enter() else {
+        let Some(hold_guard) = listener.hold_queue.enter() else {
             let target = reads.attach_consistent(decision, profile, began, Duration::ZERO).await;
             if target.is_none() {
                 listener.metrics.refused(Refused::HoldFull);
@@ -63,7 +63,7 @@ impl Session {
             biased;
             kill = info.killed() => Some(kill),
             target = reads.wait_for_server(decision, profile, began) => return Ok(Some(target)),
-            () = ticket.expired() => None,
+            () = hold_guard.expired() => None,
             () = listener.stopped.cancelled() => return Err(SessionEnd::Stopped),
         };
         if let Some(kill) = kill {
@@ -73,7 +73,7 @@ impl Session {
         let why = format!(
             "{}; gave up after {}",
             reads.why_no_server(profile),
-            seconds(ticket.waited())
+            seconds(hold_guard.waited())
         );
         self.send_unavailable(&why).await.map(|()| None)
     }
@@ -81,7 +81,7 @@ impl Session {
     /// Attaches the primary, and replays the open transaction there if `with_replay` is set. False if the client has
     /// received an error.
     pub(super) async fn attach_primary(&mut self, with_replay: bool) -> Result<bool, SessionEnd> {
-        if self.backends.has(Side::Primary) && (!with_replay || self.backends.has_transaction_of(&self.state)) {
+        if self.backends.has(ServerRole::Primary) && (!with_replay || self.backends.has_transaction_of(&self.state)) {
             return Ok(true);
         }
         let attached = Box::pin(self.hold_for_primary(with_replay)).await?;
@@ -92,7 +92,7 @@ impl Session {
     }
 
     async fn hold_for_primary(&mut self, with_replay: bool) -> Result<bool, SessionEnd> {
-        let Some(ticket) = self.listener.hold_queue.enter() else {
+        let Some(hold_guard) = self.listener.hold_queue.enter() else {
             self.listener.metrics.refused(Refused::HoldFull);
             return self
                 .send_unavailable(&self.listener.why_hold_is_full())
@@ -101,7 +101,7 @@ impl Session {
         };
         self.claim_replay_priority();
         for _ in 0..ATTEMPTS_MAX {
-            if !self.backends.has(Side::Primary) && !self.connect_primary(&ticket).await? {
+            if !self.backends.has(ServerRole::Primary) && !self.connect_primary(&hold_guard).await? {
                 return Ok(false);
             }
             let replayed = if !with_replay || self.backends.has_transaction_of(&self.state) {
@@ -128,7 +128,7 @@ impl Session {
     }
 
     /// Connects until the hold expires. False if the client has received an error.
-    async fn connect_primary(&mut self, ticket: &HoldGuard) -> Result<bool, SessionEnd> {
+    async fn connect_primary(&mut self, hold_guard: &HoldGuard) -> Result<bool, SessionEnd> {
         let mut problem = None;
         let connected = loop {
             self.backends.close_ended_replica(&mut self.state);
@@ -140,7 +140,7 @@ impl Session {
                 // Drop the statement: it must not run after anything that the client has done since it disconnected.
                 () = self.client.hung_up() => return Err(SessionEnd::Client(None)),
                 connected = connecting => break Ok(connected),
-                () = ticket.expired() => break Err(None),
+                () = hold_guard.expired() => break Err(None),
                 () = self.backends.replica_epoch_ended() => {}
                 () = self.listener.stopped.cancelled() => return Err(SessionEnd::Stopped),
             }
@@ -158,7 +158,7 @@ impl Session {
             Err(Some(kill)) => self.send_killed(kill).await?,
             Err(None) => {
                 self.listener.metrics.refused(Refused::HoldExpired);
-                let (why, waited) = (self.listener.why_no_primary(problem), seconds(ticket.waited()));
+                let (why, waited) = (self.listener.why_no_primary(problem), seconds(hold_guard.waited()));
                 self.send_unavailable(&format!("{why}; gave up after {waited}")).await?;
             }
         }

@@ -8,7 +8,7 @@ use crate::session::diagnostics::Diagnostics;
 use crate::session::needs::{Effect, Placement};
 use crate::session::pins::Pin;
 use crate::session::request::Request;
-use crate::session::route::Side;
+use crate::session::route::ServerRole;
 use crate::sql::classify::classify;
 use crate::sql::verdict::{Class, Facts};
 use crate::wire::codes::MALFORMED_PACKET;
@@ -33,7 +33,7 @@ impl Session {
             Command::StmtClose => self.close_statement(request).await,
             Command::StmtReset => self.reset_statement(request).await,
             Command::StmtLongData => self.long_data(request).await,
-            Command::Ping if !self.backends.has(Side::Primary) => {
+            Command::Ping if !self.backends.has(ServerRole::Primary) => {
                 Ok(self.client.send_status(self.state.status).await?)
             }
             Command::ChangeUser if request.fully_buffered => self.change_user(request.len).await,
@@ -50,18 +50,18 @@ impl Session {
 
     async fn query(&mut self, request: Request) -> Result<(), SessionEnd> {
         let (text, dialect) = (self.client.body(request.len), self.state.dialect);
-        let verdict = classify(text, dialect);
-        let request = self.state.classify_query(request, text, &verdict);
-        match verdict.class {
+        let classification = classify(text, dialect);
+        let request = self.state.classify_query(request, text, &classification);
+        match classification.class {
             _ if !request.fully_buffered => {}
             Class::ExplainRoute(_) | Class::ShowQuorate(_) | Class::ConnectionId { .. } => {
                 return Box::pin(local::answer(self, request.len)).await;
             }
             Class::Kill(target) => {
-                let kill_request = kill::KillRequest::of(&target, &verdict, dialect, self.info.id);
+                let kill_request = kill::KillRequest::of(&target, &classification, dialect, self.info.id);
                 return Box::pin(kill::run(self, kill_request, request)).await;
             }
-            _ if verdict.facts.has(Facts::LISTS_PROCESSES) => {
+            _ if classification.facts.has(Facts::LISTS_PROCESSES) => {
                 let text = text.to_vec();
                 return Box::pin(local::processlist(self, &text)).await;
             }
@@ -85,17 +85,17 @@ impl Session {
         ) {
             request.profile.effect = Effect::Read;
         }
-        request.profile.pin = (command == Command::RegisterReplica).then_some(Pin::Unexplained);
+        request.profile.pin = (command == Command::RegisterReplica).then_some(Pin::UnknownState);
         request.profile.why = "only the primary answers it";
         let reply = self.dispatch(&request).await?;
         let name = self.client.body(request.len);
         // Non-ASCII names are taken from the server's report, which is UTF-8 whatever the client's character set.
-        if let Some((side, outcome)) = reply
+        if let Some((server_role, outcome)) = reply
             && (command, request.fully_buffered, outcome.end) == (Command::InitDb, true, End::Ok)
             && name.is_ascii()
         {
             let name: Box<str> = String::from_utf8_lossy(name).into();
-            if let Ok(connection) = self.backends.connection(side) {
+            if let Ok(connection) = self.backends.connection(server_role) {
                 connection.state.database = Some(name.clone());
             }
             self.state.set_database(Some(name));
@@ -109,13 +109,13 @@ impl Session {
             return Ok(());
         }
         let lost = || SessionEnd::Reported(format!("the server was lost before {:?}", request.command));
-        let connection = self.backends.connection(Side::Primary).map_err(|_| lost())?;
+        let connection = self.backends.connection(ServerRole::Primary).map_err(|_| lost())?;
         connection.state.restore(&self.state);
         connection
             .state
             .outbound
             .extend_from_slice(&self.client.inbound.split());
-        if !matches!(connection.synchronise().await, Ok(None)) {
+        if !matches!(connection.run_queued_commands().await, Ok(None)) {
             return Err(lost());
         }
         self.client.send(&connection.inbound.split()).await?;
@@ -126,7 +126,7 @@ impl Session {
             () = self.listener.stopped.cancelled() => {}
             _closed = relay(&mut self.client.stream, &mut connection.stream, &metrics.bytes_up, &metrics.bytes_down) => {}
         }
-        self.backends.close(Side::Primary, &mut self.state);
+        self.backends.close(ServerRole::Primary, &mut self.state);
         Err(SessionEnd::Client(None))
     }
 

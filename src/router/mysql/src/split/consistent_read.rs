@@ -17,7 +17,7 @@ use crate::session::consistency::{ReadStep, ReplicaRead, is_light};
 use crate::session::needs::{Effect, Placement, StatementProfile};
 use crate::session::observed::ReadHistory;
 use crate::session::request::Request;
-use crate::session::route::{RouteDecision, Side};
+use crate::session::route::{RouteDecision, ServerRole};
 use crate::sql::hint::Causal;
 use crate::sql::verdict::Facts;
 use crate::wire::reply::Outcome;
@@ -53,7 +53,7 @@ impl ReadRouter<'_> {
             return read_committed.then_some(PrimaryReadReason::Consistency);
         }
         let (estimate, threshold) = (
-            listener.costs.estimate(profile.digest_hash),
+            listener.duration_estimates.estimate(profile.digest_hash),
             listener.config().reads.light_read_threshold(),
         );
         is_light(estimate, threshold, listener.fleet.read_index.state().round_trip)
@@ -77,7 +77,7 @@ impl ReadRouter<'_> {
         if !matches!(target, ReadTarget::Replica { .. }) || !profile.reads_data {
             return Some(target);
         }
-        let server = &self.backends.get(Side::Replica)?.server;
+        let server = &self.backends.get(ServerRole::Replica)?.server;
         let read = ReplicaRead {
             level: self.causal_level(profile),
             began,
@@ -108,7 +108,7 @@ impl ReadRouter<'_> {
             self.listener.metrics.sessions.read_downgraded();
         }
         let sequence = sequence.max(self.required_sequence(profile));
-        let wait = (self.backends.get(Side::Replica)?.server.applied() < sequence).then_some(sequence);
+        let wait = (self.backends.get(ServerRole::Replica)?.server.applied() < sequence).then_some(sequence);
         Some(ReadTarget::Replica { wait })
     }
 
@@ -116,7 +116,7 @@ impl ReadRouter<'_> {
     async fn try_primary(&mut self, reason: PrimaryReadReason) -> bool {
         let outage = self.listener.fleet.read_index.state().outage;
         let attached = outage.is_none_or(|outage| outage.primary_reachable && !self.listener.fleet.view().primary_lost)
-            && (self.backends.has(Side::Primary) || Box::pin(self.connect_primary()).await);
+            && (self.backends.has(ServerRole::Primary) || Box::pin(self.connect_primary()).await);
         if attached {
             self.listener.metrics.fleet.read_on_primary(reason);
         }
@@ -157,7 +157,7 @@ impl ReadRouter<'_> {
                 .request(router_identity, &server.endpoint, view.epoch, request, since)
         });
         let replies: Vec<u64> = join_all(requests).await.into_iter().collect::<Option<_>>()?;
-        let attached = self.backends.get(Side::Replica)?.server.clone();
+        let attached = self.backends.get(ServerRole::Replica)?.server.clone();
         let positions = view.replicas.iter().zip(replies);
         let rank = |server: &Arc<Server>, received| (received, server.applied(), Arc::ptr_eq(server, &attached));
         let (newest, received) = positions.max_by_key(|(server, received)| rank(server, *received))?;
@@ -166,8 +166,8 @@ impl ReadRouter<'_> {
 
     /// Before a snapshot read on the primary: waits until it has committed what the session saw on a replica. Writes need no wait,
     /// because they block on the row locks of a pending commit.
-    pub(super) async fn await_primary(self, side: Side, request: &Request) {
-        let (Side::Primary, Some(since)) = (side, self.state.read_history.ahead_of_primary) else {
+    pub(super) async fn await_primary(self, server_role: ServerRole, request: &Request) {
+        let (ServerRole::Primary, Some(since)) = (server_role, self.state.read_history.ahead_of_primary) else {
             return;
         };
         let profile = &request.profile;
@@ -175,7 +175,7 @@ impl ReadRouter<'_> {
         {
             return;
         }
-        let (listener, Some(backend)) = (self.listener, self.backends.get(Side::Primary)) else {
+        let (listener, Some(backend)) = (self.listener, self.backends.get(ServerRole::Primary)) else {
             return;
         };
         let (server, request) = (&backend.server, PositionRequest::Committed);
@@ -196,7 +196,14 @@ impl ReadRouter<'_> {
     }
 
     /// After a reply, records what the session has seen and how long the statement took beside `others`.
-    pub(super) fn record_reply(self, request: &Request, side: Side, outcome: &Outcome, others: u32, now: Moment) {
+    pub(super) fn record_reply(
+        self,
+        request: &Request,
+        server_role: ServerRole,
+        outcome: &Outcome,
+        others: u32,
+        now: Moment,
+    ) {
         let profile = &request.profile;
         if outcome.gtid.is_some() && (is_write(profile) || profile.effect == Effect::Commit) {
             // The commit is ordered after everything seen so far, so the session's causal position covers it.
@@ -208,12 +215,12 @@ impl ReadRouter<'_> {
         }
         if profile.placement == Placement::Anywhere && profile.is_repeatable() && outcome.gtid.is_none() {
             self.listener
-                .costs
+                .duration_estimates
                 .record(profile.digest_hash, now.since(self.state.running_since), others);
         }
         let caught_up = self.causal_level(profile) != Causal::None && profile.placement != Placement::SameAsPrevious;
-        match (side, self.backends.get(Side::Replica)) {
-            (Side::Replica, Some(backend)) => self.state.read_history.on_replica(&backend.server, caught_up, now),
+        match (server_role, self.backends.get(ServerRole::Replica)) {
+            (ServerRole::Replica, Some(backend)) => self.state.read_history.on_replica(&backend.server, caught_up, now),
             _ => self.state.read_history.on_primary(now),
         }
     }

@@ -17,9 +17,9 @@ use crate::fleet::registry::Kill;
 use crate::recover::failure::Failure;
 use crate::recover::plan::ReplyProgress;
 use crate::session::follow_up::required_follow_up;
-use crate::session::read_only::{Admission, admit};
+use crate::session::read_only::{ReadOnlyDecision, decide_in_read_only};
 use crate::session::request::Request;
-use crate::session::route::{Side, decide_route};
+use crate::session::route::{ServerRole, decide_route};
 use crate::session::update::StateUpdate;
 use crate::sql::verdict::Facts;
 use crate::stats::digests::{RanOn, Sample};
@@ -37,8 +37,8 @@ const REFUSE_WRITE: &[u8] =
 
 impl Session {
     /// Returns the server's reply, which the client has received. None if the router has answered instead.
-    pub(super) async fn dispatch(&mut self, request: &Request) -> Result<Option<(Side, Outcome)>, SessionEnd> {
-        if self.backends.in_transaction(Side::Replica) && !Box::pin(self.admit_to_read_only(request)).await? {
+    pub(super) async fn dispatch(&mut self, request: &Request) -> Result<Option<(ServerRole, Outcome)>, SessionEnd> {
+        if self.backends.in_transaction(ServerRole::Replica) && !Box::pin(self.allowed_in_read_only(request)).await? {
             return Ok(None);
         }
         let (mut request, mut only_primary, mut replicas_behind) = (*request, false, false);
@@ -46,21 +46,21 @@ impl Session {
         for _ in 0..ATTEMPTS_MAX {
             let mut decision = decide_route(&request.profile, &self.backends.routing_state(&self.state));
             if only_primary {
-                decision.side = Side::Primary;
+                decision.server_role = ServerRole::Primary;
             }
             // Leave an unresponsive replica only once, so that slow replicas cannot use up the attempts.
             let can_retry_elsewhere =
                 !left_unresponsive && self.read_router().can_retry_elsewhere(&decision, &request.profile);
             let began = self.listener.clock.now();
-            let Some((side, wait)) = self.attach(&decision, &request).await? else {
+            let Some((server_role, wait)) = self.attach(&decision, &request).await? else {
                 return Ok(None);
             };
-            self.read_router().await_primary(side, &request).await;
+            self.read_router().await_primary(server_role, &request).await;
             let had_primary = wait.is_some() && self.listener.fleet.read_index.state().outage.is_none();
             // Read before the command is sent: it is the lower bound of a later binlog search for this write.
             let highest_seen = self.listener.fleet.highest_seen();
-            let ahead = self.outstanding(side);
-            match self.exchange(side, &request, wait, can_retry_elsewhere).await {
+            let ahead = self.outstanding(server_role);
+            match self.exchange(server_role, &request, wait, can_retry_elsewhere).await {
                 Ok(Response::Delivered {
                     outcome,
                     checksum,
@@ -68,11 +68,12 @@ impl Session {
                 }) => {
                     let now = self.listener.clock.now();
                     self.state.running_since = started;
-                    let others = ahead.max(self.outstanding(side));
-                    self.read_router().record_reply(&request, side, &outcome, others, now);
-                    self.record(&request, side, &outcome, now.since(began));
-                    self.apply(&request, side, &outcome, checksum).await?;
-                    return Ok(Some((side, outcome)));
+                    let others = ahead.max(self.outstanding(server_role));
+                    self.read_router()
+                        .record_reply(&request, server_role, &outcome, others, now);
+                    self.record(&request, server_role, &outcome, now.since(began));
+                    self.apply(&request, server_role, &outcome, checksum).await?;
+                    return Ok(Some((server_role, outcome)));
                 }
                 Ok(Response::None) => return Ok(None),
                 Ok(Response::ReplicaBehind) if self.read_router().only_replicas(&request.profile) => {
@@ -95,7 +96,7 @@ impl Session {
                 Ok(Response::Killed) => return self.send_killed(Kill::Query).await.map(|()| None),
                 Ok(Response::ReadOnly) => return Box::pin(self.refuse_write()).await.map(|()| None),
                 Ok(Response::TookUserLock(delivered)) => return Err(Box::pin(self.refuse_lock(delivered)).await),
-                Ok(Response::StateRefused(why)) if side == Side::Primary || only_primary => {
+                Ok(Response::StateRefused(why)) if server_role == ServerRole::Primary || only_primary => {
                     let failure = Failure::StateLost { why };
                     self.send_failure(&failure).await?;
                     return Err(SessionEnd::Reported(failure.to_string()));
@@ -104,7 +105,9 @@ impl Session {
                 Err(ExchangeError::Client(error)) => return Err(error.into()),
                 Err(ExchangeError::Server(lost, delivered)) => {
                     left_unresponsive |= matches!(lost, ConnectionLost::Unresponsive);
-                    if Box::pin(self.recover(&request, side, (lost, delivered), highest_seen)).await? == Retry::No {
+                    if Box::pin(self.recover(&request, server_role, (lost, delivered), highest_seen)).await?
+                        == Retry::No
+                    {
                         return Ok(None);
                     }
                 }
@@ -126,12 +129,12 @@ impl Session {
     /// One attempt on an attached connection, after a `wait` for a sequence number. Closes a connection that it leaves unusable.
     async fn exchange(
         &mut self,
-        side: Side,
+        server_role: ServerRole,
         request: &Request,
         wait: Option<u64>,
         can_retry_elsewhere: bool,
     ) -> Result<Response, ExchangeError> {
-        let backend = self.backends.get_mut(side);
+        let backend = self.backends.get_mut(server_role);
         let backend = backend.ok_or(ConnectionLost::Closed)?;
         let (_outstanding, connection) = (backend.server.load.begin(), &mut backend.connection);
         let timed_wait = wait.map(|sequence| (sequence, self.listener.config().reads.causal_wait()));
@@ -143,7 +146,7 @@ impl Session {
                     connection,
                     request,
                     fleet: &self.listener.fleet,
-                    stall_detector: (can_retry_elsewhere && side == Side::Replica)
+                    stall_detector: (can_retry_elsewhere && server_role == ServerRole::Replica)
                         .then_some(&backend.server.load.stall_detector),
                 };
                 exchange.run(reply, self.listener.clock).await?
@@ -163,7 +166,7 @@ impl Session {
             // that case closes below.
             (Response::ReplicaBehind, _) if !backend.connection.state.in_transaction() => {}
             (Response::ReplicaBehind | Response::Killed | Response::TookUserLock(_) | Response::StateRefused(_), _) => {
-                self.backends.close(side, &mut self.state);
+                self.backends.close(server_role, &mut self.state);
             }
             _ => {}
         }
@@ -174,12 +177,12 @@ impl Session {
     async fn apply(
         &mut self,
         request: &Request,
-        side: Side,
+        server_role: ServerRole,
         outcome: &Outcome,
         checksum: Option<Box<Checksum>>,
     ) -> Result<(), SessionEnd> {
         let command = self.state.command(request, &self.client.inbound);
-        if let Ok(connection) = self.backends.connection(side) {
+        if let Ok(connection) = self.backends.connection(server_role) {
             let mut update = StateUpdate {
                 state: &mut self.state,
                 backend: &mut connection.state,
@@ -187,15 +190,15 @@ impl Session {
             };
             update.apply_reply(outcome, checksum);
         }
-        let follow_up = required_follow_up(&self.state, &command, side, outcome);
+        let follow_up = required_follow_up(&self.state, &command, server_role, outcome);
         self.update_registry();
         if let Some(follow_up) = follow_up {
-            Box::pin(follow_up::run(self, follow_up, request, side, outcome)).await;
+            Box::pin(follow_up::run(self, follow_up, request, server_role, outcome)).await;
         }
         // A connection cannot return to having no default database.
-        let replica = self.backends.get(Side::Replica).map(|it| &it.connection.state);
+        let replica = self.backends.get(ServerRole::Replica).map(|it| &it.connection.state);
         if self.state.database.is_none() && replica.is_some_and(|it| it.database.is_some() && !it.in_transaction()) {
-            self.backends.close(Side::Replica, &mut self.state);
+            self.backends.close(ServerRole::Replica, &mut self.state);
         }
         match outcome.end {
             End::Err { code, .. } if code == CONNECTION_KILLED.0 => Err(SessionEnd::Killed),
@@ -204,14 +207,14 @@ impl Session {
     }
 
     /// How many statements of other sessions the attached server is running for this router.
-    fn outstanding(&self, side: Side) -> u32 {
-        let backend = self.backends.get(side);
+    fn outstanding(&self, server_role: ServerRole) -> u32 {
+        let backend = self.backends.get(server_role);
         backend.map_or(0, |backend| backend.server.load.outstanding())
     }
 
     /// Adds a reply to the statistics.
-    fn record(&self, request: &Request, side: Side, outcome: &Outcome, took: Duration) {
-        let (listener, Some(backend)) = (&self.listener, self.backends.get(side)) else {
+    fn record(&self, request: &Request, server_role: ServerRole, outcome: &Outcome, took: Duration) {
+        let (listener, Some(backend)) = (&self.listener, self.backends.get(server_role)) else {
             return;
         };
         backend.server.load.record_latency(took);
@@ -223,9 +226,9 @@ impl Session {
             took,
             rows: outcome.rows.max(outcome.affected_rows),
             failed: outcome.end != End::Ok,
-            ran_on: match side {
-                Side::Primary => RanOn::Primary,
-                Side::Replica => RanOn::Replica(backend.node_number),
+            ran_on: match server_role {
+                ServerRole::Primary => RanOn::Primary,
+                ServerRole::Replica => RanOn::Replica(backend.node_number),
             },
             at: Duration::from_millis(listener.clock.unix().0),
         };
@@ -247,11 +250,11 @@ impl Session {
     }
 
     /// Checks a command while a read-only transaction is open on a replica. False if the client has received an error.
-    async fn admit_to_read_only(&mut self, request: &Request) -> Result<bool, SessionEnd> {
-        match admit(&self.state, &self.state.command(request, &self.client.inbound)) {
-            Admission::Run => {}
-            Admission::LeaveReplica => self.backends.close(Side::Replica, &mut self.state),
-            Admission::Refuse(why) => {
+    async fn allowed_in_read_only(&mut self, request: &Request) -> Result<bool, SessionEnd> {
+        match decide_in_read_only(&self.state, &self.state.command(request, &self.client.inbound)) {
+            ReadOnlyDecision::Run => {}
+            ReadOnlyDecision::LeaveReplica => self.backends.close(ServerRole::Replica, &mut self.state),
+            ReadOnlyDecision::Refuse(why) => {
                 let router = self.listener.name();
                 let text = format!("quorate router {router}: a read-only transaction is on a replica, and {why}");
                 self.client.send_error(NOT_SUPPORTED, &text).await?;
@@ -274,12 +277,12 @@ impl Session {
 
     /// Sends the error that a single server returns for a write in a read-only transaction.
     async fn refuse_write(&mut self) -> Result<(), SessionEnd> {
-        if let Ok(replica) = self.backends.connection(Side::Replica)
+        if let Ok(replica) = self.backends.connection(ServerRole::Replica)
             && replica.query(REFUSE_WRITE).await.is_err()
         {
-            self.backends.close_lost(Side::Replica, &mut self.state);
+            self.backends.close_lost(ServerRole::Replica, &mut self.state);
         }
-        self.state.last_side = Side::Replica;
+        self.state.last_server_role = ServerRole::Replica;
         Ok(self.client.send_error(READ_ONLY_TRANSACTION, WRITE_REFUSED).await?)
     }
 }

@@ -5,21 +5,21 @@ use quorate_router_core::fleet_metrics::PrimaryReadReason;
 use super::reads::ReadRouter;
 use crate::fleet::choose::{Choice, evaluate_replicas};
 use crate::fleet::show::TextTable;
-use crate::session::route::{Side, decide_route};
+use crate::session::route::{ServerRole, decide_route};
 use crate::sql::classify::classify;
 use crate::sql::verdict::Facts;
 
 /// Where a statement would be routed at present, and why each replica is or is not eligible.
 pub(super) fn explain(reads: &ReadRouter<'_>, statement: &[u8]) -> TextTable {
-    let verdict = classify(statement, reads.state.dialect);
-    let profile = reads.state.profile(statement, &verdict);
+    let classification = classify(statement, reads.state.dialect);
+    let profile = reads.state.profile(statement, &classification);
     let decision = decide_route(&profile, &reads.backends.routing_state(reads.state));
     let config = reads.listener.config();
     let view = reads.listener.fleet.view();
     let request = reads.requirements(&profile, &config, 0);
-    let choice = match decision.side {
-        Side::Primary => None,
-        Side::Replica => Some(match reads.required_replica(&decision, &profile) {
+    let choice = match decision.server_role {
+        ServerRole::Primary => None,
+        ServerRole::Replica => Some(match reads.required_replica(&decision, &profile) {
             Some(backend) => Choice::Replica {
                 server: backend.server.clone(),
                 caught_up: true,
@@ -29,13 +29,13 @@ pub(super) fn explain(reads: &ReadRouter<'_>, statement: &[u8]) -> TextTable {
     };
     let mut rows: Vec<Vec<String>> = Vec::new();
     let mut row = |item: &str, value: String| rows.push(vec![item.to_owned(), value]);
-    row("class", verdict.class.name().to_owned());
+    row("class", classification.class.name().to_owned());
     row("reason", decision.why.to_owned());
-    let facts: Vec<_> = verdict.facts.names().collect();
+    let facts: Vec<_> = classification.facts.names().collect();
     if !facts.is_empty() {
         row("facts", facts.join(", "));
     }
-    if let Some(refused) = verdict.hint.and_then(|hint| hint.refused) {
+    if let Some(refused) = classification.hint.and_then(|hint| hint.refused) {
         row("hint", refused.to_owned());
     }
     let preferred = reads.prefers_primary(&profile);

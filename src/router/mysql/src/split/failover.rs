@@ -19,7 +19,7 @@ use crate::recover::shape::returned_column;
 use crate::recover::verdict::OutcomeQuery;
 use crate::session::interrupted;
 use crate::session::request::Request;
-use crate::session::route::Side;
+use crate::session::route::ServerRole;
 use crate::session::state::DeferredError;
 use crate::wire::capabilities::Capabilities;
 use crate::wire::command::Command;
@@ -60,13 +60,13 @@ impl Session {
     pub(super) async fn recover(
         &mut self,
         request: &Request,
-        side: Side,
+        server_role: ServerRole,
         (lost, delivered): (ConnectionLost, Delivered),
         highest_seen: u64,
     ) -> Result<Retry, SessionEnd> {
         tracing::debug!(
             session = self.info.id,
-            ?side,
+            side = ?server_role,
             ?lost,
             "a server was lost during a command"
         );
@@ -74,31 +74,39 @@ impl Session {
         if !epoch_ended && self.pending_kill().await == Some(Kill::Connection) {
             return Err(SessionEnd::Killed);
         }
-        let (in_transaction, lost_backend) = (self.backends.in_transaction(side), self.lost_backend(side));
-        self.backends.close(side, &mut self.state);
+        let (in_transaction, lost_backend) = (
+            self.backends.in_transaction(server_role),
+            self.lost_backend(server_role),
+        );
+        self.backends.close(server_role, &mut self.state);
         self.claim_replay_priority();
         self.end_if_killed(lost_backend.as_ref(), &lost).await?;
         if let Some(LostBackend { server, .. }) = lost_backend.as_ref().filter(|_| !epoch_ended) {
             server.load.failed(self.listener.clock.now());
             self.listener.fleet.invalidate(server);
         }
-        if side == Side::Primary && request.is_auxiliary() && delivered.progress == ReplyProgress::Nothing {
+        if server_role == ServerRole::Primary
+            && request.is_prepare_or_utility()
+            && delivered.progress == ReplyProgress::Nothing
+        {
             // Drivers ignore errors of such commands, so the next statement reports the transaction's outcome.
             interrupted::while_idle(&mut self.state);
             return Ok(Retry::Yes);
         }
-        if side == Side::Primary && interrupted::commits(&self.state.command(request, &self.client.inbound)) {
+        if server_role == ServerRole::Primary
+            && interrupted::commits(&self.state.command(request, &self.client.inbound))
+        {
             Box::pin(self.detect_hidden_writes()).await;
         }
         let command = self.state.command(request, &self.client.inbound);
         let found_rows = self.identity.capabilities().has(Capabilities::FOUND_ROWS);
-        let action = match side {
-            Side::Primary => interrupted::on_primary(&self.state, &command, delivered.progress, found_rows),
-            Side::Replica => interrupted::on_replica(request, delivered.progress, in_transaction),
+        let action = match server_role {
+            ServerRole::Primary => interrupted::on_primary(&self.state, &command, delivered.progress, found_rows),
+            ServerRole::Replica => interrupted::on_replica(request, delivered.progress, in_transaction),
         };
         let retry = if let Action::LookUpOutcome(lookup) = action {
             let (epoch, thread) = lost_backend.map(|it| (it.epoch, it.thread)).unwrap_or_default();
-            let question = OutcomeQuery {
+            let outcome_query = OutcomeQuery {
                 key: self.state.marker_key,
                 after: highest_seen,
                 kind: lookup.subject,
@@ -106,7 +114,7 @@ impl Session {
                 epoch,
                 thread,
             };
-            let next = outcome::look_up(self, lookup, question).await?;
+            let next = outcome::look_up(self, lookup, outcome_query).await?;
             self.apply_verdict(request, next, delivered).await?
         } else {
             self.apply_action(action, delivered).await?
@@ -118,19 +126,23 @@ impl Session {
     }
 
     /// Handles a loss between two commands, which matters only if the connection had state.
-    pub(super) async fn lost_while_idle(&mut self, side: Side, lost: Option<ConnectionLost>) -> Result<(), SessionEnd> {
-        let lost_backend = self.lost_backend(side);
-        self.backends.close_lost(side, &mut self.state);
-        let had_state =
-            side == Side::Primary && self.state.has_logged_statements() || self.state.deferred_error.is_some();
+    pub(super) async fn lost_while_idle(
+        &mut self,
+        server_role: ServerRole,
+        lost: Option<ConnectionLost>,
+    ) -> Result<(), SessionEnd> {
+        let lost_backend = self.lost_backend(server_role);
+        self.backends.close_lost(server_role, &mut self.state);
+        let had_state = server_role == ServerRole::Primary && self.state.has_logged_statements()
+            || self.state.deferred_error.is_some();
         match lost {
             Some(lost) if had_state => self.end_if_killed(lost_backend.as_ref(), &lost).await,
             _ => Ok(()),
         }
     }
 
-    fn lost_backend(&self, side: Side) -> Option<LostBackend> {
-        self.backends.get(side).map(|backend| LostBackend {
+    fn lost_backend(&self, server_role: ServerRole) -> Option<LostBackend> {
+        self.backends.get(server_role).map(|backend| LostBackend {
             server: backend.server.clone(),
             epoch: backend.connection.epoch,
             thread: backend.thread_id(),
@@ -272,16 +284,16 @@ impl Session {
 
     /// Replays the open transaction on the attached primary.
     pub(super) async fn replay(&mut self) -> Result<Replayed, SessionEnd> {
-        let Ok(connection) = self.backends.connection(Side::Primary) else {
+        let Ok(connection) = self.backends.connection(ServerRole::Primary) else {
             return Ok(Replayed::Lost);
         };
         let Err(error) = replay(connection, &mut self.state).await else {
             self.listener.metrics.sessions.replayed(true);
             return Ok(Replayed::Done);
         };
-        let (kill, lost_backend) = (self.pending_kill().await, self.lost_backend(Side::Primary));
+        let (kill, lost_backend) = (self.pending_kill().await, self.lost_backend(ServerRole::Primary));
         // Closing the connection rolls back what was replayed.
-        self.backends.close(Side::Primary, &mut self.state);
+        self.backends.close(ServerRole::Primary, &mut self.state);
         match (error, kill) {
             (_, Some(kill)) => self.send_killed(kill).await.map(|()| Replayed::Failed),
             (ReplayError::Failed(failure), None) => self.abandon_replay(&failure).await,
@@ -295,7 +307,7 @@ impl Session {
     /// Reports to the client that its transaction was rolled back.
     pub(super) async fn abandon_replay(&mut self, failure: &Failure) -> Result<Replayed, SessionEnd> {
         self.listener.metrics.sessions.replayed(false);
-        self.backends.close(Side::Primary, &mut self.state);
+        self.backends.close(ServerRole::Primary, &mut self.state);
         self.transaction_ended(0);
         self.send_failure(failure).await.map(|()| Replayed::Failed)
     }

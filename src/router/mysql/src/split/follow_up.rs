@@ -10,12 +10,12 @@ use crate::session::follow_up::{FollowUp, mentions_tracking};
 use crate::session::needs::Effect;
 use crate::session::pins::Pin;
 use crate::session::request::{ClientCommand, Request};
-use crate::session::route::Side;
+use crate::session::route::ServerRole;
 use crate::session::state::SessionState;
 use crate::session::update::StateUpdate;
 use crate::sql::lex::{Kind, Lexer};
 use crate::sql::set::values::{VariableBehaviour, behaviour_of, unscoped_assignments};
-use crate::sql::set::{Target, effects};
+use crate::sql::set::{Target, set_assignments};
 use crate::wire::capabilities::TrackingLevel;
 use crate::wire::ok::Status;
 use crate::wire::reply::{End, Outcome};
@@ -32,13 +32,19 @@ struct Queries<'a, S> {
     command: &'a ClientCommand<'a>,
 }
 
-pub(super) async fn run(session: &mut Session, follow_up: FollowUp, request: &Request, side: Side, outcome: &Outcome) {
+pub(super) async fn run(
+    session: &mut Session,
+    follow_up: FollowUp,
+    request: &Request,
+    server_role: ServerRole,
+    outcome: &Outcome,
+) {
     if follow_up == FollowUp::Tracking && session.client.protocol.tracking == TrackingLevel::Default {
         // The client has enabled tracking itself, so it gets every report and ignores those that it did not request.
         session.client.protocol.tracking = TrackingLevel::Everything;
     }
     let command = session.state.command(request, &session.client.inbound);
-    let Ok(connection) = session.backends.connection(side) else {
+    let Ok(connection) = session.backends.connection(server_role) else {
         return;
     };
     let mut queries = Queries {
@@ -66,7 +72,7 @@ pub(super) async fn run(session: &mut Session, follow_up: FollowUp, request: &Re
         result = position.map(drop);
     }
     if result.is_err() {
-        session.backends.close_lost(side, &mut session.state);
+        session.backends.close_lost(server_role, &mut session.state);
     }
 }
 
@@ -135,10 +141,11 @@ impl<S: Stream> Queries<'_, S> {
     /// Turns full tracking on again. If the client's `SET` has `succeeded`, its other variables are assigned to themselves, so that
     /// they are reported.
     async fn restore_tracking(&mut self, succeeded: bool) -> Result<(), ConnectionLost> {
-        let names = effects(self.command.text(), self.state.dialect).filter_map(|effect| match effect.target {
-            Target::Variable(name) if succeeded && !mentions_tracking(name) && is_reported(name) => Some(name),
-            _ => None,
-        });
+        let names =
+            set_assignments(self.command.text(), self.state.dialect).filter_map(|assignment| match assignment.target {
+                Target::Variable(name) if succeeded && !mentions_tracking(name) && is_reported(name) => Some(name),
+                _ => None,
+            });
         let assignments: String = names.map(|name| format!(",{}", self_assignment(name))).collect();
         let mut result = self
             .connection
@@ -189,7 +196,10 @@ impl<S: Stream> Queries<'_, S> {
         let row = result.and_then(|result| result.rows.into_iter().next());
         for (name, value) in names.iter().zip(row.ok_or(ConnectionLost::STATE_REFUSED)?) {
             let set = format!("SET {name}={}", literal(value.as_deref()));
-            if let Some(key) = effects(set.as_bytes(), dialect).next().map(|effect| effect.key()) {
+            if let Some(key) = set_assignments(set.as_bytes(), dialect)
+                .next()
+                .map(|assignment| assignment.key())
+            {
                 self.update().record(&key, &set);
             }
         }

@@ -12,7 +12,7 @@ use super::failover::ATTEMPTS_MAX;
 use super::replay::logged_text;
 use super::session::Session;
 use crate::backend::connection::{Connection, ConnectionLost, Stream};
-use crate::session::route::Side;
+use crate::session::route::ServerRole;
 use crate::session::state::SessionState;
 use crate::wire::ok::Status;
 
@@ -39,7 +39,7 @@ impl Session {
 
     async fn are_accepted(&mut self, probes: &BTreeSet<String>) -> bool {
         // A connection of the old epoch would hold up the failover.
-        self.backends.close(Side::Replica, &mut self.state);
+        self.backends.close(ServerRole::Replica, &mut self.state);
         for _ in 0..ATTEMPTS_MAX {
             let database = self.state.database.as_deref();
             let Ok(mut backend) = self.listener.connect_primary(&self.identity, database, &mut None).await else {

@@ -12,7 +12,7 @@ use crate::fleet::processlist::server_thread;
 use crate::fleet::registry::{Backend as Thread, Kill as Signal, SessionInfo};
 use crate::session::needs::StatementProfile;
 use crate::session::request::Request;
-use crate::session::route::Side;
+use crate::session::route::ServerRole;
 use crate::sql::classify::classify;
 use crate::sql::kill::evaluation_query;
 use crate::sql::lex::Dialect;
@@ -51,7 +51,7 @@ impl KillRequest {
     }
 
     /// Converts a classified `KILL`. `own` is the id of the session that sent it.
-    pub(super) fn of(kill: &Kill<'_>, verdict: &Classification<'_>, dialect: Dialect, own: u32) -> Self {
+    pub(super) fn of(kill: &Kill<'_>, classification: &Classification<'_>, dialect: Dialect, own: u32) -> Self {
         let side_effects = [
             Facts::MAY_WRITE,
             Facts::SETS_USER_VARIABLES,
@@ -61,7 +61,7 @@ impl KillRequest {
         let target = match kill.target {
             KillTarget::Own => Target::Id(u64::from(own)),
             KillTarget::Connection(id) => Target::Id(id),
-            KillTarget::Expression(_) if side_effects.iter().any(|fact| verdict.facts.has(*fact)) => {
+            KillTarget::Expression(_) if side_effects.iter().any(|fact| classification.facts.has(*fact)) => {
                 Target::Unsupported
             }
             KillTarget::Expression(text) => {
@@ -140,11 +140,11 @@ pub(super) async fn run_prepared(session: &mut Session, id: u32, request: Reques
         return Ok(false);
     };
     let text = statement.text.clone();
-    let verdict = classify(&text, dialect);
-    let Class::Kill(kill) = verdict.class else {
+    let classification = classify(&text, dialect);
+    let Class::Kill(kill) = classification.class else {
         return Ok(false);
     };
-    let mut kill_request = KillRequest::of(&kill, &verdict, dialect, session.info.id);
+    let mut kill_request = KillRequest::of(&kill, &classification, dialect, session.info.id);
     if kill_request.target == Target::QueryId {
         return Ok(false);
     }
@@ -207,7 +207,7 @@ async fn kill_thread(
     still_needed: impl Fn() -> bool + Sync,
 ) -> Result<(), Refusal> {
     let sql = kill_request.statement(thread);
-    let Some(side) = side_of(session, &thread.node) else {
+    let Some(server_role) = server_role_of(session, &thread.node) else {
         return query_server(session, &thread.node, sql.as_bytes(), &still_needed)
             .await
             .map(drop);
@@ -215,19 +215,19 @@ async fn kill_thread(
     if !still_needed() {
         return Ok(());
     }
-    if let Ok(connection) = session.backends.connection(side) {
+    if let Ok(connection) = session.backends.connection(server_role) {
         connection.state.restore(&session.state);
         if let Ok(result) = connection.query(sql.as_bytes()).await {
             return result.map(drop);
         }
     }
-    session.backends.close_lost(side, &mut session.state);
+    session.backends.close_lost(server_role, &mut session.state);
     Err((UNKNOWN_ERROR, format!("{} was lost", thread.node)))
 }
 
-fn side_of(session: &Session, node: &NodeId) -> Option<Side> {
-    let is_on_node = |side: &Side| session.backends.get(*side).is_some_and(|it| it.node() == node);
-    [Side::Primary, Side::Replica].into_iter().find(is_on_node)
+fn server_role_of(session: &Session, node: &NodeId) -> Option<ServerRole> {
+    let is_on_node = |server_role: &ServerRole| session.backends.get(*server_role).is_some_and(|it| it.node() == node);
+    [ServerRole::Primary, ServerRole::Replica].into_iter().find(is_on_node)
 }
 
 /// Evaluates the id on the primary, which has the session's variables. None if the client has received an error.
@@ -235,7 +235,7 @@ async fn evaluate(session: &mut Session, sql: &[u8]) -> Result<Option<u64>, Sess
     if !session.attach_primary(true).await? {
         return Ok(None);
     }
-    let Ok(connection) = session.backends.connection(Side::Primary) else {
+    let Ok(connection) = session.backends.connection(ServerRole::Primary) else {
         return Ok(Some(0));
     };
     connection.state.restore(&session.state);
@@ -247,7 +247,7 @@ async fn evaluate(session: &mut Session, sql: &[u8]) -> Result<Option<u64>, Sess
         }
         Ok(Err(refusal)) => refusal,
         Err(_) => {
-            session.backends.close_lost(Side::Primary, &mut session.state);
+            session.backends.close_lost(ServerRole::Primary, &mut session.state);
             let text = "the primary was lost before it identified the target connection; nothing was killed";
             (QUERY_INTERRUPTED, text.to_owned())
         }

@@ -19,7 +19,7 @@ use crate::fleet::processlist::{Listing, Viewer, merge};
 use crate::fleet::show::{self, TextTable};
 use crate::session::diagnostics::Diagnostics;
 use crate::session::pins::Pin;
-use crate::session::route::Side;
+use crate::session::route::ServerRole;
 use crate::sql::classify::classify;
 use crate::sql::diagnostics::{self, DiagnosticsQuery};
 use crate::sql::verdict::{Class, ShowQuorate};
@@ -97,12 +97,12 @@ pub(super) async fn processlist(session: &mut Session, sql: &[u8]) -> Result<(),
         QUERY_INTERRUPTED,
         "the primary was lost; repeat the statement".to_owned(),
     ));
-    if let Some(backend) = session.backends.get_mut(Side::Primary) {
+    if let Some(backend) = session.backends.get_mut(ServerRole::Primary) {
         let node = backend.node().clone();
         backend.connection.state.restore(&session.state);
         match backend.connection.rows(sql).await {
             Ok(result) => primary = result.map(|result| Listing { node, result }),
-            Err(_) => session.backends.close_lost(Side::Primary, &mut session.state),
+            Err(_) => session.backends.close_lost(ServerRole::Primary, &mut session.state),
         }
     }
     let primary = match primary {
@@ -204,7 +204,7 @@ fn show(session: &Session, what: ShowQuorate, only_user: Option<&str>) -> TextTa
             &config.reads,
             now,
         ),
-        ShowQuorate::Routes => show::routes(&listener.fleet, |node| pool.dial_window(node), &config.reads, now),
+        ShowQuorate::Routes => show::routes(&listener.fleet, |node| pool.dial_limit(node), &config.reads, now),
         ShowQuorate::Sessions => show::sessions(&listener.registry, only_user, now),
         ShowQuorate::Digests => to_text_table(listener.digests.table(|number| listener.connector.node_name(number))),
         ShowQuorate::Slow => to_text_table(listener.slow_statements.table()),

@@ -13,7 +13,7 @@ use crate::fleet::choose::{ReadRequest, check_eligible};
 use crate::fleet::privileges::PrivilegeVersion;
 use crate::session::needs::Effect;
 use crate::session::request::Request;
-use crate::session::route::Side;
+use crate::session::route::ServerRole;
 use crate::wire::capabilities::ClientProtocol;
 use crate::wire::codes::UNKNOWN_COMMAND;
 use crate::wire::reply::End;
@@ -28,14 +28,14 @@ impl Session {
         self.info.set_user(&self.identity.login.user);
         self.update_registry();
         self.identity.privilege_version = PrivilegeVersion::NotQueried;
-        let side = if self.log_in_at_replica().await {
-            Side::Replica
+        let server_role = if self.log_in_at_replica().await {
+            ServerRole::Replica
         } else if self.attach_primary(false).await? {
-            Side::Primary
+            ServerRole::Primary
         } else {
             return Err(SessionEnd::Reported("no primary for the login".to_owned()));
         };
-        self.start_state(side);
+        self.start_state(server_role);
         let tls = self
             .listener
             .handshake
@@ -56,8 +56,8 @@ impl Session {
     }
 
     /// Takes the status flags and variable values of a connection that has just logged in or been reset.
-    fn start_state(&mut self, side: Side) {
-        if let Some(backend) = self.backends.get(side) {
+    fn start_state(&mut self, server_role: ServerRole) {
+        if let Some(backend) = self.backends.get(server_role) {
             let connection = &backend.connection.state;
             self.state.status = connection.status.persistent();
             self.state
@@ -67,7 +67,7 @@ impl Session {
 
     /// Reads the login's privileges and variable values from the primary, while the client processes its OK.
     async fn read_privileges(&mut self) {
-        let Some(primary) = self.backends.get_mut(Side::Primary) else {
+        let Some(primary) = self.backends.get_mut(ServerRole::Primary) else {
             return;
         };
         let epoch = primary.connection.epoch;
@@ -78,9 +78,9 @@ impl Session {
             .await
         {
             self.identity.privilege_version = privileges;
-            return self.start_state(Side::Primary);
+            return self.start_state(ServerRole::Primary);
         }
-        self.backends.close_lost(Side::Primary, &mut self.state);
+        self.backends.close_lost(ServerRole::Primary, &mut self.state);
         // The grants are unknown. A server that has reached the next epoch has all of this one, and using the session
         // id as the hash keeps other sessions off these connections.
         self.identity.privilege_version = PrivilegeVersion::Known {
@@ -125,8 +125,8 @@ impl Session {
         self.state.transaction = None;
         self.state.deferred_error = None;
         // An open read-only transaction would route the command to its replica.
-        if self.backends.in_transaction(Side::Replica) {
-            self.backends.close(Side::Replica, &mut self.state);
+        if self.backends.in_transaction(ServerRole::Replica) {
+            self.backends.close(ServerRole::Replica, &mut self.state);
         }
         request.profile.effect = Effect::Rollback;
         let reply = self.dispatch(&request).await?;
@@ -134,17 +134,17 @@ impl Session {
             return Ok(());
         }
         self.forget_state();
-        if let Ok(replica) = self.backends.connection(Side::Replica) {
+        if let Ok(replica) = self.backends.connection(ServerRole::Replica) {
             replica.state.reset();
         }
-        let Some(primary) = self.backends.get_mut(Side::Primary) else {
+        let Some(primary) = self.backends.get_mut(ServerRole::Primary) else {
             return Ok(());
         };
         primary.connection.state.was_reset();
         let read = primary.read_defaults().await;
-        self.start_state(Side::Primary);
+        self.start_state(ServerRole::Primary);
         if read.is_err() {
-            self.backends.close_lost(Side::Primary, &mut self.state);
+            self.backends.close_lost(ServerRole::Primary, &mut self.state);
         }
         Ok(())
     }
@@ -178,8 +178,8 @@ impl Session {
             Err(ClientHandshakeError::AccountsUnavailable(_)) => return Ok(()),
             Err(error) => return Err(SessionEnd::Reported(error.to_string())),
         };
-        for side in [Side::Primary, Side::Replica] {
-            self.backends.close(side, &mut self.state);
+        for server_role in [ServerRole::Primary, ServerRole::Replica] {
+            self.backends.close(server_role, &mut self.state);
         }
         self.forget_state();
         self.state.causal_position = 0;

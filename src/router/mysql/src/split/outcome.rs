@@ -12,7 +12,7 @@ use crate::exchange::error::SessionEnd;
 use crate::fleet::registry::Kill;
 use crate::recover::plan::{Action, NextStep, OutcomeLookup, after_verdict};
 use crate::recover::verdict::OutcomeQuery;
-use crate::session::route::Side;
+use crate::session::route::ServerRole;
 
 /// The result of an attempt to connect.
 enum Attempt {
@@ -27,12 +27,12 @@ enum Attempt {
 pub(super) async fn look_up(
     session: &mut Session,
     resolution: OutcomeLookup,
-    question: OutcomeQuery,
+    outcome_query: OutcomeQuery,
 ) -> Result<NextStep, SessionEnd> {
-    let (listener, epoch) = (session.listener.clone(), question.epoch);
-    let mut lookup = pin!(async { after_verdict(resolution, listener.resolver.resolve(question).await) });
+    let (listener, epoch) = (session.listener.clone(), outcome_query.epoch);
+    let mut lookup = pin!(async { after_verdict(resolution, listener.resolver.resolve(outcome_query).await) });
     // A pinned session ends here and needs no other server.
-    let mut ticket = session
+    let mut hold_guard = session
         .state
         .pins
         .first_essential()
@@ -42,15 +42,17 @@ pub(super) async fn look_up(
     let mut next = None;
     loop {
         session.backends.close_ended_replica(&mut session.state);
-        let connecting = ticket.as_ref().filter(|_| !session.backends.has(Side::Primary));
+        let connecting = hold_guard
+            .as_ref()
+            .filter(|_| !session.backends.has(ServerRole::Primary));
         if let Some(next) = next.take_if(|next| connecting.is_none() || !needs_server(next)) {
             return Ok(next);
         }
-        if let Some(hold_ticket) = connecting {
-            match connect(session, hold_ticket, epoch, lookup.as_mut(), &mut next).await? {
+        if let Some(active_hold) = connecting {
+            match connect(session, active_hold, epoch, lookup.as_mut(), &mut next).await? {
                 Attempt::Connected(backend) => session.backends.attach(*backend, &mut session.identity),
                 Attempt::Interrupted => {}
-                Attempt::Failed => ticket = None,
+                Attempt::Failed => hold_guard = None,
             }
             continue;
         }
@@ -59,7 +61,7 @@ pub(super) async fn look_up(
             () = listener.stopped.cancelled() => return Err(SessionEnd::Stopped),
             Kill::Connection = session.info.killed() => return Err(SessionEnd::Killed),
             decided = &mut lookup => next = Some(decided),
-            side = session.backends.unusable() => session.backends.close(side, &mut session.state),
+            server_role = session.backends.unusable() => session.backends.close(server_role, &mut session.state),
         }
     }
 }
@@ -68,7 +70,7 @@ pub(super) async fn look_up(
 /// not dialled, because it is probably failing.
 async fn connect(
     session: &Session,
-    ticket: &HoldGuard,
+    hold_guard: &HoldGuard,
     epoch: Epoch,
     mut lookup: Pin<&mut impl Future<Output = NextStep>>,
     next: &mut Option<NextStep>,
@@ -93,7 +95,7 @@ async fn connect(
             }
             result = &mut connecting => return Ok(result.map_or(Attempt::Failed, |it| Attempt::Connected(Box::new(it)))),
             () = session.backends.replica_epoch_ended() => return Ok(Attempt::Interrupted),
-            () = ticket.expired() => return Ok(Attempt::Failed),
+            () = hold_guard.expired() => return Ok(Attempt::Failed),
         }
     }
 }

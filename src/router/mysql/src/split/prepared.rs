@@ -11,7 +11,7 @@ use crate::session::needs::{Effect, Placement, RoutingHints, StatementProfile};
 use crate::session::pins::Pin;
 use crate::session::request::{Encoding, Request};
 use crate::session::resource_change::ResourceChange;
-use crate::session::route::Side;
+use crate::session::route::ServerRole;
 use crate::session::statements::{ParseContext, ServerStatement, Statement, columns};
 use crate::session::transaction_log::{record_long_data, retain_closed};
 use crate::sql::classify::classify;
@@ -50,7 +50,7 @@ impl Session {
             resource_change: ResourceChange::None,
             ..profile
         };
-        let Some((side, outcome)) = self.dispatch(&request).await? else {
+        let Some((server_role, outcome)) = self.dispatch(&request).await? else {
             return Ok(());
         };
         let (End::Ok, Some(prepared)) = (outcome.end, outcome.prepared) else {
@@ -70,7 +70,7 @@ impl Session {
             server_state_lost: false,
         };
         self.state.statements.insert(id, statement);
-        if let Ok(connection) = self.backends.connection(side) {
+        if let Ok(connection) = self.backends.connection(server_role) {
             connection.state.statements.insert(id, server_statement);
         }
         Ok(())
@@ -97,7 +97,7 @@ impl Session {
         if let Some((placement, _)) = self.state.required_placement(&profile, &statement.text) {
             profile.placement = placement;
         }
-        if self.state.cursor_side.is_some() && statement.has_server_state {
+        if self.state.cursor_server_role.is_some() && statement.has_server_state {
             profile.placement = Placement::SameAsPrevious;
         }
         request.profile = if self.state.markers_disabled {
@@ -120,15 +120,15 @@ impl Session {
     }
 
     /// Records the columns that the client has received, and whether a cursor is open.
-    fn executed(&mut self, id: u32, reply: Option<&(Side, Outcome)>) {
+    fn executed(&mut self, id: u32, reply: Option<&(ServerRole, Outcome)>) {
         let Some(statement) = self.state.statements.get_mut(id) else {
             return;
         };
-        if let Some((side, outcome)) = reply
+        if let Some((server_role, outcome)) = reply
             && let sent @ Some(_) = columns(&outcome.definitions)
         {
             statement.columns = sent;
-            let connection = self.backends.connection(*side).ok();
+            let connection = self.backends.connection(*server_role).ok();
             if let Some(server_statement) = connection.and_then(|it| it.state.statements.get_mut(&id)) {
                 server_statement.columns = sent;
             }
@@ -138,7 +138,7 @@ impl Session {
         statement.server_state_lost = false;
         let was_open = std::mem::replace(&mut statement.has_server_state, is_open);
         if is_open {
-            self.state.cursor_side = Some(self.state.last_side);
+            self.state.cursor_server_role = Some(self.state.last_server_role);
             self.state.pin(Pin::Cursor, "an open cursor");
         } else if was_open {
             self.state.cursor_closed();
@@ -164,7 +164,7 @@ impl Session {
         self.dispatch(&request).await?;
         let command = self.state.command(&request, &self.client.inbound);
         record_long_data(&mut self.state, &command);
-        (self.state.cursor_side, self.state.last_side) = (Some(Side::Primary), Side::Primary);
+        (self.state.cursor_server_role, self.state.last_server_role) = (Some(ServerRole::Primary), ServerRole::Primary);
         self.state.pin(Pin::Cursor, "parameters sent in pieces");
         Ok(())
     }
@@ -175,13 +175,13 @@ impl Session {
         let Some((id, statement)) = id.and_then(|id| Some((id, self.state.statements.remove(id)?))) else {
             return Ok(());
         };
-        for side in [Side::Primary, Side::Replica] {
-            let Ok(connection) = self.backends.connection(side) else {
+        for server_role in [ServerRole::Primary, ServerRole::Replica] {
+            let Ok(connection) = self.backends.connection(server_role) else {
                 continue;
             };
             connection.state.close_statement(id);
             if connection.state.outbound.len() > CLOSES_BYTES_MAX && connection.flush().await.is_err() {
-                self.backends.close_lost(side, &mut self.state);
+                self.backends.close_lost(server_role, &mut self.state);
             }
         }
         let was_open = statement.has_server_state;
@@ -231,7 +231,7 @@ impl Session {
         if !self.attach_primary(true).await? {
             return Err(SessionEnd::Reported("no server for a long command".to_owned()));
         }
-        if let Ok(connection) = self.backends.connection(Side::Primary)
+        if let Ok(connection) = self.backends.connection(ServerRole::Primary)
             && prepare(connection, &self.state, id).await.is_ok()
             && let Some(server_statement) = connection.state.statements.get(&id)
             && let Some(field) = self.client.inbound.get_mut(HEADER_BYTES + 1..HEADER_BYTES + 5)

@@ -17,7 +17,7 @@ use crate::fleet::choose::{Choice, ReadRequest, choose, evaluate_replicas};
 use crate::fleet::positions::{FleetView, Server};
 use crate::fleet::privileges::PrivilegeVersion;
 use crate::session::needs::{Effect, HintTarget, Placement, StatementProfile, node_hash};
-use crate::session::route::{RouteDecision, Side};
+use crate::session::route::{RouteDecision, ServerRole};
 use crate::session::state::SessionState;
 use crate::sql::hint::Causal;
 
@@ -72,9 +72,9 @@ impl ReadRouter<'_> {
         loop {
             // The next epoch opens only after the router has closed its connections of this one.
             self.backends.close_ended_replica(self.state);
-            let primary = self.backends.get(Side::Primary);
+            let primary = self.backends.get(ServerRole::Primary);
             if primary.is_some_and(|it| it.connection.has_epoch_ended()) {
-                self.backends.close_lost(Side::Primary, self.state);
+                self.backends.close_lost(ServerRole::Primary, self.state);
             }
             let grace = self.failover_grace();
             if let Some(target) = self.attach_consistent(decision, profile, began, grace).await {
@@ -93,16 +93,18 @@ impl ReadRouter<'_> {
     /// regardless of lag.
     pub(super) fn required_replica(&self, decision: &RouteDecision, profile: &StatementProfile) -> Option<&Backend> {
         let is_required = profile.placement == Placement::SameAsPrevious && decision.node.is_none()
-            || self.backends.in_transaction(Side::Replica)
-            || self.state.cursor_side == Some(Side::Replica);
+            || self.backends.in_transaction(ServerRole::Replica)
+            || self.state.cursor_server_role == Some(ServerRole::Replica);
         self.backends
-            .get(Side::Replica)
-            .filter(|_| is_required && decision.side == Side::Replica)
+            .get(ServerRole::Replica)
+            .filter(|_| is_required && decision.server_role == ServerRole::Replica)
     }
 
     /// Whether any server could take over a read from a replica that has stopped answering.
     pub(super) fn can_retry_elsewhere(&self, decision: &RouteDecision, profile: &StatementProfile) -> bool {
-        decision.side == Side::Replica && decision.node.is_none() && self.required_replica(decision, profile).is_none()
+        decision.server_role == ServerRole::Replica
+            && decision.node.is_none()
+            && self.required_replica(decision, profile).is_none()
     }
 
     /// The sequence number that a read must see, apart from the read index.
@@ -125,7 +127,7 @@ impl ReadRouter<'_> {
         config: &Config,
         round_robin: usize,
     ) -> ReadRequest<'_> {
-        let attached = self.backends.get(Side::Replica).map(Backend::node);
+        let attached = self.backends.get(ServerRole::Replica).map(Backend::node);
         ReadRequest {
             now: self.listener.clock.now(),
             min_sequence: self.required_sequence(profile),
@@ -147,7 +149,7 @@ impl ReadRouter<'_> {
         profile: &StatementProfile,
     ) -> Choice {
         let hash = |server: &Server| node_hash(server.node().as_str().as_bytes());
-        let last = self.backends.get(Side::Replica);
+        let last = self.backends.get(ServerRole::Replica);
         let last = last.filter(|_| profile.hints.placement == Some(HintTarget::Last));
         let named = decision.node.or_else(|| last.map(|backend| hash(&backend.server)));
         match named.and_then(|named| view.replicas.iter().find(|server| hash(server) == named)) {
@@ -183,7 +185,7 @@ impl ReadRouter<'_> {
             };
             match choice {
                 Choice::Replica { server, caught_up } => {
-                    let attached = self.backends.get(Side::Replica);
+                    let attached = self.backends.get(ServerRole::Replica);
                     if attached.is_some_and(|it| Arc::ptr_eq(&it.server, &server))
                         || Box::pin(self.attach_unless_stalled(&server, epoch, decision)).await
                     {
@@ -250,12 +252,12 @@ impl ReadRouter<'_> {
 
     /// Changes to another replica.
     pub(super) async fn attach_replica(&mut self, server: &Arc<Server>, epoch: Epoch) -> bool {
-        if self.backends.has(Side::Replica) {
+        if self.backends.has(ServerRole::Replica) {
             self.state.last_replica_switch = Some(self.listener.clock.now());
         }
         self.backends
-            .release(Side::Replica, self.state, &self.listener.connector);
-        self.backends.close(Side::Replica, self.state);
+            .release(ServerRole::Replica, self.state, &self.listener.connector);
+        self.backends.close(ServerRole::Replica, self.state);
         let Err(error) = self.connect(server, epoch, Access::Read).await else {
             return true;
         };

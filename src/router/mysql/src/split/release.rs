@@ -16,7 +16,7 @@ use crate::backend::pair::Backends;
 use crate::recover::failure::Failure;
 use crate::session::diagnostics::{CONDITIONS, COUNTERS, Diagnostics, SavedDiagnostics};
 use crate::session::last_insert_id::Freshness;
-use crate::session::route::Side;
+use crate::session::route::ServerRole;
 use crate::session::state::{DeferredError, SessionState};
 
 /// How long a session keeps a contended connection after a warning or an error, so that the client can query the
@@ -53,55 +53,58 @@ pub(super) struct Release<'a> {
 
 impl Release<'_> {
     /// Releases the connection to the primary or the replica, unless the session needs it.
-    pub(super) async fn run(mut self, side: Side, trigger: ReleaseTrigger) {
-        let replica = self.backends.get(side).filter(|_| side == Side::Replica);
+    pub(super) async fn run(mut self, server_role: ServerRole, trigger: ReleaseTrigger) {
+        let replica = self
+            .backends
+            .get(server_role)
+            .filter(|_| server_role == ServerRole::Replica);
         let prepared = match replica.map(|backend| backend.server.load.clone()) {
-            None => self.prepare(side, trigger).await,
+            None => self.prepare(server_role, trigger).await,
             // The client's next command waits for this.
             Some(load) => tokio::select! {
                 biased;
-                prepared = self.prepare(side, trigger) => prepared,
+                prepared = self.prepare(server_role, trigger) => prepared,
                 () = load.stall_detector.timed_out(Clock) => Err(ConnectionLost::Unresponsive),
             },
         };
         match prepared {
-            Ok(true) => self.backends.release(side, self.state, self.connector),
+            Ok(true) => self.backends.release(server_role, self.state, self.connector),
             Ok(false) => {}
-            Err(_) => self.backends.close_lost(side, self.state),
+            Err(_) => self.backends.close_lost(server_role, self.state),
         }
     }
 
     /// Releases both connections when the session ends. A pooled connection is reset only by its next user, so its user
     /// locks are released here.
     pub(super) async fn at_session_end(self) {
-        self.backends.release(Side::Replica, self.state, self.connector);
+        self.backends.release(ServerRole::Replica, self.state, self.connector);
         let resources = &self.state.resources;
         if (resources.may_hold_locks() || resources.may_have_fired_triggers())
-            && self.backends.is_releasable(Side::Primary, self.state)
-            && let Ok(connection) = self.backends.connection(Side::Primary)
+            && self.backends.is_releasable(ServerRole::Primary, self.state)
+            && let Ok(connection) = self.backends.connection(ServerRole::Primary)
             && !matches!(connection.query(RELEASE_LOCKS).await, Ok(Ok(_)))
         {
             return;
         }
-        self.backends.release(Side::Primary, self.state, self.connector);
+        self.backends.release(ServerRole::Primary, self.state, self.connector);
     }
 
     /// Saves the connection's state in the session. False if the session must keep the connection.
-    async fn prepare(&mut self, side: Side, trigger: ReleaseTrigger) -> Result<bool, ConnectionLost> {
-        let has_diagnostics = self.state.last_side == side && self.state.running_since != Moment::ZERO;
+    async fn prepare(&mut self, server_role: ServerRole, trigger: ReleaseTrigger) -> Result<bool, ConnectionLost> {
+        let has_diagnostics = self.state.last_server_role == server_role && self.state.running_since != Moment::ZERO;
         let has_conditions = has_diagnostics && matches!(self.state.diagnostics, Diagnostics::Conditions);
-        if !self.backends.is_releasable(side, self.state)
+        if !self.backends.is_releasable(server_role, self.state)
             || has_conditions && trigger == ReleaseTrigger::Replied
-            || self.reserve(side)
+            || self.reserve(server_role)
         {
             return Ok(false);
         }
-        let (connection, state) = (self.backends.connection(side)?, &mut *self.state);
+        let (connection, state) = (self.backends.connection(server_role)?, &mut *self.state);
         if has_diagnostics && trigger == ReleaseTrigger::Idle && !matches!(state.diagnostics, Diagnostics::Saved(_)) {
             connection.state.restore(state);
             state.diagnostics = save_diagnostics(connection, has_conditions).await?;
         }
-        if side == Side::Replica {
+        if server_role == ServerRole::Replica {
             return Ok(true);
         }
         if state.last_insert_id.freshness == Freshness::OnServer {
@@ -112,11 +115,11 @@ impl Release<'_> {
             let fired = count.is_none_or(|count| count.value(1) != Some(b"0"));
             state.resources.triggers_checked(fired);
         }
-        if self.reserve(side) {
+        if self.reserve(server_role) {
             return Ok(false);
         }
         if self.state.resources.may_hold_locks() {
-            let released = self.backends.connection(side)?.query(RELEASE_LOCKS).await?;
+            let released = self.backends.connection(server_role)?.query(RELEASE_LOCKS).await?;
             if released.ok().and_then(|outcome| outcome.first_value?.number()) != Some(0) {
                 self.state.deferred_error = Some(DeferredError {
                     failure: Failure::LocksReleased,
@@ -128,8 +131,12 @@ impl Release<'_> {
     }
 
     /// Whether the session has a reason to keep its connection to the primary, and a reservation for it.
-    fn reserve(&mut self, side: Side) -> bool {
-        let Some(backend) = self.backends.get_mut(side).filter(|_| side == Side::Primary) else {
+    fn reserve(&mut self, server_role: ServerRole) -> bool {
+        let Some(backend) = self
+            .backends
+            .get_mut(server_role)
+            .filter(|_| server_role == ServerRole::Primary)
+        else {
             return false;
         };
         let resources = &self.state.resources;

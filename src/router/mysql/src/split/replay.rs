@@ -195,7 +195,7 @@ impl<S: Stream> Replay<'_, S> {
         backend.restore(self.state);
         queue_command(backend, self.state, command, encoding, payload).map_err(ConnectionLost::Unusable)?;
         let (shape, caches) = (command.reply_shape(), backend.caches_metadata);
-        if self.connection.synchronise().await?.is_some() {
+        if self.connection.run_queued_commands().await?.is_some() {
             return Err(ConnectionLost::STATE_REFUSED);
         }
         if shape == ReplyShape::None {

@@ -20,14 +20,14 @@ use crate::tunnel::linger;
 
 impl ReadWriteListener {
     /// Serves one client until it disconnects.
-    pub async fn serve(self: Arc<Self>, mut client: TcpStream, slot: Option<ConnectionGuard>) {
+    pub async fn serve(self: Arc<Self>, mut client: TcpStream, connection_guard: Option<ConnectionGuard>) {
         if client.set_nodelay(true).is_err() {
             return;
         }
         let unknown = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
         let address = client.peer_addr().unwrap_or(unknown);
         let local = client.local_addr().unwrap_or(unknown);
-        if slot.is_none() {
+        if connection_guard.is_none() {
             return self.refuse(client).await;
         }
         let timeout = self.config().limits.handshake();
@@ -51,7 +51,7 @@ impl ReadWriteListener {
             Ok(greeted) => Box::pin(Session::new(self, greeted, info, peer).run()).await,
             Err(error) => tracing::debug!(%address, %error, "a client login failed"),
         }
-        drop(slot);
+        drop(connection_guard);
     }
 
     async fn refuse(&self, mut client: TcpStream) {

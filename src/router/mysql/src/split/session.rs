@@ -28,7 +28,7 @@ use crate::fleet::registry::{Kill, Registration};
 use crate::fleet::replays::ReplayGuard;
 use crate::recover::failure::Failure;
 use crate::session::request::{BUFFERED_BYTES_MAX, Request};
-use crate::session::route::Side;
+use crate::session::route::ServerRole;
 use crate::session::state::SessionState;
 use crate::wire::capabilities::ClientProtocol;
 use crate::wire::codes::{CONNECTION_KILLED, QUERY_INTERRUPTED, SERVER_SHUTDOWN};
@@ -62,13 +62,13 @@ struct Wakeups {
     stopping: Pin<Box<WaitForCancellationFutureOwned>>,
     idle: Pin<Box<Sleep>>,
     /// The session has been idle for `pool.idle_ms`, and `idle` is not checked again before its next command.
-    is_parked: bool,
+    is_idle_timer_off: bool,
 }
 
 /// What happened between two commands.
 enum Event {
     Input(std::io::Result<()>),
-    Lost(Side, Option<ConnectionLost>),
+    Lost(ServerRole, Option<ConnectionLost>),
     Idle,
     Killed(Kill),
     Stop,
@@ -95,7 +95,7 @@ impl Session {
                 stopped: Box::pin(listener.stopped.clone().cancelled_owned()),
                 stopping: Box::pin(listener.draining.clone().cancelled_owned()),
                 idle: Box::pin(sleep(listener.config().pool.idle().min(IDLE_CHECK))),
-                is_parked: false,
+                is_idle_timer_off: false,
             },
             backends: Backends::new(Arc::clone(&info)),
             state: SessionState::new(key, database, causal),
@@ -130,20 +130,20 @@ impl Session {
         self.info.begin(request.command.byte(), self.listener.clock.now());
         if let Some(deferred) = self.state.deferred_error.take_if(|it| it.applies_to(&request)) {
             self.send_failure(&deferred.failure).await?;
-            self.info.end(Side::Primary);
+            self.info.end(ServerRole::Primary);
             if deferred.ends_session {
                 return Err(SessionEnd::Reported(deferred.failure.to_string()));
             }
             return Ok(self.client.skip(request.len, request.fully_buffered).await?);
         }
-        if std::mem::take(&mut self.wakeups.is_parked) || self.backends.is_empty() {
+        if std::mem::take(&mut self.wakeups.is_idle_timer_off) || self.backends.is_empty() {
             let deadline = Instant::now() + self.listener.config().pool.idle().min(IDLE_CHECK);
             self.wakeups.idle.as_mut().reset(deadline);
         }
         let result = self.command(request).await;
         self.replay_guard = None;
         self.update_registry();
-        self.info.end(self.state.last_side);
+        self.info.end(self.state.last_server_role);
         result?;
         if request.fully_buffered {
             self.client.skip(request.len, true).await?;
@@ -178,7 +178,7 @@ impl Session {
         loop {
             match self.next_event().await {
                 Event::Input(read) => return Ok(read?),
-                Event::Lost(side, lost) => Box::pin(self.lost_while_idle(side, lost)).await?,
+                Event::Lost(server_role, lost) => Box::pin(self.lost_while_idle(server_role, lost)).await?,
                 Event::Idle => Box::pin(self.idle(since)).await,
                 Event::Killed(Kill::Connection) => return Err(SessionEnd::Killed),
                 Event::Killed(Kill::Query) => {}
@@ -194,11 +194,11 @@ impl Session {
             && !routing.in_primary_transaction
             && !routing.in_replica_transaction
             && routing.pins.is_empty();
-        let may_release = !self.backends.is_empty() && !self.wakeups.is_parked;
+        let may_release = !self.backends.is_empty() && !self.wakeups.is_idle_timer_off;
         tokio::select! {
             biased;
             read = self.client.fill() => Event::Input(read),
-            (side, lost) = self.backends.lost() => Event::Lost(side, lost),
+            (server_role, lost) = self.backends.lost() => Event::Lost(server_role, lost),
             kill = self.info.killed() => Event::Killed(kill),
             () = self.wakeups.stopped.as_mut() => Event::Stop,
             () = self.wakeups.stopping.as_mut(), if may_end => Event::Stop,
@@ -213,22 +213,26 @@ impl Session {
             self.release_contended(ReleaseTrigger::after(now - since)).await;
             return self.wakeups.idle.as_mut().reset(deadline.min(now + IDLE_CHECK));
         }
-        for side in [Side::Primary, Side::Replica] {
-            self.release().run(side, ReleaseTrigger::Idle).await;
-            if let Ok(connection) = self.backends.connection(side) {
+        for server_role in [ServerRole::Primary, ServerRole::Replica] {
+            self.release().run(server_role, ReleaseTrigger::Idle).await;
+            if let Ok(connection) = self.backends.connection(server_role) {
                 connection.shrink();
             }
         }
         self.client.shrink();
         self.state.checksum = None;
-        self.wakeups.is_parked = true;
+        self.wakeups.is_idle_timer_off = true;
     }
 
     /// Gives up the connections that other sessions wait for.
     async fn release_contended(&mut self, trigger: ReleaseTrigger) {
-        for side in [Side::Primary, Side::Replica] {
-            if self.backends.get(side).is_some_and(|backend| backend.has_waiters()) {
-                Box::pin(self.release().run(side, trigger)).await;
+        for server_role in [ServerRole::Primary, ServerRole::Replica] {
+            if self
+                .backends
+                .get(server_role)
+                .is_some_and(|backend| backend.has_waiters())
+            {
+                Box::pin(self.release().run(server_role, trigger)).await;
             }
         }
     }
@@ -242,8 +246,8 @@ impl Session {
         if matches!(end, SessionEnd::Client(None) | SessionEnd::Stopped) {
             let _closed_instead = timeout(CLOSE_TIMEOUT, self.release().at_session_end()).await;
         }
-        for side in [Side::Primary, Side::Replica] {
-            self.backends.close(side, &mut self.state);
+        for server_role in [ServerRole::Primary, ServerRole::Replica] {
+            self.backends.close(server_role, &mut self.state);
         }
         if !matches!(end, SessionEnd::Client(_) | SessionEnd::Truncated(_)) {
             let _gone = timeout(CLOSE_TIMEOUT, self.client.stream.shutdown()).await;

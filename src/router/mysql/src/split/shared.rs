@@ -44,7 +44,7 @@ pub struct ReadWriteListener {
     /// Looks up interrupted writes in the binlog.
     pub(super) resolver: Resolver,
     pub(super) digests: Digests,
-    pub(super) costs: DurationEstimates,
+    pub(super) duration_estimates: DurationEstimates,
     pub(super) slow_statements: SlowStatements,
     /// Authenticates clients.
     pub handshake: HandshakeContext,

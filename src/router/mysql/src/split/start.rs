@@ -177,7 +177,7 @@ pub fn start(
         registry: deps.registry.clone(),
         resolver,
         digests: Digests::new(config.threads, DIGESTS_MAX_DEFAULT),
-        costs: DurationEstimates::new(),
+        duration_estimates: DurationEstimates::new(),
         slow_statements: SlowStatements::default(),
         handshake: handshake_context(config, accounts, files, deps),
         proxies: TrustedProxies::of(config),

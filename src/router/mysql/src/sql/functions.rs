@@ -28,7 +28,7 @@ pub(super) enum CallEffect {
 }
 
 /// The functions that affect routing, by name.
-const SPECIAL: [(&str, CallEffect); 18] = [
+const ROUTING_FUNCTIONS: [(&str, CallEffect); 18] = [
     ("BINLOG_GTID_POS", CallEffect::Primary("reads the server's own binlog")),
     ("CONNECTION_ID", CallEffect::ConnectionId),
     ("FOUND_ROWS", CallEffect::PreviousServer("FOUND_ROWS()")),
@@ -62,7 +62,7 @@ static TABLE: LazyLock<Box<[Slot]>> = LazyLock::new(|| {
         .into_iter()
         .flat_map(str::split_ascii_whitespace)
         .map(|word| (word, CallEffect::Plain));
-    for entry in SPECIAL.into_iter().chain(plain) {
+    for entry in ROUTING_FUNCTIONS.into_iter().chain(plain) {
         let taken = |slot: &usize| slots.get(*slot).is_some_and(Option::is_none);
         let free = probe(entry.0.as_bytes()).find(taken);
         if let Some(slot) = free.and_then(|slot| slots.get_mut(slot)) {

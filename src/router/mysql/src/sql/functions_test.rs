@@ -28,7 +28,7 @@ fn every_built_in_makes_a_read() {
 
 #[test]
 fn special_calls_are_found() {
-    for (word, call) in SPECIAL {
+    for (word, call) in ROUTING_FUNCTIONS {
         assert_eq!(lookup(word.as_bytes()), call, "{word}");
     }
 }
@@ -55,7 +55,7 @@ fn lists_hold_no_word_twice() {
         .into_iter()
         .flat_map(str::split_ascii_whitespace)
         .collect();
-    words.extend(SPECIAL.map(|(word, _)| word));
+    words.extend(ROUTING_FUNCTIONS.map(|(word, _)| word));
     let len = words.len();
     words.sort_unstable();
     words.dedup();

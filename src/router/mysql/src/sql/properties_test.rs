@@ -33,7 +33,7 @@ proptest! {
     fn any_bytes_are_classified_without_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
         for dialect in dialects() {
             let verdict = classify(&bytes, dialect);
-            prop_assert!(set::effects(&bytes, dialect).all(|effect| !effect.key().is_empty() && effect.sql() != b"SET"));
+            prop_assert!(set::set_assignments(&bytes, dialect).all(|effect| !effect.key().is_empty() && effect.sql() != b"SET"));
             prop_assert_eq!(verdict.digest, digest::hash(&bytes, dialect));
             prop_assert!(digest::text(&bytes, dialect).len() <= digest::TEXT_MAX_BYTES);
         }

@@ -55,7 +55,7 @@ pub(crate) enum Target<'a> {
 }
 
 /// The parts of a `SET` statement, in order. Empty for any other statement.
-pub(crate) fn effects(text: &[u8], dialect: Dialect) -> SetAssignments<'_> {
+pub(crate) fn set_assignments(text: &[u8], dialect: Dialect) -> SetAssignments<'_> {
     let mut lexer = Lexer::new(text, dialect);
     let started = lexer.eat("SET");
     SetAssignments {
@@ -65,7 +65,7 @@ pub(crate) fn effects(text: &[u8], dialect: Dialect) -> SetAssignments<'_> {
     }
 }
 
-/// See [`effects`].
+/// See [`set_assignments`].
 #[derive(Debug, Clone)]
 pub(crate) struct SetAssignments<'a> {
     lexer: Lexer<'a>,
@@ -81,10 +81,10 @@ impl<'a> Iterator for SetAssignments<'a> {
         if self.done || self.lexer.at_end() {
             return None;
         }
-        let effect = self.part();
+        let assignment = self.part();
         self.done |=
-            effect.target == Target::Unknown || self.lexer.next().is_none_or(|token| token.kind != Kind::Comma);
-        Some(effect)
+            assignment.target == Target::Unknown || self.lexer.next().is_none_or(|token| token.kind != Kind::Comma);
+        Some(assignment)
     }
 }
 
@@ -104,9 +104,9 @@ impl<'a> SetAssignments<'a> {
         }
         if !global
             && !session
-            && let Some(effect) = self.special()
+            && let Some(assignment) = self.keyword_form()
         {
-            return effect;
+            return assignment;
         }
         self.assignment().unwrap_or(SetAssignment {
             target: Target::Unknown,
@@ -116,7 +116,7 @@ impl<'a> SetAssignments<'a> {
     }
 
     /// The forms without `=`.
-    fn special(&mut self) -> Option<SetAssignment<'a>> {
+    fn keyword_form(&mut self) -> Option<SetAssignment<'a>> {
         if self.lexer.eat("NAMES") {
             return Some(self.value(Target::Names));
         }
@@ -157,14 +157,14 @@ impl<'a> SetAssignments<'a> {
 
     /// The rest of the statement, commas included: nothing else may follow `TRANSACTION`.
     fn rest_of_statement(&mut self, target: Target<'a>) -> SetAssignment<'a> {
-        let mut effect = self.value(target);
+        let mut assignment = self.value(target);
         while self.lexer.peek().is_some_and(|token| token.kind == Kind::Comma) {
             self.lexer.next();
             let more = self.value(target);
-            effect.value = joined(effect.value, more.value, self.lexer.text());
-            effect.literal &= more.literal;
+            assignment.value = joined(assignment.value, more.value, self.lexer.text());
+            assignment.literal &= more.literal;
         }
-        effect
+        assignment
     }
 
     /// Reads a value, up to the next comma outside parentheses.

@@ -5,7 +5,7 @@ fn list(text: &str) -> Vec<(String, String, bool)> {
 }
 
 fn with(text: &str, dialect: Dialect) -> Vec<(String, String, bool)> {
-    effects(text.as_bytes(), dialect)
+    set_assignments(text.as_bytes(), dialect)
         .map(|effect| {
             let value = String::from_utf8_lossy(effect.value).into_owned();
             (effect.key(), value, effect.literal)
@@ -14,7 +14,7 @@ fn with(text: &str, dialect: Dialect) -> Vec<(String, String, bool)> {
 }
 
 fn sql(text: &str) -> Vec<String> {
-    effects(text.as_bytes(), Dialect::default())
+    set_assignments(text.as_bytes(), Dialect::default())
         .map(|effect| String::from_utf8_lossy(&effect.sql()).into_owned())
         .collect()
 }
@@ -165,8 +165,9 @@ fn each_part_makes_a_statement_of_its_own() {
 
 #[test]
 fn what_depends_on_the_dialect_is_told() {
-    let depends =
-        |text: &'static str| effects(text.as_bytes(), Dialect::default()).any(|effect| effect.depends_on_dialect());
+    let depends = |text: &'static str| {
+        set_assignments(text.as_bytes(), Dialect::default()).any(|effect| effect.depends_on_dialect())
+    };
     assert!(depends("SET @a='a\\n'"));
     assert!(depends("SET @a=\"x\""));
     assert!(depends("SET @a='\u{e9}'"));

@@ -42,8 +42,8 @@ pub(crate) fn put_ok(out: &mut BytesMut, sequence: u8, ok: &OkFields<'_>) {
 }
 
 /// The packet that ends a result set, or answers the few commands whose reply is an EOF.
-pub(crate) fn put_end(out: &mut BytesMut, dialect: ClientProtocol, sequence: u8, status: Status, warnings: u16) {
-    if dialect.deprecate_eof {
+pub(crate) fn put_end(out: &mut BytesMut, protocol: ClientProtocol, sequence: u8, status: Status, warnings: u16) {
+    if protocol.deprecate_eof {
         let ok = OkFields {
             status,
             warnings,
@@ -86,7 +86,7 @@ pub(crate) enum ColumnType {
 #[derive(Debug)]
 pub(crate) struct TextResult<'a> {
     out: &'a mut BytesMut,
-    dialect: ClientProtocol,
+    protocol: ClientProtocol,
     sequence: u8,
     status: Status,
 }
@@ -95,7 +95,7 @@ impl<'a> TextResult<'a> {
     /// Writes the columns. `sequence` is that of the first packet: the command's plus one.
     pub(crate) fn begin(
         out: &'a mut BytesMut,
-        dialect: ClientProtocol,
+        protocol: ClientProtocol,
         sequence: u8,
         status: Status,
         columns: &[&str],
@@ -103,23 +103,23 @@ impl<'a> TextResult<'a> {
     ) -> Self {
         let result = Self {
             out,
-            dialect,
+            protocol,
             sequence,
             status,
         };
-        result.head(columns, |out, column| column_definition(out, dialect, column, values))
+        result.head(columns, |out, column| column_definition(out, protocol, column, values))
     }
 
     /// Writes a server's own column definitions, as the reply to a command.
     pub(crate) fn with_definitions(
         out: &'a mut BytesMut,
-        dialect: ClientProtocol,
+        protocol: ClientProtocol,
         status: Status,
         definitions: &[Bytes],
     ) -> Self {
         let result = Self {
             out,
-            dialect,
+            protocol,
             sequence: 1,
             status,
         };
@@ -127,16 +127,16 @@ impl<'a> TextResult<'a> {
     }
 
     fn head<C>(mut self, columns: &[C], define: impl Fn(&mut BytesMut, &C)) -> Self {
-        self.next(|dialect, out| {
+        self.next(|protocol, out| {
             put_lenenc(out, columns.len() as u64);
-            if dialect.cache_metadata {
+            if protocol.cache_metadata {
                 out.extend_from_slice(&[1]);
             }
         });
         for column in columns {
             self.next(|_, out| define(out, column));
         }
-        if !self.dialect.deprecate_eof {
+        if !self.protocol.deprecate_eof {
             put_eof(self.out, self.sequence, self.status, 0);
             self.sequence = self.sequence.wrapping_add(1);
         }
@@ -157,12 +157,12 @@ impl<'a> TextResult<'a> {
 
     /// Writes the end.
     pub(crate) fn end(self) {
-        put_end(self.out, self.dialect, self.sequence, self.status, 0);
+        put_end(self.out, self.protocol, self.sequence, self.status, 0);
     }
 
     fn next(&mut self, fill: impl FnOnce(ClientProtocol, &mut BytesMut)) {
-        let dialect = self.dialect;
-        packet(self.out, self.sequence, |out| fill(dialect, out));
+        let protocol = self.protocol;
+        packet(self.out, self.sequence, |out| fill(protocol, out));
         self.sequence = self.sequence.wrapping_add(1);
     }
 }
@@ -214,7 +214,7 @@ fn ok_payload(out: &mut BytesMut, first: u8, ok: &OkFields<'_>) {
     }
 }
 
-fn column_definition(out: &mut BytesMut, dialect: ClientProtocol, name: &str, values: ColumnType) {
+fn column_definition(out: &mut BytesMut, protocol: ClientProtocol, name: &str, values: ColumnType) {
     let (collation, width, kind, flags, decimals) = match values {
         ColumnType::Strings => (COLLATION, u32::from(u16::MAX), TYPE_VAR_STRING, 0, DECIMALS_OF_STRINGS),
         ColumnType::Numbers => (NO_COLLATION, WIDTH_OF_NUMBERS, TYPE_LONGLONG, FLAGS_OF_NUMBERS, 0),
@@ -229,7 +229,7 @@ fn column_definition(out: &mut BytesMut, dialect: ClientProtocol, name: &str, va
     for text in ["def", "", "", "", name, ""] {
         put_string(out, text.as_bytes());
     }
-    if dialect.extended_metadata {
+    if protocol.extended_metadata {
         put_lenenc(out, 0);
     }
     out.extend_from_slice(&[0x0c]);

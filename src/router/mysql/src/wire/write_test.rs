@@ -11,14 +11,14 @@ use super::reply::{End, Progress, Reply};
 use super::statement::{Execute, Types, bulk_types, bulk_with_types, execute_types, execute_with_types, statement_id};
 use super::write::{ColumnType, OkFields, TextResult, put_command, put_end, put_err, put_ok, put_query};
 
-fn dialect(capabilities: Capabilities) -> ClientProtocol {
+fn protocol(capabilities: Capabilities) -> ClientProtocol {
     ClientProtocol::of(capabilities)
 }
 
 #[test]
 fn a_result_set_is_that_of_a_server() {
     let mut out = BytesMut::new();
-    let old = dialect(Capabilities::default());
+    let old = protocol(Capabilities::default());
     let mut result = TextResult::begin(&mut out, old, 1, Status::AUTOCOMMIT, &["a"], ColumnType::Strings);
     result.row(&[Some("x")]);
     result.row(&[None::<&str>]);
@@ -38,7 +38,7 @@ fn a_result_set_can_be_read_in_the_dialects_of_servers() {
         Capabilities::DEPRECATE_EOF,
         Capabilities::DEPRECATE_EOF | Capabilities::CACHE_METADATA | Capabilities::EXTENDED_METADATA,
     ] {
-        let dialect = dialect(capabilities);
+        let dialect = protocol(capabilities);
         let mut out = BytesMut::new();
         let long = "v".repeat(300);
         let mut result = TextResult::begin(
@@ -83,7 +83,7 @@ fn single_packets_can_be_read() {
     out.clear();
     put_err(&mut out, 3, 1290, *b"HY000", "no");
     assert_eq!(header(&out), Some((11, 3)));
-    let mut reply = Reply::new(ReplyShape::Simple, dialect(Capabilities::default()), Status::default());
+    let mut reply = Reply::new(ReplyShape::Simple, protocol(Capabilities::default()), Status::default());
     reply.advance(&mut out, &mut ClientOutput::new()).unwrap();
     assert_eq!(
         reply.outcome().end,
@@ -94,7 +94,13 @@ fn single_packets_can_be_read() {
     );
 
     out.clear();
-    put_end(&mut out, dialect(Capabilities::DEPRECATE_EOF), 2, Status::AUTOCOMMIT, 0);
+    put_end(
+        &mut out,
+        protocol(Capabilities::DEPRECATE_EOF),
+        2,
+        Status::AUTOCOMMIT,
+        0,
+    );
     assert_eq!(&out[..], b"\x07\0\0\x02\xfe\0\0\x02\0\0\0");
 }
 

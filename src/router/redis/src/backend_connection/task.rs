@@ -78,7 +78,7 @@ impl BackendConnection {
         };
         pool.forget(&self);
         if let Some(mut task) = task {
-            task.refused.park(&pool, &VecDeque::new());
+            task.rejected_requests.park(&pool, &VecDeque::new());
             for (start, pending) in task.pending {
                 pool.handle_lost(pending.routed, start < task.written, &why);
             }
@@ -129,7 +129,7 @@ impl BackendConnection {
             pause = loop {
                 let paused = tokio::select! {
                     biased;
-                    paused = std::future::poll_fn(|cx| self.pump(task, pool, cx)) => Some(paused),
+                    paused = std::future::poll_fn(|cx| self.poll_io(task, pool, cx)) => Some(paused),
                     _ = heartbeat.tick() => self.heartbeat(task, pool).map(Interruption::Ended),
                 };
                 if let Some(paused) = paused {
@@ -140,7 +140,12 @@ impl BackendConnection {
     }
 
     /// Reads and writes until the socket would block.
-    fn pump(&self, task: &mut ConnectionTask, pool: &Arc<ConnectionPool>, cx: &mut Context<'_>) -> Poll<Interruption> {
+    fn poll_io(
+        &self,
+        task: &mut ConnectionTask,
+        pool: &Arc<ConnectionPool>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Interruption> {
         let mut delivered = 0;
         loop {
             self.take_queued(task, cx.waker());
@@ -177,7 +182,7 @@ impl BackendConnection {
                 // Extend the deadlines: a request that is rejected now has had no time to wait for another master.
                 task.pending
                     .iter_mut()
-                    .for_each(|(_, pending)| pending.routed.renew(now));
+                    .for_each(|(_, pending)| pending.routed.extend_deadline(now));
                 return Poll::Ready(Interruption::ConfirmRole);
             }
             let received = task.connection.input.len();
@@ -214,7 +219,7 @@ impl BackendConnection {
         let limit = pool.budget.client_limit();
         loop {
             let Some(length) = task.next_reply(limit)? else {
-                task.refused.park(pool, &task.pending);
+                task.rejected_requests.park(pool, &task.pending);
                 return Ok(());
             };
             // A RESP3 push, which belongs to no request.
@@ -243,7 +248,7 @@ impl BackendConnection {
             let replaced = task.replaced_at.is_some();
             if is_large(length) {
                 let reply = task.connection.input.split_to(length).freeze();
-                task.refused
+                task.rejected_requests
                     .handle_reply(pool, pending.routed, Reply::Large(reply), &self.node, replaced);
                 continue;
             }
@@ -253,7 +258,7 @@ impl BackendConnection {
                 Some(first_error) if is_error(reply) => Reply::Large(first_error),
                 _ => Reply::Small(reply),
             };
-            task.refused
+            task.rejected_requests
                 .handle_reply(pool, pending.routed, reply, &self.node, replaced);
             task.connection.input.advance(length);
         }

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Cluster;
 use super::migrations::Migrations;
-use crate::access::NodeAccess;
+use crate::access::NodeCredentials;
 use crate::commands::Commands;
 use crate::map::{NodeReport, SlotMap, count_reporters};
 
@@ -56,7 +56,7 @@ struct PollConnection {
     /// The node's run ID.
     run: String,
     /// The credentials with which the connection was opened.
-    access: Arc<NodeAccess>,
+    credentials: Arc<NodeCredentials>,
 }
 
 struct QueryResult {
@@ -107,9 +107,9 @@ impl Watcher {
             late.into_iter().for_each(|late| drop(self.finish_query(late)));
         }
         // Reconnect one node at a time after a change of credentials. A poll over new connections only would time out.
-        let access = self.cluster.access();
+        let credentials = self.cluster.credentials();
         let mut idle = self.idle.iter();
-        if let Some((outdated, _)) = idle.find(|(_, known)| !Arc::ptr_eq(&known.access, &access)) {
+        if let Some((outdated, _)) = idle.find(|(_, known)| !Arc::ptr_eq(&known.credentials, &credentials)) {
             self.idle.remove(&outdated.clone());
         }
         let mut targets = self.targets();
@@ -157,7 +157,9 @@ impl Watcher {
         }
         self.migrations.expire(&map, Instant::now());
         let torn = self.migrations.torn(&map, &before);
-        let map = map.with_torn(torn).with_barriers(self.cluster.monitors.open_barriers());
+        let map = map
+            .with_torn(torn)
+            .with_replication_barriers(self.cluster.replication_monitors.open_replication_barriers());
         if !map.is_equivalent(&before) {
             let (slots, masters) = (map.covered(), map.masters().len());
             tracing::info!(slots, masters, "the Redis Cluster's masters or replicas changed");
@@ -283,8 +285,8 @@ async fn query_node(
 }
 
 async fn connect(address: &str, cluster: &Cluster) -> Result<PollConnection, NodeQueryError> {
-    let access = cluster.access();
-    let mut peer = access.client.peer(address).await?;
+    let credentials = cluster.credentials();
+    let mut peer = credentials.client.peer(address).await?;
     let server_info = peer.server_info().await?;
     let count = peer.command_count().await?;
     // With mixed versions, the longer command table wins. Fetch it rarely: it is long, and parsing it blocks the
@@ -306,6 +308,6 @@ async fn connect(address: &str, cluster: &Cluster) -> Result<PollConnection, Nod
     Ok(PollConnection {
         peer,
         run: server_info.run_id,
-        access,
+        credentials,
     })
 }

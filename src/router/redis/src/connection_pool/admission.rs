@@ -14,10 +14,15 @@ use crate::wire::server_error::{ServerError, lacks_replicas};
 
 impl ConnectionPool {
     /// Returns the request if it may be sent to the master at `address`. Otherwise parks or refuses it.
-    pub(super) fn admit(&self, map: &SlotMap, address: &str, mut routed: RoutedRequest) -> Option<RoutedRequest> {
+    pub(super) fn require_eligible_replica(
+        &self,
+        map: &SlotMap,
+        address: &str,
+        mut routed: RoutedRequest,
+    ) -> Option<RoutedRequest> {
         let writes = routed.durability == DurabilityRule::Write;
-        if let Some(barrier) = map.barrier(address) {
-            routed.barrier = writes.then(|| barrier.clone());
+        if let Some(replication_barrier) = map.replication_barrier(address) {
+            routed.replication_barrier = writes.then(|| replication_barrier.clone());
             return Some(routed);
         }
         let client = routed
@@ -25,10 +30,10 @@ impl ConnectionPool {
             .replies()
             .map_or(0, |replies| Arc::as_ptr(replies).addr());
         if writes {
-            self.request_admission(address);
+            self.wake_replication_monitor(address);
             if self.clock.now() >= routed.deadline {
                 self.metrics.unreplicated.increment(1);
-                routed.refuse(&self.cluster.monitors.refusal(address));
+                routed.refuse(&self.cluster.replication_monitors.refusal(address));
                 return None;
             }
             locked(&self.clients_awaiting_replica).insert(client);
@@ -41,10 +46,17 @@ impl ConnectionPool {
 
     /// Starts the task that polls the replicas of the master at `address`, or makes it poll now, because a write waits
     /// for one.
-    pub(crate) fn request_admission(&self, address: &str) {
-        if let Some(barrier) = self.cluster.monitors.wake_or_register(address, &self.metrics) {
-            self.tasks
-                .spawn(monitor::run(self.cluster.clone(), barrier, self.stop.clone()));
+    pub(crate) fn wake_replication_monitor(&self, address: &str) {
+        if let Some(replication_barrier) = self
+            .cluster
+            .replication_monitors
+            .wake_or_register(address, &self.metrics)
+        {
+            self.tasks.spawn(monitor::run(
+                self.cluster.clone(),
+                replication_barrier,
+                self.stop.clone(),
+            ));
         }
     }
 
@@ -56,9 +68,9 @@ impl ConnectionPool {
         if routed.durability != DurabilityRule::Write || !routed.is_redirected(reply) {
             return false;
         }
-        let must_wait = self.cluster.map().barrier(address).is_none() && self.clock.now() < routed.deadline;
+        let must_wait = self.cluster.map().replication_barrier(address).is_none() && self.clock.now() < routed.deadline;
         if must_wait {
-            self.request_admission(address);
+            self.wake_replication_monitor(address);
         }
         must_wait
     }
@@ -66,13 +78,13 @@ impl ConnectionPool {
     /// Forwards the reply to a request that may have been executed. The reply to a replicated write is withheld until
     /// it is confirmed.
     pub(super) fn finish(&self, mut routed: RoutedRequest, reply: Reply<'_>) {
-        let Some(barrier) = routed.barrier.take() else {
+        let Some(replication_barrier) = routed.replication_barrier.take() else {
             return routed.answer(reply);
         };
         if lacks_replicas(reply.bytes()) && self.scripts.had_no_effect(&routed.request, reply.bytes()) {
             return routed.refuse(&String::from_utf8_lossy(text(reply.bytes()).unwrap_or_default()));
         }
-        routed.release();
-        barrier.withhold(Waiter::Shared(routed.recipient), reply.into_owned(), self.clock.now());
+        routed.clear_parked();
+        replication_barrier.withhold(Waiter::Shared(routed.recipient), reply.into_owned(), self.clock.now());
     }
 }

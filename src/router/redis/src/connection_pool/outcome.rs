@@ -13,7 +13,7 @@ use super::ConnectionPool;
 use crate::backend_connection::Role;
 use crate::dial::{ConnectionLoss, MASTER_SILENCE_MAX};
 use crate::durability::DurabilityRule;
-use crate::expiry::Expiry;
+use crate::expiry::DefaultTtl;
 use crate::node::Node;
 use crate::recipient::Recipient;
 use crate::replies::Reply;
@@ -97,15 +97,15 @@ impl ConnectionPool {
 
     /// Sets the default TTL (`redis.cache_keep_s`) after a request that may have been executed.
     fn set_ttls(self: &Arc<Self>, routed: &RoutedRequest) {
-        if let Some(expiry) = &routed.expiry {
-            self.apply_expiry(expiry, routed.large);
+        if let Some(expiry) = &routed.default_ttl {
+            self.apply_default_ttl(expiry, routed.has_large_values);
         }
     }
 
     /// Sets the TTLs of the keys that a write may have created. Unlike other cache requests, these wait for a failover.
-    pub(crate) fn apply_expiry(self: &Arc<Self>, expiry: &Expiry, large: bool) {
+    pub(crate) fn apply_default_ttl(self: &Arc<Self>, default_ttl: &DefaultTtl, has_large_values: bool) {
         let (map, until) = (self.cluster.map(), self.clock.now().after(MASTER_SILENCE_MAX));
-        for (slot, request) in expiry.commands() {
+        for (slot, request) in default_ttl.commands() {
             let mut routed = RoutedRequest::new(
                 request,
                 Destination::Slot(slot),
@@ -113,7 +113,7 @@ impl ConnectionPool {
                 until,
                 Recipient::Discard,
             );
-            routed.large = large;
+            routed.has_large_values = has_large_values;
             self.send(&map, routed);
         }
     }
@@ -164,12 +164,14 @@ impl ConnectionPool {
             Some(node) => {
                 let is_master = self.cluster.map().has_master(&node);
                 let role = if is_master { Role::Master } else { Role::Importer };
-                let connection = self.connection(&node, role, routed.large);
-                let admitted = match routed.durability {
+                let connection = self.connection(&node, role, routed.has_large_values);
+                let sendable = match routed.durability {
                     DurabilityRule::Off => Some(routed),
-                    DurabilityRule::Read | DurabilityRule::Write => self.admit(&self.cluster.map(), address, routed),
+                    DurabilityRule::Read | DurabilityRule::Write => {
+                        self.require_eligible_replica(&self.cluster.map(), address, routed)
+                    }
                 };
-                admitted.map_or(Ok(()), |routed| connection.send_asking(routed))
+                sendable.map_or(Ok(()), |routed| connection.send_asking(routed))
             }
             None => Err(routed),
         };
@@ -196,7 +198,7 @@ impl ConnectionPool {
                 "{why} before it answered; the command may or may not have been carried out"
             ));
         }
-        routed.renew(self.clock.now());
+        routed.extend_deadline(self.clock.now());
         self.park(routed);
     }
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use quorate_model::Moment;
 use tokio::sync::{Notify, oneshot};
 
-use crate::budget::Charge;
+use crate::budget::MemoryCharge;
 use crate::lock::locked;
 use crate::metrics::RedisMetrics;
 use crate::recipient::Recipient;
@@ -18,7 +18,7 @@ use crate::wire::compose::error;
 const REPLACED: &str = "it was lost or replaced before a replica confirmed it";
 
 /// The masters that admit replicated writes, by address.
-pub(crate) type Barriers = BTreeMap<String, Arc<ReplicationBarrier>>;
+pub(crate) type ReplicationBarriers = BTreeMap<String, Arc<ReplicationBarrier>>;
 
 /// The withheld replies of one master under one replication ID. Each client's limit on unanswered requests and
 /// `wait_ms` bound their number.
@@ -53,7 +53,7 @@ struct Withheld {
     waiter: Waiter,
     reply: Bytes,
     since: Moment,
-    charge: Option<Charge>,
+    charge: Option<MemoryCharge>,
 }
 
 impl ReplicationBarrier {
@@ -70,9 +70,9 @@ impl ReplicationBarrier {
     /// reply or the error `UNCERTAIN`.
     pub(crate) fn withhold(&self, waiter: Waiter, reply: Bytes, since: Moment) {
         let charge = match &waiter {
-            Waiter::Shared(to) if is_large(reply.len()) => {
-                to.replies().map(|it| it.new_charge().account().charge(reply.len()))
-            }
+            Waiter::Shared(to) if is_large(reply.len()) => to
+                .replies()
+                .map(|it| it.new_memory_charge().account().charge(reply.len())),
             Waiter::Shared(_) | Waiter::Dedicated(_) => None,
         };
         let mut queue = locked(&self.queue);

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::barrier::ReplicationBarrier;
 use super::monitors::Admission;
-use super::rule::{Replica, ReplicaState, Verdict, replicated_offset};
+use super::rule::{Replica, ReplicaState, ReplicationStatus, replicated_offset};
 use crate::cluster::Cluster;
 
 /// Between polls while no write waits.
@@ -91,11 +91,11 @@ pub(crate) async fn run(cluster: Arc<Cluster>, barrier: Arc<ReplicationBarrier>,
     publish(&cluster, &barrier.address, Admission::Unknown);
     barrier.close();
     sleep(RETRY).await;
-    cluster.monitors.remove(&barrier.address);
+    cluster.replication_monitors.remove(&barrier.address);
 }
 
 fn publish(cluster: &Cluster, master: &str, admission: Admission) {
-    if !cluster.monitors.set(master, admission) {
+    if !cluster.replication_monitors.set(master, admission) {
         return;
     }
     cluster.request_poll();
@@ -131,18 +131,18 @@ impl<'a> Monitor<'a> {
         loop {
             let pending = self.barrier.pending();
             let master_state = self.poll_master(pending.end).await;
-            let verdict = self.poll_replicas().await;
+            let status = self.poll_replicas().await;
             while self.batches.pop_front_if(|(end, _)| *end <= pending.start).is_some() {}
-            if let Verdict::ReplicatedUpTo(safe) | Verdict::Promoted(safe) = verdict {
+            if let ReplicationStatus::ReplicatedUpTo(safe) | ReplicationStatus::Promoted(safe) = status {
                 while let Some((end, _)) = self.batches.pop_front_if(|(_, offset)| *offset <= safe) {
                     self.barrier.confirm(end);
                 }
             }
-            let admission = match (master_state, verdict) {
+            let admission = match (master_state, status) {
                 (MasterState::Gone, _) => return,
-                (MasterState::Demoted, _) | (_, Verdict::Promoted(_)) => Admission::Unknown,
-                (MasterState::StillMaster, Verdict::ReplicatedUpTo(_)) => Admission::Open,
-                (MasterState::StillMaster, Verdict::Blocked(blocker)) => Admission::Blocked(blocker),
+                (MasterState::Demoted, _) | (_, ReplicationStatus::Promoted(_)) => Admission::Unknown,
+                (MasterState::StillMaster, ReplicationStatus::ReplicatedUpTo(_)) => Admission::Open,
+                (MasterState::StillMaster, ReplicationStatus::Blocked(blocker)) => Admission::Blocked(blocker),
             };
             publish(self.cluster, &self.barrier.address, admission);
             let left = self.barrier.pending();
@@ -206,7 +206,7 @@ impl<'a> Monitor<'a> {
             .any(|master| master.address == self.barrier.address)
     }
 
-    async fn poll_replicas(&mut self) -> Verdict {
+    async fn poll_replicas(&mut self) -> ReplicationStatus {
         let mut polls = Vec::new();
         for member in &mut self.replica_list {
             polls.push(member.poll(self.cluster));

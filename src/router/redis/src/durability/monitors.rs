@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use super::barrier::{Barriers, ReplicationBarrier};
+use super::barrier::{ReplicationBarrier, ReplicationBarriers};
 use super::rule::Blocker;
 use crate::lock::locked;
 use crate::metrics::RedisMetrics;
@@ -20,11 +20,11 @@ pub(super) enum Admission {
 
 /// The running monitors, by the master's address.
 #[derive(Debug, Default)]
-pub(crate) struct Monitors(Mutex<BTreeMap<String, (Arc<ReplicationBarrier>, Admission)>>);
+pub(crate) struct ReplicationMonitors(Mutex<BTreeMap<String, (Arc<ReplicationBarrier>, Admission)>>);
 
-impl Monitors {
+impl ReplicationMonitors {
     /// The replication barriers of the masters to which writes may be sent, for the next slot map.
-    pub(crate) fn open_barriers(&self) -> Barriers {
+    pub(crate) fn open_replication_barriers(&self) -> ReplicationBarriers {
         let all = locked(&self.0);
         let open = all.iter().filter(|(_, (_, admission))| *admission == Admission::Open);
         open.map(|(address, (barrier, _))| (address.clone(), barrier.clone()))

@@ -28,7 +28,7 @@ pub enum ReplicaState {
 
 /// How much of a master's replication stream survives the loss of that master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum ReplicationStatus {
     /// Everything up to this offset. New writes may be sent.
     ReplicatedUpTo(u64),
     /// A replica was promoted at this offset. Later writes are lost.
@@ -48,14 +48,14 @@ pub enum Blocker {
     SameHost,
     /// A replica could win a promotion without the write.
     #[error("a replica that could be promoted is not responding or not replicating")]
-    CandidateCutOff,
+    CandidateUnreachable,
 }
 
 /// The offset that every possible successor has, in the stream with the replication ID `replication_id`.
 #[must_use]
-pub fn replicated_offset(replication_id: &str, replicas: &[Replica]) -> Verdict {
+pub fn replicated_offset(replication_id: &str, replicas: &[Replica]) -> ReplicationStatus {
     if let Some(offset) = replicas.iter().filter_map(|it| promoted_at(replication_id, it)).min() {
-        return Verdict::Promoted(offset);
+        return ReplicationStatus::Promoted(offset);
     }
     let (mut offset, mut blocker) = (u64::MAX, Some(Blocker::NoEligibleReplica));
     for replica in replicas {
@@ -71,10 +71,12 @@ pub fn replicated_offset(replication_id: &str, replicas: &[Replica]) -> Verdict 
             }
             ReplicaState::Responding(replication) if must_sync_first(replication) => {}
             ReplicaState::Down => {}
-            ReplicaState::Responding(_) | ReplicaState::Silent => return Verdict::Blocked(Blocker::CandidateCutOff),
+            ReplicaState::Responding(_) | ReplicaState::Silent => {
+                return ReplicationStatus::Blocked(Blocker::CandidateUnreachable);
+            }
         }
     }
-    blocker.map_or(Verdict::ReplicatedUpTo(offset), Verdict::Blocked)
+    blocker.map_or(ReplicationStatus::ReplicatedUpTo(offset), ReplicationStatus::Blocked)
 }
 
 fn promoted_at(replication_id: &str, replica: &Replica) -> Option<u64> {
@@ -94,8 +96,8 @@ const fn must_sync_first(replication: &Replication) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::Blocker::{CandidateCutOff, NoEligibleReplica, SameHost};
-    use super::Verdict::{Blocked, Promoted, ReplicatedUpTo};
+    use super::Blocker::{CandidateUnreachable, NoEligibleReplica, SameHost};
+    use super::ReplicationStatus::{Blocked, Promoted, ReplicatedUpTo};
     use super::*;
 
     fn remote(state: ReplicaState) -> Replica {
@@ -126,7 +128,7 @@ mod tests {
 
     #[test]
     fn each_kind_of_replica_alone_and_beside_a_healthy_one() {
-        let (none, cut) = (Blocked(NoEligibleReplica), Blocked(CandidateCutOff));
+        let (none, cut) = (Blocked(NoEligibleReplica), Blocked(CandidateUnreachable));
         let local = Replica {
             shares_host: true,
             ..at(5, |_| {})

@@ -12,7 +12,7 @@ use bytes::BytesMut;
 use tokio::io::ReadBuf;
 use tokio::time::{Sleep, sleep};
 
-use crate::budget::Account;
+use crate::budget::MemoryAccount;
 use crate::wire::socket::{READ_SIZE, Socket};
 
 /// Reading ahead begins when the client has read nothing for this long. One that reads while it writes only needs backpressure.
@@ -22,14 +22,14 @@ const DEADLOCK: Duration = Duration::from_secs(3);
 
 /// Unparsed input, in chunks that are freed one by one.
 #[derive(Debug, Default)]
-pub(super) struct Backlog {
+pub(super) struct ReadAheadBuffer {
     chunks: VecDeque<BytesMut>,
     bytes: usize,
     delay: Option<Pin<Box<Sleep>>>,
     deadlock: Option<Pin<Box<Sleep>>>,
 }
 
-impl Backlog {
+impl ReadAheadBuffer {
     pub(super) const fn bytes(&self) -> usize {
         self.bytes
     }
@@ -53,7 +53,7 @@ impl Backlog {
     pub(super) fn poll_fill(
         &mut self,
         stream: &mut Socket,
-        account: &Account,
+        account: &MemoryAccount,
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
         ready!(

@@ -15,14 +15,14 @@ const WAIT_MAX: Duration = Duration::from_millis(2);
 
 /// Holds back the first replies to requests that came in one read.
 #[derive(Debug, Default)]
-pub(super) struct Cork {
+pub(super) struct ReplyBatcher {
     /// The number after that of the pipeline's last request.
     end: u64,
     /// Starts with the first reply.
     timer: Option<Pin<Box<Sleep>>>,
 }
 
-impl Cork {
+impl ReplyBatcher {
     /// Records that an idle client has sent the requests up to `end`. The replies to a client that never pauses are not
     /// delayed.
     pub(super) fn set(&mut self, end: u64) {
@@ -30,23 +30,23 @@ impl Cork {
     }
 
     /// Whether replies are being held back.
-    pub(super) const fn is_holding(&self) -> bool {
+    pub(super) const fn is_delaying(&self) -> bool {
         self.timer.is_some()
     }
 
     /// Whether `bytes` of replies wait for more. `next` is the number of the first request that is not answered.
-    pub(super) fn holds(&mut self, next: u64, bytes: usize, cx: &mut Context<'_>) -> bool {
+    pub(super) fn should_delay(&mut self, next: u64, bytes: usize, cx: &mut Context<'_>) -> bool {
         if bytes == 0 {
             return false;
         }
-        let holds = next < self.end && !is_large(bytes) && {
+        let should_delay = next < self.end && !is_large(bytes) && {
             let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(WAIT_MAX)));
             timer.as_mut().poll(cx).is_pending()
         };
-        if !holds {
+        if !should_delay {
             *self = Self::default();
         }
-        holds
+        should_delay
     }
 }
 
@@ -59,12 +59,12 @@ mod tests {
     #[tokio::test]
     async fn replies_wait_for_the_last_one_but_not_for_long() {
         let cx = &mut Context::from_waker(Waker::noop());
-        let mut cork = Cork::default();
-        cork.set(16);
-        assert!(cork.holds(3, 15, cx) && !cork.holds(16, 80, cx));
-        cork.set(32);
-        assert!(cork.holds(17, 5, cx));
+        let mut reply_batcher = ReplyBatcher::default();
+        reply_batcher.set(16);
+        assert!(reply_batcher.should_delay(3, 15, cx) && !reply_batcher.should_delay(16, 80, cx));
+        reply_batcher.set(32);
+        assert!(reply_batcher.should_delay(17, 5, cx));
         sleep(2 * WAIT_MAX).await;
-        assert!(!cork.holds(17, 5, cx) && !cork.holds(18, 5, cx));
+        assert!(!reply_batcher.should_delay(17, 5, cx) && !reply_batcher.should_delay(18, 5, cx));
     }
 }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::Session;
 use crate::miss::Fallback;
-use crate::replies::Window;
+use crate::replies::RequestWindow;
 use crate::ticket::Destination;
 
 /// Bytes per microsecond that a slow server stores, including AOF and replication. Large requests get more time
@@ -80,7 +80,7 @@ impl Deadlines {
 impl Session {
     /// Gives the fallback reply to requests whose deadline has passed. `window.next` is the number of the first
     /// unanswered request.
-    pub(super) fn expire_requests(&mut self, window: Window, cx: &mut Context<'_>) {
+    pub(super) fn expire_requests(&mut self, window: RequestWindow, cx: &mut Context<'_>) {
         let Some(deadlines) = &mut self.deadlines else { return };
         while let Some(first) = deadlines.tracked.front()
             && first.number < window.next
@@ -116,7 +116,7 @@ impl Session {
                 continue;
             }
             if let Some(destination) = deadlines.tracked.pop_front().and_then(|tracked| tracked.destination) {
-                self.pool.miss(&destination);
+                self.pool.cache_miss(&destination);
             }
             self.pool
                 .reply_with_fallback(&self.replies, number, fallback.after_timeout());

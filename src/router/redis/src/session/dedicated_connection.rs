@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use super::{ListenerMode, Session};
 use crate::blocking::{Timeout, dollar_id_positions, last_id};
 use crate::dial::{ConnectionLoss, MASTER_SILENCE_MAX, NodeConnection};
-use crate::expiry::Expiry;
+use crate::expiry::DefaultTtl;
 use crate::node::Node;
 use crate::ticket::Destination;
 use crate::wire::compose::{command, error, nil, null_array};
@@ -32,7 +32,7 @@ pub(super) const CONFIRM_AFTER: Duration = Duration::from_millis(250);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A master's reply.
-enum Answer {
+enum MasterReply {
     /// The node is still the master, or it rejected the request.
     Current(Bytes),
     /// The node stayed responsive and has been replaced. It most likely replied before that.
@@ -82,8 +82,8 @@ impl Session {
         max: Duration,
     ) -> Result<Bytes, ConnectionLoss> {
         match self.await_master(connection, request, max).await? {
-            Answer::Current(reply) => Ok(reply),
-            Answer::FromReplacedMaster(_) => Err(ConnectionLoss::Replaced),
+            MasterReply::Current(reply) => Ok(reply),
+            MasterReply::FromReplacedMaster(_) => Err(ConnectionLoss::Replaced),
         }
     }
 
@@ -92,12 +92,12 @@ impl Session {
         connection: &mut NodeConnection,
         request: &[u8],
         max: Duration,
-    ) -> Result<Answer, ConnectionLoss> {
+    ) -> Result<MasterReply, ConnectionLoss> {
         let (node, cluster) = (connection.node.clone(), &self.pool.cluster);
         let exchange = connection.round_trip(request);
         tokio::pin!(exchange);
         if let Ok(reply) = timeout(CONFIRM_AFTER, &mut exchange).await {
-            return reply.map(Answer::Current);
+            return reply.map(MasterReply::Current);
         }
         let (mut confirmed_at, mut was_unresponsive) = (self.pool.clock.now(), false);
         let until = confirmed_at.after(max);
@@ -109,7 +109,7 @@ impl Session {
             let reply = match (confirmation, reply) {
                 (Err(ConnectionLoss::Replaced), reply) => reply,
                 (Err(why), _) => return Err(why),
-                (Ok(()), Some(reply)) => return reply.map(Answer::Current),
+                (Ok(()), Some(reply)) => return reply.map(MasterReply::Current),
                 (Ok(()), None) if now >= until => return Err(ConnectionLoss::Silent),
                 (Ok(()), None) => {
                     (confirmed_at, was_unresponsive) = (now, cluster.is_unresponsive(&node));
@@ -118,9 +118,9 @@ impl Session {
             };
             match reply.or_else(|| exchange.as_mut().now_or_never()) {
                 Some(Ok(reply)) if is_retryable_rejection(&reply) || is_aborted(&reply) => {
-                    return Ok(Answer::Current(reply));
+                    return Ok(MasterReply::Current(reply));
                 }
-                Some(Ok(reply)) if !was_unresponsive => return Ok(Answer::FromReplacedMaster(reply)),
+                Some(Ok(reply)) if !was_unresponsive => return Ok(MasterReply::FromReplacedMaster(reply)),
                 None if cluster.may_still_reject(&node, now.since(confirmed_at)) => {}
                 _ => return Err(ConnectionLoss::Replaced),
             }
@@ -172,11 +172,16 @@ impl Session {
         let slot = self.first_key(request).map(slot);
         let destination = slot.map_or_else(|| self.any_master(), Destination::Slot);
         let (began, limit) = (self.pool.clock.now(), Timeout::of(request));
-        let (mut pinned, mut waited, mut refused_until, mut first_lost) = (request.clone(), None, None, None);
-        let expiry = self.expiry(request);
+        let (mut resolved_request, mut waited, mut refused_until, mut first_lost) = (request.clone(), None, None, None);
+        let default_ttl = self.default_ttl(request);
         loop {
             let node = self.pool.node(&destination);
-            let waiting = self.block_at(node.as_ref(), &mut pinned, limit.zip(waited), expiry.as_deref());
+            let waiting = self.block_at(
+                node.as_ref(),
+                &mut resolved_request,
+                limit.zip(waited),
+                default_ttl.as_deref(),
+            );
             let reply = tokio::select! {
                 reply = waiting => reply,
                 () = self.disconnected() => return Err(()),
@@ -226,16 +231,16 @@ impl Session {
         node: Option<&Arc<Node>>,
         request: &mut Request,
         spent: Option<(Timeout, Duration)>,
-        expiry: Option<&Expiry>,
+        default_ttl: Option<&DefaultTtl>,
     ) -> Result<Bytes, ConnectionLoss> {
         let node = node.ok_or(ConnectionLoss::Replaced)?;
-        let barrier = match self.admit(node, self.writes(request)) {
-            Ok(barrier) => barrier,
+        let replication_barrier = match self.require_eligible_replica(node, self.writes(request)) {
+            Ok(replication_barrier) => replication_barrier,
             Err(refusal) => return Ok(refusal),
         };
         let mut connection = self.open_master(node).await?;
-        self.pin_stream_ends(&mut connection, request).await?;
-        self.probe_ttls(&mut connection, expiry).await?;
+        self.resolve_stream_ends(&mut connection, request).await?;
+        self.probe_ttls(&mut connection, default_ttl).await?;
         let bytes = spent.map_or_else(
             || request.bytes.clone(),
             |(limit, waited)| limit.with_remaining(request, waited),
@@ -243,36 +248,36 @@ impl Session {
         // Accept the reply of a replaced master: an element that it popped is gone on its successor too
         // (docs/decisions/redis-replies.md).
         let answer = self.await_master(&mut connection, &bytes, Duration::MAX).await;
-        let reply = answer.map(|(Answer::Current(reply) | Answer::FromReplacedMaster(reply))| reply);
-        self.set_ttls(expiry, reply.as_ref().ok());
-        Ok(self.await_replication(barrier, reply?).await)
+        let reply = answer.map(|(MasterReply::Current(reply) | MasterReply::FromReplacedMaster(reply))| reply);
+        self.set_ttls(default_ttl, reply.as_ref().ok());
+        Ok(self.await_replication(replication_barrier, reply?).await)
     }
 
     /// Finds the persistent keys before a write on a dedicated connection.
     pub(super) async fn probe_ttls(
         &self,
         connection: &mut NodeConnection,
-        expiry: Option<&Expiry>,
+        default_ttl: Option<&DefaultTtl>,
     ) -> Result<(), ConnectionLoss> {
-        for (request, probe) in expiry.map(Expiry::probes).unwrap_or_default() {
+        for (request, probe) in default_ttl.map(DefaultTtl::probes).unwrap_or_default() {
             probe.record(&self.request_master(connection, &request, MASTER_SILENCE_MAX).await?);
         }
         Ok(())
     }
 
     /// Sets the default TTL (`redis.cache_keep_s`) after such a write, unless its reply shows that nothing was written.
-    pub(super) fn set_ttls(&self, expiry: Option<&Expiry>, reply: Option<&Bytes>) {
+    pub(super) fn set_ttls(&self, default_ttl: Option<&DefaultTtl>, reply: Option<&Bytes>) {
         let is_nil = |reply| [nil(self.protocol()), null_array(self.protocol())].contains(reply);
-        if let Some(expiry) = expiry
+        if let Some(default_ttl) = default_ttl
             && !reply.is_some_and(|reply| is_error(reply) || is_nil(reply))
         {
-            self.pool.apply_expiry(expiry, self.large);
+            self.pool.apply_default_ttl(default_ttl, self.has_large_values);
         }
     }
 
     /// Replaces each `$` of an `XREAD` with the stream's last ID. On a retry, `$` would skip the entries added
     /// meanwhile.
-    async fn pin_stream_ends(
+    async fn resolve_stream_ends(
         &self,
         connection: &mut NodeConnection,
         request: &mut Request,

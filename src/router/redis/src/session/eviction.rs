@@ -13,11 +13,11 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout;
 
 use super::Session;
-use crate::budget::{Charge, Exceeded};
-use crate::wire::Extent;
+use crate::budget::{Exceeded, MemoryCharge};
+use crate::wire::FrameLength;
 use crate::wire::compose::error;
 use crate::wire::frame::{FrameSkipper, Framer};
-use crate::wire::outgoing::Outgoing;
+use crate::wire::outgoing::OutputBuffer;
 use crate::wire::socket::{READ_SIZE, Socket};
 
 /// How long the client has to finish writing and read the errors.
@@ -29,14 +29,14 @@ const GRACE: Duration = Duration::from_millis(200);
 struct Evicted {
     stream: Socket,
     input: BytesMut,
-    out: Outgoing,
+    out: OutputBuffer,
     /// Set in the middle of a request.
     request: Option<FrameSkipper>,
     /// Requests that have not been answered.
     owed: usize,
     error: Bytes,
     /// On a new account. A second eviction closes the connection at once.
-    charge: Charge,
+    charge: MemoryCharge,
 }
 
 /// Frees the session's buffers, reports the limit and closes the connection.
@@ -72,10 +72,10 @@ impl Evicted {
                 "UNCERTAIN {reason}. The connection is closing; the command may or may not have been executed. \
                  Use smaller pipelines or values, or raise the limit"
             )),
-            charge: session.pool.budget.open_account().charge(0),
+            charge: session.pool.budget.open_memory_account().charge(0),
         };
         evicted.drop_requests();
-        while session.backlog.pop_into(&mut evicted.input) {
+        while session.read_ahead_buffer.pop_into(&mut evicted.input) {
             evicted.drop_requests();
         }
         evicted.input = BytesMut::from(&evicted.input[..]);
@@ -135,7 +135,7 @@ impl Evicted {
 
 fn count_frames(mut bytes: &[u8]) -> usize {
     let mut count = 0;
-    while let Ok(Extent::Whole(length)) = Framer::default().measure(bytes) {
+    while let Ok(FrameLength::Whole(length)) = Framer::default().measure(bytes) {
         bytes = bytes.get(length..).unwrap_or_default();
         count += 1;
     }

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
-use crate::budget::{Account, Charge};
+use crate::budget::{MemoryAccount, MemoryCharge};
 use crate::connection_pool::ConnectionPool;
 use crate::dial::{ConnectionLoss, NodeConnection};
 use crate::ticket::Destination;
@@ -56,9 +56,9 @@ impl Kind {
 
 /// A message, or the last bytes before the client is disconnected: the server's refusal, or nothing if messages may
 /// have been missed.
-pub(super) type PubSubMessage = Result<(Bytes, Charge), Bytes>;
+pub(super) type PubSubMessage = Result<(Bytes, MemoryCharge), Bytes>;
 
-pub(super) type Names = BTreeMap<Kind, BTreeSet<Bytes>>;
+pub(super) type SubscribedNames = BTreeMap<Kind, BTreeSet<Bytes>>;
 
 /// A subscribe or unsubscribe request from the session to one of its connections.
 #[derive(Debug, Clone)]
@@ -72,12 +72,12 @@ pub(super) struct SubscriptionChange {
 
 impl SubscriptionChange {
     /// Adds or removes its names.
-    fn apply(&self, names: &mut Names) {
+    fn apply(&self, names: &mut SubscribedNames) {
         self.names.iter().for_each(|name| self.apply_to(name, names));
     }
 
     /// Adds or removes one of them.
-    pub(super) fn apply_to(&self, name: &Bytes, names: &mut Names) {
+    pub(super) fn apply_to(&self, name: &Bytes, names: &mut SubscribedNames) {
         let names = names.entry(self.kind).or_default();
         if self.listen {
             names.insert(name.clone());
@@ -101,12 +101,12 @@ impl SubscriptionChange {
 /// The task of one Pub/Sub connection.
 pub(super) struct PubSubConnection {
     pool: Arc<ConnectionPool>,
-    account: Arc<Account>,
+    account: Arc<MemoryAccount>,
     destination: Destination,
     changes: mpsc::Receiver<SubscriptionChange>,
     messages: mpsc::Sender<PubSubMessage>,
     /// The subscriptions that the server has confirmed.
-    names: Names,
+    names: SubscribedNames,
     /// The unconfirmed request, and the number of missing confirmations.
     pending: Option<(SubscriptionChange, usize)>,
 }
@@ -123,23 +123,23 @@ impl PubSubConnection {
     /// Spawns the task, which ends when `messages` is closed.
     pub(super) fn start(
         pool: &Arc<ConnectionPool>,
-        account: &Arc<Account>,
+        account: &Arc<MemoryAccount>,
         destination: Destination,
         messages: mpsc::Sender<PubSubMessage>,
     ) -> mpsc::Sender<SubscriptionChange> {
         let (sender, changes) = mpsc::channel(1);
-        let feed = Self {
+        let task = Self {
             pool: pool.clone(),
             account: account.clone(),
             destination,
             changes,
             messages,
-            names: Names::new(),
+            names: SubscribedNames::new(),
             pending: None,
         };
         let stop = pool.stop.clone();
         pool.tasks
-            .spawn(async move { stop.run_until_cancelled(feed.run()).await });
+            .spawn(async move { stop.run_until_cancelled(task.run()).await });
         sender
     }
 

@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
-use crate::budget::{Budget, MIB, UNIT};
+use crate::budget::{CHARGE_UNIT_BYTES, MIB, MemoryBudget};
 
 /// Enough bytes to keep several masters busy.
-const WINDOW: usize = 4 * MIB;
+const IN_FLIGHT_BYTES_MAX: usize = 4 * MIB;
 
 /// The size of a client's unanswered requests, counted in batches so that a small request costs one addition.
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ impl InFlight {
     /// Counts a request. `end` returns the number of the next one.
     pub(super) fn add(&mut self, bytes: usize, end: impl FnOnce() -> u64) {
         self.unbatched += bytes;
-        if self.unbatched >= UNIT {
+        if self.unbatched >= CHARGE_UNIT_BYTES {
             self.bytes += self.unbatched;
             self.batches.push_back((end(), std::mem::take(&mut self.unbatched)));
         }
@@ -38,7 +38,7 @@ impl InFlight {
     }
 
     /// Whether further requests must wait. When memory is short, a client gets one batch at a time.
-    pub(super) fn is_full(&self, budget: &Budget) -> bool {
-        self.bytes > 0 && (self.bytes >= WINDOW.min(budget.client_limit() / 8) || budget.is_half_used())
+    pub(super) fn is_full(&self, budget: &MemoryBudget) -> bool {
+        self.bytes > 0 && (self.bytes >= IN_FLIGHT_BYTES_MAX.min(budget.client_limit() / 8) || budget.is_half_used())
     }
 }

@@ -13,9 +13,9 @@ pub(super) const ONE_DATABASE: &str = "ERR DB index is out of range: a cluster h
 
 impl Session {
     /// Dispatches a command that the router handles itself.
-    pub(super) fn special(
+    pub(super) fn local_command(
         &mut self,
-        special: LocalCommand,
+        local_command: LocalCommand,
         known: Option<&CommandEntry>,
         request: Request,
         idle: bool,
@@ -26,7 +26,7 @@ impl Session {
             self.replies.push_reply(arity_error(&request));
             return Dispatch::Done(request);
         }
-        let reply = match special {
+        let reply = match local_command {
             LocalCommand::Ping => self.ping(&request),
             LocalCommand::Echo if request.len() == 2 => bulk_reply(request.get(1).unwrap_or_default()),
             LocalCommand::Select if request.len() == 2 => self.select(&request),
@@ -37,7 +37,7 @@ impl Session {
             }
             LocalCommand::Ignored => OK,
             LocalCommand::ReadOnly | LocalCommand::ReadWrite => {
-                self.read_only = Some(matches!(special, LocalCommand::ReadOnly));
+                self.read_only = Some(matches!(local_command, LocalCommand::ReadOnly));
                 OK
             }
             LocalCommand::Client => self.client(&request),
@@ -48,7 +48,9 @@ impl Session {
                     "ERR {name} is about one server, and clients of this router share them; connect to that server itself"
                 ))
             }
-            LocalCommand::Multi | LocalCommand::Discard | LocalCommand::Unwatch => self.change_transaction(special),
+            LocalCommand::Multi | LocalCommand::Discard | LocalCommand::Unwatch => {
+                self.change_transaction(local_command)
+            }
             LocalCommand::Exec if !self.transaction.is_watching() => {
                 self.exec(now);
                 return Dispatch::Done(request);

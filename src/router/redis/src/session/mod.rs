@@ -40,20 +40,20 @@ use quorate_model::Moment;
 use quorate_router_core::config::{Durability, ReplicaReads};
 use tokio_util::sync::CancellationToken;
 
-use super::budget::Charge;
+use super::budget::MemoryCharge;
 use super::connection_pool::ConnectionPool;
 use super::dial::Login;
 use super::map::SlotMap;
 use super::pools::PoolRegistry;
 use super::recipient::Recipient;
-use super::replies::{READY_MAX, ReplyQueue, Window};
+use super::replies::{READY_MAX, ReplyQueue, RequestWindow};
 use super::ticket::{Retry, RoutedRequest};
 use super::wire::compose::{Protocol, error};
-use super::wire::outgoing::Outgoing;
+use super::wire::outgoing::OutputBuffer;
 use super::wire::request::{Reader, Request};
 use super::wire::socket::Socket;
-use backlog::Backlog;
-use cork::Cork;
+use backlog::ReadAheadBuffer;
+use cork::ReplyBatcher;
 use deadlines::Deadlines;
 use in_flight::InFlight;
 use replica_reads::PendingReplicaReads;
@@ -65,21 +65,24 @@ use transaction::Transaction;
 pub enum ListenerMode {
     /// Commands wait up to `wait` for a master.
     Store { wait: Duration },
-    /// A command that is not answered within `wait` gets a fallback reply. Created keys expire after `keep`.
-    Cache { wait: Duration, keep: Option<Duration> },
+    /// A command that is not answered within `wait` gets a fallback reply. Created keys expire after `default_ttl`.
+    Cache {
+        wait: Duration,
+        default_ttl: Option<Duration>,
+    },
 }
 
 /// The state of one client connection.
 pub(crate) struct Session {
     stream: Socket,
     input: BytesMut,
-    backlog: Backlog,
+    read_ahead_buffer: ReadAheadBuffer,
     in_flight: InFlight,
     /// Counts the session's own buffers towards the client's memory limit.
-    charge: Charge,
+    charge: MemoryCharge,
     reader: Reader,
-    out: Outgoing,
-    cork: Cork,
+    out: OutputBuffer,
+    reply_batcher: ReplyBatcher,
     replies: Arc<ReplyQueue>,
     pools: Arc<PoolRegistry>,
     pool: Arc<ConnectionPool>,
@@ -93,7 +96,7 @@ pub(crate) struct Session {
     map: Option<Arc<SlotMap>>,
     /// Requests use the separate connections for large values, so that other clients' small ones do not queue behind
     /// them.
-    large: bool,
+    has_large_values: bool,
     /// Whether the client last sent `READONLY` (true) or `READWRITE`.
     read_only: Option<bool>,
     replica_reads: ReplicaReads,
@@ -126,16 +129,16 @@ enum Dispatch {
 impl Session {
     pub(crate) fn new(stream: Socket, pools: Arc<PoolRegistry>, mode: ListenerMode, id: u64) -> Self {
         let pool = pools.of(&Login::default());
-        let account = pool.budget.open_account();
+        let account = pool.budget.open_memory_account();
         Self {
             stream,
-            backlog: Backlog::default(),
+            read_ahead_buffer: ReadAheadBuffer::default(),
             in_flight: InFlight::default(),
             charge: account.charge(0),
             input: BytesMut::new(),
             reader: Reader::default(),
-            out: Outgoing::default(),
-            cork: Cork::default(),
+            out: OutputBuffer::default(),
+            reply_batcher: ReplyBatcher::default(),
             replies: ReplyQueue::new(&account),
             pools,
             pool,
@@ -145,7 +148,7 @@ impl Session {
             name: Bytes::new(),
             next: None,
             map: None,
-            large: false,
+            has_large_values: false,
             read_only: None,
             replica_reads: ReplicaReads::default(),
             pending_replica_reads: PendingReplicaReads::default(),
@@ -279,13 +282,13 @@ impl Session {
     }
 
     /// Counts the session's buffers towards the memory limits, and stops further requests while they are full.
-    fn account(&mut self, window: &mut Window, wrote: bool) {
+    fn account(&mut self, window: &mut RequestWindow, wrote: bool) {
         if wrote {
-            self.backlog.note_progress();
+            self.read_ahead_buffer.note_progress();
         }
         self.in_flight.release_before(window.next);
         let next = self.next.as_ref().map_or(0, |request| request.bytes.len());
-        let unsent = self.backlog.bytes() + self.input.len() + next + self.transaction.size();
+        let unsent = self.read_ahead_buffer.bytes() + self.input.len() + next + self.transaction.size();
         self.charge.set(unsent + self.in_flight.bytes() + self.out.len());
         // A subscriber that lags must still be able to unsubscribe.
         if (self.out.len() >= READY_MAX && !self.is_subscribed()) || self.in_flight.is_full(&self.pool.budget) {
@@ -299,14 +302,15 @@ impl Session {
 
     /// Reads requests that cannot be sent yet, if the session waits for the client and not just for a server.
     fn read_ahead(&mut self, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
-        if self.is_flushed() || self.cork.is_holding() {
+        if self.is_flushed() || self.reply_batcher.is_delaying() {
             return Poll::Pending;
         }
-        self.backlog.poll_fill(&mut self.stream, self.charge.account(), cx)
+        self.read_ahead_buffer
+            .poll_fill(&mut self.stream, self.charge.account(), cx)
     }
 
     /// Parses and dispatches buffered requests. `None` if no request is complete, or the next one must wait.
-    fn dispatch_input(&mut self, window: Window) -> Result<Option<Dispatch>, super::wire::Malformed> {
+    fn dispatch_input(&mut self, window: RequestWindow) -> Result<Option<Dispatch>, super::wire::Malformed> {
         let (mut idle, mut done) = (window.idle, None);
         // An idle client keeps no old map alive.
         self.map.take_if(|_| idle);
@@ -325,15 +329,15 @@ impl Session {
                 None => match self.reader.next(&mut self.input)? {
                     Ok(request) => request,
                     Err(missing) => {
-                        if self.charge.account().admit(self.input.len() + missing) {
+                        if self.charge.account().enforce_limit(self.input.len() + missing) {
                             self.input.reserve(missing);
                         }
                         break;
                     }
                 },
             };
-            let large = window.large || super::replies::is_large(request.bytes.len());
-            if large != self.large || is_outdated {
+            let has_large_values = window.has_large_values || super::replies::is_large(request.bytes.len());
+            if has_large_values != self.has_large_values || is_outdated {
                 // Order is not preserved across two connections, so wait for the outstanding replies.
                 if !idle {
                     self.next = Some(request);
@@ -341,7 +345,7 @@ impl Session {
                 }
                 // A cache write that timed out is still queued, and holds a reference. A `DEL` must not overtake it.
                 if self.deadlines.is_none() || Arc::strong_count(&self.replies) == 1 {
-                    self.large = large;
+                    self.has_large_values = has_large_values;
                 }
             }
             match self.dispatch(request, idle, now) {
@@ -361,7 +365,7 @@ impl Session {
             }
         }
         if window.idle && !idle {
-            self.cork.set(self.replies.next_number());
+            self.reply_batcher.set(self.replies.next_number());
         }
         Ok(done)
     }
@@ -369,9 +373,9 @@ impl Session {
     fn send(&mut self, routed: RoutedRequest) {
         self.in_flight.add(routed.request.len(), || self.replies.next_number());
         let map = self.map.get_or_insert_with(|| Arc::clone(&self.pool.cluster.map()));
-        if let Some(expiry) = &routed.expiry {
-            for (request, probe) in expiry.probes() {
-                let to = Recipient::Probe(probe);
+        if let Some(default_ttl) = &routed.default_ttl {
+            for (request, probe) in default_ttl.probes() {
+                let to = Recipient::TtlProbe(probe);
                 let mut probe = RoutedRequest::new(
                     request,
                     routed.destination.clone(),
@@ -379,7 +383,7 @@ impl Session {
                     routed.deadline,
                     to,
                 );
-                (probe.large, probe.fallback) = (routed.large, routed.fallback);
+                (probe.has_large_values, probe.fallback) = (routed.has_large_values, routed.fallback);
                 self.pool.send(map, probe);
             }
         }
@@ -393,14 +397,15 @@ impl Session {
         }
     }
 
-    fn write(&mut self, window: Window, cx: &mut Context<'_>) -> std::io::Result<bool> {
-        Ok(!self.cork.holds(window.next, self.out.len(), cx) && self.stream.send(&mut self.out, cx)? > 0)
+    fn write(&mut self, window: RequestWindow, cx: &mut Context<'_>) -> std::io::Result<bool> {
+        Ok(!self.reply_batcher.should_delay(window.next, self.out.len(), cx)
+            && self.stream.send(&mut self.out, cx)? > 0)
     }
 
     /// Returns whether any bytes were read. After a short read the socket is known to be empty, which saves a system
     /// call.
     fn read(&mut self, cx: &mut Context<'_>) -> std::io::Result<bool> {
-        if self.backlog.pop_into(&mut self.input) {
+        if self.read_ahead_buffer.pop_into(&mut self.input) {
             return Ok(true);
         }
         match self.stream.receive(&mut self.input, cx) {

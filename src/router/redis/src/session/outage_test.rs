@@ -8,8 +8,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::task::TaskTracker;
 
 use super::*;
-use crate::access::NodeAccess;
-use crate::budget::Budget;
+use crate::access::NodeCredentials;
+use crate::budget::MemoryBudget;
 use crate::cluster::Cluster;
 use crate::connection_pool::PoolContext;
 use crate::map::example_at;
@@ -22,7 +22,7 @@ async fn session(map: SlotMap) -> (Session, TcpStream) {
     let client = TcpStream::connect(redis_config.listen).await.unwrap();
     let (stream, _) = listener.accept().await.unwrap();
     let (access, mode) = (
-        NodeAccess::load(&redis_config).unwrap(),
+        NodeCredentials::load(&redis_config).unwrap(),
         ListenerMode::Store {
             wait: redis_config.wait(),
         },
@@ -31,7 +31,7 @@ async fn session(map: SlotMap) -> (Session, TcpStream) {
     let cluster = Cluster::new(Arc::new(ArcSwap::from_pointee(redis_config)), access, metrics.clone());
     cluster.assume(map);
     let pools = PoolRegistry::new(PoolContext {
-        budget: Budget::new(metrics.buffered.clone()),
+        budget: MemoryBudget::new(metrics.buffered.clone()),
         cluster,
         replicas: Arc::default(),
         scripts: Arc::default(),

@@ -33,42 +33,50 @@ impl Session {
 
     /// The replication barrier that must confirm a request to `node`, if any. An error is the reply for a write that
     /// cannot be sent now, as when the master has no replica that is in sync and eligible for promotion.
-    pub(super) fn admit(&self, node: &Node, writes: bool) -> Result<Option<Arc<ReplicationBarrier>>, Bytes> {
+    pub(super) fn require_eligible_replica(
+        &self,
+        node: &Node,
+        writes: bool,
+    ) -> Result<Option<Arc<ReplicationBarrier>>, Bytes> {
         if self.durability_rule(writes) != DurabilityRule::Write {
             return Ok(None);
         }
         let cluster = &self.pool.cluster;
-        if let Some(barrier) = cluster.map().barrier(&node.address) {
-            return Ok(Some(barrier.clone()));
+        if let Some(replication_barrier) = cluster.map().replication_barrier(&node.address) {
+            return Ok(Some(replication_barrier.clone()));
         }
-        self.pool.request_admission(&node.address);
-        Err(error(&cluster.monitors.refusal(&node.address)))
+        self.pool.wake_replication_monitor(&node.address);
+        Err(error(&cluster.replication_monitors.refusal(&node.address)))
     }
 
-    /// As `admit`, but waits for up to `wait_ms` while `node` is a master.
-    pub(super) async fn await_admission(
+    /// As `require_eligible_replica`, but waits for up to `wait_ms` while `node` is a master.
+    pub(super) async fn await_eligible_replica(
         &self,
         node: &Node,
         writes: bool,
     ) -> Result<Option<Arc<ReplicationBarrier>>, Bytes> {
         let until = self.deadline(self.pool.clock.now());
         loop {
-            let admitted = self.admit(node, writes);
-            if admitted.is_ok() || self.pool.clock.now() >= until || !self.pool.cluster.map().has_master(node) {
-                return admitted;
+            let result = self.require_eligible_replica(node, writes);
+            if result.is_ok() || self.pool.clock.now() >= until || !self.pool.cluster.map().has_master(node) {
+                return result;
             }
             sleep(RETRY).await;
         }
     }
 
     /// Returns `reply` once its write is replicated, or else `UNCERTAIN`. A timeout, an aborted transaction and an error wrote nothing.
-    pub(super) async fn await_replication(&self, barrier: Option<Arc<ReplicationBarrier>>, reply: Bytes) -> Bytes {
+    pub(super) async fn await_replication(
+        &self,
+        replication_barrier: Option<Arc<ReplicationBarrier>>,
+        reply: Bytes,
+    ) -> Bytes {
         let is_nil = [nil(self.protocol()), null_array(self.protocol())].contains(&reply);
-        let Some(barrier) = barrier.filter(|_| !is_nil && !is_error(&reply)) else {
+        let Some(replication_barrier) = replication_barrier.filter(|_| !is_nil && !is_error(&reply)) else {
             return reply;
         };
         let (sender, confirmed) = oneshot::channel();
-        barrier.withhold(Waiter::Dedicated(sender), reply, self.pool.clock.now());
+        replication_barrier.withhold(Waiter::Dedicated(sender), reply, self.pool.clock.now());
         let stopped = |_| error("UNCERTAIN the router stopped before a replica confirmed the command");
         confirmed.await.unwrap_or_else(stopped)
     }

@@ -15,7 +15,7 @@ use super::local::arity_error;
 use super::{Dispatch, ListenerMode, Session};
 use crate::commands::{CommandEntry, LocalCommand, with_lowercase};
 use crate::durability::may_write;
-use crate::expiry::Expiry;
+use crate::expiry::DefaultTtl;
 use crate::gather::ReplyMerger;
 use crate::miss::{Fallback, is_ttl_option};
 use crate::recipient::Recipient;
@@ -57,9 +57,9 @@ impl Session {
         }
         let commands = self.pool.cluster.commands();
         let Some(commands) = commands.as_ref() else {
-            let special = with_lowercase(request.name(), LocalCommand::of);
-            return match special.filter(|special| special.is_local()) {
-                Some(special) => self.special(special, None, request, idle, now),
+            let local_command = with_lowercase(request.name(), LocalCommand::of);
+            return match local_command.filter(|local_command| local_command.is_local()) {
+                Some(local_command) => self.local_command(local_command, None, request, idle, now),
                 None if idle => Dispatch::SlowPath(request),
                 None => Dispatch::Later(request),
             };
@@ -80,13 +80,13 @@ impl Session {
             self.send_one(&request, &route, now);
             return Dispatch::Done(request);
         };
-        if let Some(refusal) = self.refused_while_subscribed(&request, known.special) {
+        if let Some(refusal) = self.refused_while_subscribed(&request, known.local_command) {
             self.replies.push_reply(refusal);
             return Dispatch::Done(request);
         }
         if self.transaction.is_open()
             && !matches!(
-                known.special,
+                known.local_command,
                 Some(
                     LocalCommand::Exec
                         | LocalCommand::Discard
@@ -104,8 +104,8 @@ impl Session {
         if self.overtakes_read(command, &request) {
             return Dispatch::Later(request);
         }
-        if let Some(special) = known.special {
-            return self.special(special, Some(known), request, idle, now);
+        if let Some(local_command) = known.local_command {
+            return self.local_command(local_command, Some(known), request, idle, now);
         }
         if (command.blocks && may_block(&request))
             || (command.request_policy == RequestPolicy::Nodes && changes_users(&request))
@@ -155,7 +155,7 @@ impl Session {
 
     fn routed(&self, bytes: bytes::Bytes, route: &Route, now: Moment, to: Recipient) -> RoutedRequest {
         let mut routed = RoutedRequest::new(bytes, route.destination.clone(), route.retry, self.deadline(now), to);
-        routed.large = self.large;
+        routed.has_large_values = self.has_large_values;
         if routed.recipient.replies().is_some() {
             routed.durability = self.durability_rule(route.writes);
         }
@@ -179,7 +179,7 @@ impl Session {
                 .reply_with_fallback(&self.replies, number, Fallback::of(request));
         }
         routed.fallback = self.track_deadline(number, request, slot.and(Some(&route.destination)), now);
-        routed.expiry = self.expiry(request);
+        routed.default_ttl = self.default_ttl(request);
         self.send(routed);
     }
 
@@ -238,7 +238,7 @@ impl Session {
         let number = self.replies.reserve();
         // Only lists of values have an order.
         let order = (metadata.response_policy == ResponsePolicy::List).then_some(order);
-        let gather = ReplyMerger::new(
+        let merger = ReplyMerger::new(
             parts.len(),
             metadata.response_policy,
             order,
@@ -248,7 +248,7 @@ impl Session {
         let fallback = self.track_deadline(number, request, None, now);
         for (part, ((_, words), route)) in parts.iter().zip(routes).enumerate() {
             let to = Recipient::Part {
-                gather: gather.clone(),
+                merger: merger.clone(),
                 part,
             };
             let mut routed = self.routed(command(words), &route, now, to);
@@ -261,7 +261,7 @@ impl Session {
                     routed.answer(Reply::Large(fallback.reply(self.protocol())));
                     continue;
                 }
-                (routed.fallback, routed.expiry) = (Some(fallback), self.expiry(&part));
+                (routed.fallback, routed.default_ttl) = (Some(fallback), self.default_ttl(&part));
             }
             self.send(routed);
         }
@@ -278,7 +278,7 @@ impl Session {
         }
         let number = self.replies.reserve();
         let fallback = self.track_deadline(number, request, None, now);
-        let gather = ReplyMerger::new(
+        let merger = ReplyMerger::new(
             shards.len(),
             command.response_policy,
             None,
@@ -286,8 +286,8 @@ impl Session {
             number,
         );
         let parts = shards.into_iter().enumerate().map(|(part, slot)| {
-            let gather = gather.clone();
-            (Destination::Slot(slot), Recipient::Part { gather, part })
+            let merger = merger.clone();
+            (Destination::Slot(slot), Recipient::Part { merger, part })
         });
         let replicas = map
             .replicas()
@@ -338,19 +338,22 @@ impl Session {
     }
 
     /// The keys of a request that get the default TTL (`redis.cache_keep_s`).
-    pub(super) fn expiry(&self, request: &Request) -> Option<Box<Expiry>> {
-        let ListenerMode::Cache { keep: Some(keep), .. } = self.mode else {
+    pub(super) fn default_ttl(&self, request: &Request) -> Option<Box<DefaultTtl>> {
+        let ListenerMode::Cache {
+            default_ttl: Some(ttl), ..
+        } = self.mode
+        else {
             return None;
         };
         let commands = self.pool.cluster.commands();
-        Expiry::of(commands.as_ref()?.find(request.name())?.command(request), request, keep)
+        DefaultTtl::of(commands.as_ref()?.find(request.name())?.command(request), request, ttl)
     }
 
     /// RESP2 cannot distinguish messages from replies, so a subscriber may send only a few commands, as on a server.
-    fn refused_while_subscribed(&self, request: &Request, special: Option<LocalCommand>) -> Option<bytes::Bytes> {
+    fn refused_while_subscribed(&self, request: &Request, local_command: Option<LocalCommand>) -> Option<bytes::Bytes> {
         let is_subscriber = self.is_subscribed();
         let allowed = matches!(
-            special,
+            local_command,
             Some(
                 LocalCommand::Subscribe
                     | LocalCommand::Unsubscribe

@@ -151,7 +151,7 @@ impl Session {
         }
         // Triton exits if its cache refuses AUTH, so an outage must not fail a password that the router can check itself.
         if let ListenerMode::Cache { wait, .. } = self.mode
-            && self.pool.cluster.access().is_own(&login)
+            && self.pool.cluster.credentials().is_own(&login)
         {
             if let Some(node) = self.pool.node(&self.any_master()) {
                 let opened =

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::Session;
-use super::feed::{Kind, Names, PubSubConnection, PubSubMessage, SubscriptionChange, is_confirmation};
+use super::feed::{Kind, PubSubConnection, PubSubMessage, SubscribedNames, SubscriptionChange, is_confirmation};
 use super::local::arity_error;
 use crate::connection_pool::ConnectionPool;
 use crate::ticket::Destination;
@@ -29,7 +29,7 @@ const SHARDS_MAX: usize = 64;
 /// A client's subscriptions.
 #[derive(Debug)]
 pub(crate) struct Subscriptions {
-    names: Names,
+    names: SubscribedNames,
     /// Connections by slot; the key is `None` for plain channels.
     connections: BTreeMap<Option<u16>, mpsc::Sender<SubscriptionChange>>,
     messages: mpsc::Receiver<PubSubMessage>,
@@ -42,7 +42,7 @@ impl Subscriptions {
     fn new() -> Self {
         let (inbox, messages) = mpsc::channel(MESSAGES_MAX);
         Self {
-            names: Names::new(),
+            names: SubscribedNames::new(),
             connections: BTreeMap::new(),
             messages,
             inbox,

@@ -15,7 +15,7 @@ use super::route::retry_class;
 use crate::commands::{CommandEntry, LocalCommand};
 use crate::dial::{ConnectionLoss, MASTER_SILENCE_MAX, NodeConnection};
 use crate::durability::may_write;
-use crate::expiry::Expiry;
+use crate::expiry::DefaultTtl;
 use crate::recipient::Recipient;
 use crate::ticket::{Destination, Retry, RoutedRequest};
 use crate::wire::compose::{OK, error, null_array};
@@ -54,7 +54,7 @@ struct Queue {
     /// A queued command may change data.
     writes: bool,
     /// The keys that get a default TTL after `EXEC` (`redis.cache_keep_s`).
-    expiry: Option<Box<Expiry>>,
+    default_ttl: Option<Box<DefaultTtl>>,
 }
 
 #[derive(Debug)]
@@ -97,8 +97,8 @@ impl Transaction {
 
 impl Session {
     /// `MULTI`, `DISCARD` and `UNWATCH`.
-    pub(super) fn change_transaction(&mut self, special: LocalCommand) -> Bytes {
-        match (special, self.transaction.is_open()) {
+    pub(super) fn change_transaction(&mut self, local_command: LocalCommand) -> Bytes {
+        match (local_command, self.transaction.is_open()) {
             (LocalCommand::Multi, false) => {
                 self.transaction.open = Some(Queue {
                     idempotent: true,
@@ -121,7 +121,7 @@ impl Session {
     /// A command between `MULTI` and `EXEC`.
     pub(super) fn queue(&mut self, known: &CommandEntry, request: &Request) {
         let reply = self.refused_in_transaction(known, request);
-        let expiry = self.expiry(request);
+        let default_ttl = self.default_ttl(request);
         let Some(queue) = &mut self.transaction.open else {
             return;
         };
@@ -132,9 +132,9 @@ impl Session {
         queue.bytes.extend_from_slice(&request.bytes);
         queue.commands += 1;
         queue.writes |= may_write(known.command(request), request);
-        match (&mut queue.expiry, expiry) {
+        match (&mut queue.default_ttl, default_ttl) {
             (Some(all), Some(more)) => all.merge(*more),
-            (None, first) => queue.expiry = first,
+            (None, first) => queue.default_ttl = first,
             (Some(_), None) => {}
         }
         queue.note(retry_class(known.command(request), request));
@@ -147,12 +147,12 @@ impl Session {
             return Some(arity_error(request));
         }
         // A Valkey may have further databases, and the connection is shared.
-        if known.special == Some(LocalCommand::Select) && !request.arg_is(1, "0") {
+        if known.local_command == Some(LocalCommand::Select) && !request.arg_is(1, "0") {
             self.wrong_database = true;
             return Some(error(ONE_DATABASE));
         }
         let is_allowed = matches!(
-            known.special,
+            known.local_command,
             None | Some(LocalCommand::Ping | LocalCommand::Echo | LocalCommand::Select | LocalCommand::Script)
         );
         let mut keys = std::mem::take(&mut self.keys);
@@ -163,7 +163,7 @@ impl Session {
         self.keys = keys;
         let size = self.transaction.size();
         // Commands such as `FUNCTION LOAD` must reach every master.
-        let is_plain = known.special.is_none() || request.arg_is(0, "function");
+        let is_plain = known.local_command.is_none() || request.arg_is(0, "function");
         if !is_allowed || (is_plain && self.keys.is_empty() && is_broadcast(command.request_policy)) {
             let name = String::from_utf8_lossy(request.name()).to_uppercase();
             return Some(error(&format!(
@@ -203,9 +203,9 @@ impl Session {
         };
         let before = queue.commands + 1;
         let mut routed = RoutedRequest::new(wrap_in_multi(&queue.bytes), destination, retry, self.deadline(now), to);
-        (routed.replies_to_skip, routed.large) = (before, self.large);
+        (routed.replies_to_skip, routed.has_large_values) = (before, self.has_large_values);
         routed.durability = self.durability_rule(queue.writes);
-        routed.expiry = queue.expiry;
+        routed.default_ttl = queue.default_ttl;
         self.send(routed);
     }
 
@@ -275,24 +275,28 @@ impl Session {
             return conflict_reply;
         };
         // With `durability: replicated`, a write needs a replica that is in sync and eligible for promotion.
-        let admitted = self.await_admission(&connection.node, queue.writes).await;
+        let replica_check = self.await_eligible_replica(&connection.node, queue.writes).await;
         // Only the server that holds the watch can detect a change, and only while it is still the master.
         self.pool.cluster.await_poll().await;
         if connection.has_ended() || !self.pool.cluster.map().has_master(&connection.node) {
             return conflict_reply;
         }
-        let barrier = match admitted {
-            Ok(barrier) => barrier,
+        let replication_barrier = match replica_check {
+            Ok(replication_barrier) => replication_barrier,
             Err(refusal) => {
                 self.pool.metrics.unreplicated.increment(1);
                 return refusal;
             }
         };
-        if self.probe_ttls(&mut connection, queue.expiry.as_deref()).await.is_err() {
+        if self
+            .probe_ttls(&mut connection, queue.default_ttl.as_deref())
+            .await
+            .is_err()
+        {
             return conflict_reply;
         }
         let executed = self.execute(&mut connection, &queue).await;
-        self.set_ttls(queue.expiry.as_deref(), executed.as_ref().ok());
+        self.set_ttls(queue.default_ttl.as_deref(), executed.as_ref().ok());
         match executed {
             Ok(reply) if lacks_replicas(&reply) => self
                 .wait_for_writes(&mut connection, &queue)
@@ -302,7 +306,7 @@ impl Session {
             Ok(reply) if is_error(&reply) => reply,
             Ok(reply) => {
                 self.replies.record_write(&connection.node);
-                self.await_replication(barrier, reply).await
+                self.await_replication(replication_barrier, reply).await
             }
             Err(why) => {
                 self.pool.metrics.uncertain.increment(1);

@@ -2,7 +2,7 @@
 
 use bytes::{Buf as _, BytesMut};
 
-use super::{Extent, Malformed, line, number};
+use super::{FrameLength, Malformed, line, number};
 
 /// Longest single value, as Redis allows it (`proto-max-bulk-len`).
 const VALUE_MAX: i64 = 512 * 1024 * 1024;
@@ -20,7 +20,7 @@ pub(crate) struct Framer {
 impl Framer {
     /// The extent of the first reply in `bytes`. Until it is complete, each call must pass the same bytes with more
     /// appended.
-    pub(crate) fn measure(&mut self, bytes: &[u8]) -> Result<Extent, Malformed> {
+    pub(crate) fn measure(&mut self, bytes: &[u8]) -> Result<FrameLength, Malformed> {
         if self.expected_elements == 0 {
             *self = Self {
                 expected_elements: 1,
@@ -29,17 +29,17 @@ impl Framer {
         }
         while self.expected_elements > 0 {
             let Some(kind) = bytes.get(self.at) else {
-                return Ok(Extent::Missing(1));
+                return Ok(FrameLength::Missing(1));
             };
             if matches!(kind, b'+' | b'-' | b':' | b'_' | b'#' | b',' | b'(') {
                 let Some(next) = self.line_end(bytes)? else {
-                    return Ok(Extent::Missing(1));
+                    return Ok(FrameLength::Missing(1));
                 };
                 self.finish_element(next, 0);
                 continue;
             }
             let Some((text, next)) = line(bytes, self.at + 1)? else {
-                return Ok(Extent::Missing(1));
+                return Ok(FrameLength::Missing(1));
             };
             match kind {
                 b'$' | b'!' | b'=' => {
@@ -47,7 +47,7 @@ impl Framer {
                     // A nil has no payload.
                     let end = length.map_or(next, |length| next + length + 2);
                     if bytes.len() < end {
-                        return Ok(Extent::Missing(end - bytes.len()));
+                        return Ok(FrameLength::Missing(end - bytes.len()));
                     }
                     self.finish_element(end, 0);
                 }
@@ -58,7 +58,7 @@ impl Framer {
                 _ => return Err(Malformed("unknown type of reply")),
             }
         }
-        Ok(Extent::Whole(std::mem::take(&mut self.at)))
+        Ok(FrameLength::Whole(std::mem::take(&mut self.at)))
     }
 
     /// Where the line at `at` ends. A script may return a status or an error that is as long as any value.
@@ -103,11 +103,11 @@ impl FrameSkipper {
                 }
             }
             let missing = match self.framer.measure(input)? {
-                Extent::Whole(length) => {
+                FrameLength::Whole(length) => {
                     input.advance(length);
                     return Ok(true);
                 }
-                Extent::Missing(missing) => missing,
+                FrameLength::Missing(missing) => missing,
             };
             let measured = std::mem::take(&mut self.framer.at);
             input.advance(measured);
@@ -139,7 +139,7 @@ pub(crate) fn elements_of(reply: &[u8]) -> Option<Vec<&[u8]>> {
     let (_, mut rest) = reply.split_at(reply.iter().position(|byte| *byte == b'\n')? + 1);
     let mut found = Vec::new();
     while !rest.is_empty() {
-        let Ok(Extent::Whole(length)) = Framer::default().measure(rest) else {
+        let Ok(FrameLength::Whole(length)) = Framer::default().measure(rest) else {
             return None;
         };
         let (element, after) = rest.split_at_checked(length)?;
@@ -211,7 +211,7 @@ mod tests {
             let mut followed = reply.to_vec();
             followed.extend(b"+next\r\n");
             let extent = Framer::default().measure(&followed);
-            assert_eq!(extent, Ok(Extent::Whole(reply.len())), "{}", reply.escape_ascii());
+            assert_eq!(extent, Ok(FrameLength::Whole(reply.len())), "{}", reply.escape_ascii());
         }
     }
 
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn a_value_says_how_much_is_missing() {
-        assert_eq!(Framer::default().measure(b"$100\r\nab"), Ok(Extent::Missing(100)));
+        assert_eq!(Framer::default().measure(b"$100\r\nab"), Ok(FrameLength::Missing(100)));
         assert!(Framer::default().measure(b"$600000000\r\n").is_err());
         assert!(Framer::default().measure(b"HTTP/1.1 400\r\n").is_err());
     }

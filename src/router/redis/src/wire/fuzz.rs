@@ -10,7 +10,7 @@ use redis::{Value, parse_redis_value};
 
 use super::frame::{Framer, elements_of, integer, text};
 use super::request::{Reader, Request};
-use super::{Extent, LINE_MAX, Malformed};
+use super::{FrameLength, LINE_MAX, Malformed};
 
 /// Most that a parser may ask its caller to reserve: the longest value and its line end.
 const RESERVE_MAX: usize = 512 * 1024 * 1024 + 2;
@@ -173,12 +173,12 @@ fn frames<'a>(stream: &'a [u8], arrivals: &[usize]) -> (Vec<&'a [u8]>, Option<Ma
     for &end in arrivals {
         loop {
             match framer.measure(&stream[start..end]) {
-                Ok(Extent::Whole(length)) => {
+                Ok(FrameLength::Whole(length)) => {
                     found.push(&stream[start..start + length]);
                     start += length;
                     assert!(length > 0 && start >= minimum_end, "it is shorter than was said");
                 }
-                Ok(Extent::Missing(more)) => {
+                Ok(FrameLength::Missing(more)) => {
                     assert!((1..=RESERVE_MAX).contains(&more), "{more} bytes are missing");
                     minimum_end = end + more;
                     break;

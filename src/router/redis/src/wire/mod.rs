@@ -18,7 +18,7 @@ pub(crate) struct Malformed(pub(crate) &'static str);
 
 /// How much of a message has arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Extent {
+pub(crate) enum FrameLength {
     /// It is complete, with this length in bytes.
     Whole(usize),
     /// At least this many bytes are missing.

@@ -7,7 +7,7 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use tokio::net::TcpStream;
 
 /// From this size on, copying costs more than a piece of its own.
-pub(crate) const LARGE: usize = 16 * 1024;
+pub(crate) const ZERO_COPY_MIN: usize = 16 * 1024;
 /// Pieces in one system call.
 const PIECES_PER_WRITE: usize = 32;
 /// Capacity that an idle client's buffer may keep.
@@ -19,14 +19,14 @@ const PIECE: usize = 256 * 1024;
 
 /// A queue of bytes.
 #[derive(Debug)]
-pub(crate) struct Outgoing {
+pub(crate) struct OutputBuffer {
     pieces: VecDeque<Bytes>,
     tail: BytesMut,
     length: usize,
     idle_capacity: usize,
 }
 
-impl Default for Outgoing {
+impl Default for OutputBuffer {
     fn default() -> Self {
         Self {
             pieces: VecDeque::new(),
@@ -37,7 +37,7 @@ impl Default for Outgoing {
     }
 }
 
-impl Outgoing {
+impl OutputBuffer {
     /// For a connection that clients share.
     pub(crate) fn shared() -> Self {
         Self {
@@ -82,7 +82,7 @@ impl Outgoing {
 
     /// Adds bytes; copies them if they are few.
     pub(crate) fn push(&mut self, bytes: Bytes) {
-        if bytes.len() < LARGE {
+        if bytes.len() < ZERO_COPY_MIN {
             return self.copy(&bytes);
         }
         self.length += bytes.len();
@@ -159,7 +159,7 @@ mod tests {
     /// A buffer that was filled to its end seemed to have no room, and was kept however large it was.
     #[test]
     fn a_large_buffer_is_freed_once_it_is_sent() {
-        let mut out = Outgoing::default();
+        let mut out = OutputBuffer::default();
         out.copy(&vec![0; 10 * IDLE_CAPACITY]);
         out.advance(out.len());
         assert!(!out.tail.try_reclaim(IDLE_CAPACITY));
@@ -167,12 +167,12 @@ mod tests {
 
     #[test]
     fn order_is_kept_whatever_the_sizes() {
-        let large = Bytes::from(vec![b'x'; LARGE]);
-        let mut out = Outgoing::default();
+        let large = Bytes::from(vec![b'x'; ZERO_COPY_MIN]);
+        let mut out = OutputBuffer::default();
         out.copy(b"a");
         out.push(large.clone());
         out.push(Bytes::from_static(b"b"));
-        let mut more = Outgoing::default();
+        let mut more = OutputBuffer::default();
         more.push(large.clone());
         more.copy(b"c");
         out.take(&mut more);

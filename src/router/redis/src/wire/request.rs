@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use quorate_model::redis::Arguments;
 
 use super::compose::command;
-use super::{Extent, Malformed, inline_line, line, number};
+use super::{FrameLength, Malformed, inline_line, line, number};
 
 /// Limits on the number of arguments and on the length of one, as in Redis.
 const ARGS_MAX: i64 = 1024 * 1024;
@@ -70,7 +70,7 @@ impl Request {
     pub(crate) fn read(bytes: &Bytes) -> Option<Self> {
         let mut reader = Reader::default();
         match reader.measure(bytes) {
-            Ok(Extent::Whole(_)) => Some(reader.take(bytes.clone())),
+            Ok(FrameLength::Whole(_)) => Some(reader.take(bytes.clone())),
             _ => None,
         }
     }
@@ -112,8 +112,8 @@ impl Reader {
                 }
             }
             match self.measure(input)? {
-                Extent::Missing(more) => return Ok(Err(more)),
-                Extent::Whole(length) => {
+                FrameLength::Missing(more) => return Ok(Err(more)),
+                FrameLength::Whole(length) => {
                     let bytes = input.split_to(length).freeze();
                     let request = self.take(bytes);
                     // An empty list is no request.
@@ -141,12 +141,12 @@ impl Reader {
         }
     }
 
-    fn measure(&mut self, bytes: &[u8]) -> Result<Extent, Malformed> {
+    fn measure(&mut self, bytes: &[u8]) -> Result<FrameLength, Malformed> {
         let mut left = match self.left {
             Some(left) => left,
             None => {
                 let Some((text, next)) = line(bytes, 1)? else {
-                    return Ok(Extent::Missing(1));
+                    return Ok(FrameLength::Missing(1));
                 };
                 let count = number(text).filter(|count| *count <= ARGS_MAX);
                 self.at = next;
@@ -156,12 +156,12 @@ impl Reader {
         while left > 0 {
             self.left = Some(left);
             match bytes.get(self.at) {
-                None => return Ok(Extent::Missing(1)),
+                None => return Ok(FrameLength::Missing(1)),
                 Some(b'$') => {}
                 Some(_) => return Err(Malformed("expected '$'")),
             }
             let Some((text, start)) = line(bytes, self.at + 1)? else {
-                return Ok(Extent::Missing(1));
+                return Ok(FrameLength::Missing(1));
             };
             let length = number(text).filter(|length| (0..=ARG_BYTES_MAX).contains(length));
             let length = length.and_then(|length| usize::try_from(length).ok());
@@ -170,7 +170,7 @@ impl Reader {
                 return Err(Malformed("too big a request"));
             }
             if bytes.len() < end + 2 {
-                return Ok(Extent::Missing(end + 2 - bytes.len()));
+                return Ok(FrameLength::Missing(end + 2 - bytes.len()));
             }
             if bytes.get(end..end + 2) != Some(b"\r\n") {
                 return Err(Malformed("expected CRLF"));
@@ -181,7 +181,7 @@ impl Reader {
             self.at = end + 2;
             left -= 1;
         }
-        Ok(Extent::Whole(self.at))
+        Ok(FrameLength::Whole(self.at))
     }
 }
 

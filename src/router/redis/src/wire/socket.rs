@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 
-use super::outgoing::Outgoing;
+use super::outgoing::OutputBuffer;
 
 /// The buffer size for one read.
 pub(crate) const READ_SIZE: usize = 16 * 1024;
@@ -88,7 +88,7 @@ impl Socket {
     }
 
     /// Writes as much as possible without blocking, and returns the number of bytes.
-    pub(crate) fn send(&mut self, out: &mut Outgoing, cx: &mut Context<'_>) -> io::Result<usize> {
+    pub(crate) fn send(&mut self, out: &mut OutputBuffer, cx: &mut Context<'_>) -> io::Result<usize> {
         let mut sent = 0;
         match self {
             Self::Plain(stream) => {

@@ -105,8 +105,8 @@ impl CacheWriter {
             // A range was evicted meanwhile.
             return Ok(());
         };
-        let verdict = checksum.verify();
-        for (record, offset) in covering_ranges.iter().zip(offsets).filter(|_| verdict.is_ok()) {
+        let verification = checksum.verify();
+        for (record, offset) in covering_ranges.iter().zip(offsets).filter(|_| verification.is_ok()) {
             cache.amend(record, |record| {
                 record.integrity = Integrity::Verified;
                 // An overlap with the previous range was not hashed, so it is no longer used.
@@ -115,7 +115,7 @@ impl CacheWriter {
         }
         let needed: BTreeSet<&String> = covering_ranges
             .iter()
-            .filter(|_| verdict.is_ok())
+            .filter(|_| verification.is_ok())
             .map(|it| &it.key)
             .collect();
         let mut state = cache.state();
@@ -128,7 +128,7 @@ impl CacheWriter {
             .map(|it| it.key.clone())
             .collect();
         cache.evict(&mut state, surplus);
-        verdict
+        verification
     }
 
     fn publish(&self) -> io::Result<()> {

@@ -131,7 +131,7 @@ impl HedgedRequest<'_> {
         if !matches!(self.request_info.kind, Kind::Put | Kind::Copy | Kind::OtherWrite) {
             return;
         }
-        self.gateways.drain.hold_write().await;
+        self.gateways.drain.wait_for_stopping_filers().await;
         self.gateways
             .abandoned_uploads
             .wait_for_conflicting(self.request_info)

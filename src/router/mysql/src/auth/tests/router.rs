@@ -103,15 +103,15 @@ impl Router {
                     let header = proxy_header(proxy, (AFAR, 4567).into(), there);
                     server.write_all(&header).await.unwrap();
                     server.flush().await.unwrap();
-                    let verdict = login(&mut server, &greeted.login, greeted.login.capabilities).await;
-                    let auth_response = match &verdict {
+                    let auth_result = login(&mut server, &greeted.login, greeted.login.capabilities).await;
+                    let auth_response = match &auth_result {
                         Ok(_) => LET_IN.to_vec(),
                         Err(LoginError::Refused(error)) => error.packet(),
                         Err(error) => panic!("{error}"),
                     };
                     let mut packets = Packets::new(&mut greeted.stream, greeted.sequence);
                     packets.write(&auth_response).await.unwrap();
-                    if verdict.is_ok() {
+                    if auth_result.is_ok() {
                         let _ = copy_bidirectional(&mut greeted.stream, &mut server).await;
                     }
                     let _ = greeted.stream.shutdown().await;

@@ -129,14 +129,14 @@ impl Node {
 }
 
 /// A primary, a replica and the epoch.
-pub(super) struct Lab {
+pub(super) struct TestCluster {
     pub(super) primary: Node,
     pub(super) replica: Node,
     pub(super) epoch: Epoch,
     _dir: TempDir,
 }
 
-impl Lab {
+impl TestCluster {
     /// The primary has written the row of epoch 1, and the replica has acknowledged it.
     pub(super) async fn start() -> Self {
         let dir = scratch().unwrap();
@@ -156,14 +156,14 @@ impl Lab {
             }
         }
         let (replica, primary) = (nodes.pop().unwrap(), nodes.pop().unwrap());
-        let mut lab = Self {
+        let mut cluster = Self {
             primary,
             replica,
             epoch: Epoch(0),
             _dir: dir,
         };
-        lab.open().await;
-        lab
+        cluster.open().await;
+        cluster
     }
 
     /// Opens the primary in the next epoch, with the replica following it.

@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::client::{Done, Session};
-use super::lab::{Lab, TestPrimary};
+use super::lab::{TestCluster, TestPrimary};
 use crate::recover::marker::{BinlogForm, TargetTable, binlog_form_of};
 use crate::recover::primary::Limits;
 use crate::recover::resolve::Resolver;
@@ -101,15 +101,15 @@ struct Case {
     done: Done,
 }
 
-async fn run_all(lab: &Lab) -> Vec<Case> {
-    let mut setup = Session::open(&lab.primary.socket(), false).await;
+async fn run_all(cluster: &TestCluster) -> Vec<Case> {
+    let mut setup = Session::open(&cluster.primary.socket(), false).await;
     let mut after = 0;
     for sql in SCHEMA {
         after = setup.run(sql).await.unwrap().seq.unwrap_or(after);
     }
     let mut cases = Vec::new();
     for sql in STATEMENTS {
-        let mut session = Session::open(&lab.primary.socket(), false).await;
+        let mut session = Session::open(&cluster.primary.socket(), false).await;
         session.run("USE app").await.unwrap();
         let plain = sql.trim_start_matches(['?', '!']);
         let done = session
@@ -128,7 +128,7 @@ async fn run_all(lab: &Lab) -> Vec<Case> {
     cases
 }
 
-fn question(case: &Case, epoch: Epoch) -> OutcomeQuery {
+fn outcome_query(case: &Case, epoch: Epoch) -> OutcomeQuery {
     OutcomeQuery {
         key: case.key,
         after: case.after,
@@ -145,7 +145,7 @@ fn question(case: &Case, epoch: Epoch) -> OutcomeQuery {
 async fn check(at: TestPrimary, cases: &[Case], epoch: Epoch) {
     let (resolver, _tasks) = resolver(at, Duration::from_secs(20));
     for case in cases {
-        let verdict = resolver.resolve(question(case, epoch)).await;
+        let verdict = resolver.resolve(outcome_query(case, epoch)).await;
         let Some(seq) = case.done.seq else {
             assert_eq!(verdict, Verdict::NotCommitted, "{}", case.sql);
             continue;
@@ -169,22 +169,22 @@ async fn check(at: TestPrimary, cases: &[Case], epoch: Epoch) {
 /// Resolves on the primary within the epoch, and on the replica after the epoch has ended.
 #[tokio::test]
 async fn results_from_the_binlog_are_those_that_the_server_reported() {
-    let mut lab = Lab::start().await;
-    let cases = run_all(&lab).await;
+    let mut cluster = TestCluster::start().await;
+    let cases = run_all(&cluster).await;
     let on_primary = TestPrimary {
-        socket: lab.primary.socket(),
+        socket: cluster.primary.socket(),
         replicated: u64::MAX,
-        epoch: lab.epoch,
+        epoch: cluster.epoch,
     };
-    check(on_primary, &cases, lab.epoch).await;
-    let old = lab.epoch;
-    lab.epoch = old.next();
-    lab.write_epoch().await;
-    lab.wait_for_replica().await;
+    check(on_primary, &cases, cluster.epoch).await;
+    let old = cluster.epoch;
+    cluster.epoch = old.next();
+    cluster.write_epoch().await;
+    cluster.wait_for_replica().await;
     let on_replica = TestPrimary {
-        socket: lab.replica.socket(),
+        socket: cluster.replica.socket(),
         replicated: 0,
-        epoch: lab.epoch,
+        epoch: cluster.epoch,
     };
     check(on_replica, &cases, old).await;
 }

@@ -10,7 +10,7 @@ use rand::Rng as _;
 use tokio::task::JoinSet;
 
 use super::client::Session;
-use super::lab::{Lab, TestPrimary};
+use super::lab::{TestCluster, TestPrimary};
 use super::results::resolver;
 use crate::recover::marker::TargetTable;
 use crate::recover::verdict::{LookupKind, OutcomeQuery, Verdict};
@@ -20,7 +20,7 @@ const SESSIONS: u64 = 8;
 /// A session whose reply never came, or came too late to be read.
 struct InFlight {
     row: u64,
-    question: OutcomeQuery,
+    outcome_query: OutcomeQuery,
 }
 
 /// Increments one row until the server is lost. Returns the write in flight and the number of acknowledged writes.
@@ -34,7 +34,7 @@ async fn count_up(
     let mut session = Session::open(&socket, false).await;
     let mut acknowledged = 0;
     loop {
-        let question = OutcomeQuery {
+        let outcome_query = OutcomeQuery {
             key: session.key,
             after: seen.load(Ordering::SeqCst),
             kind: LookupKind::Statement { found_rows: false },
@@ -51,7 +51,7 @@ async fn count_up(
                 acknowledged += 1;
             }
             // Includes a reply that arrived after the router would have stopped reading.
-            _ => return (InFlight { row, question }, acknowledged),
+            _ => return (InFlight { row, outcome_query }, acknowledged),
         }
     }
 }
@@ -65,17 +65,17 @@ enum Loss {
     KilledWithTail,
 }
 
-async fn round(lab: &mut Lab, expected: &mut [u64], loss: Loss) -> [u32; 2] {
+async fn round(cluster: &mut TestCluster, expected: &mut [u64], loss: Loss) -> [u32; 2] {
     let (seen, lost) = (
-        Arc::new(AtomicU64::new(lab.epoch.first_seq())),
+        Arc::new(AtomicU64::new(cluster.epoch.first_seq())),
         Arc::new(AtomicBool::new(false)),
     );
     let mut sessions = JoinSet::new();
     for row in 0..SESSIONS {
         sessions.spawn(count_up(
-            lab.primary.socket(),
+            cluster.primary.socket(),
             row,
-            lab.epoch,
+            cluster.epoch,
             seen.clone(),
             lost.clone(),
         ));
@@ -83,17 +83,17 @@ async fn round(lab: &mut Lab, expected: &mut [u64], loss: Loss) -> [u32; 2] {
     let random = |to: u64| Duration::from_micros(rand::rng().random_range(0..to));
     tokio::time::sleep(Duration::from_millis(40) + random(60_000)).await;
     if matches!(loss, Loss::KilledWithTail) {
-        lab.replica.query_column("STOP SLAVE IO_THREAD").await;
+        cluster.replica.query_column("STOP SLAVE IO_THREAD").await;
         tokio::time::sleep(random(10_000)).await;
     }
     lost.store(true, Ordering::SeqCst);
     tokio::time::sleep(random(3000)).await;
-    lab.fail_over().await;
+    cluster.fail_over().await;
     let (resolver, _tasks) = resolver(
         TestPrimary {
-            socket: lab.primary.socket(),
+            socket: cluster.primary.socket(),
             replicated: 0,
-            epoch: lab.epoch,
+            epoch: cluster.epoch,
         },
         Duration::from_secs(30),
     );
@@ -101,20 +101,20 @@ async fn round(lab: &mut Lab, expected: &mut [u64], loss: Loss) -> [u32; 2] {
     for (in_flight, acknowledged) in sessions.join_all().await {
         let row = in_flight.row;
         let index = usize::try_from(row).unwrap();
-        let truth = lab
+        let truth = cluster
             .primary
             .query_column(&format!("SELECT c FROM app.c WHERE id = {row}"))
             .await;
         let truth: u64 = truth[0].parse().unwrap();
         let before = expected[index] + acknowledged;
-        match resolver.resolve(in_flight.question).await {
+        match resolver.resolve(in_flight.outcome_query).await {
             Verdict::Committed {
                 affected: 1,
                 last_insert_id: 0,
                 seq,
                 ..
             } => {
-                assert!(seq > in_flight.question.after);
+                assert!(seq > in_flight.outcome_query.after);
                 assert_eq!(truth, before + 1, "confirmed, but not there");
                 verdicts[0] += 1;
             }
@@ -122,7 +122,7 @@ async fn round(lab: &mut Lab, expected: &mut [u64], loss: Loss) -> [u32; 2] {
                 assert_eq!(truth, before, "denied, but there");
                 verdicts[1] += 1;
             }
-            other => panic!("row {row}: {other:?}, {:?}", in_flight.question),
+            other => panic!("row {row}: {other:?}, {:?}", in_flight.outcome_query),
         }
         expected[index] = truth;
     }
@@ -130,20 +130,21 @@ async fn round(lab: &mut Lab, expected: &mut [u64], loss: Loss) -> [u32; 2] {
 }
 
 async fn rounds(count: u32) -> [u32; 2] {
-    let mut lab = Lab::start().await;
+    let mut cluster = TestCluster::start().await;
     for sql in [
         "CREATE DATABASE app",
         "CREATE TABLE app.c (id INT PRIMARY KEY, c INT NOT NULL)",
     ] {
-        lab.primary.query_column(sql).await;
+        cluster.primary.query_column(sql).await;
     }
     let mut expected = vec![0; usize::try_from(SESSIONS).unwrap()];
     for row in 0..SESSIONS {
-        lab.primary
+        cluster
+            .primary
             .query_column(&format!("INSERT INTO app.c VALUES ({row}, 0)"))
             .await;
     }
-    lab.wait_for_replica().await;
+    cluster.wait_for_replica().await;
     let mut total = [0; 2];
     for nth in 0..count {
         let loss = if nth % 2 == 0 {
@@ -151,7 +152,7 @@ async fn rounds(count: u32) -> [u32; 2] {
         } else {
             Loss::KilledWithTail
         };
-        let [committed, not] = round(&mut lab, &mut expected, loss).await;
+        let [committed, not] = round(&mut cluster, &mut expected, loss).await;
         total = [total[0] + committed, total[1] + not];
         println!("round {nth} ({loss:?}): {committed} committed, {not} not");
     }

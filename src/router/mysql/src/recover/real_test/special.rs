@@ -4,35 +4,35 @@
 use std::time::Duration;
 
 use super::client::Session;
-use super::lab::{Lab, TestPrimary};
+use super::lab::{TestCluster, TestPrimary};
 use super::results::resolver;
 use crate::recover::marker::TargetTable;
 use crate::recover::verdict::{LookupKind, OutcomeQuery, Verdict};
 
 const BRIEFLY: Duration = Duration::from_millis(400);
 
-fn current_primary(lab: &Lab, replicated: u64) -> TestPrimary {
+fn current_primary(cluster: &TestCluster, replicated: u64) -> TestPrimary {
     TestPrimary {
-        socket: lab.primary.socket(),
+        socket: cluster.primary.socket(),
         replicated,
-        epoch: lab.epoch,
+        epoch: cluster.epoch,
     }
 }
 
-fn outcome_query(lab: &Lab, session: &Session, after: u64) -> OutcomeQuery {
+fn outcome_query(cluster: &TestCluster, session: &Session, after: u64) -> OutcomeQuery {
     OutcomeQuery {
         key: session.key,
         after,
         kind: LookupKind::Statement { found_rows: false },
         target: TargetTable::named(b"t"),
-        epoch: lab.epoch,
+        epoch: cluster.epoch,
         thread: session.thread,
     }
 }
 
 /// Opens a session and creates `app.t`.
-async fn with_table(lab: &Lab) -> Session {
-    let mut session = Session::open(&lab.primary.socket(), false).await;
+async fn with_table(cluster: &TestCluster) -> Session {
+    let mut session = Session::open(&cluster.primary.socket(), false).await;
     session.run("CREATE DATABASE app").await.unwrap();
     session
         .run("CREATE TABLE app.t (id INT PRIMARY KEY, v INT)")
@@ -47,8 +47,8 @@ fn is_unprovable(verdict: &Verdict, why: &str) -> bool {
 
 #[tokio::test]
 async fn nothing_is_claimed_that_the_binlog_does_not_prove() {
-    let mut lab = Lab::start().await;
-    let mut session = with_table(&lab).await;
+    let mut cluster = TestCluster::start().await;
+    let mut session = with_table(&cluster).await;
     let start = session
         .run("INSERT INTO app.t VALUES (1, 1)")
         .await
@@ -57,93 +57,99 @@ async fn nothing_is_claimed_that_the_binlog_does_not_prove() {
         .unwrap();
 
     // While its connection exists, the write may still commit.
-    let (short_timeout, _tasks) = resolver(current_primary(&lab, u64::MAX), BRIEFLY);
-    let verdict = short_timeout.resolve(outcome_query(&lab, &session, start)).await;
+    let (short_timeout, _tasks) = resolver(current_primary(&cluster, u64::MAX), BRIEFLY);
+    let verdict = short_timeout.resolve(outcome_query(&cluster, &session, start)).await;
     assert!(is_unprovable(&verdict, "still active"), "{verdict:?}");
 
     // A commit that waits for its replica outlives its client, and is not durable before the replica has it.
-    lab.replica.query_column("STOP SLAVE IO_THREAD").await;
-    let question = outcome_query(&lab, &session, start);
+    cluster.replica.query_column("STOP SLAVE IO_THREAD").await;
+    let lookup = outcome_query(&cluster, &session, start);
     let sent = tokio::time::timeout(BRIEFLY, session.marked("UPDATE app.t SET v = v + 1")).await;
     assert!(sent.is_err(), "it must wait for the replica");
     drop(session);
-    let verdict = short_timeout.resolve(question).await;
+    let verdict = short_timeout.resolve(lookup).await;
     assert!(is_unprovable(&verdict, "still active"), "{verdict:?}");
-    lab.replica.query_column("START SLAVE").await;
-    let (long_timeout, _tasks) = resolver(current_primary(&lab, u64::MAX), Duration::from_secs(20));
-    let verdict = long_timeout.resolve(question).await;
+    cluster.replica.query_column("START SLAVE").await;
+    let (long_timeout, _tasks) = resolver(current_primary(&cluster, u64::MAX), Duration::from_secs(20));
+    let verdict = long_timeout.resolve(lookup).await;
     assert!(matches!(verdict, Verdict::Committed { affected: 1, .. }), "{verdict:?}");
-    let (unreplicated, _tasks) = resolver(current_primary(&lab, start), BRIEFLY);
-    let verdict = unreplicated.resolve(question).await;
+    let (unreplicated, _tasks) = resolver(current_primary(&cluster, start), BRIEFLY);
+    let verdict = unreplicated.resolve(lookup).await;
     assert!(is_unprovable(&verdict, "on no replica yet"), "{verdict:?}");
 
     // Rows without an annotation could belong to any session.
-    let mut other = Session::open(&lab.primary.socket(), false).await;
+    let mut other = Session::open(&cluster.primary.socket(), false).await;
     let before = other.run("UPDATE app.t SET v = v + 1").await.unwrap().seq.unwrap();
     other.run("SET SESSION binlog_annotate_row_events = OFF").await.unwrap();
     let unannotated = other.run("UPDATE app.t SET v = v + 1").await.unwrap().seq.unwrap();
-    let question = outcome_query(&lab, &Session::open(&lab.primary.socket(), false).await, before);
-    let verdict = long_timeout.resolve(question).await;
+    let lookup = outcome_query(&cluster, &Session::open(&cluster.primary.socket(), false).await, before);
+    let verdict = long_timeout.resolve(lookup).await;
     assert!(is_unprovable(&verdict, "does not carry"), "{verdict:?}");
     let beyond = OutcomeQuery {
         after: unannotated,
-        ..question
+        ..lookup
     };
     assert_eq!(long_timeout.resolve(beyond).await, Verdict::NotCommitted);
 
     // A position beyond the binlog's end is unprovable until the next epoch has begun.
     let next = OutcomeQuery {
-        epoch: lab.epoch,
+        epoch: cluster.epoch,
         after: unannotated + 5,
-        ..question
+        ..lookup
     };
-    let verdict = resolver(current_primary(&lab, 0), BRIEFLY).0.resolve(next).await;
+    let verdict = resolver(current_primary(&cluster, 0), BRIEFLY).0.resolve(next).await;
     assert!(is_unprovable(&verdict, "before the next epoch"), "{verdict:?}");
-    lab.epoch = lab.epoch.next();
-    lab.write_epoch().await;
+    cluster.epoch = cluster.epoch.next();
+    cluster.write_epoch().await;
     assert_eq!(
-        resolver(current_primary(&lab, 0), BRIEFLY).0.resolve(next).await,
+        resolver(current_primary(&cluster, 0), BRIEFLY).0.resolve(next).await,
         Verdict::NotCommitted
     );
 
     // A purged binlog proves nothing.
-    lab.primary.query_column("FLUSH BINARY LOGS").await;
+    cluster.primary.query_column("FLUSH BINARY LOGS").await;
     other.run("UPDATE app.t SET v = v + 1").await.unwrap();
-    lab.primary.query_column("FLUSH BINARY LOGS").await;
-    let log = lab.primary.query_column("SHOW BINARY LOGS").await.pop().unwrap();
-    lab.wait_for_replica().await;
-    lab.primary.query_column(&format!("PURGE BINARY LOGS TO '{log}'")).await;
-    let verdict = long_timeout.resolve(question).await;
+    cluster.primary.query_column("FLUSH BINARY LOGS").await;
+    let log = cluster.primary.query_column("SHOW BINARY LOGS").await.pop().unwrap();
+    cluster.wait_for_replica().await;
+    cluster
+        .primary
+        .query_column(&format!("PURGE BINARY LOGS TO '{log}'"))
+        .await;
+    let verdict = long_timeout.resolve(lookup).await;
     assert!(is_unprovable(&verdict, "purged"), "{verdict:?}");
 }
 
 /// A rebuilt node never had the other domain's transactions, and any other node may have purged them.
 #[tokio::test]
 async fn what_somebody_once_wrote_in_another_domain_need_not_be_there() {
-    let lab = Lab::start().await;
-    let mut session = Session::open(&lab.primary.socket(), false).await;
+    let cluster = TestCluster::start().await;
+    let mut session = Session::open(&cluster.primary.socket(), false).await;
     session.run("CREATE DATABASE app").await.unwrap();
     session.run("CREATE TABLE app.t (id INT PRIMARY KEY)").await.unwrap();
     session.run("SET SESSION gtid_domain_id = 7").await.unwrap();
     session.run("INSERT INTO app.t VALUES (1)").await.unwrap();
     session.run("SET SESSION gtid_domain_id = 0").await.unwrap();
-    lab.primary.query_column("FLUSH BINARY LOGS").await;
-    let log = lab.primary.query_column("SHOW BINARY LOGS").await.pop().unwrap();
-    lab.wait_for_replica().await;
-    lab.primary.query_column(&format!("PURGE BINARY LOGS TO '{log}'")).await;
+    cluster.primary.query_column("FLUSH BINARY LOGS").await;
+    let log = cluster.primary.query_column("SHOW BINARY LOGS").await.pop().unwrap();
+    cluster.wait_for_replica().await;
+    cluster
+        .primary
+        .query_column(&format!("PURGE BINARY LOGS TO '{log}'"))
+        .await;
     let start = session.run("INSERT INTO app.t VALUES (2)").await.unwrap().seq.unwrap();
     session.marked("INSERT INTO app.t VALUES (3)").await.unwrap();
-    let question = outcome_query(&lab, &session, start);
+    let lookup = outcome_query(&cluster, &session, start);
     drop(session);
-    let (resolver, _tasks) = resolver(current_primary(&lab, u64::MAX), Duration::from_secs(20));
-    let verdict = resolver.resolve(question).await;
+    let (resolver, _tasks) = resolver(current_primary(&cluster, u64::MAX), Duration::from_secs(20));
+    let verdict = resolver.resolve(lookup).await;
     assert!(matches!(verdict, Verdict::Committed { affected: 1, .. }), "{verdict:?}");
 }
 
 #[tokio::test]
 async fn a_transaction_is_found_by_any_of_its_statements() {
-    let lab = Lab::start().await;
-    let mut session = Session::open(&lab.primary.socket(), false).await;
+    let cluster = TestCluster::start().await;
+    let mut session = Session::open(&cluster.primary.socket(), false).await;
     session.run("CREATE DATABASE app").await.unwrap();
     let start = session
         .run("CREATE TABLE app.t (id INT PRIMARY KEY, v INT)")
@@ -161,28 +167,28 @@ async fn a_transaction_is_found_by_any_of_its_statements() {
     session.run("BEGIN").await.unwrap();
     session.marked("UPDATE app.t SET v = 3").await.unwrap();
     session.run("ROLLBACK").await.unwrap();
-    let question = OutcomeQuery {
+    let lookup = OutcomeQuery {
         kind: LookupKind::Transaction,
-        ..outcome_query(&lab, &session, start)
+        ..outcome_query(&cluster, &session, start)
     };
     drop(session);
-    let (resolver, _tasks) = resolver(current_primary(&lab, u64::MAX), Duration::from_secs(20));
+    let (resolver, _tasks) = resolver(current_primary(&cluster, u64::MAX), Duration::from_secs(20));
     let expected = Verdict::Committed {
         affected: 0,
         last_insert_id: 0,
         is_generated: false,
         seq,
     };
-    let later = OutcomeQuery { after: seq, ..question };
-    assert_eq!(resolver.resolve(question).await, expected);
+    let later = OutcomeQuery { after: seq, ..lookup };
+    assert_eq!(resolver.resolve(lookup).await, expected);
     assert_eq!(resolver.resolve(later).await, Verdict::NotCommitted);
 }
 
 /// The server runs an UPDATE with an array of parameters as one transaction per row.
 #[tokio::test]
 async fn several_transactions_of_one_statement_are_not_taken_for_all_of_it() {
-    let lab = Lab::start().await;
-    let mut session = with_table(&lab).await;
+    let cluster = TestCluster::start().await;
+    let mut session = with_table(&cluster).await;
     let start = session
         .run("INSERT INTO app.t VALUES (1, 1)")
         .await
@@ -191,19 +197,19 @@ async fn several_transactions_of_one_statement_are_not_taken_for_all_of_it() {
         .unwrap();
     session.marked("UPDATE app.t SET v = v + 1").await.unwrap();
     session.marked("UPDATE app.t SET v = v + 1").await.unwrap();
-    let question = outcome_query(&lab, &session, start);
+    let lookup = outcome_query(&cluster, &session, start);
     drop(session);
-    let (resolver, _tasks) = resolver(current_primary(&lab, u64::MAX), Duration::from_secs(20));
-    let verdict = resolver.resolve(question).await;
+    let (resolver, _tasks) = resolver(current_primary(&cluster, u64::MAX), Duration::from_secs(20));
+    let verdict = resolver.resolve(lookup).await;
     assert!(is_unprovable(&verdict, "row by row"), "{verdict:?}");
 }
 
 /// A transaction with such a number would pass for one of a later epoch, count as not committed, and be executed again.
 #[tokio::test]
 async fn sequence_numbers_of_another_cluster_prove_nothing() {
-    let lab = Lab::start().await;
-    let mut session = with_table(&lab).await;
-    let mut import = Session::open(&lab.primary.socket(), false).await;
+    let cluster = TestCluster::start().await;
+    let mut session = with_table(&cluster).await;
+    let mut import = Session::open(&cluster.primary.socket(), false).await;
     import.run("SET SESSION gtid_seq_no = 7000000000577").await.unwrap();
     let last = import
         .run("INSERT INTO app.t VALUES (1, 1)")
@@ -211,10 +217,10 @@ async fn sequence_numbers_of_another_cluster_prove_nothing() {
         .unwrap()
         .seq
         .unwrap();
-    let question = outcome_query(&lab, &session, last);
+    let lookup = outcome_query(&cluster, &session, last);
     session.marked("UPDATE app.t SET v = v + 1").await.unwrap();
     drop(session);
-    let (resolver, _tasks) = resolver(current_primary(&lab, u64::MAX), Duration::from_secs(20));
-    let verdict = resolver.resolve(question).await;
+    let (resolver, _tasks) = resolver(current_primary(&cluster, u64::MAX), Duration::from_secs(20));
+    let verdict = resolver.resolve(lookup).await;
     assert!(is_unprovable(&verdict, "another cluster's binlog"), "{verdict:?}");
 }

@@ -1,6 +1,6 @@
 //! Variables whose value changes by itself, and assignments that the server does not report.
 
-use super::{TRANSACTION_VARIABLES, Target, effects};
+use super::{TRANSACTION_VARIABLES, Target, set_assignments};
 use crate::sql::lex::{Dialect, Kind, Lexer};
 use crate::sql::word::{is, is_any};
 
@@ -45,16 +45,16 @@ pub(crate) fn behaviour_of(name: &[u8]) -> VariableBehaviour {
 
 /// The effect of `SET timestamp`, taken from the text because the server reports a fixed time in either case.
 pub(crate) fn clock(text: &[u8], dialect: Dialect) -> Clock {
-    let set = effects(text, dialect)
-        .filter(|effect| matches!(effect.target, Target::Variable(name) if is(name, "TIMESTAMP")))
+    let set = set_assignments(text, dialect)
+        .filter(|assignment| matches!(assignment.target, Target::Variable(name) if is(name, "TIMESTAMP")))
         .last();
-    let Some(effect) = set.filter(|effect| effect.literal) else {
+    let Some(assignment) = set.filter(|assignment| assignment.literal) else {
         return Clock::Unclear;
     };
-    if is(effect.value, "DEFAULT") {
+    if is(assignment.value, "DEFAULT") {
         return Clock::Running;
     }
-    let number = std::str::from_utf8(effect.value)
+    let number = std::str::from_utf8(assignment.value)
         .ok()
         .and_then(|value| value.parse::<f64>().ok());
     match number {

@@ -1,7 +1,7 @@
 //! Classifies a whole `SET` statement. `SET STATEMENT … FOR` contains a statement, so this module and
 //! [`crate::sql::classify`] call each other.
 
-use super::{Target, effects};
+use super::{Target, set_assignments};
 use crate::sql::classify::statement;
 use crate::sql::decision::{Decision, UNKNOWN};
 use crate::sql::lex::{Kind, Lexer};
@@ -27,9 +27,9 @@ pub(in crate::sql) fn classify<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -
     }
     let mut set_kind = SetKind::Nothing;
     let mut reads = false;
-    for effect in effects(lexer.text(), lexer.dialect()) {
-        reads |= Lexer::new(effect.value, lexer.dialect()).any(|token| token.kind == Kind::UserVar);
-        match effect.target {
+    for assignment in set_assignments(lexer.text(), lexer.dialect()) {
+        reads |= Lexer::new(assignment.value, lexer.dialect()).any(|token| token.kind == Kind::UserVar);
+        match assignment.target {
             Target::Variable(name) if is_any(name, &BINLOGGING) => scan.facts.add(Facts::CHANGES_BINLOGGING),
             Target::Variable(name) if is(name, "AUTOCOMMIT") => scan.facts.add(Facts::SETS_AUTOCOMMIT),
             Target::User(_) | Target::CausalReads | Target::CausalPosition => {
@@ -37,7 +37,7 @@ pub(in crate::sql) fn classify<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -
             }
             _ => {}
         }
-        set_kind = set_kind.max(SetKind::of(&effect.target));
+        set_kind = set_kind.max(SetKind::of(&assignment.target));
     }
     if !reads {
         scan.facts.remove(Facts::READS_USER_VARIABLES);

@@ -43,9 +43,9 @@ fn run(bytes: &mut [u8], scratch: &mut [u8], forward: &mut ClientOutput, make: &
 fn replies_cost_no_allocation_however_many_packets_they_have() {
     let mut bytes = result(10_000);
     let mut scratch = bytes.clone();
-    for dialect in [NEW, OLD] {
+    for protocol in [NEW, OLD] {
         let mut forward = ClientOutput::new();
-        let mut make = || Reply::new(ReplyShape::ResultSets, dialect, Status(2));
+        let mut make = || Reply::new(ReplyShape::ResultSets, protocol, Status(2));
         run(&mut bytes, &mut scratch, &mut forward, &mut make);
         let counted = measure(|| {
             for _ in 0..10 {
@@ -53,7 +53,7 @@ fn replies_cost_no_allocation_however_many_packets_they_have() {
                 assert!(reply.outcome().gtid.is_some());
             }
         });
-        assert_eq!(counted.count_total, 0, "{dialect:?}");
+        assert_eq!(counted.count_total, 0, "{protocol:?}");
     }
     let mut forward = ClientOutput::new();
     let mut lent = Some(Box::new(Checksum::new()));
@@ -86,7 +86,7 @@ fn figures() {
     for (name, rows) in [("SELECT 1", 1), ("100 rows", 100), ("10,000 rows", 10_000)] {
         let bytes = result(rows);
         let rounds = 3_000_000 / (rows + 3);
-        for (kind, dialect, checked) in [("new", NEW, false), ("old", OLD, false), ("new, checked", NEW, true)] {
+        for (kind, protocol, checked) in [("new", NEW, false), ("old", OLD, false), ("new, checked", NEW, true)] {
             let mut forward = ClientOutput::new();
             let mut chunk = bytes.clone();
             let mut lent = Some(Box::new(Checksum::new()));
@@ -94,7 +94,7 @@ fn figures() {
             for _ in 0..rounds {
                 chunk.copy_from_slice(&bytes);
                 forward.clear();
-                let mut reply = Reply::new(ReplyShape::ResultSets, dialect, Status(2));
+                let mut reply = Reply::new(ReplyShape::ResultSets, protocol, Status(2));
                 if checked {
                     reply = reply.with_checksum(lent.take().unwrap());
                 }

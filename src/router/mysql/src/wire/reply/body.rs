@@ -81,7 +81,7 @@ impl Reply {
     }
 
     pub(super) const fn after_columns(&self) -> State {
-        if self.dialect.deprecate_eof {
+        if self.protocol.deprecate_eof {
             State::Rows
         } else {
             State::BeforeRows
@@ -142,7 +142,7 @@ impl Reply {
 
     /// Inserts an EOF packet if the client expects one.
     pub(super) fn make_eof(&mut self, cursor: &mut ChunkCursor<'_>) {
-        if self.dialect.deprecate_eof {
+        if self.protocol.deprecate_eof {
             return;
         }
         let status = self.client_status(self.status);

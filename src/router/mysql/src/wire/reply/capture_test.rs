@@ -39,7 +39,7 @@ fn captures() -> BTreeMap<&'static str, Vec<Capture>> {
     dialects
 }
 
-fn dialect(name: &str) -> ClientProtocol {
+fn protocol(name: &str) -> ClientProtocol {
     let mut capabilities = Capabilities::PROTOCOL_41;
     if name.starts_with("eof") {
         capabilities = capabilities | Capabilities::DEPRECATE_EOF;
@@ -53,10 +53,10 @@ fn dialect(name: &str) -> ClientProtocol {
     ClientProtocol::of(capabilities)
 }
 
-fn reply(capture: &Capture, dialect: ClientProtocol, own_id: u32) -> Reply {
+fn reply(capture: &Capture, protocol: ClientProtocol, own_id: u32) -> Reply {
     match capture.command {
-        Command::StmtPrepare => Reply::prepare(own_id, dialect, Status::AUTOCOMMIT),
-        command => Reply::new(command.reply_shape(), dialect, Status::AUTOCOMMIT),
+        Command::StmtPrepare => Reply::prepare(own_id, protocol, Status::AUTOCOMMIT),
+        command => Reply::new(command.reply_shape(), protocol, Status::AUTOCOMMIT),
     }
 }
 
@@ -104,11 +104,11 @@ fn translated_replies_are_those_a_server_sends_to_such_clients() {
                 continue; // The text names the statement id, which the server counts on.
             }
             let own_id = prepared_id(&to.bytes);
-            let (whole, ..) = drive(reply(from, dialect(name), own_id), &from.bytes, &[usize::MAX])
+            let (whole, ..) = drive(reply(from, protocol(name), own_id), &from.bytes, &[usize::MAX])
                 .unwrap_or_else(|| panic!("{name}: {}: malformed", from.name));
             assert_eq!(comparable(&whole), comparable(&to.bytes), "{name}: {}", from.name);
             for size in 1..20 {
-                let (cut, ..) = drive(reply(from, dialect(name), own_id), &from.bytes, &[size]).unwrap();
+                let (cut, ..) = drive(reply(from, protocol(name), own_id), &from.bytes, &[size]).unwrap();
                 assert_eq!(cut, whole, "{name}: {} by {size}", from.name);
             }
         }
@@ -119,7 +119,7 @@ fn translated_replies_are_those_a_server_sends_to_such_clients() {
 fn a_client_of_today_gets_untouched_chunks() {
     let dialect = ClientProtocol {
         tracking: TrackingLevel::Everything,
-        ..dialect("eof-track")
+        ..protocol("eof-track")
     };
     for capture in &captures()["server"] {
         if capture.name.starts_with("file") {
@@ -137,7 +137,7 @@ fn a_client_of_today_gets_untouched_chunks() {
 fn outcome(name: &str) -> Outcome {
     let captures = captures();
     let capture = captures["server"].iter().find(|capture| capture.name == name).unwrap();
-    drive(reply(capture, dialect("old"), 7), &capture.bytes, &[3])
+    drive(reply(capture, protocol("old"), 7), &capture.bytes, &[3])
         .unwrap()
         .1
 }
@@ -192,7 +192,7 @@ fn checksums_depend_on_neither_dialect_nor_cuts_nor_tracking() {
     let mut digests = BTreeMap::new();
     for (name, size) in [("old", 5), ("eof-track", usize::MAX), ("eof", 2)] {
         for capture in &captures["server"] {
-            let reply = reply(capture, dialect(name), 1).with_checksum(Box::new(Checksum::new()));
+            let reply = reply(capture, protocol(name), 1).with_checksum(Box::new(Checksum::new()));
             let digest = drive(reply, &capture.bytes, &[size]).unwrap().2.unwrap();
             assert_eq!(
                 *digests.entry(capture.name).or_insert(digest),
@@ -210,7 +210,7 @@ fn checksums_depend_on_neither_dialect_nor_cuts_nor_tracking() {
         if capture.bytes.len() < 60 || capture.name.starts_with("fetch without") || capture.name == "show warnings" {
             continue;
         }
-        let reply = reply(capture, dialect("eof"), 1).with_checksum(Box::new(Checksum::new()));
+        let reply = reply(capture, protocol("eof"), 1).with_checksum(Box::new(Checksum::new()));
         assert_eq!(
             drive(reply, &capture.bytes, &[9]).unwrap().2.unwrap(),
             digests[capture.name],

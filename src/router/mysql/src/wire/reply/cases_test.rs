@@ -99,11 +99,11 @@ fn packets_of_16_mib_flow_through() {
             ),
         ];
         let server = server_bytes(&parts, 1);
-        for dialect in [NEW, OLD] {
-            let expected = client_bytes(&parts, dialect, 1, 2, 0);
+        for protocol in [NEW, OLD] {
+            let expected = client_bytes(&parts, protocol, 1, 2, 0);
             for size in [(1 << 20) - 3, usize::MAX / 2] {
                 let reply =
-                    Reply::new(ReplyShape::ResultSets, dialect, Status(2)).with_checksum(Box::new(Checksum::new()));
+                    Reply::new(ReplyShape::ResultSets, protocol, Status(2)).with_checksum(Box::new(Checksum::new()));
                 let (client, outcome, _) = drive(reply, &server, &[size]).unwrap();
                 assert!(client == expected, "{length} by {size}");
                 assert_eq!((outcome.rows, outcome.bytes), (2, server.len() as u64));
@@ -208,8 +208,8 @@ fn an_error_may_come_anywhere() {
         let mut payloads = before.to_vec();
         payloads.push(error);
         let server = packets(1, &payloads);
-        for dialect in [NEW, OLD] {
-            let reply = Reply::new(ReplyShape::ResultSets, dialect, Status::default());
+        for protocol in [NEW, OLD] {
+            let reply = Reply::new(ReplyShape::ResultSets, protocol, Status::default());
             let (client, outcome, _) = drive(reply, &server, &[6]).unwrap();
             assert_eq!(
                 outcome.end,
@@ -267,13 +267,13 @@ fn columns_that_a_server_leaves_out_are_told_to_who_lacks_them() {
     let told_old = packets(1, &[b"\x01\x01", COLUMN, eofs[0], ROW, eofs[1]]);
     let left_out = packets(1, &[b"\x01\x00", ROW, END]);
     for (server, owed) in [(&left_out, &definitions), (&told, &definitions), (&told, &Vec::new())] {
-        for (dialect, expected) in [(NEW, &told), (OLD, &told_old)] {
+        for (protocol, expected) in [(NEW, &told), (OLD, &told_old)] {
             for size in [1, 3, usize::MAX] {
-                let dialect = ClientProtocol {
+                let protocol = ClientProtocol {
                     cache_metadata: true,
-                    ..dialect
+                    ..protocol
                 };
-                let reply = Reply::new(ReplyShape::ResultSets, dialect, Status::default());
+                let reply = Reply::new(ReplyShape::ResultSets, protocol, Status::default());
                 let reply = reply
                     .capturing_definitions(true)
                     .with_unsent_definitions(owed.clone().into());

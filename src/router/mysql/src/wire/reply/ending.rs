@@ -19,7 +19,7 @@ impl Reply {
             return Ok(false);
         };
         let ok = OkPacket::parse(payload, true)?;
-        let as_eof = payload.first() == Some(&EOF) && !self.dialect.deprecate_eof;
+        let as_eof = payload.first() == Some(&EOF) && !self.protocol.deprecate_eof;
         self.record_ok(&ok)?;
         let more = self.allows_result_sets && ok.status.any(Status::MORE_RESULTS);
         if as_eof {
@@ -27,14 +27,14 @@ impl Reply {
                 warnings: ok.warnings,
                 status: self.client_status(ok.status),
             };
-            put_tracked(&ok, self.dialect.tracking, &mut self.outcome.pending_tracking);
+            put_tracked(&ok, self.protocol.tracking, &mut self.outcome.pending_tracking);
             cursor.replace(length, sequence.wrapping_add(self.sequence_shift), |_, out| {
                 out.extend_from_slice(&eof.payload());
             });
             self.advance_sequence(sequence);
         } else if self.must_rewrite(&ok) {
             let (track, pending_tracking) = (
-                self.dialect.tracking,
+                self.protocol.tracking,
                 std::mem::take(&mut self.outcome.pending_tracking),
             );
             let client_sequence = sequence.wrapping_add(self.sequence_shift);
@@ -85,7 +85,7 @@ impl Reply {
 
     /// The status flags to show to the client.
     pub(super) const fn client_status(&self, status: Status) -> Status {
-        match self.dialect.tracking {
+        match self.protocol.tracking {
             TrackingLevel::Everything => status,
             TrackingLevel::Nothing | TrackingLevel::Default => status.without(Status::STATE_CHANGED),
         }
@@ -109,7 +109,7 @@ impl Reply {
         if !ok.status.any(Status::STATE_CHANGED) {
             return false;
         }
-        match self.dialect.tracking {
+        match self.protocol.tracking {
             TrackingLevel::Nothing => true,
             TrackingLevel::Everything => false,
             TrackingLevel::Default => !ok.entries().flatten().all(|entry| entry.is_default()),

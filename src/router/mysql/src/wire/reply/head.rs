@@ -40,7 +40,7 @@ impl Reply {
         if count == 0 {
             return Err(Malformed("a result set without columns"));
         }
-        let has_definitions = !self.dialect.cache_metadata || fields.is_empty() || fields.u8()? != 0;
+        let has_definitions = !self.protocol.cache_metadata || fields.is_empty() || fields.u8()? != 0;
         if !fields.is_empty() {
             return Err(Malformed("a column count has trailing bytes"));
         }

@@ -109,7 +109,7 @@ enum FirstValueCapture {
 /// The state of one reply.
 #[derive(Debug)]
 pub(crate) struct Reply {
-    dialect: ClientProtocol,
+    protocol: ClientProtocol,
     is_internal: bool,
     first_value_capture: FirstValueCapture,
     allows_result_sets: bool,
@@ -137,7 +137,7 @@ pub(crate) struct Reply {
 impl Reply {
     /// A parser for a reply of this shape. `status` is the session's latest flags, which generated EOF packets carry
     /// until the server sends newer ones.
-    pub(crate) fn new(shape: ReplyShape, dialect: ClientProtocol, status: Status) -> Self {
+    pub(crate) fn new(shape: ReplyShape, protocol: ClientProtocol, status: Status) -> Self {
         let state = match shape {
             ReplyShape::None => State::Done,
             ReplyShape::Simple | ReplyShape::ResultSets | ReplyShape::Exchange => State::Head,
@@ -147,7 +147,7 @@ impl Reply {
             ReplyShape::Stream => State::Stream,
         };
         Self {
-            dialect,
+            protocol,
             is_internal: false,
             first_value_capture: FirstValueCapture::Nothing,
             allows_result_sets: shape == ReplyShape::ResultSets,
@@ -167,10 +167,10 @@ impl Reply {
     }
 
     /// A parser for the reply to COM_STMT_PREPARE. The client gets `router_statement_id` instead of the server's statement id.
-    pub(crate) fn prepare(router_statement_id: u32, dialect: ClientProtocol, status: Status) -> Self {
+    pub(crate) fn prepare(router_statement_id: u32, protocol: ClientProtocol, status: Status) -> Self {
         Self {
             router_statement_id,
-            ..Self::new(ReplyShape::Prepare, dialect, status)
+            ..Self::new(ReplyShape::Prepare, protocol, status)
         }
     }
 
@@ -178,7 +178,7 @@ impl Reply {
     /// negotiated capability.
     pub(crate) fn internal(shape: ReplyShape, cache_metadata: bool) -> Self {
         let tracking = TrackingLevel::Everything;
-        let dialect = ClientProtocol {
+        let protocol = ClientProtocol {
             deprecate_eof: true,
             cache_metadata,
             extended_metadata: false,
@@ -187,7 +187,7 @@ impl Reply {
         Self {
             is_internal: true,
             first_value_capture: FirstValueCapture::Text,
-            ..Self::new(shape, dialect, Status::default())
+            ..Self::new(shape, protocol, Status::default())
         }
     }
 

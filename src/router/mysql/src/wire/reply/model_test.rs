@@ -214,15 +214,15 @@ fn replies(cache: bool) -> impl Strategy<Value = (ReplyShape, Vec<Part>)> {
 }
 
 fn cases() -> impl Strategy<Value = (ClientProtocol, ReplyShape, Vec<Part>)> {
-    dialects().prop_flat_map(|dialect| {
-        replies(dialect.cache_metadata).prop_map(move |(shape, parts)| (dialect, shape, parts))
+    dialects().prop_flat_map(|protocol| {
+        replies(protocol.cache_metadata).prop_map(move |(shape, parts)| (protocol, shape, parts))
     })
 }
 
-fn reply(shape: ReplyShape, dialect: ClientProtocol) -> Reply {
+fn reply(shape: ReplyShape, protocol: ClientProtocol) -> Reply {
     let reply = match shape {
-        ReplyShape::Prepare => Reply::prepare(OWN_ID, dialect, Status(2)),
-        shape => Reply::new(shape, dialect, Status(2)),
+        ReplyShape::Prepare => Reply::prepare(OWN_ID, protocol, Status(2)),
+        shape => Reply::new(shape, protocol, Status(2)),
     };
     reply.with_checksum(Box::new(Checksum::new()))
 }
@@ -234,25 +234,25 @@ fn same(one: &Outcome, other: &Outcome) -> bool {
 proptest! {
     #[test]
     fn cut_anywhere_a_reply_comes_out_the_same_and_as_the_reference_says(
-        (dialect, shape, parts) in cases(),
+        (protocol, shape, parts) in cases(),
         sizes in vec(1..90_usize, 1..12),
         first in any::<u8>(),
     ) {
         let server = server_bytes(&parts, first);
-        let (whole, outcome, sum) = drive(reply(shape, dialect), &server, &[usize::MAX]).expect("well-formed");
-        prop_assert_eq!(&whole, &client_bytes(&parts, dialect, first, 2, OWN_ID));
+        let (whole, outcome, sum) = drive(reply(shape, protocol), &server, &[usize::MAX]).expect("well-formed");
+        prop_assert_eq!(&whole, &client_bytes(&parts, protocol, first, 2, OWN_ID));
         for sizes in [&sizes[..], &[1]] {
-            let (cut, cut_outcome, cut_sum) = drive(reply(shape, dialect), &server, sizes).expect("well-formed");
+            let (cut, cut_outcome, cut_sum) = drive(reply(shape, protocol), &server, sizes).expect("well-formed");
             prop_assert_eq!(&cut, &whole);
             prop_assert!(same(&cut_outcome, &outcome), "{:?} {:?}", cut_outcome, outcome);
             prop_assert_eq!(cut_sum, sum);
         }
         let rewritten = shape == ReplyShape::Prepare
             || parts.iter().any(|part| matches!(part, Part::Ok(_, ok) if !ok.tracked.is_empty()));
-        if dialect.deprecate_eof && !rewritten {
+        if protocol.deprecate_eof && !rewritten {
             prop_assert_eq!(&whole, &server);
         }
-        let swallowed = Reply::internal(shape, dialect.cache_metadata);
+        let swallowed = Reply::internal(shape, protocol.cache_metadata);
         if !parts.iter().any(|part| matches!(part, Part::Infile(..))) {
             let (nothing, outcome_too, _) = drive(swallowed, &server, &sizes).expect("well-formed");
             prop_assert!(nothing.is_empty());
@@ -262,7 +262,7 @@ proptest! {
 
     #[test]
     fn truncated_and_garbled_replies_end_in_an_error_or_wait(
-        (dialect, shape, parts) in cases(),
+        (protocol, shape, parts) in cases(),
         sizes in vec(1..90_usize, 1..12),
         garble in vec((any::<prop::sample::Index>(), any::<u8>()), 0..4),
         keep in any::<prop::sample::Index>(),
@@ -275,8 +275,8 @@ proptest! {
         if garble.is_empty() {
             server.truncate(keep.index(server.len()));
         }
-        let whole = feed(reply(shape, dialect), &server, &[usize::MAX]);
-        let cut = feed(reply(shape, dialect), &server, &sizes);
+        let whole = feed(reply(shape, protocol), &server, &[usize::MAX]);
+        let cut = feed(reply(shape, protocol), &server, &sizes);
         prop_assert_eq!(whole.is_ok(), cut.is_ok());
         if let (Ok(whole), Ok(cut)) = (whole, cut) {
             prop_assert_eq!(whole, cut);
@@ -285,7 +285,7 @@ proptest! {
 
     #[test]
     fn garbage_never_panics(
-        dialect in dialects(),
+        protocol in dialects(),
         shape in prop_oneof![
             Just(ReplyShape::Simple), Just(ReplyShape::ResultSets), Just(ReplyShape::Prepare), Just(ReplyShape::Fetch),
             Just(ReplyShape::FieldList), Just(ReplyShape::Text), Just(ReplyShape::Stream), Just(ReplyShape::None),
@@ -297,8 +297,8 @@ proptest! {
         let framed = server_bytes(&payloads.into_iter().map(Part::Plain).collect::<Vec<_>>(), 1);
         for bytes in [framed, raw] {
             prop_assert_eq!(
-                feed(reply(shape, dialect), &bytes, &sizes).is_ok(),
-                feed(reply(shape, dialect), &bytes, &[usize::MAX]).is_ok()
+                feed(reply(shape, protocol), &bytes, &sizes).is_ok(),
+                feed(reply(shape, protocol), &bytes, &[usize::MAX]).is_ok()
             );
         }
     }

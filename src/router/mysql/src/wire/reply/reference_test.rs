@@ -197,17 +197,17 @@ fn prepare_ok(id: u32, columns: u16, params: u16) -> Vec<u8> {
     .concat()
 }
 
-/// The reference: what a client of `dialect` must get for `parts`. `status` is the session's before.
+/// The reference: what a client of `protocol` must get for `parts`. `status` is the session's before.
 pub(super) fn client_bytes(
     parts: &[Part],
-    dialect: ClientProtocol,
+    protocol: ClientProtocol,
     first: u8,
     mut status: u16,
     own_id: u32,
 ) -> Vec<u8> {
     let (mut out, mut sequence) = (Vec::new(), first);
     let visible = |status: u16| {
-        if dialect.tracking == TrackingLevel::Everything {
+        if protocol.tracking == TrackingLevel::Everything {
             status
         } else {
             status & !0x4000
@@ -222,13 +222,13 @@ pub(super) fn client_bytes(
             Part::LastDefinition(payload) => {
                 frame(&mut out, &mut sequence, payload);
                 let cursor = matches!(parts.get(index + 1), Some(Part::Ok(_, ok)) if ok.status & 0x48 == 0x40);
-                if !dialect.deprecate_eof && !cursor {
+                if !protocol.deprecate_eof && !cursor {
                     frame(&mut out, &mut sequence, &eof(0, status));
                 }
             }
             Part::LastPrepared(payload) => {
                 frame(&mut out, &mut sequence, payload);
-                if !dialect.deprecate_eof {
+                if !protocol.deprecate_eof {
                     frame(&mut out, &mut sequence, &eof(0, status));
                 }
             }
@@ -239,12 +239,12 @@ pub(super) fn client_bytes(
                     ok.status | 0x4000
                 };
                 let mut shown = ok.clone();
-                match dialect.tracking {
+                match protocol.tracking {
                     TrackingLevel::Nothing => shown.tracked.clear(),
                     TrackingLevel::Default => shown.tracked.retain(|(default, _)| *default),
                     TrackingLevel::Everything => {}
                 }
-                if *as_eof && !dialect.deprecate_eof {
+                if *as_eof && !protocol.deprecate_eof {
                     frame(&mut out, &mut sequence, &eof(ok.warnings, status));
                     carried.extend(shown.tracked);
                 } else {
