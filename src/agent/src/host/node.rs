@@ -46,7 +46,7 @@ pub(crate) trait Report: Clone + Default + PartialEq + Send + Sync + 'static {
     fn into_frame(self, server: ProcessState, order_index: Option<u64>) -> ToSupervisor;
     fn order(frame: FromSupervisor) -> Option<Self::Order>;
     /// The pause or other setting in `order` that forbids this node's automatic actions at `now`, if any.
-    fn hold(&self, order: &Self::Order, now: UnixMillis) -> Option<AutomationBlocker>;
+    fn automation_blocker(&self, order: &Self::Order, now: UnixMillis) -> Option<AutomationBlocker>;
     /// Records the engine's own metrics.
     fn collect(&self, scrape: &Scrape);
 }
@@ -112,8 +112,8 @@ impl<R: Report> Node<R> {
     }
 
     /// The pause or other setting that currently forbids automatic action, if any.
-    pub(crate) fn hold(&self) -> Option<AutomationBlocker> {
-        self.status.borrow().1.hold(&self.order(), Clock.unix())
+    pub(crate) fn automation_blocker(&self) -> Option<AutomationBlocker> {
+        self.status.borrow().1.automation_blocker(&self.order(), Clock.unix())
     }
 
     pub(crate) fn update(&self, change: impl FnOnce(&mut R)) {
@@ -249,7 +249,7 @@ impl<R: Report> Node<R> {
         scrape.gauge(
             "quorate_agent_paused",
             "Whether a pause, maintenance mode or `repair: manual` forbids automatic action.",
-            self.hold().is_some().into(),
+            self.automation_blocker().is_some().into(),
         );
         report.collect(scrape);
         let Some(supervision) = &self.supervision else { return };

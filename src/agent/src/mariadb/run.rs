@@ -105,7 +105,7 @@ pub fn run_with_build(
         agent.spawn(agent.peers.clone().run(agent.stop.clone()));
         let (disk, disk_requests) = mpsc::channel(1);
         watch_disk(agent.config.server.home.clone(), disk_requests, agent.events.clone()).map_err(Error::DiskProbe)?;
-        let executor = agent.assemble(server, secrets, listeners, disk);
+        let executor = agent.start_tasks(server, secrets, listeners, disk);
         executor.run(inbox).await;
         agent.stop.cancel();
         agent.tasks.close();
@@ -141,7 +141,7 @@ impl Agent {
     }
 
     /// Starts the background tasks and returns the executor that owns the state machine.
-    fn assemble(
+    fn start_tasks(
         &self,
         server: Prepared,
         secrets: Secrets,

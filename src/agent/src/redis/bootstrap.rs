@@ -80,7 +80,7 @@ async fn check_membership(
         let why = match agent.decide(|rules| rules.after_disk_loss(master, &observations)) {
             Start::Now { .. } | Start::Restart(_) => continue,
             Start::AfterTakeover(step) => agent.promote(&step, TakeoverCause::DiskLost, &observations).await,
-            Start::Forbidden(hold) => format!("no replica is promoted, because {hold}"),
+            Start::Forbidden(blocker) => format!("no replica is promoted, because {blocker}"),
             Start::Blocked { why } => why,
         };
         let why = format!("it has lost the data of master {master}; {why}");

@@ -59,7 +59,9 @@ pub(super) async fn after_exit(agent: &Agent, exit: Exit) -> bool {
                 let outcome = agent.promote(&step, TakeoverCause::Exited, &observations).await;
                 warn!("master {} has exited: {outcome}", own.id);
             }
-            AfterExit::Forbidden(hold) => warn!("master {} has exited and is not replaced, because {hold}", own.id),
+            AfterExit::Forbidden(blocker) => {
+                warn!("master {} has exited and is not replaced, because {blocker}", own.id)
+            }
             AfterExit::KeepRole { why } => {
                 warn!(
                     "master {} has exited and is not replaced ({why}). Start it again with its data",
@@ -95,8 +97,8 @@ pub(super) async fn until_frozen_and_replaced(agent: &Agent, pid: Option<u32>) {
                 let outcome = agent.promote(&step, TakeoverCause::Frozen, &observations).await;
                 warn!("master {} is frozen: {outcome}", own.id);
             }
-            WhileFrozen::Forbidden(hold) if logged.replace(hold) != Some(hold) => {
-                warn!("master {} is frozen and is not replaced, because {hold}", own.id);
+            WhileFrozen::Forbidden(blocker) if logged.replace(blocker) != Some(blocker) => {
+                warn!("master {} is frozen and is not replaced, because {blocker}", own.id);
             }
             WhileFrozen::Forbidden(_) | WhileFrozen::Wait => {}
         }

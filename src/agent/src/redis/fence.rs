@@ -58,8 +58,8 @@ async fn watch(
     server.announce_agent().await?;
     let mut polling: Option<Client> = None;
     loop {
-        let protection = server.replica_requirement().await?;
-        let fence = fence_writes.then(|| write_fence(&protection));
+        let requirement = server.replica_requirement().await?;
+        let fence = fence_writes.then(|| write_fence(&requirement));
         // Connections to the other nodes are kept only while they are polled.
         polling.take_if(|_| !matches!(fence, Some(WriteFence::LiftUnlessReplaced)));
         let client: &Client = polling.get_or_insert_with(|| client.polling());
@@ -74,7 +74,7 @@ async fn watch(
             }
             _ => {}
         }
-        sleep(if fence_writes && protection.is_master {
+        sleep(if fence_writes && requirement.is_master {
             POLL_EVERY
         } else {
             SLOW_POLL

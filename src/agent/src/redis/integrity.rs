@@ -32,7 +32,7 @@ pub(super) fn restore_nodes_conf(data_dir: &DataDir) {
 
 /// Removes a partially written command from the end of the AOF. This must precede the start and any decision that
 /// depends on the AOF's length.
-pub(super) fn cut_torn_tail(data_dir: &DataDir) {
+pub(super) fn truncate_partial_write(data_dir: &DataDir) {
     match data_dir.cut_torn_tail() {
         Ok(copies) => {
             for copy in copies {

@@ -206,7 +206,7 @@ impl<'a> Recovery<'a> {
             let fallback = self.data_dir.fallback();
             while self
                 .agent
-                .decide(|rules| rules.promotion_hold(fallback.as_ref()?))
+                .decide(|rules| rules.promotion_blocker(fallback.as_ref()?))
                 .is_some()
             {
                 sleep(SLOW_POLL).await;

@@ -58,7 +58,7 @@ pub fn serve(
 
 async fn supervise(agent: &Agent, mut signals: StopSignals) -> Result<ExitStatus, ServeError> {
     let mut is_restart = false;
-    integrity::cut_torn_tail(&agent.data_dir);
+    integrity::truncate_partial_write(&agent.data_dir);
     if !agent.options.start_empty {
         startup::prepare(agent).await?;
         is_restart = tokio::select! {

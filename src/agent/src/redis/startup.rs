@@ -67,8 +67,8 @@ pub(super) async fn wait(agent: &Agent) -> Result<bool, ServeError> {
             }
             Start::AfterTakeover(step) if now.since(begun) < SUPERVISORS_MAX => format!("until {step}"),
             Start::AfterTakeover(step) => agent.promote(&step, TakeoverCause::Exited, &observations).await,
-            Start::Forbidden(hold) => format!(
-                "a replica may have writes that this server lacks, and is not promoted because {hold}. End that, or {PROMOTE_BY_HAND}"
+            Start::Forbidden(blocker) => format!(
+                "a replica may have writes that this server lacks, and is not promoted because {blocker}. End that, or {PROMOTE_BY_HAND}"
             ),
             Start::Blocked { why } => format!(
                 "{}, and {why}. Start the replicas, or {PROMOTE_BY_HAND}. `--start-empty` would delete their data",

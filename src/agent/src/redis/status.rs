@@ -145,7 +145,7 @@ impl Report for AgentReport {
     }
 
     /// The pause or other setting in `order` that forbids automatic promotions, if any.
-    fn hold(&self, order: &AgentOrder, now: UnixMillis) -> Option<AutomationBlocker> {
+    fn automation_blocker(&self, order: &AgentOrder, now: UnixMillis) -> Option<AutomationBlocker> {
         order.automation_hold(now)
     }
 

@@ -25,12 +25,12 @@ pub enum Trigger {
 /// # Errors
 ///
 /// Returns the blocker if the restart must wait for its end.
-pub const fn may_restart(trigger: Trigger, hold: Option<AutomationBlocker>) -> Result<(), AutomationBlocker> {
-    match (trigger, hold) {
+pub const fn may_restart(trigger: Trigger, blocker: Option<AutomationBlocker>) -> Result<(), AutomationBlocker> {
+    match (trigger, blocker) {
         // After a suspension the restart is a fence: the server would apply old requests over newer ones.
         // `repair: manual` has no end, so a certificate would expire while its restart waited.
         (_, None) | (Trigger::Suspended, _) | (Trigger::FileChanged, Some(AutomationBlocker::Manual)) => Ok(()),
-        (_, Some(hold)) => Err(hold),
+        (_, Some(blocker)) => Err(blocker),
     }
 }
 
@@ -45,8 +45,8 @@ mod tests {
     #[test]
     fn an_order_defers_restarts_but_not_the_fence() {
         let allowed = |order: &AgentOrder, node, now| {
-            let hold = order.restart_blocker(node, "host:8080", UnixMillis(now));
-            [Trigger::Frozen, Trigger::FileChanged, Trigger::Suspended].map(|it| may_restart(it, hold).is_ok())
+            let blocker = order.restart_blocker(node, "host:8080", UnixMillis(now));
+            [Trigger::Frozen, Trigger::FileChanged, Trigger::Suspended].map(|it| may_restart(it, blocker).is_ok())
         };
         let pause = Pause {
             by: "admin".to_owned(),

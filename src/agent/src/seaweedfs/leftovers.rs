@@ -22,7 +22,7 @@ const RETRY_AFTER: Duration = Duration::from_hours(1);
 pub(super) async fn run(client: &Client, node: &Node<AgentReport>) -> Infallible {
     loop {
         sleep(FIRST_AFTER).await;
-        if node.hold().is_some() {
+        if node.automation_blocker().is_some() {
             continue;
         }
         let result = Box::pin(purge(client)).await;

@@ -99,11 +99,11 @@ pub(super) async fn wait_until_gateway_stuck(
 }
 
 fn is_allowed(node: &Node<AgentReport>, trigger: Trigger, logged: &mut Option<AutomationBlocker>) -> bool {
-    let Err(hold) = may_restart(trigger, node.hold()) else {
+    let Err(blocker) = may_restart(trigger, node.automation_blocker()) else {
         return true;
     };
-    if logged.replace(hold) != Some(hold) {
-        tracing::warn!(?trigger, "the server is not restarted, because {hold}");
+    if logged.replace(blocker) != Some(blocker) {
+        tracing::warn!(?trigger, "the server is not restarted, because {blocker}");
     }
     false
 }

@@ -150,7 +150,7 @@ impl Report for AgentReport {
     }
 
     /// The pause or other setting in `order` that forbids automatic restarts of this node, if any.
-    fn hold(&self, order: &AgentOrder, now: UnixMillis) -> Option<AutomationBlocker> {
+    fn automation_blocker(&self, order: &AgentOrder, now: UnixMillis) -> Option<AutomationBlocker> {
         order.restart_blocker(&self.node, &self.address, now)
     }
 

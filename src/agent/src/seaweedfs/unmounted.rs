@@ -22,7 +22,7 @@ const POLL_EVERY: Duration = Duration::from_secs(30);
 /// time.
 const RETENTION: Duration = Duration::from_hours(24);
 /// The extension of an empty file whose modification time records since when a copy has been unmounted.
-const MARKER: &str = "quorate-unmounted";
+const TIMESTAMP_EXTENSION: &str = "quorate-unmounted";
 /// The extensions of the files that `-dir.idx` moves to another directory.
 const INDEXES: [&str; 2] = ["idx", "sdx"];
 const BYTES_PER_SECOND: u64 = 16 << 20;
@@ -46,7 +46,12 @@ pub(super) async fn run(
                 .flat_map(|it| data_files(it))
                 .find_map(|it| due(it, &topology, &own))
         });
-        let Some((volume, file)) = found.await.ok().flatten().filter(|_| node.hold().is_none()) else {
+        let Some((volume, file)) = found
+            .await
+            .ok()
+            .flatten()
+            .filter(|_| node.automation_blocker().is_none())
+        else {
             continue;
         };
         let copy = Unmounted {
@@ -65,7 +70,7 @@ pub(super) async fn run(
             Err(error) => chain(&error),
         };
         warn!(volume, "the unmounted copy {} stays: {why}", copy.file.display());
-        let _ = spawn_blocking(move || fs::File::create(copy.file.with_extension(MARKER))).await;
+        let _ = spawn_blocking(move || fs::File::create(copy.file.with_extension(TIMESTAMP_EXTENSION))).await;
     }
 }
 
@@ -78,10 +83,10 @@ fn data_files(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
 fn due(file: PathBuf, topology: &Topology, address: &str) -> Option<(VolumeId, PathBuf)> {
     let stem = file.file_stem()?.to_str()?;
     let (collection, volume) = stem.rsplit_once('_').unwrap_or(("", stem));
-    let (volume, marker) = (volume.parse().ok()?, file.with_extension(MARKER));
+    let (volume, timestamp_file) = (volume.parse().ok()?, file.with_extension(TIMESTAMP_EXTENSION));
     let server = topology.servers.get(address)?;
     if server.volumes.contains_key(&volume) || server.shards.contains_key(&volume) {
-        let _usually_absent = fs::remove_file(marker);
+        let _usually_absent = fs::remove_file(timestamp_file);
         return None;
     }
     // Two buckets can have the same volume id.
@@ -91,8 +96,8 @@ fn due(file: PathBuf, topology: &Topology, address: &str) -> Option<(VolumeId, P
     {
         return None;
     }
-    let _usually_present = fs::File::create_new(&marker);
-    let since = marker.metadata().ok()?.modified().ok()?;
+    let _usually_present = fs::File::create_new(&timestamp_file);
+    let since = timestamp_file.metadata().ok()?.modified().ok()?;
     (since + RETENTION < UNIX_EPOCH + Duration::from_millis(Clock.unix().0)).then_some((volume, file))
 }
 
@@ -101,9 +106,12 @@ fn due(file: PathBuf, topology: &Topology, address: &str) -> Option<(VolumeId, P
 fn delete_files(data: &Path, index_folders: &[PathBuf]) -> io::Result<()> {
     let name = data.file_name().unwrap_or_default();
     let base_paths = std::iter::once(data.to_owned()).chain(index_folders.iter().map(|folder| folder.join(name)));
-    let indexes = base_paths.flat_map(|home| INDEXES.map(|extension| home.with_extension(extension)));
-    let [settings, marker] = ["vif", MARKER].map(|extension| data.with_extension(extension));
-    let mut files = [settings].into_iter().chain(indexes).chain([data.to_owned(), marker]);
+    let indexes = base_paths.flat_map(|base| INDEXES.map(|extension| base.with_extension(extension)));
+    let [settings, timestamp_file] = ["vif", TIMESTAMP_EXTENSION].map(|extension| data.with_extension(extension));
+    let mut files = [settings]
+        .into_iter()
+        .chain(indexes)
+        .chain([data.to_owned(), timestamp_file]);
     files.try_for_each(|file| match fs::remove_file(file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         result => result,
@@ -142,7 +150,7 @@ impl Unmounted<'_> {
                 return Ok(None);
             }
         }
-        if !client.is_redundant(&topology, volume, &self.address).await? || self.node.hold().is_some() {
+        if !client.is_redundant(&topology, volume, &self.address).await? || self.node.automation_blocker().is_some() {
             return Ok(None);
         }
         let lock = client.lock(&format!("quorate agent {}", self.address)).await?;

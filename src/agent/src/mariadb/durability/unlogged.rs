@@ -16,7 +16,7 @@ pub(crate) const REFUSAL: &str = "Quorate refuses to disable replication for a s
     door.allow_unlogged_writes on the agents";
 
 /// An empty file in the data directory, so that it survives restarts and moves into quarantine with the data.
-const MARKER: &str = "quorate-unlogged-writes";
+const FLAG_FILE: &str = "quorate-unlogged-writes";
 
 /// Whether clients may disable the binlog, and whether one has.
 #[derive(Debug)]
@@ -43,14 +43,14 @@ impl UnloggedWrites {
         }
         tracing::warn!("a client disabled the binlog for its session; its writes are not replicated");
         let datadir = self.datadir.clone();
-        spawn_blocking(move || File::create(datadir.join(MARKER)).and_then(|_| File::open(datadir)?.sync_all()))
+        spawn_blocking(move || File::create(datadir.join(FLAG_FILE)).and_then(|_| File::open(datadir)?.sync_all()))
             .await??;
         self.recorded.notify_one();
         Ok(())
     }
 
     pub(crate) fn occurred(&self) -> bool {
-        self.datadir.join(MARKER).exists()
+        self.datadir.join(FLAG_FILE).exists()
     }
 
     pub(crate) fn finding(&self) -> Option<Finding> {
@@ -58,7 +58,7 @@ impl UnloggedWrites {
             let remedy = format!(
                 "repeat the writes on the primary with the binlog enabled, or discard them with `quorate rebuild`. If the nodes \
                  have the same data, delete {}",
-                self.datadir.join(MARKER).display()
+                self.datadir.join(FLAG_FILE).display()
             );
             let problem = "a client disabled replication for its session (sql_log_bin=0) on this node";
             (FindingCode::BinlogBypassed, Severity::Critical, problem, remedy)

@@ -52,9 +52,9 @@ impl LocalServer {
         if self.is_peer(stream).await {
             return Ok(());
         }
-        if let Some(left_out) = self.log_limit.due((), Clock.now()) {
+        if let Some(suppressed) = self.log_limit.due((), Clock.now()) {
             tracing::warn!(
-                left_out,
+                left_out = suppressed,
                 "the replication relay refused a process that is not this node's server"
             );
         }

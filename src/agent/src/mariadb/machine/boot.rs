@@ -107,7 +107,7 @@ impl Machine {
     pub(super) fn boot_when_due(&mut self) {
         match &self.server {
             Server::Down(down) if self.now >= down.start_at => self.start_server(),
-            Server::Up(up) if matches!(up.role, Role::Gated) => self.start_step(Step::Salvage),
+            Server::Up(up) if matches!(up.role, Role::AtBootGate) => self.start_step(Step::Salvage),
             Server::Down(_) | Server::Starting { .. } | Server::Up(_) => {}
         }
     }
@@ -155,7 +155,7 @@ impl Machine {
         if let Server::Starting { boot: starting, killed } = self.server
             && starting == boot
         {
-            let role = Role::Gated;
+            let role = Role::AtBootGate;
             self.server = Server::Up(Box::new(Up {
                 boot,
                 killed,

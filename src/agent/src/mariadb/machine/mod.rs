@@ -131,7 +131,7 @@ pub struct Machine {
     last_replica_epoch: Option<Epoch>,
     /// Nodes that were just removed from the ack set, and how many more observations must arrive before reports omit
     /// them.
-    recently_removed_ackers: Option<(BTreeSet<NodeId>, u8)>,
+    recent_ack_set_removals: Option<(BTreeSet<NodeId>, u8)>,
     relay: Option<SourceEndpoint>,
     /// While this is set, a rebuild may be using the data directory, and the server is not started.
     rebuild: Option<Rebuilding>,
@@ -187,7 +187,7 @@ impl Machine {
             exited: false,
             proxy: ProxyPolicy::closed(),
             last_replica_epoch: None,
-            recently_removed_ackers: None,
+            recent_ack_set_removals: None,
             relay: None,
             rebuild: None,
             reports: Reports::default(),

@@ -29,7 +29,7 @@ impl Machine {
                 self.stuck_reason = Some("the server has stopped since its election, and needs a new one".into());
                 self.boot_when_due();
             }
-            Some(Role::Gated) => self.start_step(Step::Salvage),
+            Some(Role::AtBootGate) => self.start_step(Step::Salvage),
             Some(Role::Replica { .. }) => self.start_step(Step::StopReceiving),
             Some(Role::Detached) => self.begin_promotion(epoch, required),
             Some(Role::Primary(primary)) if primary.epoch < epoch => self.stay_primary(epoch, required),
@@ -234,7 +234,7 @@ impl Machine {
                     self.start_step(Step::AllowWrites);
                 }
             }
-            Some(Role::Gated) => {
+            Some(Role::AtBootGate) => {
                 self.stuck_reason = Some(StuckReason::new(
                     StuckCode::NotPromoted,
                     format!("not ready under epoch {epoch}: the server was restarted"),
@@ -273,7 +273,7 @@ impl Machine {
                         Some(format!("commits could not be frozen within {} ms", limit.as_millis()).into());
                 }
             }
-            Some(Role::Gated | Role::Detached | Role::Replica { .. } | Role::Primary(_)) | None => {
+            Some(Role::AtBootGate | Role::Detached | Role::Replica { .. } | Role::Primary(_)) | None => {
                 self.stuck_reason = Some("only an open primary can be frozen".into());
                 self.boot_when_due();
             }

@@ -31,11 +31,11 @@ impl Machine {
                 ..
             }) => Some(*epoch),
             Some(Role::Detached | Role::Replica { .. }) => self.last_replica_epoch,
-            Some(Role::Gated | Role::Primary(_)) | None => None,
+            Some(Role::AtBootGate | Role::Primary(_)) | None => None,
         };
         let proxy = self.wanted_proxy();
         if proxy != self.proxy {
-            self.record_removed_ackers(&proxy);
+            self.record_ack_set_removals(&proxy);
             self.proxy = proxy.clone();
             self.effects.push(Effect::ProxyPolicy(proxy));
         }
@@ -49,24 +49,24 @@ impl Machine {
     /// Keeps reporting a node as able to acknowledge until the server has been observed after the node was cut off. A
     /// report without the node then has a binlog position that bounds everything it acknowledged. This takes two
     /// observations, because the first may have started before the cut.
-    fn record_removed_ackers(&mut self, next: &ProxyPolicy) {
+    fn record_ack_set_removals(&mut self, next: &ProxyPolicy) {
         let is_primary = matches!(next.state, ProxyState::Replicas { .. } | ProxyState::Open { .. });
         let removed: BTreeSet<_> = self.proxy.ack_set.difference(&next.ack_set).cloned().collect();
         if !is_primary {
-            self.recently_removed_ackers = None;
+            self.recent_ack_set_removals = None;
         } else if !removed.is_empty() {
             let earlier = self
-                .recently_removed_ackers
+                .recent_ack_set_removals
                 .take()
                 .map(|(nodes, _)| nodes)
                 .unwrap_or_default();
-            self.recently_removed_ackers = Some((&removed | &earlier, 2));
+            self.recent_ack_set_removals = Some((&removed | &earlier, 2));
         }
     }
 
     pub(super) fn count_observation(&mut self) {
         self.observation_count = self.observation_count.saturating_add(1);
-        self.recently_removed_ackers = match self.recently_removed_ackers.take() {
+        self.recent_ack_set_removals = match self.recent_ack_set_removals.take() {
             Some((nodes, left)) if left > 1 => Some((nodes, left.saturating_sub(1))),
             Some(_) | None => None,
         };
@@ -74,7 +74,7 @@ impl Machine {
 
     /// The nodes that can acknowledge, including those cut off too recently for the last observation to reflect it.
     pub(super) fn reported_ack_set(&self) -> BTreeSet<NodeId> {
-        match &self.recently_removed_ackers {
+        match &self.recent_ack_set_removals {
             Some((nodes, _)) => &self.proxy.ack_set | nodes,
             None => self.proxy.ack_set.clone(),
         }
@@ -139,7 +139,7 @@ impl Machine {
                 routers_only: true,
                 ..ProxyPolicy::closed()
             },
-            Some(Role::Gated | Role::Detached | Role::Replica { .. } | Role::Primary(_)) | None => {
+            Some(Role::AtBootGate | Role::Detached | Role::Replica { .. } | Role::Primary(_)) | None => {
                 ProxyPolicy::closed()
             }
         }
@@ -178,7 +178,7 @@ impl Machine {
                     address: source_door.clone(),
                 })
             }
-            Role::Gated | Role::Detached | Role::Replica { .. } | Role::Primary(_) => None,
+            Role::AtBootGate | Role::Detached | Role::Replica { .. } | Role::Primary(_) => None,
         }
     }
 }

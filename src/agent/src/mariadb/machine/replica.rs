@@ -33,7 +33,7 @@ impl Machine {
         match self.role() {
             None => self.start_server(),
             Some(Role::Primary(_)) => self.kill(DEPOSED),
-            Some(Role::Gated) => self.start_step(Step::Salvage),
+            Some(Role::AtBootGate) => self.start_step(Step::Salvage),
             Some(Role::Detached) => {
                 self.replay_relay_log();
             }
@@ -57,7 +57,7 @@ impl Machine {
         match self.role() {
             None => self.start_server(),
             Some(Role::Primary(_)) => self.kill(DEPOSED),
-            Some(Role::Gated) => self.start_step(Step::Salvage),
+            Some(Role::AtBootGate) => self.start_step(Step::Salvage),
             // Attaching truncates `mysql.gtid_slave_pos`. If that fails on a full disk, InnoDB cannot recover from its
             // next crash ("Missing FILE_CREATE", seen on 10.11.19).
             Some(Role::Detached) if matches!(self.probes.disk_fault(), Some(DiskStatus::Full(_))) => {}

@@ -88,7 +88,7 @@ impl Machine {
             server: self.server_state(),
             order_index: self.order.as_ref().map_or(0, |order| order.index),
             progress: self.progress(),
-            vouch: up.is_some_and(|up| !matches!(up.role, Role::Gated)),
+            vouch: up.is_some_and(|up| !matches!(up.role, Role::AtBootGate)),
             pristine: up.is_some_and(|up| has_no_transactions(&up.facts)),
             source_silence: self
                 .stream_last_byte_at
@@ -115,7 +115,7 @@ impl Machine {
         match &self.server {
             Server::Up(up) => match &up.role {
                 Role::Primary(primary) => promised.min(primary.epoch),
-                Role::Gated | Role::Detached | Role::Replica { .. } => promised,
+                Role::AtBootGate | Role::Detached | Role::Replica { .. } => promised,
             },
             Server::Down(_) | Server::Starting { .. } => promised,
         }

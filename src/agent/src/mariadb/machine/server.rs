@@ -57,11 +57,11 @@ pub(super) struct Up {
     pub(super) role: Role,
 }
 
-/// A server's role in this boot. It starts as `Gated`, and leaves `Primary` only when the process dies.
+/// A server's role in this boot. It starts as `AtBootGate`, and leaves `Primary` only when the process dies.
 #[derive(Debug)]
 pub(super) enum Role {
     /// Behind the boot gate. Relay logs from an earlier boot may contain unapplied transactions.
-    Gated,
+    AtBootGate,
     /// Not receiving, and its received position is known and final.
     Detached,
     /// Replicating, or possibly so: this is set before the attempt to start replication.
@@ -148,14 +148,14 @@ impl Machine {
     pub(super) fn primary(&self) -> Option<&Primary> {
         match self.role() {
             Some(Role::Primary(primary)) => Some(primary),
-            Some(Role::Gated | Role::Detached | Role::Replica { .. }) | None => None,
+            Some(Role::AtBootGate | Role::Detached | Role::Replica { .. }) | None => None,
         }
     }
 
     pub(super) fn primary_mut(&mut self) -> Option<&mut Primary> {
         match self.up_mut().map(|up| &mut up.role) {
             Some(Role::Primary(primary)) => Some(primary),
-            Some(Role::Gated | Role::Detached | Role::Replica { .. }) | None => None,
+            Some(Role::AtBootGate | Role::Detached | Role::Replica { .. }) | None => None,
         }
     }
 }

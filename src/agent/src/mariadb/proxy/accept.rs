@@ -153,18 +153,11 @@ impl Listener {
             epoch: self.gate.epoch(),
         };
         // A direct client does not speak the link protocol, so it is disconnected without a refusal message.
-        let Ok(admission) = self.gate.admit(kind, None) else {
+        let Ok(permit) = self.gate.admit(kind, None) else {
             return Ok(());
         };
         let server = UnixStream::connect(&self.socket).await?;
-        client::relay(
-            stream,
-            server,
-            &admission,
-            LoginPolicy::DIRECT,
-            &self.context.durability,
-        )
-        .await
+        client::relay(stream, server, &permit, LoginPolicy::DIRECT, &self.context.durability).await
     }
 
     async fn serve(&self, mut tls: TlsStream<TcpStream>, peer: &PeerName, hello: ProxyHello) -> io::Result<()> {
@@ -199,13 +192,13 @@ impl Listener {
                     .map_or(Duration::ZERO, |_| CLIENT_ADMISSION_TIMEOUT);
                 let admitted = self.admit_and_connect(&mut tls, kind, max_wait).await?;
                 drop(waiting_permit);
-                let Some((admission, server)) = admitted else {
+                let Some((permit, server)) = admitted else {
                     return Ok(());
                 };
                 client::relay(
                     tls,
                     server,
-                    &admission,
+                    &permit,
                     LoginPolicy::of(login.as_ref()),
                     &self.context.durability,
                 )
@@ -213,13 +206,13 @@ impl Listener {
             }
             Purpose::Replicate { node } => {
                 let kind = ConnectionKind::Replica { node, epoch };
-                let Some((admission, server)) = self
+                let Some((permit, server)) = self
                     .admit_and_connect(&mut tls, kind, REPLICA_ADMISSION_TIMEOUT)
                     .await?
                 else {
                     return Ok(());
                 };
-                replica::relay(tls, server, admission, &self.context.durability.reply_barrier).await
+                replica::relay(tls, server, permit, &self.context.durability.reply_barrier).await
             }
             Purpose::Failsafe { node } => self.failsafe(tls, node, epoch).await,
             Purpose::Backup { node } => self.backup(tls, &node).await,
@@ -240,10 +233,10 @@ impl Listener {
             epoch,
         };
         match self.gate.admit(kind, None) {
-            Ok(admission) => {
-                let welcome = ProxyWelcome::BinlogSearch { epoch: admission.epoch };
+            Ok(permit) => {
+                let welcome = ProxyWelcome::BinlogSearch { epoch: permit.epoch };
                 send(&mut tls, &welcome).await.map_err(to_io_error)?;
-                self.searches.serve(tls, &self.context, &admission, router).await
+                self.searches.serve(tls, &self.context, &permit, router).await
             }
             Err(Refusal { code, epoch, why }) => refuse(&mut tls, code, epoch, why).await,
         }
@@ -262,31 +255,31 @@ impl Listener {
             write,
             epoch,
         };
-        let admission = match self.gate.admit(kind, None) {
-            Ok(admission) => admission,
+        let permit = match self.gate.admit(kind, None) {
+            Ok(permit) => permit,
             Err(Refusal { code, epoch, why }) => return refuse(&mut tls, code, epoch, why).await,
         };
-        send(&mut tls, &ProxyWelcome::Accounts { epoch: admission.epoch })
+        send(&mut tls, &ProxyWelcome::Accounts { epoch: permit.epoch })
             .await
             .map_err(to_io_error)?;
         tokio::select! {
             served = timeout(ACCOUNTS_TIMEOUT, Box::pin(self.passwords.serve(tls, router))) => served?.map_err(to_io_error),
-            () = admission.cancel.cancelled() => Ok(()),
+            () = permit.cancel.cancelled() => Ok(()),
         }
     }
 
     /// Serves a router's requests for the committed or received GTID position. They are admitted like a client
     /// connection.
     async fn positions(&self, mut tls: TlsStream<TcpStream>, kind: ConnectionKind) -> io::Result<()> {
-        let admission = match self.gate.admit(kind, None) {
-            Ok(admission) => admission,
+        let permit = match self.gate.admit(kind, None) {
+            Ok(permit) => permit,
             Err(Refusal { code, epoch, why }) => return refuse(&mut tls, code, epoch, why).await,
         };
-        let welcome = ProxyWelcome::Positions { epoch: admission.epoch };
+        let welcome = ProxyWelcome::Positions { epoch: permit.epoch };
         send(&mut tls, &welcome).await.map_err(to_io_error)?;
         tokio::select! {
             served = Box::pin(self.positions.serve(tls, &self.context.connector)) => served.map_err(to_io_error),
-            () = admission.cancel.cancelled() => Ok(()),
+            () = permit.cancel.cancelled() => Ok(()),
         }
     }
 
@@ -330,8 +323,8 @@ impl Listener {
         max_wait: Duration,
     ) -> io::Result<Option<(ConnectionPermit, UnixStream)>> {
         let admitted = self.gate.admit_within(kind, None, max_wait).await;
-        let admission = match admitted {
-            Ok(admission) => admission,
+        let permit = match admitted {
+            Ok(permit) => permit,
             Err(Refusal { code, epoch, why }) => {
                 refuse(tls, code, epoch, why).await?;
                 return Ok(None);
@@ -339,12 +332,12 @@ impl Listener {
         };
         match UnixStream::connect(&self.socket).await {
             Ok(server) => {
-                welcome(tls, admission.epoch).await?;
-                Ok(Some((admission, server)))
+                welcome(tls, permit.epoch).await?;
+                Ok(Some((permit, server)))
             }
             Err(error) => {
                 let why = format!("the server's socket refuses ({error})");
-                refuse(tls, RefusalCode::NotOpen, admission.epoch, why).await?;
+                refuse(tls, RefusalCode::NotOpen, permit.epoch, why).await?;
                 Ok(None)
             }
         }
@@ -364,14 +357,14 @@ impl Listener {
     }
 
     async fn memory_tables(&self, mut tls: TlsStream<TcpStream>, node: NodeId, epoch: Epoch) -> io::Result<()> {
-        let admission = match self.gate.admit(ConnectionKind::Agent { node, epoch }, None) {
-            Ok(admission) => admission,
+        let permit = match self.gate.admit(ConnectionKind::Agent { node, epoch }, None) {
+            Ok(permit) => permit,
             Err(Refusal { code, epoch, why }) => return refuse(&mut tls, code, epoch, why).await,
         };
-        welcome(&mut tls, admission.epoch).await?;
+        welcome(&mut tls, permit.epoch).await?;
         tokio::select! {
             sent = send_rows(&self.context.connector, &self.context.config.layout, tls) => sent.map_err(to_io_error),
-            () = admission.cancel.cancelled() => Ok(()),
+            () = permit.cancel.cancelled() => Ok(()),
         }
     }
 
@@ -386,9 +379,9 @@ impl Listener {
             .admit_within(kind, Some(requests), REPLICA_ADMISSION_TIMEOUT)
             .await
         {
-            Ok(admission) => {
-                welcome(&mut tls, admission.epoch).await?;
-                failsafe::request_leases(tls, &admission, node, request_receiver, &self.events).await
+            Ok(permit) => {
+                welcome(&mut tls, permit.epoch).await?;
+                failsafe::request_leases(tls, &permit, node, request_receiver, &self.events).await
             }
             Err(Refusal { code, epoch, why }) => refuse(&mut tls, code, epoch, why).await,
         }

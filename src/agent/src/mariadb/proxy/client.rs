@@ -29,14 +29,14 @@ const REQUEST_MAX: usize = 4096;
 pub(super) async fn relay(
     client: impl AsyncRead + AsyncWrite + Unpin,
     server: UnixStream,
-    admission: &ConnectionPermit,
+    permit: &ConnectionPermit,
     login_policy: LoginPolicy,
     durability: &Durability,
 ) -> io::Result<()> {
     tokio::select! {
         biased;
-        () = admission.cancel.cancelled() => Ok(()),
-        ended = relay_session(client, server, admission, login_policy, durability) => ended,
+        () = permit.cancel.cancelled() => Ok(()),
+        ended = relay_session(client, server, permit, login_policy, durability) => ended,
     }
 }
 
@@ -79,7 +79,7 @@ impl Connection<'_> {
 async fn relay_session(
     client: impl AsyncRead + AsyncWrite + Unpin,
     server: UnixStream,
-    admission: &ConnectionPermit,
+    permit: &ConnectionPermit,
     login_policy: LoginPolicy,
     durability: &Durability,
 ) -> io::Result<()> {
@@ -95,16 +95,11 @@ async fn relay_session(
         let mut command_loop = std::pin::pin!(forward_commands(
             &mut from_client,
             &mut to_server,
-            admission,
+            permit,
             &connection,
             login_policy
         ));
-        let mut reply_loop = std::pin::pin!(forward_replies(
-            &mut from_server,
-            &mut to_client,
-            admission,
-            &connection
-        ));
+        let mut reply_loop = std::pin::pin!(forward_replies(&mut from_server, &mut to_client, permit, &connection));
         tokio::select! {
             biased;
             intercepted = &mut command_loop => match intercepted? {
@@ -120,13 +115,13 @@ async fn relay_session(
     let (request, bytes) = match (intercepted, unread_replies) {
         (Some(Intercepted::Binlog(request)), Some(unread_replies)) => (request, unread_replies),
         (Some(Intercepted::Forbidden(denied)), _) => {
-            admission.log_denial(&denied.why);
+            permit.log_denial(&denied.why);
             to_client.write_all(&denied.packet()).await?;
             return to_client.shutdown().await;
         }
         // A clean TLS shutdown shows the client that the server closed the session, not the network. It is not sent
         // once the lease has expired.
-        (None, None) if admission.is_valid() => return to_client.shutdown().await,
+        (None, None) if permit.is_valid() => return to_client.shutdown().await,
         (Some(Intercepted::Binlog(_)), None) | (None, _) => return Ok(()),
     };
     let client = (&mut from_client, &mut to_client);
@@ -136,7 +131,7 @@ async fn relay_session(
         buffer: Buffer::new(),
         barrier: &durability.reply_barrier,
     };
-    serve(client, &request, server, &mut to_server, admission).await
+    serve(client, &request, server, &mut to_server, permit).await
 }
 
 /// Forwards commands to the server until the connection ends, a command is denied, or the client requests the binlog. A
@@ -144,7 +139,7 @@ async fn relay_session(
 async fn forward_commands(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),
-    admission: &ConnectionPermit,
+    permit: &ConnectionPermit,
     connection: &Connection<'_>,
     login_policy: LoginPolicy,
 ) -> io::Result<Option<Intercepted>> {
@@ -154,7 +149,7 @@ async fn forward_commands(
     let mut buffer = Buffer::new();
     loop {
         let bytes = buffer.read_append(from).await?;
-        if bytes.is_empty() || !admission.is_valid() {
+        if bytes.is_empty() || !permit.is_valid() {
             return Ok(None);
         }
         commands.requests.no_backslash_escapes = connection.replies().no_backslash_escapes;
@@ -162,7 +157,7 @@ async fn forward_commands(
         loop {
             let scanned = commands.scan(&mut bytes[at..]);
             if commands.outdated_router && outdated.is_none() {
-                outdated = admission.track_outdated();
+                outdated = permit.track_outdated();
             }
             connection.register(&mut commands.requests.sent).await?;
             to.write_all(&bytes[at..at + scanned.forward_len]).await?;
@@ -170,7 +165,7 @@ async fn forward_commands(
             match scanned.rest {
                 Remainder::Incomplete => break,
                 Remainder::Replaced { len, by } => {
-                    admission.log_denial(REFUSAL);
+                    permit.log_denial(REFUSAL);
                     to.write_all(&by).await?;
                     at += len;
                 }
@@ -210,7 +205,7 @@ async fn read_whole_packet(mut packet: Vec<u8>, from: &mut (impl AsyncRead + Unp
 async fn forward_replies(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),
-    admission: &ConnectionPermit,
+    permit: &ConnectionPermit,
     connection: &Connection<'_>,
 ) -> io::Result<Option<Vec<u8>>> {
     let Durability {
@@ -228,7 +223,7 @@ async fn forward_replies(
         if release.binlog_disabled_at.is_some() {
             unlogged.record().await?;
         }
-        if bytes.is_empty() || !admission.is_valid() {
+        if bytes.is_empty() || !permit.is_valid() {
             return Ok(None);
         }
         if binlog_requested {
@@ -237,7 +232,7 @@ async fn forward_replies(
         if let Some(at) = release.binlog_disabled_at.filter(|_| !unlogged.allowed) {
             // A stored procedure or dynamic SQL disabled the binlog. Closing the session prevents further unlogged
             // writes.
-            admission.log_denial(REFUSAL);
+            permit.log_denial(REFUSAL);
             to.write_all(&[&bytes[..at], &Denied::unlogged(0).packet()].concat())
                 .await?;
             return Ok(None);
@@ -318,13 +313,13 @@ mod tests {
             write: true,
             epoch,
         };
-        let admission = gate.admit(guest, None).unwrap();
+        let permit = gate.admit(guest, None).unwrap();
         let durability = Durability::new(&Layout::below("unused"), false);
         let (client, outside) = UnixStream::pair().unwrap();
         let (inside, server) = UnixStream::pair().unwrap();
         tokio::select! {
             () = talk(client, server) => {}
-            ended = relay(outside, inside, &admission, LoginPolicy::DIRECT, &durability) => panic!("{ended:?}"),
+            ended = relay(outside, inside, &permit, LoginPolicy::DIRECT, &durability) => panic!("{ended:?}"),
         }
     }
 
@@ -343,7 +338,7 @@ mod tests {
             write: true,
             epoch,
         };
-        let admission = gate.admit(guest, None).unwrap();
+        let permit = gate.admit(guest, None).unwrap();
         let durability = Durability::new(&Layout::below("unused"), false);
         let (mut client, outside) = UnixStream::pair().unwrap();
         let (inside, mut server) = UnixStream::pair().unwrap();
@@ -358,7 +353,7 @@ mod tests {
         };
         tokio::select! {
             finding = log_in => finding,
-            ended = relay(outside, inside, &admission, LoginPolicy::of(login), &durability) => panic!("{ended:?}"),
+            ended = relay(outside, inside, &permit, LoginPolicy::of(login), &durability) => panic!("{ended:?}"),
         }
     }
 

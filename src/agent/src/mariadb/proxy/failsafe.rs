@@ -16,7 +16,7 @@ use crate::mariadb::machine::Event;
 /// connection's permit.
 pub(super) async fn request_leases(
     agent: TlsStream<TcpStream>,
-    admission: &ConnectionPermit,
+    permit: &ConnectionPermit,
     node: NodeId,
     mut requests: mpsc::Receiver<FailsafeRequest>,
     events: &mpsc::Sender<Event>,
@@ -43,6 +43,6 @@ pub(super) async fn request_leases(
         // A fenced primary releases its lease on this connection, so cancellation leaves time to send queued requests.
         ended = send_requests => ended,
         ended = receive_grants => ended,
-        () = async { admission.cancel.cancelled().await; tokio::time::sleep(Duration::from_millis(100)).await } => Ok(()),
+        () = async { permit.cancel.cancelled().await; tokio::time::sleep(Duration::from_millis(100)).await } => Ok(()),
     }
 }

@@ -164,16 +164,16 @@ impl AdmissionGate {
     ) -> Result<ConnectionPermit, Refusal> {
         let mut inner = self.lock();
         let epoch = epoch_of(&inner.proxy);
-        let verdict = admits(&inner.proxy, &kind);
+        let decision = admits(&inner.proxy, &kind);
         if let ConnectionKind::Client {
             router: Some(router), ..
         } = &kind
         {
-            let refusal = verdict.as_ref().err().filter(|(code, _)| code.needs_supervisors());
+            let refusal = decision.as_ref().err().filter(|(code, _)| code.needs_supervisors());
             self.refused
                 .record(router, refusal.map(|(_, why)| why.clone()), Clock.now());
         }
-        verdict.map_err(|(code, why)| Refusal { code, epoch, why })?;
+        decision.map_err(|(code, why)| Refusal { code, epoch, why })?;
         let client = matches!(kind, ConnectionKind::Client { .. });
         if client && inner.stuck && matches!(inner.proxy.state, ProxyState::ReadOnly { .. }) {
             return Err(Refusal {
@@ -200,7 +200,7 @@ impl AdmissionGate {
         let (acks, can_ack) = watch::channel(can_ack);
         let cancel = CancellationToken::new();
         let leased = client && matches!(inner.proxy.state, ProxyState::Open { .. });
-        let admission = ConnectionPermit {
+        let permit = ConnectionPermit {
             gate: self.clone(),
             id,
             client,
@@ -218,7 +218,7 @@ impl AdmissionGate {
                 failsafe_requests,
             },
         );
-        Ok(admission)
+        Ok(permit)
     }
 
     /// Like [`AdmissionGate::admit`], but waits up to `max_wait` for the proxy to open. Replicas connect while the primary is
@@ -322,8 +322,8 @@ pub(super) struct ConnectionPermit {
 impl ConnectionPermit {
     /// Logs that the client attempted a forbidden action.
     pub(super) fn log_denial(&self, why: &str) {
-        if let Some(left_out) = self.gate.denials.due(why.to_owned(), Clock.now()) {
-            tracing::warn!(why, left_out, "a client was refused on the proxy port");
+        if let Some(suppressed) = self.gate.denials.due(why.to_owned(), Clock.now()) {
+            tracing::warn!(why, left_out = suppressed, "a client was refused on the proxy port");
         }
     }
 

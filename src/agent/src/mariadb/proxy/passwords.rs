@@ -128,8 +128,8 @@ impl Passwords {
         }
         let mut state = self.state.lock().await;
         if state.failures.is_limited(&source, Clock.now()) {
-            if let Some(left_out) = self.log_limit.due(router.clone(), Clock.now()) {
-                tracing::warn!(%router, user, left_out, "too many wrong passwords (limit: {FAILURES_MAX} a second); these logins are delayed");
+            if let Some(suppressed) = self.log_limit.due(router.clone(), Clock.now()) {
+                tracing::warn!(%router, user, left_out = suppressed, "too many wrong passwords (limit: {FAILURES_MAX} a second); these logins are delayed");
             }
             return Ok(AccountReply::RateLimited);
         }

@@ -37,13 +37,13 @@ pub(super) struct Request {
     /// The complete `COM_BINLOG_DUMP` packet.
     packet: Vec<u8>,
     /// A random text that separates the replies to the proxy from earlier replies to the client.
-    marker: String,
+    sentinel: String,
 }
 
 impl Request {
     pub(super) fn new(packet: Vec<u8>) -> Self {
-        let marker = format!("quorate {:016x}", rand::random::<u64>());
-        Self { packet, marker }
+        let sentinel = format!("quorate {:016x}", rand::random::<u64>());
+        Self { packet, sentinel }
     }
 
     /// The proxy's three statements. The first raises the sentinel as an error, the second saves and clears
@@ -51,7 +51,7 @@ impl Request {
     pub(super) fn statements(&self) -> Vec<u8> {
         let signal = "SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT=";
         [
-            format!("{signal}'{}'", self.marker),
+            format!("{signal}'{}'", self.sentinel),
             "SET @quorate_reader=IF(@rpl_semi_sync_slave,'+','-'),@rpl_semi_sync_slave=0".to_owned(),
             format!("{signal}@quorate_reader"),
         ]
@@ -61,8 +61,8 @@ impl Request {
     }
 
     /// The exact packet with which the server replies to the first statement.
-    fn marker_reply(&self) -> Vec<u8> {
-        packet(1, b"\xff\x6c\x06#45000", self.marker.as_bytes())
+    fn sentinel_reply(&self) -> Vec<u8> {
+        packet(1, b"\xff\x6c\x06#45000", self.sentinel.as_bytes())
     }
 }
 
@@ -91,18 +91,18 @@ impl<R: AsyncRead + Unpin> ServerReplies<'_, R> {
         Ok(())
     }
 
-    /// Forwards the replies to the client's earlier commands, and consumes `marker_reply`.
-    async fn forward_until_marker(
+    /// Forwards the replies to the client's earlier commands, and consumes `sentinel_reply`.
+    async fn forward_until_sentinel(
         &mut self,
-        marker_reply: &[u8],
+        sentinel_reply: &[u8],
         to: &mut (impl AsyncWrite + Unpin),
     ) -> io::Result<()> {
         loop {
             let found = self
                 .bytes
-                .windows(marker_reply.len())
-                .position(|bytes| bytes == marker_reply);
-            let client_reply_len = found.unwrap_or_else(|| (self.bytes.len() + 1).saturating_sub(marker_reply.len()));
+                .windows(sentinel_reply.len())
+                .position(|bytes| bytes == sentinel_reply);
+            let client_reply_len = found.unwrap_or_else(|| (self.bytes.len() + 1).saturating_sub(sentinel_reply.len()));
             if client_reply_len > 0 {
                 self.barrier.wait(Position::START, None).await;
             }
@@ -110,7 +110,7 @@ impl<R: AsyncRead + Unpin> ServerReplies<'_, R> {
             to.flush().await?;
             self.bytes.drain(..client_reply_len);
             if found.is_some() {
-                self.bytes.drain(..marker_reply.len());
+                self.bytes.drain(..sentinel_reply.len());
                 return Ok(());
             }
             self.read_more().await?;
@@ -148,11 +148,13 @@ pub(super) async fn serve<R: AsyncRead + Unpin>(
     request: &Request,
     mut server: ServerReplies<'_, R>,
     to_server: &mut (impl AsyncWrite + Unpin),
-    admission: &ConnectionPermit,
+    permit: &ConnectionPermit,
 ) -> io::Result<()> {
     let (from_client, to_client) = client;
     let semi_sync_requested = timeout(REPLIES_TIMEOUT, async {
-        server.forward_until_marker(&request.marker_reply(), to_client).await?;
+        server
+            .forward_until_sentinel(&request.sentinel_reply(), to_client)
+            .await?;
         server.semi_sync_requested().await
     });
     let mut events = EventReframer::new(semi_sync_requested.await??);
@@ -166,7 +168,7 @@ pub(super) async fn serve<R: AsyncRead + Unpin>(
         let mut out = Vec::new();
         while !events.is_finished() {
             server.read_more().await?;
-            if !admission.is_valid() {
+            if !permit.is_valid() {
                 break;
             }
             out.clear();

@@ -20,18 +20,18 @@ use crate::mariadb::durability::ReplyBarrier;
 pub(super) async fn relay(
     replica: TlsStream<TcpStream>,
     server: UnixStream,
-    admission: ConnectionPermit,
+    permit: ConnectionPermit,
     barrier: &ReplyBarrier,
 ) -> io::Result<()> {
     let (mut from_replica, mut to_replica) = tokio::io::split(replica);
     let (mut from_server, mut to_server) = server.into_split();
     forward_server_handshake(&mut from_server, &mut to_replica).await?;
-    let acks = admission.acks.clone();
+    let acks = permit.acks.clone();
     tokio::select! {
         biased;
-        () = admission.cancel.cancelled() => Ok(()),
+        () = permit.cancel.cancelled() => Ok(()),
         ended = forward_to_primary(&mut from_replica, &mut to_server, acks, barrier) => ended,
-        ended = pump(&mut from_server, &mut to_replica, || !admission.cancel.is_cancelled()) => ended,
+        ended = pump(&mut from_server, &mut to_replica, || !permit.cancel.is_cancelled()) => ended,
     }
 }
 

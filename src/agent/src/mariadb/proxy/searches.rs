@@ -50,13 +50,13 @@ impl BinlogSearches {
         &self,
         router_side: impl AsyncRead + AsyncWrite + Unpin,
         context: &ServerContext,
-        admission: &ConnectionPermit,
+        permit: &ConnectionPermit,
         router: RouterId,
     ) -> io::Result<()> {
-        let search = self.run_search(router_side, context, admission, router);
+        let search = self.run_search(router_side, context, permit, router);
         tokio::select! {
             biased;
-            () = admission.cancel.cancelled() => Ok(()),
+            () = permit.cancel.cancelled() => Ok(()),
             ended = timeout(SEARCH_TIMEOUT, search) => ended?,
         }
     }
@@ -76,7 +76,7 @@ impl BinlogSearches {
         &self,
         mut router_side: impl AsyncRead + AsyncWrite + Unpin,
         context: &ServerContext,
-        admission: &ConnectionPermit,
+        permit: &ConnectionPermit,
         router: RouterId,
     ) -> io::Result<()> {
         let socket = context.config.layout.socket();
@@ -101,7 +101,7 @@ impl BinlogSearches {
         match binlog.await {
             Ok(mut binlog) => {
                 forward_redacted(&mut binlog, &mut router_side, &keys, READ_BYTES_MAX, || {
-                    admission.is_valid()
+                    permit.is_valid()
                 })
                 .await?;
             }

@@ -212,9 +212,9 @@ impl RebuildWorker {
 
         let recording = self.record_errant_transactions(job, &tools, state, replaced.as_ref(), &identity);
         reporter.during(RebuildStep::Placing, recording).await?;
-        let (run_as, sealed) = (self.context.launch.run_as.clone(), identity.clone());
-        let sealing = blocking(move || Ok(mark_complete(&datadir, &sealed, run_as.as_deref())?));
-        reporter.during(RebuildStep::Placing, sealing).await?;
+        let (run_as, final_identity) = (self.context.launch.run_as.clone(), identity.clone());
+        let marking_complete = blocking(move || Ok(mark_complete(&datadir, &final_identity, run_as.as_deref())?));
+        reporter.during(RebuildStep::Placing, marking_complete).await?;
         Ok(identity)
     }
 

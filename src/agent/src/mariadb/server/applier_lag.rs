@@ -68,7 +68,7 @@ impl Reason {
             thread: work.thread,
             statement: work.statement.clone(),
             locked_by: match &work.delay_cause {
-                Some(DelayCause::Lock(culprit)) => vec![culprit.connection],
+                Some(DelayCause::Lock(lock_holder)) => vec![lock_holder.connection],
                 Some(DelayCause::PossibleLockHolders(all)) => all.iter().map(|it| it.connection).collect(),
                 _ => Vec::new(),
             },
@@ -97,16 +97,19 @@ fn finding(work: &ApplierWork) -> Finding {
     };
     let since = clock_time(work.running_for);
     let (code, problem, remedy) = match &work.delay_cause {
-        Some(DelayCause::Lock(culprit)) => (
+        Some(DelayCause::Lock(lock_holder)) => (
             FindingCode::ApplierLocked,
             format!(
                 "its applier waits for a lock with {statement}: connection {} ({}) {}, since {}",
-                culprit.connection,
-                culprit.account,
-                culprit.description,
-                clock_time(culprit.held_for)
+                lock_holder.connection,
+                lock_holder.account,
+                lock_holder.description,
+                clock_time(lock_holder.held_for)
             ),
-            format!("let it finish, or end it on this server: KILL {}", culprit.connection),
+            format!(
+                "let it finish, or end it on this server: KILL {}",
+                lock_holder.connection
+            ),
         ),
         Some(DelayCause::PossibleLockHolders(all)) => (
             FindingCode::ApplierLocked,
@@ -147,13 +150,13 @@ fn finding(work: &ApplierWork) -> Finding {
 
 /// Describes the sessions that may hold the lock, as in "one of the connections 7 (a@h), 9 (b@h) has locked rows of
 /// app.t; …".
-fn describe_candidates(suspects: &[BlockingSession]) -> String {
-    let named = suspects.iter().take(NAMED_MAX);
+fn describe_candidates(candidates: &[BlockingSession]) -> String {
+    let named = candidates.iter().take(NAMED_MAX);
     let mut names: Vec<String> = named.map(|it| format!("{} ({})", it.connection, it.account)).collect();
-    if suspects.len() > NAMED_MAX {
-        names.push(format!("{} more", suspects.len() - NAMED_MAX));
+    if candidates.len() > NAMED_MAX {
+        names.push(format!("{} more", candidates.len() - NAMED_MAX));
     }
-    let what = suspects.first().map_or("", |it| it.description.as_str());
+    let what = candidates.first().map_or("", |it| it.description.as_str());
     format!(
         "one of the connections {} {what}; the server does not report which",
         names.join(", ")

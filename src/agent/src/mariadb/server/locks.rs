@@ -45,12 +45,12 @@ pub(super) async fn work(context: Arc<ServerContext>) {
         } else {
             None
         };
-        let connection = found.as_ref().map(|culprit| culprit.connection);
+        let connection = found.as_ref().map(|lock_holder| lock_holder.connection);
         if connection == reported {
             continue;
         }
         reported = connection;
-        let finding = found.map(|culprit| finding(&culprit));
+        let finding = found.map(|lock_holder| finding(&lock_holder));
         if let Some(finding) = &finding {
             tracing::warn!(problem = finding.problem, "commits are held up");
         }
@@ -66,23 +66,28 @@ async fn kill_applier_blockers(context: &ServerContext, session: &mut Option<Ses
     let Some(active_session) = ensure_session(context, session).await else {
         return;
     };
-    let obstacle = match applier_work(active_session, &context.secrets.agent.user, QUERY_TIMEOUT).await {
+    let delay_cause = match applier_work(active_session, &context.secrets.agent.user, QUERY_TIMEOUT).await {
         Ok(work) => work.and_then(|work| work.delay_cause),
         Err(error) => return tracing::debug!(%error, "cannot determine what the applier waits for"),
     };
-    let (culprits, why) = match obstacle {
-        Some(DelayCause::Lock(culprit)) => (vec![culprit], "a failover waited for its lock"),
+    let (lock_holders, why) = match delay_cause {
+        Some(DelayCause::Lock(lock_holder)) => (vec![lock_holder], "a failover waited for its lock"),
         Some(DelayCause::PossibleLockHolders(all)) if waited > KILL_CANDIDATES_AFTER => {
             (all, "a failover waited for a row lock that it may have held")
         }
         Some(DelayCause::PossibleLockHolders(_) | DelayCause::NoKey(_) | DelayCause::Delay) | None => return,
     };
-    for culprit in &culprits {
+    for lock_holder in &lock_holders {
         let BlockingSession {
             connection, account, ..
-        } = culprit;
-        match kill(active_session, culprit, QUERY_TIMEOUT).await {
-            Ok(()) => tracing::warn!(connection, who = account, what = culprit.description, "ended: {why}"),
+        } = lock_holder;
+        match kill(active_session, lock_holder, QUERY_TIMEOUT).await {
+            Ok(()) => tracing::warn!(
+                connection,
+                who = account,
+                what = lock_holder.description,
+                "ended: {why}"
+            ),
             Err(error) => tracing::debug!(%error, connection, "it cannot be ended"),
         }
     }
@@ -119,13 +124,13 @@ pub(super) fn clock_time(lasted: Duration) -> String {
     format!("{hour:02}:{minute:02}:{second:02} UTC")
 }
 
-fn finding(culprit: &BlockingSession) -> Finding {
+fn finding(lock_holder: &BlockingSession) -> Finding {
     let BlockingSession {
         connection,
         account,
         description,
         held_for,
-    } = culprit;
+    } = lock_holder;
     let since = clock_time(*held_for);
     Finding {
         code: FindingCode::CommitsLocked,

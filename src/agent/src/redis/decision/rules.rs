@@ -47,7 +47,7 @@ impl Rules<'_> {
         let why = match decide_start(own, false, &self.with_exclusions(observations)) {
             StartDecision::Start { .. } => return AfterExit::Nothing,
             StartDecision::Wait { why } => why.to_string(),
-            StartDecision::StartAfter(step) => match (self.restart(&step, files, observations), self.hold()) {
+            StartDecision::StartAfter(step) => match (self.restart(&step, files, observations), self.blocker()) {
                 (Some(restart), _) if exit == Exit::Crashed => return AfterExit::Restart(restart),
                 (
                     Some(Restart {
@@ -55,8 +55,8 @@ impl Rules<'_> {
                     }),
                     _,
                 ) => format!("its replicas lack {recoverable_bytes} bytes of its AOF"),
-                (None, Some(hold)) if exit == Exit::Saved => hold.to_string(),
-                (None, Some(hold)) => return AfterExit::Forbidden(hold),
+                (None, Some(blocker)) if exit == Exit::Saved => blocker.to_string(),
+                (None, Some(blocker)) => return AfterExit::Forbidden(blocker),
                 (None, None) => return AfterExit::TakeOver(step),
             },
         };
@@ -72,11 +72,14 @@ impl Rules<'_> {
     #[must_use]
     pub fn while_frozen(self, own: &NodeLine, files: &DataDirState, observations: &Observations) -> WhileFrozen {
         let kill = |why| WhileFrozen::Kill { why };
-        match (frozen_action(&own.id, &self.with_exclusions(observations)), self.hold()) {
+        match (
+            frozen_action(&own.id, &self.with_exclusions(observations)),
+            self.blocker(),
+        ) {
             (FrozenAction::Wait, _) => WhileFrozen::Wait,
             // Killing a replaced master is a fence, which no order suspends.
             (FrozenAction::Kill { why }, Some(_)) if is_replaced(own, observations) => kill(why.as_str()),
-            (_, Some(hold)) => WhileFrozen::Forbidden(hold),
+            (_, Some(blocker)) => WhileFrozen::Forbidden(blocker),
             (FrozenAction::Kill { why }, None) => kill(why.as_str()),
             // If it woke up after the takeover, it would acknowledge keys to their source, which then deletes them.
             (FrozenAction::Replace(_), None) if !own.importing.is_empty() => {
@@ -100,13 +103,13 @@ impl Rules<'_> {
             StartDecision::StartAfter(_) if files.keeps_role && files.has_all_data => {
                 "no replica could replace it when it exited"
             }
-            StartDecision::StartAfter(step) => match (self.restart(&step, files, observations), self.hold()) {
+            StartDecision::StartAfter(step) => match (self.restart(&step, files, observations), self.blocker()) {
                 (Some(restart), _) => return Start::Restart(restart),
                 (None, None) => return Start::AfterTakeover(step),
                 (None, Some(_)) if replicas_of(own, observations).all(|it| aof_covers(files, it) == Some(true)) => {
                     "its AOF has every write of its replicas"
                 }
-                (None, Some(hold)) => return Start::Forbidden(hold),
+                (None, Some(blocker)) => return Start::Forbidden(blocker),
             },
         };
         self.protect_replicas(own, files, observations)
@@ -136,8 +139,8 @@ impl Rules<'_> {
                 why: format!("a replica that may have the last {lost} bytes is unresponsive"),
             });
         };
-        Some(match self.promotion_hold(&best.id) {
-            Some(hold) => Start::Forbidden(hold),
+        Some(match self.promotion_blocker(&best.id) {
+            Some(blocker) => Start::Forbidden(blocker),
             None => Start::AfterTakeover(Step::TakeOver {
                 node: best.id.clone(),
                 from: own.clone(),
@@ -162,7 +165,7 @@ impl Rules<'_> {
     ) -> Option<Step> {
         let is_unchanged = replicas_of(own, observations)
             .any(|it| it.id == *fallback && it.replication.replication_id == replication_id);
-        (is_unchanged && self.promotion_hold(fallback).is_none()).then(|| Step::TakeOver {
+        (is_unchanged && self.promotion_blocker(fallback).is_none()).then(|| Step::TakeOver {
             node: fallback.clone(),
             from: own.clone(),
         })
@@ -177,13 +180,13 @@ impl Rules<'_> {
     /// The handover of a master whose disk is nearly full.
     #[must_use]
     pub fn hand_over_full_disk(self, own: &NodeId, observations: &Observations) -> Option<Step> {
-        self.hand_over(own, observations).filter(|_| self.hold().is_none())
+        self.hand_over(own, observations).filter(|_| self.blocker().is_none())
     }
 
     /// The AOF's extent, if a restart from it is allowed. A cache prefers the faster takeover where that is allowed.
     #[must_use]
     pub fn restartable(self, files: &DataDirState) -> Option<&AofExtent> {
-        let is_wanted = self.order.policy == Policy::Store || self.hold().is_some();
+        let is_wanted = self.order.policy == Policy::Store || self.blocker().is_some();
         files.aof.as_ref().filter(|_| files.may_restart && is_wanted)
     }
 
@@ -195,16 +198,16 @@ impl Rules<'_> {
 
     /// The reason that `replica` may not be promoted automatically, if any.
     #[must_use]
-    pub fn promotion_hold(self, replica: &NodeId) -> Option<AutomationBlocker> {
+    pub fn promotion_blocker(self, replica: &NodeId) -> Option<AutomationBlocker> {
         let maintenance = self
             .order
             .is_in_maintenance(replica, self.now)
             .then_some(AutomationBlocker::Maintenance);
-        self.hold().or(maintenance)
+        self.blocker().or(maintenance)
     }
 
     /// The pause or other setting in the order that forbids automatic promotions, if any.
-    fn hold(self) -> Option<AutomationBlocker> {
+    fn blocker(self) -> Option<AutomationBlocker> {
         self.order.automation_hold(self.now)
     }
 

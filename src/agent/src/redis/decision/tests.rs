@@ -154,15 +154,15 @@ fn a_pause_forbids_every_takeover_until_it_expires() {
             rules.fall_back(&id("m"), &id("r"), "h", sights),
         )
     };
-    let held = |hold| {
+    let forbidden_by = |blocker| {
         (
-            AfterExit::Forbidden(hold),
-            WhileFrozen::Forbidden(hold),
-            Start::Forbidden(hold),
+            AfterExit::Forbidden(blocker),
+            WhileFrozen::Forbidden(blocker),
+            Start::Forbidden(blocker),
             None,
         )
     };
-    assert_eq!(all(&scene), held(AutomationBlocker::Paused));
+    assert_eq!(all(&scene), forbidden_by(AutomationBlocker::Paused));
     scene.now = EXPIRY;
     assert_eq!(
         all(&scene),
@@ -174,7 +174,7 @@ fn a_pause_forbids_every_takeover_until_it_expires() {
         )
     );
     scene.order.manual = true;
-    assert_eq!(all(&scene), held(AutomationBlocker::Manual));
+    assert_eq!(all(&scene), forbidden_by(AutomationBlocker::Manual));
 }
 
 #[test]
