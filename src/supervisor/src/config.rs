@@ -74,7 +74,7 @@ pub struct Config {
     pub raft_profile: RaftProfile,
     /// The rollback window: how long, in seconds, all supervisors must have run a new version before they write a log
     /// format that older versions cannot read. Until then, each can be downgraded.
-    #[serde(default = "default_upgrade_patience")]
+    #[serde(default = "default_rollback_window")]
     pub upgrade_patience_s: u64,
     /// For supervisors in pods: certificates for routers in other pods, role labels.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -84,7 +84,7 @@ pub struct Config {
 /// Default of [`Config::upgrade_patience_s`].
 pub const ROLLBACK_WINDOW_S: u64 = 600;
 
-const fn default_upgrade_patience() -> u64 {
+const fn default_rollback_window() -> u64 {
     ROLLBACK_WINDOW_S
 }
 

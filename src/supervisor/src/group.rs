@@ -133,9 +133,10 @@ impl Group {
         let is_unproven = is_raft_leader && !machine.leads();
         let lacks_followers = is_unproven || machine.quorum_silence(now).is_some_and(|it| it >= SILENT_AFTER);
         let has_leader = self.leaderless < SILENT_AFTER && !lacks_followers && self.blocker.is_none();
-        let has_led_majority = has_leader && voters.reachable * 2 > voters.all;
-        self.view.quorum = has_led_majority && voters.reachable.saturating_sub(self.bad_disks.len()) * 2 > voters.all;
-        self.only_disks_in_doubt = has_led_majority && !self.view.quorum;
+        let has_leader_and_majority = has_leader && voters.reachable * 2 > voters.all;
+        self.view.quorum =
+            has_leader_and_majority && voters.reachable.saturating_sub(self.bad_disks.len()) * 2 > voters.all;
+        self.only_disks_in_doubt = has_leader_and_majority && !self.view.quorum;
         let mut others = machine.peers().iter();
         let peer_with_quorum =
             others.find(|(_, report)| report.value.has_quorum && now.since(report.at) < SILENT_AFTER / 2);
@@ -201,14 +202,14 @@ impl Group {
         let (state, seen) = (machine.state(), machine.observations());
         let behind = plan_if_log_behind(state, &machine.settings().spec, seen, now);
         group.is_behind = behind.is_some();
-        let qualified = behind.or_else(|| {
+        let corrected = behind.or_else(|| {
             let blocked = unknown_without_quorum(&plan, state, seen, now).filter(|_| !group.has_majority())?;
             Some(Plan {
                 blocked: Some(blocked),
                 ..Plan::clone(&plan)
             })
         });
-        (group, voters, qualified.map_or(plan, Arc::new))
+        (group, voters, corrected.map_or(plan, Arc::new))
     }
 
     /// Whether the other supervisors appear to be deciding without this one.

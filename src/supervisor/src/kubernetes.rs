@@ -6,5 +6,5 @@ mod mirror;
 mod sign;
 mod updates;
 
-pub(crate) use mirror::Mirror;
+pub(crate) use mirror::KubernetesPublisher;
 pub(crate) use sign::{SignError, Signer};

@@ -287,16 +287,16 @@ fn nodes(machine: &Machine, plan: &Plan, group: &Group, now: Moment) {
     let primary = machine.state().primary.as_ref();
     let replicas = plan.nodes.keys().filter(|node| Some(*node) != primary);
     cluster_gauge("quorate_replicas", cluster).set(nan_if(group.is_behind, count(replicas.count())));
-    for (node, verdict) in &plan.nodes {
-        let healthy = verdict.state == NodeState::Healthy;
-        let is_silent = matches!(verdict.state, NodeState::Silent | NodeState::Unknown);
+    for (node, assessment) in &plan.nodes {
+        let healthy = assessment.state == NodeState::Healthy;
+        let is_silent = matches!(assessment.state, NodeState::Silent | NodeState::Unknown);
         let is_unknown =
             group.is_behind || machine.is_partitioned_from(node, now) || (is_silent && !group.has_majority());
         node_gauge("quorate_node_healthy", cluster, node).set(nan_if(is_unknown, flag(healthy)));
-        let age = verdict.age.map_or(f64::NAN, |age| age.as_secs_f64());
+        let age = assessment.age.map_or(f64::NAN, |age| age.as_secs_f64());
         node_gauge("quorate_node_answer_age_seconds", cluster, node).set(age);
         #[expect(clippy::cast_precision_loss, reason = "a lag of years needs no milliseconds")]
-        let lag = verdict.lag_ms.map_or(f64::NAN, |ms| ms as f64 / 1000.0);
+        let lag = assessment.lag_ms.map_or(f64::NAN, |ms| ms as f64 / 1000.0);
         node_gauge("quorate_node_lag_seconds", cluster, node).set(lag);
     }
 }
@@ -348,7 +348,7 @@ pub(crate) fn seaweedfs(status: &SeaweedfsStatus) {
     gauge!("quorate_seaweedfs_volumes_incomplete", &cluster).set(incomplete);
     gauge!("quorate_seaweedfs_volume_servers", &cluster).set(status.servers);
     for (severity, name) in [(SeverityView::Warning, "warning"), (SeverityView::Critical, "critical")] {
-        let found = status.findings.iter().filter(|trouble| trouble.severity == severity);
+        let found = status.findings.iter().filter(|finding| finding.severity == severity);
         gauge!("quorate_seaweedfs_findings", "cluster" => status.name.clone(), "severity" => name)
             .set(count(found.count()));
     }

@@ -30,7 +30,7 @@ use crate::certificates::Certificates;
 use crate::config::Config;
 use crate::engines::Engines;
 use crate::error::Error;
-use crate::kubernetes::{Mirror, Signer};
+use crate::kubernetes::{KubernetesPublisher, Signer};
 use crate::link::{AdmissionRules, Dialler, Fanout, LinkContext, dial, listen};
 use crate::mariadb::controllers::{ClusterControllers, Declared};
 use crate::mariadb::core::{Core, INPUTS_MAX, Input, Views};
@@ -65,7 +65,7 @@ pub fn run_with_build(
         check_name(&config, &tls)?;
         let certificates = Certificates::new(tls.clone(), config.renewer().map_err(Error::Renewal)?);
         let tokens = Arc::new(TokenStore::load(config.tokens_file.clone())?);
-        let claim = claim::DataDirLock::take(&config)?;
+        let data_dir_lock = claim::DataDirLock::take(&config)?;
         start_resolver(&config);
         let (links, apis) = (bind("link", config.listen.link)?, bind("api", config.listen.api)?);
         let raft = raft::Raft::start(&config, &tls).await?;
@@ -129,7 +129,7 @@ pub fn run_with_build(
             served = rest::serve(apis, &tls, api) => served,
         };
         shut_down(raft, &tasks, &stop).await;
-        drop(claim);
+        drop(data_dir_lock);
         info!(id = config.id, "supervisor ended");
         ended
     })
@@ -189,7 +189,7 @@ fn serve_pods(
     };
     let kubernetes = Kubernetes::in_cluster()?;
     if wanted.role_labels || wanted.events || wanted.endpoints {
-        let mirror = Mirror {
+        let publisher = KubernetesPublisher {
             kubernetes: kubernetes.clone(),
             config: wanted.clone(),
             node: node.clone(),
@@ -198,7 +198,7 @@ fn serve_pods(
             engines: controllers.engines().clone(),
             core: core.clone(),
         };
-        tasks.spawn(stop.clone().run_until_cancelled_owned(Box::pin(mirror.run())));
+        tasks.spawn(stop.clone().run_until_cancelled_owned(Box::pin(publisher.run())));
     }
     let Some(routers) = &wanted.routers else {
         return Ok(None);

@@ -46,7 +46,7 @@ pub(crate) use declaration::{config_differs_finding, majority};
 pub(crate) use driver::{Driver, Execution};
 pub(crate) use format::FormatNegotiation;
 pub(crate) use handle::Handle;
-pub(crate) use proposals::{CommandDraft, Completion, Proposals, deadline};
+pub(crate) use proposals::{Completion, NewCommand, Proposals, deadline};
 pub(crate) use raft::{commit, leads};
 pub(crate) use shell::{Environment, Leadership, Votes, spawn};
 pub(crate) use voter::{Health, SILENT_AFTER, Voter};

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use quorate_raft::{NodeMetrics, RaftId};
 
 /// The number of checks, a second apart, within which a voter must respond and store an entry.
-const GRACE_CHECKS: usize = 3;
-const GRACE_MS: u64 = 3_000;
+const RESPONSE_CHECKS: usize = 3;
+const RESPONSE_TIMEOUT_MS: u64 = 3_000;
 
 /// Compares each voter's log position with the leader's of a few seconds ago. The result is only displayed.
 #[derive(Debug, Default)]
@@ -23,7 +23,7 @@ impl LaggingVoters {
             self.term = raft.term;
             self.log_ends.clear();
         }
-        if self.log_ends.len() > GRACE_CHECKS {
+        if self.log_ends.len() > RESPONSE_CHECKS {
             self.log_ends.pop_front();
         }
         self.log_ends.push_back(raft.last_log);
@@ -35,11 +35,11 @@ impl LaggingVoters {
 
     /// The other members that are behind or do not answer; none unless this node has led for some checks.
     pub(crate) fn of(&self, raft: &NodeMetrics) -> Vec<RaftId> {
-        if !self.still_leads(raft) || self.log_ends.len() <= GRACE_CHECKS {
+        if !self.still_leads(raft) || self.log_ends.len() <= RESPONSE_CHECKS {
             return Vec::new();
         }
         let due = self.log_ends.front().copied().flatten();
-        let answers = |id| raft.response_age_ms.get(id).is_some_and(|ms| *ms < GRACE_MS);
+        let answers = |id| raft.response_age_ms.get(id).is_some_and(|ms| *ms < RESPONSE_TIMEOUT_MS);
         let others = raft.matched.iter().filter(|(id, _)| **id != raft.id);
         let late = others.filter(|(id, matched)| **matched < due || !answers(id));
         late.map(|(id, _)| *id).collect()

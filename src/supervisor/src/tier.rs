@@ -17,7 +17,7 @@ use quorate_model::{Change, ClusterId, Finding, FindingCode, Moment, RouterId, S
 use crate::inference::{self, Inference};
 use crate::mariadb::machine::{Done, Effect, Event};
 use crate::runner::{
-    Authority, CommandDraft, Completion, Denied, FormatNegotiation, Health, Proposals, RequestId, Settings, Voter,
+    Authority, Completion, Denied, FormatNegotiation, Health, NewCommand, Proposals, RequestId, Settings, Voter,
     config_differs_finding,
 };
 
@@ -139,7 +139,7 @@ impl TierMachine {
             }
             Event::ProposalDone { key, outcome } => match self.proposals.complete(now, &key, outcome) {
                 Completion::Pending => {}
-                Completion::Committed => effects.extend(self.settle()),
+                Completion::Committed => effects.extend(self.finish_if_applied()),
                 Completion::Failed(request, denied) => effects.extend(deny(request, denied)),
             },
             Event::Tick { unix } => self.proposals.tick(now, unix),
@@ -157,7 +157,7 @@ impl TierMachine {
 
     pub(crate) fn applied(&mut self, tier: Arc<Tier>) -> Option<Effect> {
         self.tier = tier;
-        self.settle()
+        self.finish_if_applied()
     }
 
     pub(crate) fn declare(&mut self, declarations: Declarations) {
@@ -177,7 +177,7 @@ impl TierMachine {
         match self.change_for(now, request) {
             Ok((cluster, change)) => Effect::Propose(self.proposals.start(
                 now,
-                CommandDraft {
+                NewCommand {
                     key: None,
                     cluster,
                     by,
@@ -305,8 +305,8 @@ impl TierMachine {
         deny(self.proposals.reset()?, Denied::LeadershipLost)
     }
 
-    fn settle(&mut self) -> Option<Effect> {
-        let (index, proposal) = self.proposals.settle(self.tier.index, |_| None)?;
+    fn finish_if_applied(&mut self) -> Option<Effect> {
+        let (index, proposal) = self.proposals.finish_if_applied(self.tier.index, |_| None)?;
         let epoch = self
             .tier
             .clusters
@@ -333,13 +333,13 @@ impl TierMachine {
             .inference
             .next_event(now)
             .filter(|_| self.may_act(now) && !self.tier.is_empty())?;
-        let draft = CommandDraft {
+        let command = NewCommand {
             key: None,
             cluster: ClusterId::default(),
             by: inference::AUTHOR.to_owned(),
             change: Change::Noted { what, why },
         };
-        Some(Effect::Propose(self.proposals.start(now, draft, None)))
+        Some(Effect::Propose(self.proposals.start(now, command, None)))
     }
 
     fn negotiate(&mut self, now: Moment) -> Option<Effect> {
@@ -367,13 +367,13 @@ impl TierMachine {
         let format = negotiation.due(now, self, committed, window);
         self.negotiation = negotiation;
         let format = format.filter(|format| *format >= RECORD_FORMAT || !self.tier.clusters.is_empty())?;
-        let draft = CommandDraft {
+        let command = NewCommand {
             key: None,
             cluster,
             by: PLANNER.to_owned(),
             change: Change::FormatRaised { format },
         };
-        Some(Effect::Propose(self.proposals.start(now, draft, None)))
+        Some(Effect::Propose(self.proposals.start(now, command, None)))
     }
 }
 

@@ -102,7 +102,7 @@ impl Controller for BackupController {
             let next = self
                 .worker_tracker
                 .activation(cx)
-                .or_else(|| self.jobs.advance(cx, self.worker_tracker.absence(cx.now)));
+                .or_else(|| self.jobs.advance(cx, self.worker_tracker.worker_downtime(cx.now)));
             let next = next.or_else(|| self.findings.event(cx));
             effects.extend(
                 next.or_else(|| self.scheduled(cx, &order).map(jobs::start))

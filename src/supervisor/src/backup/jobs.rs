@@ -26,8 +26,8 @@ pub(super) struct Jobs {
 
 impl Jobs {
     /// The next change of any active job.
-    pub(super) fn advance(&mut self, cx: &Context<'_>, absence: Duration) -> Option<RecordChange<Backup>> {
-        let ending = cx.record.active_jobs().find_map(|job| end(cx, job, absence));
+    pub(super) fn advance(&mut self, cx: &Context<'_>, worker_downtime: Duration) -> Option<RecordChange<Backup>> {
+        let ending = cx.record.active_jobs().find_map(|job| end(cx, job, worker_downtime));
         if ending.is_some() || cx.now < self.progress_due {
             return ending;
         }
@@ -66,7 +66,7 @@ pub(super) fn reported<'a>(cx: &Context<'a>, id: JobId) -> Option<&'a JobReport>
 }
 
 /// The next change that ends a job. Its result is committed first, and `JobEnded` afterwards.
-fn end(cx: &Context<'_>, job: &Job<Task>, absence: Duration) -> Option<RecordChange<Backup>> {
+fn end(cx: &Context<'_>, job: &Job<Task>, worker_downtime: Duration) -> Option<RecordChange<Backup>> {
     if let Some(result) = cx.record.state.result(job.id) {
         return Some(RecordChange::JobEnded {
             id: job.id,
@@ -79,7 +79,7 @@ fn end(cx: &Context<'_>, job: &Job<Task>, absence: Duration) -> Option<RecordCha
         job: job.id,
         routine: job.task.routine(),
         started: job.started,
-        outcome: outcome(cx.record, job, report, absence)?,
+        outcome: outcome(cx.record, job, report, worker_downtime)?,
     };
     Some(RecordChange::Engine {
         change: Change::Finished(finished),

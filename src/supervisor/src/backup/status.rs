@@ -56,11 +56,11 @@ impl Findings {
             Note::new("incident", format!("{} ({})", finding.problem, finding.code))
         } else {
             // Only a worker that has read the repository can show that a problem has ended.
-            let is_informed = !active(cx)?.clusters.is_empty();
+            let has_read_repository = !active(cx)?.clusters.is_empty();
             let ended = codes
                 .iter()
                 .find(|code| {
-                    !self.since.contains_key(*code) && (is_informed || **code == FindingCode::BackupWorkerDown)
+                    !self.since.contains_key(*code) && (has_read_repository || **code == FindingCode::BackupWorkerDown)
                 })?
                 .clone();
             codes.remove(&ended);

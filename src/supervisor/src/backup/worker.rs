@@ -33,13 +33,13 @@ pub(super) fn is_live(agent: &Agent<Report>, now: Moment) -> bool {
 pub(super) struct WorkerTracker {
     last: Option<Timestamped<Report>>,
     /// Counted only while leading: a follower may have been cut off from a healthy worker.
-    absent_since: Option<Moment>,
+    down_since: Option<Moment>,
 }
 
 impl WorkerTracker {
     pub(super) fn observe(&mut self, cx: &Context<'_>) {
         let report = active(cx);
-        self.absent_since = (report.is_none() && cx.leads).then_some(self.absent_since.unwrap_or(cx.now));
+        self.down_since = (report.is_none() && cx.leads).then_some(self.down_since.unwrap_or(cx.now));
         if let Some(agent) = report.and_then(|it| cx.agents.get(&it.worker)) {
             self.last = Some(Timestamped {
                 at: agent.at,
@@ -49,8 +49,8 @@ impl WorkerTracker {
     }
 
     /// For how long the active worker has not been reporting; zero while it reports.
-    pub(super) fn absence(&self, now: Moment) -> Duration {
-        self.absent_since.map_or(Duration::ZERO, |since| now.since(since))
+    pub(super) fn worker_downtime(&self, now: Moment) -> Duration {
+        self.down_since.map_or(Duration::ZERO, |since| now.since(since))
     }
 
     /// The last report, with its age added to the archive lag.
@@ -73,7 +73,7 @@ impl WorkerTracker {
         let (name, agent) = cx
             .agents
             .iter()
-            .find(|(name, agent)| is_live(agent, cx.now) && self.absence(cx.now) >= delay(name))?;
+            .find(|(name, agent)| is_live(agent, cx.now) && self.worker_downtime(cx.now) >= delay(name))?;
         Some(RecordChange::Engine {
             change: Change::Activated(Worker {
                 name: name.clone(),

@@ -19,13 +19,13 @@ pub struct SeaweedfsConfig {
     #[serde(default)]
     pub repair: RepairConfig,
     /// How long a volume server may be down before its volumes are copied, in seconds.
-    #[serde(default = "usual_grace_s")]
+    #[serde(default = "default_grace_s")]
     pub grace_s: u32,
     /// MiB/s per copy; 0: no limit.
     #[serde(default)]
     pub rate_mib: u32,
     /// MiB/s of the weekly scrub; 0: off.
-    #[serde(default = "usual_scrub_mib", skip_serializing_if = "is_usual_scrub")]
+    #[serde(default = "default_scrub_mib", skip_serializing_if = "is_default_scrub")]
     pub scrub_mib: u32,
     /// Keeps buckets without their own policy writable with two copies while a volume server is down.
     /// `quorate storage policy --default` overrides this.
@@ -69,9 +69,9 @@ impl SeaweedfsConfig {
         Self {
             masters,
             repair: RepairConfig::default(),
-            grace_s: usual_grace_s(),
+            grace_s: default_grace_s(),
             rate_mib: 0,
-            scrub_mib: usual_scrub_mib(),
+            scrub_mib: default_scrub_mib(),
             default_policy: false,
             min_free_percent: None,
             tls: None,
@@ -102,15 +102,15 @@ fn percent<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<u8>, D::E
 }
 
 /// About 5 TB a week.
-const fn usual_scrub_mib() -> u32 {
+const fn default_scrub_mib() -> u32 {
     8
 }
 
 /// The default is not serialised, because older versions do not know the setting.
-const fn is_usual_scrub(rate: &u32) -> bool {
-    *rate == usual_scrub_mib()
+const fn is_default_scrub(rate: &u32) -> bool {
+    *rate == default_scrub_mib()
 }
 
-const fn usual_grace_s() -> u32 {
+const fn default_grace_s() -> u32 {
     60
 }

@@ -49,9 +49,9 @@ pub(super) fn successor(
 fn is_idle(engines: &Engines) -> bool {
     let cooldown_start = Clock.unix().0.saturating_sub(REPAIR_COOLDOWN_MS);
     let mut redis = engines.redis.values().map(|handle| handle.snapshot());
-    let mut stores = engines.seaweedfs.values().map(|handle| handle.snapshot());
+    let mut seaweedfs_clusters = engines.seaweedfs.values().map(|handle| handle.snapshot());
     redis.all(|cluster| cluster.record.active_jobs().next().is_none())
-        && stores.all(|store| {
+        && seaweedfs_clusters.all(|store| {
             let no_active_work = store.status.as_ref().is_none_or(|status| {
                 status.findings.is_empty()
                     && (store.is_replicated || status.repairs.iter().all(|repair| repair.at_unix_ms < cooldown_start))

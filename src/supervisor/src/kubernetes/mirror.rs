@@ -42,7 +42,7 @@ const EVENTS_MAX: usize = 16;
 
 /// The task that keeps Kubernetes up to date while this supervisor is the leader.
 #[derive(Debug)]
-pub(crate) struct Mirror {
+pub(crate) struct KubernetesPublisher {
     pub(crate) kubernetes: Kubernetes,
     pub(crate) config: KubernetesConfig,
     pub(crate) node: Node,
@@ -64,7 +64,7 @@ struct PublishedState {
     silent: BTreeSet<String>,
 }
 
-impl Mirror {
+impl KubernetesPublisher {
     /// Runs forever.
     pub(crate) async fn run(self) {
         loop {

@@ -81,7 +81,7 @@ async fn accept(
                 continue;
             }
         };
-        let Some(pre_auth_slot) = pre_auth.admit(from.ip()) else {
+        let Some(pre_auth_permit) = pre_auth.admit(from.ip()) else {
             debug!(%from, "link dropped: too many unauthenticated connections");
             continue;
         };
@@ -91,25 +91,25 @@ async fn accept(
         tasks.spawn(async move {
             let greeted = tokio::select! {
                 greeted = timeout(GREETING_TIMEOUT, greet(&context, &acceptor, stream)) => greeted,
-                () = pre_auth_slot.evicted() => return debug!(%from, "link dropped: idle while other connections wait"),
+                () = pre_auth_permit.evicted() => return debug!(%from, "link dropped: idle while other connections wait"),
             };
             match greeted {
                 Ok(Ok((hello, identity, certificate, mut stream))) => {
-                    pre_auth_slot.mark_authenticated();
+                    pre_auth_permit.mark_authenticated();
                     let is_router = certificate.holder.role == Role::Router;
                     let permits = if is_router { routers } else { servers };
                     let Ok(permit) = permits.try_acquire_owned() else {
                         return warn!(peer = %certificate.holder, "link dropped: too many peers of this role are linked");
                     };
-                    let is_urgent = matches!(certificate.holder.role, Role::Agent | Role::Supervisor);
+                    let runs_on_core = matches!(certificate.holder.role, Role::Agent | Role::Supervisor);
                     let link = async move {
-                        if is_urgent && let Err(error) = thread::adopt(stream.get_mut().0) {
+                        if runs_on_core && let Err(error) = thread::move_to_current_runtime(stream.get_mut().0) {
                             warn!(%error, peer = %certificate.holder, "the link stays on the routers' thread");
                         }
                         run(&context, hello, identity, certificate, stream, &stop).await;
                         drop(permit);
                     };
-                    tracker.spawn_on(link, &if is_urgent { core_runtime } else { Handle::current() });
+                    tracker.spawn_on(link, &if runs_on_core { core_runtime } else { Handle::current() });
                 }
                 Ok(Err(error @ GreetError::Refused { .. })) => warn!(%from, %error, "link refused"),
                 // Port scanners and plaintext probes end here. A peer with a wrong certificate logs the error itself.

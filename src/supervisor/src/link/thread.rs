@@ -31,7 +31,7 @@ where
 }
 
 /// Lets the calling thread's runtime poll the socket, instead of the one that accepted it.
-pub(super) fn adopt(socket: &mut TcpStream) -> io::Result<()> {
+pub(super) fn move_to_current_runtime(socket: &mut TcpStream) -> io::Result<()> {
     // The socket cannot be taken out of its TLS stream, only replaced.
     *socket = TcpStream::from_std(socket.as_fd().try_clone_to_owned()?.into())?;
     Ok(())

@@ -24,7 +24,7 @@ use quorate_model::redis::{
 use quorate_planner::redis::{PollHistory, assess, await_creation, find_node, switchover_target};
 
 use self::jobs::Jobs;
-use self::journal::{Journal, may_add_routine_event, report_outage};
+use self::journal::{EventRecorder, may_add_routine_event, report_outage};
 use self::repairs::Repairs;
 use self::status::{Availability, status};
 use super::{Action, DriverReport, Outcome, Poll, Request};
@@ -42,7 +42,7 @@ pub struct RedisController {
     repairs: Repairs,
     jobs: Jobs,
     /// Commits the map and the cluster's events.
-    journal: Journal,
+    events: EventRecorder,
     availability: Availability,
     /// The last order, and the term in which it was made.
     order: Option<(Option<u64>, AgentOrder)>,
@@ -140,7 +140,7 @@ impl Controller for RedisController {
 
     fn request(&self, cx: &Cx<'_>, request: &Request) -> Result<Prepared<Redis>, Denied> {
         let members = self.latest.as_ref().map(|it| it.members.clone()).unwrap_or_default();
-        jobs::admit(cx.record, request, &members)
+        jobs::prepare_job(cx.record, request, &members)
     }
 
     fn maintenance_node(&self, cx: &Cx<'_>, node: &str, entering: bool) -> Result<String, Denied> {
@@ -182,7 +182,7 @@ impl Controller for RedisController {
             cx,
             self.latest.as_ref()?,
             &self.repairs,
-            &self.journal.history,
+            &self.events.history,
             &self.availability,
         ))
     }
@@ -206,13 +206,13 @@ impl RedisController {
         };
         self.track_lag(cx, &polled);
         self.availability.observe(&polled);
-        self.journal.resume(cx);
-        self.repairs.observe(cx, &polled, &self.journal.history, &mut self.out);
+        self.events.resume(cx);
+        self.repairs.observe(cx, &polled, &self.events.history, &mut self.out);
         self.out
             .push(Effect::Vote(self.repairs.vote(cx, &polled, &self.unrecorded)));
         // A promotion and its result are one incident, so the result waits for it.
         if !self.repairs.is_promoting() {
-            self.journal.observe(cx, &polled, &self.polls.offsets, &mut self.out);
+            self.events.observe(cx, &polled, &self.polls.offsets, &mut self.out);
         }
         report_outage(cx, &polled, &self.availability, &mut self.out);
         self.latest = Some(polled);
@@ -302,7 +302,7 @@ impl RedisController {
         let results = self.repairs.finished(cx, id, outcome);
         let Some(latest) = &self.latest else { return };
         for (finding, result) in &results {
-            self.journal
+            self.events
                 .repaired(cx, finding, result, &latest.members, &mut self.out);
         }
         self.act(cx);

@@ -59,14 +59,14 @@ impl<'a> JobHost<'a> {
             (session.stop, session.supervision) = (stop.clone(), Some(supervision));
             Box::pin(operation::run(&mut session, task)).await.map(drop)
         };
-        let relay = async {
+        let forward_stop = async {
             drop(stopped.wait_for(|id| *id == Some(self.id)).await);
             stop.cancel();
             pending::<Infallible>().await
         };
         let mut result = tokio::select! {
             result = work => result,
-            never = relay => match never {},
+            never = forward_stop => match never {},
         };
         if let Err(error) = &mut result {
             error.what.truncate(error.what.floor_char_boundary(LINE_BYTES_MAX));

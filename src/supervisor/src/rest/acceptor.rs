@@ -28,7 +28,7 @@ type Tls = RustlsAcceptor<NoDelayAcceptor>;
 #[derive(Debug)]
 pub(super) struct ConnectionInfo {
     pub(super) from: SocketAddr,
-    pub(super) pre_auth_slot: PreAuthPermit,
+    pub(super) pre_auth_permit: PreAuthPermit,
 }
 
 /// A TLS acceptor that limits unauthenticated connections.
@@ -51,9 +51,10 @@ impl LimitedAcceptor {
 
     fn connection_info(&self, stream: &TcpStream) -> io::Result<ConnectionInfo> {
         let from = stream.peer_addr()?;
-        let pre_auth_slot = self.pre_auth.admit(from.ip());
-        let pre_auth_slot = pre_auth_slot.ok_or_else(|| io::Error::other("too many connections without a token"))?;
-        Ok(ConnectionInfo { from, pre_auth_slot })
+        let pre_auth_permit = self.pre_auth.admit(from.ip());
+        let pre_auth_permit =
+            pre_auth_permit.ok_or_else(|| io::Error::other("too many connections without a token"))?;
+        Ok(ConnectionInfo { from, pre_auth_permit })
     }
 }
 
@@ -69,9 +70,9 @@ impl<S: Send + 'static> Accept<TcpStream, S> for LimitedAcceptor {
             let connection_info = connection_info?;
             let (stream, service) = tokio::select! {
                 accepted = accepted => accepted?,
-                () = connection_info.pre_auth_slot.evicted() => return Err(io::ErrorKind::ConnectionAborted.into()),
+                () = connection_info.pre_auth_permit.evicted() => return Err(io::ErrorKind::ConnectionAborted.into()),
             };
-            let stream = Evictable::new(stream, &connection_info.pre_auth_slot);
+            let stream = Evictable::new(stream, &connection_info.pre_auth_permit);
             Ok((stream, Extension(Arc::new(connection_info)).layer(service)))
         })
     }

@@ -14,7 +14,7 @@ use super::api::Api;
 use super::auth::{Admin, Operator};
 use super::error::ApiError;
 use super::extract::Body;
-use super::operation::{Envelope, commit};
+use super::operation::{CommonFields, commit};
 use super::reply::{ActionAnswer, Outcome};
 use crate::mariadb::machine::Request;
 use crate::tier::TierRequest;
@@ -51,7 +51,7 @@ pub(super) async fn switchover(
             hint,
         ));
     }
-    let Envelope { by, why, dry_run, .. } = Envelope::new(&caller, body.why, body.dry_run)?;
+    let CommonFields { by, why, dry_run, .. } = CommonFields::new(&caller, body.why, body.dry_run)?;
     let request = Request::Switchover {
         to: body.to.map(NodeId::new),
         why,
@@ -76,7 +76,7 @@ pub(super) async fn rebuild(
     Body(body): Body<RebuildRequest>,
 ) -> ActionAnswer {
     let cluster = api.cluster(&caller, body.cluster.as_deref())?;
-    let Envelope { by, why, dry_run, .. } = Envelope::new(&caller, body.why, body.dry_run)?;
+    let CommonFields { by, why, dry_run, .. } = CommonFields::new(&caller, body.why, body.dry_run)?;
     let node = NodeId::new(body.node);
     let request = match (
         body.cancel,
@@ -118,7 +118,7 @@ pub(super) async fn adopt_event(
         let message = format!("`what` must be one line of 1 to {STEP_CHARS_MAX} characters");
         return Err(ApiError::new(ErrorCode::Invalid, message, "describe the step briefly"));
     }
-    let Envelope { by, why, .. } = Envelope::new(&caller, event.why, false)?;
+    let CommonFields { by, why, .. } = CommonFields::new(&caller, event.why, false)?;
     let request = Request::Note {
         what: format!("adopt: {step}"),
         why,
@@ -151,7 +151,7 @@ pub(super) async fn transfer(
         .find(|(_, member, votes)| member.name == body.to && *votes);
     let (id, _, _) = target.ok_or_else(|| ApiError::unknown("voting supervisor", &body.to))?;
     let what = format!("Raft leadership handed to {}", body.to);
-    let Envelope { by, why, .. } = Envelope::new(&caller, body.why, false)?;
+    let CommonFields { by, why, .. } = CommonFields::new(&caller, body.why, false)?;
     let noted = api.request_tier_change(by, TierRequest::Note { what, why }).await?;
     api.node.transfer_leadership(*id).await.map_err(|error| match error {
         MemberError::Timeout(_) => ApiError::new(ErrorCode::Uncertain, error.to_string(), "check /v1/raft"),

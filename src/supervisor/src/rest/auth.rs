@@ -14,7 +14,7 @@ use super::acceptor::ConnectionInfo;
 use super::api::Api;
 use super::error::ApiError;
 use super::idempotency::operation_key;
-use super::keys::Access;
+use super::keys::ClusterAccess;
 
 /// An authenticated caller with at least the role `ROLE`.
 #[derive(Debug, Clone)]
@@ -29,7 +29,7 @@ pub(super) struct Caller<const ROLE: u8> {
     pub(super) key: Option<OperationId>,
 }
 
-impl<const ROLE: u8> Access for Caller<ROLE> {
+impl<const ROLE: u8> ClusterAccess for Caller<ROLE> {
     fn may_see(&self, cluster: &str) -> bool {
         self.clusters.as_ref().is_none_or(|clusters| clusters.contains(cluster))
     }
@@ -59,7 +59,7 @@ impl<const ROLE: u8> FromRequestParts<Arc<Api>> for Caller<ROLE> {
             return Err(unauthenticated("the token is not known"));
         };
         if let Some(connection_info) = connection_info {
-            connection_info.pre_auth_slot.mark_authenticated();
+            connection_info.pre_auth_permit.mark_authenticated();
         }
         let caller = Self {
             name: record.name.clone(),

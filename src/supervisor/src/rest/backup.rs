@@ -17,8 +17,8 @@ use super::auth::{Operator, Viewer};
 use super::cluster_ref::ClusterRef;
 use super::error::ApiError;
 use super::extract::Body;
-use super::keys::Access;
-use super::operation::{Envelope, submit_to_runner};
+use super::keys::ClusterAccess;
+use super::operation::{CommonFields, submit_to_runner};
 use super::reply::{OperationAnswer, OperationResponses};
 use crate::backup::BackupController;
 use crate::runner::{Handle, Operation};
@@ -125,12 +125,12 @@ async fn restore(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body
 async fn start(api: &Api, caller: Operator, task: Task, why: String, dry_run: bool) -> OperationAnswer {
     api.require_leader()?;
     let handle = handle(api, &caller)?;
-    let envelope = Envelope::new(&caller, why, dry_run)?;
-    let outcome = submit_to_runner(api, handle, envelope, Operation::Engine(task)).await?;
+    let common = CommonFields::new(&caller, why, dry_run)?;
+    let outcome = submit_to_runner(api, handle, common, Operation::Engine(task)).await?;
     Ok(outcome.operation_reply(api, ClusterRef::named(EngineView::Backup, NAME)))
 }
 
-fn handle<'a>(api: &'a Api, caller: &impl Access) -> Result<&'a Handle<BackupController>, ApiError> {
+fn handle<'a>(api: &'a Api, caller: &impl ClusterAccess) -> Result<&'a Handle<BackupController>, ApiError> {
     if caller.is_restricted() {
         let message = "the token is limited to some clusters, but backups cover all of them";
         return Err(ApiError::new(

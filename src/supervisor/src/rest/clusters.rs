@@ -6,11 +6,11 @@ use quorate_model::{ClusterId, backup};
 use super::api::Api;
 use super::cluster_ref::ClusterRef;
 use super::error::ApiError;
-use super::keys::Access;
+use super::keys::ClusterAccess;
 
 impl Api {
     /// Every cluster that the caller may use.
-    pub(super) fn visible(&self, caller: &impl Access) -> Vec<ClusterRef> {
+    pub(super) fn visible(&self, caller: &impl ClusterAccess) -> Vec<ClusterRef> {
         let directory = self.clusters.load();
         let mariadb = directory.iter().map(|(id, listed)| ClusterRef {
             id: id.clone(),
@@ -27,7 +27,11 @@ impl Api {
     }
 
     /// The clusters that `wanted` names, or all. A cluster outside the token's scope is reported as unknown.
-    pub(super) fn select(&self, caller: &impl Access, wanted: Option<&str>) -> Result<Vec<ClusterRef>, ApiError> {
+    pub(super) fn select(
+        &self,
+        caller: &impl ClusterAccess,
+        wanted: Option<&str>,
+    ) -> Result<Vec<ClusterRef>, ApiError> {
         let mut found = self.visible(caller);
         found.retain(|it| wanted.is_none_or(|wanted| it.engine.selects(&it.name, wanted) || it.id.as_str() == wanted));
         match wanted {
@@ -42,7 +46,7 @@ impl Api {
     }
 
     /// As [`Api::select`], but the bare name of a MariaDB cluster includes Redis and SeaweedFS, as in earlier releases.
-    pub(super) fn scope(&self, caller: &impl Access, wanted: Option<&str>) -> Result<Vec<ClusterRef>, ApiError> {
+    pub(super) fn scope(&self, caller: &impl ClusterAccess, wanted: Option<&str>) -> Result<Vec<ClusterRef>, ApiError> {
         let mut found = self.select(caller, wanted)?;
         if wanted.is_some_and(|wanted| !wanted.contains('/')) && found.iter().any(ClusterRef::is_mariadb) {
             found.retain(ClusterRef::is_mariadb);
@@ -52,7 +56,11 @@ impl Api {
     }
 
     /// One cluster of any engine. MariaDB takes precedence, so that a request without a name keeps its meaning.
-    pub(super) fn any_cluster(&self, caller: &impl Access, wanted: Option<&str>) -> Result<ClusterRef, ApiError> {
+    pub(super) fn any_cluster(
+        &self,
+        caller: &impl ClusterAccess,
+        wanted: Option<&str>,
+    ) -> Result<ClusterRef, ApiError> {
         let mut found = self.select(caller, wanted)?;
         if found.iter().any(ClusterRef::is_mariadb) {
             found.retain(ClusterRef::is_mariadb);
@@ -65,7 +73,7 @@ impl Api {
     /// One cluster of `engine`. The name is optional if there is only one.
     pub(super) fn cluster_of(
         &self,
-        caller: &impl Access,
+        caller: &impl ClusterAccess,
         engine: EngineView,
         wanted: Option<&str>,
     ) -> Result<ClusterRef, ApiError> {
@@ -80,7 +88,7 @@ impl Api {
     }
 
     /// The id of one MariaDB cluster.
-    pub(super) fn cluster(&self, caller: &impl Access, wanted: Option<&str>) -> Result<ClusterId, ApiError> {
+    pub(super) fn cluster(&self, caller: &impl ClusterAccess, wanted: Option<&str>) -> Result<ClusterId, ApiError> {
         Ok(self.cluster_of(caller, EngineView::Mariadb, wanted)?.id)
     }
 }

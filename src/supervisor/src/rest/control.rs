@@ -15,8 +15,8 @@ use super::cluster_ref::ClusterRef;
 use super::clusters::only;
 use super::error::ApiError;
 use super::extract::Body;
-use super::keys::Access as _;
-use super::operation::{Envelope, SharedOperation, check_or_commit, submit};
+use super::keys::ClusterAccess as _;
+use super::operation::{CommonFields, SharedOperation, check_or_commit, submit};
 use super::reply::{ActionAnswer, OperationAnswer, OperationResponses, Outcome};
 use super::views::EngineClusters;
 use crate::mariadb::machine::Request;
@@ -45,8 +45,8 @@ pub(super) async fn pause(
             "omit it for a pause that only `resume` ends",
         ));
     }
-    let envelope = Envelope::new(&caller, body.why, body.dry_run)?;
-    let outcome = submit(&api, &target, envelope, SharedOperation::Pause { duration }).await;
+    let common = CommonFields::new(&caller, body.why, body.dry_run)?;
+    let outcome = submit(&api, &target, common, SharedOperation::Pause { duration }).await;
     let effect = match target.engine {
         EngineView::Mariadb => "while paused, a failed primary is not replaced and no node is rebuilt",
         EngineView::Redis => "while paused, Quorate does not fail over or repair; Redis's own elections continue",
@@ -68,8 +68,8 @@ pub(super) async fn resume(
     Body(body): Body<ReasonRequest>,
 ) -> ActionAnswer {
     let target = api.any_cluster(&caller, body.cluster.as_deref())?;
-    let envelope = Envelope::new(&caller, body.why, body.dry_run)?;
-    let outcome = submit(&api, &target, envelope, SharedOperation::Resume).await;
+    let common = CommonFields::new(&caller, body.why, body.dry_run)?;
+    let outcome = submit(&api, &target, common, SharedOperation::Resume).await;
     let effect = if target.engine == EngineView::Backup {
         "jobs that are due start at once"
     } else {
@@ -96,7 +96,7 @@ pub(super) async fn remove(
         let recorded = wanted.and_then(|wanted| recorded(&api, wanted));
         recorded.filter(|it| caller.may_see(&it.name)).ok_or(unknown)
     })?;
-    let Envelope { by, why, dry_run, .. } = Envelope::new(&caller, body.why, body.dry_run)?;
+    let CommonFields { by, why, dry_run, .. } = CommonFields::new(&caller, body.why, body.dry_run)?;
     let engine = match target.engine {
         EngineView::Redis => EngineKind::Redis,
         EngineView::Seaweedfs => EngineKind::Seaweedfs,
@@ -149,7 +149,7 @@ pub(super) async fn maintenance(
         why,
         dry_run,
     } = body;
-    let envelope = Envelope::new(&caller, why, dry_run)?;
+    let common = CommonFields::new(&caller, why, dry_run)?;
     let mut candidates = api.select(&caller, cluster.as_deref())?;
     api.require_leader()?;
     candidates.retain(|it| it.engine != EngineView::Backup || cluster.is_some());
@@ -157,7 +157,7 @@ pub(super) async fn maintenance(
         candidates.retain(|it| has_node(&api, it, &node));
     }
     let target = only(&candidates, &format!("node `{node}`"))?;
-    let outcome = submit(&api, &target, envelope, SharedOperation::Maintenance { node, on }).await?;
+    let outcome = submit(&api, &target, common, SharedOperation::Maintenance { node, on }).await?;
     Ok(outcome.operation_reply(&api, target))
 }
 

@@ -11,7 +11,7 @@ use super::auth::{Operator, Viewer};
 use super::cluster_ref::ClusterRef;
 use super::error::ApiError;
 use super::extract::{Body, Path, Query};
-use super::operation::{Envelope, SharedOperation, submit};
+use super::operation::{CommonFields, SharedOperation, submit};
 use super::reply::{OperationAnswer, OperationResponses};
 use super::views;
 
@@ -59,8 +59,8 @@ pub(super) async fn cancel_job(
     api.require_leader()?;
     let job = find(&api, &api.select(&caller, cluster.as_deref())?, id).await?;
     let target = ClusterRef::named(job.engine, &job.cluster);
-    let envelope = Envelope::new(&caller, why, dry_run)?;
-    let mut outcome = submit(&api, &target, envelope, SharedOperation::CancelJob(id)).await?;
+    let common = CommonFields::new(&caller, why, dry_run)?;
+    let mut outcome = submit(&api, &target, common, SharedOperation::CancelJob(id)).await?;
     outcome.accepted.job = Some(id);
     Ok(outcome.operation_reply(&api, target))
 }

@@ -48,7 +48,7 @@ impl TokenStore {
 }
 
 /// The clusters that a caller may access.
-pub(super) trait Access {
+pub(super) trait ClusterAccess {
     /// Whether the caller may access the cluster with this name.
     fn may_see(&self, cluster: &str) -> bool;
 

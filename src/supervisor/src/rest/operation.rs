@@ -1,6 +1,6 @@
 //! The path that an operator's request takes in every engine.
 //!
-//! A handler resolves the cluster, validates the reason with [`Envelope::new`], submits, and responds with the
+//! A handler resolves the cluster, validates the reason with [`CommonFields::new`], submits, and responds with the
 //! [`Outcome`]. Only the submission differs: MariaDB's state machine has its own requests and log entries, and the
 //! other engines share a generic event loop, the runner.
 
@@ -23,7 +23,7 @@ const WHY_MAX: usize = 500;
 
 /// The fields that all requests have.
 #[derive(Debug)]
-pub(super) struct Envelope {
+pub(super) struct CommonFields {
     pub(super) by: String,
     pub(super) why: String,
     pub(super) dry_run: bool,
@@ -40,7 +40,7 @@ pub(super) enum SharedOperation {
     CancelJob(JobId),
 }
 
-impl Envelope {
+impl CommonFields {
     /// Fails if the reason is blank or too long.
     pub(super) fn new<const ROLE: u8>(caller: &Caller<ROLE>, why: String, dry_run: bool) -> Result<Self, ApiError> {
         Ok(Self {
@@ -71,20 +71,20 @@ impl<R> From<SharedOperation> for Operation<R> {
 pub(super) async fn submit(
     api: &Api,
     cluster: &ClusterRef,
-    envelope: Envelope,
+    common: CommonFields,
     operation: SharedOperation,
 ) -> Result<Outcome, ApiError> {
     match cluster.engine {
-        EngineView::Mariadb => submit_to_machine(api, &cluster.id, envelope, operation).await,
+        EngineView::Mariadb => submit_to_machine(api, &cluster.id, common, operation).await,
         EngineView::Redis => {
             let handle = cluster.find_in(&api.engines.redis)?;
-            submit_to_runner(api, handle, envelope, operation.into()).await
+            submit_to_runner(api, handle, common, operation.into()).await
         }
         EngineView::Seaweedfs => {
             let handle = cluster.find_in(&api.engines.seaweedfs)?;
-            submit_to_runner(api, handle, envelope, operation.into()).await
+            submit_to_runner(api, handle, common, operation.into()).await
         }
-        EngineView::Backup => submit_to_runner(api, api.backups()?, envelope, operation.into()).await,
+        EngineView::Backup => submit_to_runner(api, api.backups()?, common, operation.into()).await,
     }
 }
 
@@ -92,10 +92,10 @@ pub(super) async fn submit(
 pub(super) async fn submit_to_runner<C: Controller>(
     api: &Api,
     handle: &Handle<C>,
-    envelope: Envelope,
+    common: CommonFields,
     operation: Operation<C::Request>,
 ) -> Result<Outcome, ApiError> {
-    let Envelope { by, why, dry_run, key } = envelope;
+    let CommonFields { by, why, dry_run, key } = common;
     let submission = Submission {
         by,
         why,
@@ -110,10 +110,10 @@ pub(super) async fn submit_to_runner<C: Controller>(
 async fn submit_to_machine(
     api: &Api,
     cluster: &ClusterId,
-    envelope: Envelope,
+    common: CommonFields,
     operation: SharedOperation,
 ) -> Result<Outcome, ApiError> {
-    let Envelope { by, why, dry_run, .. } = envelope;
+    let CommonFields { by, why, dry_run, .. } = common;
     match operation {
         SharedOperation::Pause { duration } => {
             check_or_commit(api, cluster, by, Request::Pause { why, duration }, dry_run).await

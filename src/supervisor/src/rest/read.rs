@@ -17,7 +17,7 @@ use super::auth::Viewer;
 use super::cluster_ref::ClusterRef;
 use super::error::ApiError;
 use super::extract::{Path, Query};
-use super::keys::Access as _;
+use super::keys::ClusterAccess as _;
 use super::views::{self, EngineClusters};
 use super::watch;
 

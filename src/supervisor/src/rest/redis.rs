@@ -14,7 +14,7 @@ use utoipa_axum::routes;
 use super::api::Api;
 use super::auth::{Admin, Caller, Operator};
 use super::extract::Body;
-use super::operation::{Envelope, submit_to_runner};
+use super::operation::{CommonFields, submit_to_runner};
 use super::reply::{OperationAnswer, OperationResponses};
 use crate::redis::operation::{Operation, OperationError, Session, SupervisorContext, prepare};
 use crate::redis::{Request, client};
@@ -112,7 +112,7 @@ async fn submit<const ROLE: u8>(api: &Api, caller: &Caller<ROLE>, operation: Ope
     | Operation::Rollback(RedisRollbackRequest { cluster, why, .. })) = &operation;
     let cluster = api.cluster_of(caller, EngineView::Redis, cluster.as_deref())?;
     let dry_run = operation.is_dry_run();
-    let envelope = Envelope::new(caller, why.clone(), dry_run)?;
+    let common = CommonFields::new(caller, why.clone(), dry_run)?;
     api.require_leader()?;
     let handle = cluster.find_in(&api.engines.redis)?;
     let config = cluster.find_in(&api.engines.redis_config)?;
@@ -142,6 +142,6 @@ async fn submit<const ROLE: u8>(api: &Api, caller: &Caller<ROLE>, operation: Ope
     };
     let preview = Box::pin(planning).await;
     let request = runner::Operation::Engine(Request { preview, dry_run });
-    let outcome = submit_to_runner(api, handle, envelope, request).await?;
+    let outcome = submit_to_runner(api, handle, common, request).await?;
     Ok(outcome.operation_reply(api, cluster))
 }

@@ -15,7 +15,7 @@ use super::api::Api;
 use super::auth::Operator;
 use super::error::ApiError;
 use super::extract::Body;
-use super::operation::{Envelope, submit_to_runner};
+use super::operation::{CommonFields, submit_to_runner};
 use super::reply::{OperationAnswer, OperationResponses};
 use crate::runner::Operation;
 use crate::seaweedfs::{Request, requested_edit};
@@ -137,8 +137,8 @@ async fn submit(
     request: Request,
 ) -> OperationAnswer {
     let cluster = api.cluster_of(caller, EngineView::Seaweedfs, cluster.as_deref())?;
-    let envelope = Envelope::new(caller, why, dry_run)?;
+    let common = CommonFields::new(caller, why, dry_run)?;
     let handle = cluster.find_in(&api.engines.seaweedfs)?;
-    let outcome = submit_to_runner(api, handle, envelope, Operation::Engine(request)).await?;
+    let outcome = submit_to_runner(api, handle, common, Operation::Engine(request)).await?;
     Ok(outcome.operation_reply(api, cluster))
 }

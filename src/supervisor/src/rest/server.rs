@@ -32,7 +32,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// Redis operations poll every node and check capacity before they commit.
 const REDIS_TIMEOUT: Duration = Duration::from_secs(25);
 /// How long open requests may take when the supervisor stops.
-const GRACE: Duration = Duration::from_secs(1);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// All routes of the API, with their middleware.
 fn router(api: Arc<Api>) -> Router {
@@ -99,7 +99,7 @@ pub(crate) async fn serve(listener: TcpListener, tls: &Tls, api: Api) -> Result<
     let serving = server.serve(router(api.clone()).into_make_service());
     let stopping = async {
         stop.cancelled().await;
-        handle.graceful_shutdown(Some(GRACE));
+        handle.graceful_shutdown(Some(SHUTDOWN_TIMEOUT));
         std::future::pending::<()>().await;
     };
     tokio::select! {

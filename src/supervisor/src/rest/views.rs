@@ -103,7 +103,11 @@ pub(super) fn explain(machine: &mut Machine, now: Moment, group: Group) -> Expla
             .chain(behind)
             .chain(reasons(&plan))
             .collect(),
-        deferred_actions: plan.held_back.iter().map(|it| held_back(it, now, &group)).collect(),
+        deferred_actions: plan
+            .held_back
+            .iter()
+            .map(|it| deferred_action(it, now, &group))
+            .collect(),
         violations: violations
             .map(|it| ViolationView {
                 problem: format!("{}: {}", it.invariant, it.what),
@@ -200,7 +204,7 @@ fn task(task: &Task) -> String {
     }
 }
 
-fn held_back(deferred: &HeldBack, now: Moment, group: &Group) -> HeldBackView {
+fn deferred_action(deferred: &HeldBack, now: Moment, group: &Group) -> HeldBackView {
     // The planner assumes that its orders are sent, which needs a quorum.
     let quorum_prefix = if group.view.quorum || group.blocker.is_some() {
         ""

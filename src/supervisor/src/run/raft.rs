@@ -16,7 +16,7 @@ use crate::config::Config;
 use crate::error::Error;
 
 /// A leadership transfer takes milliseconds; without a successor there is nothing to wait for.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for closing the log.
 const STOP_TIMEOUT: Duration = Duration::from_secs(12);
 /// Entries between snapshots. Commands are rare: this is months of quiet operation, or an hour at the highest rate.
@@ -83,7 +83,7 @@ impl Raft {
 }
 
 async fn stop_node(node: &Node) {
-    match timeout(HANDOVER_TIMEOUT, node.step_down()).await {
+    match timeout(TRANSFER_TIMEOUT, node.step_down()).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => info!(%error, "the leadership transfer failed"),
         Err(_) => info!("the leadership transfer timed out"),
@@ -103,10 +103,10 @@ pub(super) fn certificates(tls: &Arc<Tls>) -> quorate_raft::Tls {
             async move { verifier.revoked(&chain).await }
         }),
         handshakes: HandshakeLimit::new(move |from| {
-            let slot = pre_auth.admit(from);
+            let permit = pre_auth.admit(from);
             async move {
-                if let Some(slot) = slot {
-                    slot.evicted().await;
+                if let Some(permit) = permit {
+                    permit.evicted().await;
                 }
             }
         }),

@@ -174,7 +174,7 @@ impl<C: Controller> Runner<C> {
             }
             Event::Applied(tier) => {
                 self.applied(tier);
-                outputs.extend(self.state.commits.settle());
+                outputs.extend(self.state.commits.finish_if_applied());
             }
             Event::Leadership { term, has_leader } => {
                 self.state.has_leader = has_leader;
@@ -185,7 +185,7 @@ impl<C: Controller> Runner<C> {
             }
             Event::ProposalDone { key, outcome } => match self.state.commits.proposals.complete(now, &key, outcome) {
                 Completion::Pending => {}
-                Completion::Committed => outputs.extend(self.state.commits.settle()),
+                Completion::Committed => outputs.extend(self.state.commits.finish_if_applied()),
                 Completion::Failed(proposal, denied) => outputs.extend(proposal.deny::<C>(denied)),
             },
             Event::Declared { voter, spec } => self.receive_declaration(voter, spec),
@@ -209,7 +209,7 @@ impl<C: Controller> Runner<C> {
                 self.inputs
                     .push_back(outcome.map_or(Input::Aborted { id }, |outcome| Input::Finished { id, outcome }));
             }
-            Event::Request { id, submission } => match self.admit(now) {
+            Event::Request { id, submission } => match self.check_can_accept_request(now) {
                 Err(denied) => outputs.push(Output::Answer {
                     id,
                     answer: Err(denied),
@@ -274,7 +274,7 @@ impl<C: Controller> Runner<C> {
         majority(all, self.state.authority.settings.supervisors)
     }
 
-    fn admit(&self, now: Moment) -> Result<(), Denied> {
+    fn check_can_accept_request(&self, now: Moment) -> Result<(), Denied> {
         let commits = &self.state.commits;
         self.state.authority.check(now)?;
         if commits.tier.format < RECORD_FORMAT {

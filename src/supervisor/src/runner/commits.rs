@@ -7,7 +7,7 @@ use quorate_model::cluster::{Engine, Origin, Record, RecordChange, Shared};
 use quorate_model::mariadb::{PLANNER, Pause};
 use quorate_model::{Change, ClusterId, Moment, OperationId, Reply, Tier};
 
-use super::{Accepted, CommandDraft, Controller, Denied, Output, Proposals, RequestId, Settings, Submission};
+use super::{Accepted, Controller, Denied, NewCommand, Output, Proposals, RequestId, Settings, Submission};
 
 /// The limit on queued changes. Further ones are dropped, and the controller proposes them again.
 const QUEUE_MAX: usize = 256;
@@ -160,7 +160,7 @@ impl<C: Controller> Commits<C> {
         change: RecordChange<C::Engine>,
         request: Option<(RequestId, Accepted)>,
     ) -> Output<C> {
-        let draft = CommandDraft {
+        let command = NewCommand {
             key: author.key,
             cluster: self.name.clone(),
             by: author.by,
@@ -170,11 +170,11 @@ impl<C: Controller> Commits<C> {
             change: Some(change),
             request,
         };
-        Output::Propose(Box::new(self.proposals.start(now, draft, proposal)))
+        Output::Propose(Box::new(self.proposals.start(now, command, proposal)))
     }
 
     pub(super) fn propose_other(&mut self, now: Moment, cluster: ClusterId, change: Change) -> Output<C> {
-        let draft = CommandDraft {
+        let command = NewCommand {
             // Generated keys are unique only within one cluster.
             key: (cluster != self.name).then(|| OperationId::new(format!("{}-{}", self.name, self.tier.index))),
             cluster,
@@ -185,14 +185,14 @@ impl<C: Controller> Commits<C> {
             change: None,
             request: None,
         };
-        Output::Propose(Box::new(self.proposals.start(now, draft, proposal)))
+        Output::Propose(Box::new(self.proposals.start(now, command, proposal)))
     }
 
     /// Ends the proposal in flight if the state contains it, and answers its operator.
-    pub(super) fn settle(&mut self) -> Option<Output<C>> {
+    pub(super) fn finish_if_applied(&mut self) -> Option<Output<C>> {
         let record = &self.record;
         let find = |key: &OperationId| (record.last_key.as_ref() == Some(key)).then_some(record.index);
-        let (index, proposal) = self.proposals.settle(self.tier.index, find)?;
+        let (index, proposal) = self.proposals.finish_if_applied(self.tier.index, find)?;
         let (id, accepted) = proposal.data.request?;
         Some(Output::Answer {
             id,

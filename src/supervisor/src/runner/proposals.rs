@@ -26,7 +26,7 @@ pub enum ProposalOutcome {
 
 /// A Raft command before it gets its timestamp and, if it has none, its key.
 #[derive(Debug)]
-pub(crate) struct CommandDraft {
+pub(crate) struct NewCommand {
     /// None generates a key.
     pub(crate) key: Option<OperationId>,
     pub(crate) cluster: ClusterId,
@@ -49,7 +49,7 @@ pub(crate) struct InFlight<T> {
 pub(crate) enum Completion<T> {
     /// Nothing has changed.
     Pending,
-    /// Committed; [`Proposals::settle`] ends it.
+    /// Committed; [`Proposals::finish_if_applied`] ends it.
     Committed,
     /// It has ended without effect.
     Failed(T, Denied),
@@ -95,9 +95,9 @@ impl<T> Proposals<T> {
     }
 
     /// Marks a proposal as in flight, and returns the command for Raft.
-    pub(crate) fn start(&mut self, now: Moment, draft: CommandDraft, data: T) -> Command {
+    pub(crate) fn start(&mut self, now: Moment, command: NewCommand, data: T) -> Command {
         self.count += 1;
-        let key = draft
+        let key = command
             .key
             .unwrap_or_else(|| OperationId::new(format!("{}{}", self.key_prefix, self.count)));
         self.in_flight = Some(InFlight {
@@ -108,10 +108,10 @@ impl<T> Proposals<T> {
         });
         Command {
             key,
-            cluster: draft.cluster,
+            cluster: command.cluster,
             at: self.unix(now),
-            by: draft.by,
-            change: draft.change,
+            by: command.by,
+            change: command.change,
             // A field that only the simulated later release of the upgrade tests has.
             #[cfg(feature = "next")]
             news: None,
@@ -138,7 +138,7 @@ impl<T> Proposals<T> {
     }
 
     /// Ends the proposal if the state, which has reached index `applied`, contains it. `find` looks its key up there.
-    pub(crate) fn settle(
+    pub(crate) fn finish_if_applied(
         &mut self,
         applied: u64,
         find: impl FnOnce(&OperationId) -> Option<u64>,

@@ -74,7 +74,7 @@ struct Outbox<C: Controller> {
 }
 
 /// The IO loop around one `Runner`: delivers its events and performs its outputs.
-struct Shell<'a, C: Controller, D> {
+struct IoLoop<'a, C: Controller, D> {
     runner: Runner<C>,
     driver: &'a D,
     environment: Environment,
@@ -120,7 +120,7 @@ pub(crate) fn spawn<C: Controller>(
     let body = move || {
         // A supervisor that has lost this thread must not keep leading.
         let _stops_supervisor = environment.stop.clone().drop_guard();
-        let shell = Shell {
+        let io_loop = IoLoop {
             runner,
             driver: &driver,
             environment,
@@ -131,7 +131,7 @@ pub(crate) fn spawn<C: Controller>(
             responders: BTreeMap::new(),
             status_due: Moment::ZERO,
         };
-        runtime.block_on(shell.run(inbox));
+        runtime.block_on(io_loop.run(inbox));
         drop(tracked);
     };
     let name = C::Engine::KIND.as_str().to_owned();
@@ -139,7 +139,7 @@ pub(crate) fn spawn<C: Controller>(
     Ok(handle)
 }
 
-impl<C: Controller, D: Driver<C>> Shell<'_, C, D> {
+impl<C: Controller, D: Driver<C>> IoLoop<'_, C, D> {
     async fn run(mut self, mut inbox: Inbox<C>) {
         let (driver, stop) = (self.driver, self.environment.stop.clone());
         // As a set of one, the observer is polled only when it was woken itself.

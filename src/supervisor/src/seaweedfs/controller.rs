@@ -14,7 +14,7 @@ use super::fencing::Fencing;
 use super::frontends::FrontendHealth;
 use super::inventory::Inventory;
 use super::jobs::Jobs;
-use super::journal::Journal;
+use super::journal::EventRecorder;
 use super::members::Members;
 use super::policies::PolicySync;
 use super::repairs::Repairs;
@@ -48,7 +48,7 @@ pub struct SeaweedfsController {
     repairs: Repairs,
     scrubber: Scrubber,
     jobs: Jobs,
-    journal: Journal,
+    events: EventRecorder,
     status: StatusCache,
 }
 
@@ -78,7 +78,7 @@ impl SeaweedfsController {
         self.members.merge(&state.known_servers);
         if cx.term.is_some() {
             self.scrubber.unverified.extend(&state.corrupt);
-            self.journal.resume(cx);
+            self.events.resume(cx);
         }
     }
 
@@ -121,7 +121,7 @@ impl SeaweedfsController {
                     &self.planner_state.inventory,
                 );
                 self.status.without_masters(cx, why, servers);
-                self.journal.track(cx, self.status.findings(), false, &mut self.effects);
+                self.events.track(cx, self.status.findings(), false, &mut self.effects);
                 self.jobs
                     .advance(cx, None, &self.repairs, &self.scrubber, &mut self.effects);
             }
@@ -152,7 +152,7 @@ impl SeaweedfsController {
         let running = self.repairs.unobserved(survey.started);
         self.fencing.fence_new_copies(&running, &view.listed, cx.now);
         if missing.running.is_empty() {
-            if self.jobs.adopt(cx, &view) {
+            if self.jobs.track_new(cx, &view) {
                 self.planner_state.expedite();
                 self.scrubber.scrub.expedite();
             }
@@ -176,11 +176,11 @@ impl SeaweedfsController {
         }
         view.findings
             .extend(gone_servers_finding(&missing.gone, cx.record.spec.grace_s));
-        self.adopt_view(cx, view);
+        self.publish_view(cx, view);
     }
 
     /// Publishes a planned view, and queues the work that follows from it.
-    fn adopt_view(&mut self, cx: &Context<'_>, mut view: ClusterView) {
+    fn publish_view(&mut self, cx: &Context<'_>, mut view: ClusterView) {
         let frontends =
             self.frontends
                 .findings(&self.members.known_servers, self.policies.read_error().as_ref(), &view);
@@ -196,7 +196,7 @@ impl SeaweedfsController {
         );
         self.status
             .update_from_survey(cx, &view, &self.repairs, &self.policies, &self.frontends, servers);
-        self.journal
+        self.events
             .track(cx, self.status.findings(), !view.is_partial, &mut self.effects);
         self.persist(cx, &view);
         if cx.leads {
@@ -217,16 +217,19 @@ impl SeaweedfsController {
 
     /// Stores the facts that the masters may forget.
     fn persist(&mut self, cx: &Context<'_>, view: &ClusterView) {
-        let (inventory, roster) = (&self.planner_state.inventory, &self.members.known_servers);
-        self.inventory.observe(cx, view, inventory, roster, &mut self.effects);
+        let (inventory, known_servers) = (&self.planner_state.inventory, &self.members.known_servers);
+        self.inventory
+            .observe(cx, view, inventory, known_servers, &mut self.effects);
         if !cx.leads || !cx.is_replicated {
             return;
         }
         let fences = self.fencing.detector.fences(cx.now, cx.unix);
         self.inventory
             .plan_deltas(cx, inventory, &fences, &self.scrubber.corrupt());
-        if *roster != *cx.record.state.known_servers && !is_pending(cx, |it| matches!(it, Change::KnownServers(_))) {
-            self.effects.propose(Change::KnownServers(roster.clone()), None);
+        if *known_servers != *cx.record.state.known_servers
+            && !is_pending(cx, |it| matches!(it, Change::KnownServers(_)))
+        {
+            self.effects.propose(Change::KnownServers(known_servers.clone()), None);
         }
         // A new server may get the address of one that was drained and forgotten.
         for server in cx
@@ -234,7 +237,7 @@ impl SeaweedfsController {
             .state
             .drained
             .iter()
-            .filter(|it| !roster.volume_servers.contains_key(*it))
+            .filter(|it| !known_servers.volume_servers.contains_key(*it))
         {
             self.effects.propose(
                 Change::Drained {
@@ -264,7 +267,7 @@ impl SeaweedfsController {
             (Purpose::Configure, outcome) => {
                 self.needs_early_survey |= !matches!(outcome, Outcome::Configured(Err(_), _));
                 let report = self.policies.finish(cx, outcome, &mut self.effects);
-                self.journal.record(cx, report, &mut self.effects);
+                self.events.record(cx, report, &mut self.effects);
             }
             (Purpose::Fence, Outcome::Done(_)) => self.fencing.confirm(),
             (_, Outcome::Checked(results)) => {
@@ -295,7 +298,7 @@ impl SeaweedfsController {
                     self.inventory
                         .record_growth(reports.iter().all(|it| it.failed.is_none()), cx.now);
                 }
-                self.journal.record(cx, reports, &mut self.effects);
+                self.events.record(cx, reports, &mut self.effects);
             }
             (_, Outcome::Incomplete | Outcome::Repaired(..) | Outcome::Configured(..)) => {}
         }
@@ -305,10 +308,10 @@ impl SeaweedfsController {
     fn act(&mut self, cx: &Context<'_>) {
         for server in self.fencing.detector.count_votes(cx.votes, cx.others_needed) {
             self.fencing.expedite();
-            self.journal.fenced(cx, &server, &mut self.effects);
+            self.events.fenced(cx, &server, &mut self.effects);
         }
         let reports = self.repairs.reports(cx.now);
-        self.journal.record(cx, reports, &mut self.effects);
+        self.events.record(cx, reports, &mut self.effects);
         if !cx.leads {
             return;
         }
@@ -328,14 +331,14 @@ impl SeaweedfsController {
     }
 
     fn update_poll_targets(&mut self, cx: &Context<'_>) {
-        let roster = &self.members.known_servers;
+        let known_servers = &self.members.known_servers;
         let poll = PollTargets {
-            servers: roster
+            servers: known_servers
                 .volume_servers
                 .iter()
                 .map(|(address, known)| (address.clone(), known.grpc))
                 .collect(),
-            gateways: self.frontends.known_gateways(roster),
+            gateways: self.frontends.known_gateways(known_servers),
             hung_servers: self.fencing.detector.abort_targets(cx.now),
             refresh: self.poll.refresh + u64::from(std::mem::take(&mut self.needs_early_survey)),
         };
@@ -430,6 +433,6 @@ impl Controller for SeaweedfsController {
 
     fn status(&self, cx: &Context<'_>) -> Option<SeaweedfsStatus> {
         self.status
-            .current(cx, &self.repairs, &self.journal, &self.members.known_servers)
+            .current(cx, &self.repairs, &self.events, &self.members.known_servers)
     }
 }

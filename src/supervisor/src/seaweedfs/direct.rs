@@ -169,7 +169,7 @@ impl<F: Fn(String)> DirectClient<F> {
             is_forced: true,
             now: Clock.now(),
         };
-        let (due, estimate) = self.admit(&report, &input);
+        let (due, estimate) = self.startable_steps(&report, &input);
         Ok(Inspection {
             topology,
             report,
@@ -191,7 +191,7 @@ impl<F: Fn(String)> DirectClient<F> {
         self.cached_findings.insert(findings).clone()
     }
 
-    fn admit(&self, report: &HealthReport, input: &PlanInput<'_>) -> (Vec<(Step, u64)>, Estimate) {
+    fn startable_steps(&self, report: &HealthReport, input: &PlanInput<'_>) -> (Vec<(Step, u64)>, Estimate) {
         let rate = |step: &Step| input.limits.of(step, input.topology, input.policies).bytes_per_second;
         let is_wanted = |step: &&Step| {
             self.options.drain.is_none()

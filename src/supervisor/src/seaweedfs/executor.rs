@@ -151,7 +151,11 @@ impl SeaweedfsDriver {
 
     async fn repair(&self, mut step: Step, rate: u64, topology: &Topology, execution: &Execution) -> Option<Outcome> {
         let work = Box::pin(as_leader(execution, self.client.execute(&mut step, rate, topology)));
-        let result = self.lock.hold(&self.client, &self.holder, work).await.transpose()?;
+        let result = self
+            .lock
+            .run_locked(&self.client, &self.holder, work)
+            .await
+            .transpose()?;
         let result = result.and_then(|ran| ran.map_err(|error| RepairError::Failed(chain(&error))));
         match &result {
             Ok(true) => info!(cluster = self.name, %step, "repaired SeaweedFS"),

@@ -38,7 +38,7 @@ pub(super) struct Jobs(BTreeMap<JobId, Run>);
 #[derive(Debug, Default)]
 struct Run {
     /// When a complete survey first found the job.
-    adopted_at: Option<Moment>,
+    tracked_since: Option<Moment>,
     last_progress: Moment,
     unscrubbed: VecDeque<VolumeId>,
     /// The result of the search for missing chunks, which is the last phase of a scrub job.
@@ -63,12 +63,12 @@ impl Jobs {
     }
 
     /// Starts tracking new jobs, and returns whether there were any.
-    pub(super) fn adopt(&mut self, cx: &Context<'_>, view: &ClusterView) -> bool {
+    pub(super) fn track_new(&mut self, cx: &Context<'_>, view: &ClusterView) -> bool {
         let mut any = false;
         for job in running(cx).filter(|_| cx.leads && !view.listed.servers.is_empty()) {
             let run = self.run(job.id, cx.now);
-            if run.adopted_at.is_none() {
-                (run.adopted_at, any) = (Some(cx.now), true);
+            if run.tracked_since.is_none() {
+                (run.tracked_since, any) = (Some(cx.now), true);
                 run.unscrubbed.extend(
                     job.task
                         .scrub_from
@@ -91,7 +91,7 @@ impl Jobs {
         for job in running(cx) {
             let is_due = |run: &&Run| {
                 let must_search =
-                    job.task.goal == Goal::Scrub && run.adopted_at.is_some() && run.search_summary.is_none();
+                    job.task.goal == Goal::Scrub && run.tracked_since.is_some() && run.search_summary.is_none();
                 (must_search || !run.unscrubbed.is_empty())
                     && cx.now >= run.not_before
                     && !effects.is_running(Purpose::Scrub(job.id))
@@ -177,7 +177,7 @@ impl Jobs {
                     // The checkpoint must not pass corruption that is not committed yet, or the next leader would miss
                     // it.
                     let may_advance =
-                        run.adopted_at.is_some() && scrubber.corrupt().is_subset(&cx.record.state.corrupt);
+                        run.tracked_since.is_some() && scrubber.corrupt().is_subset(&cx.record.state.corrupt);
                     let task = Task {
                         scrub_from: run.unscrubbed.front().copied(),
                         ..job.task.clone()
@@ -228,8 +228,8 @@ impl Run {
         if cx.record.paused.is_some() {
             return unchanged("the cluster is paused");
         }
-        let Some(view) =
-            view.filter(|view| self.adopted_at.is_some_and(|at| view.started > at) && !view.usable.servers.is_empty())
+        let Some(view) = view
+            .filter(|view| self.tracked_since.is_some_and(|at| view.started > at) && !view.usable.servers.is_empty())
         else {
             return unchanged("waiting for the masters' list of volumes");
         };

@@ -20,13 +20,13 @@ const RECENT_MAX: usize = 50;
 const REPEATS_WITHIN: usize = 4;
 
 #[derive(Debug, Default)]
-pub(super) struct Journal {
+pub(super) struct EventRecorder {
     pub(super) repairs: VecDeque<RepairView>,
     pub(super) incidents: VecDeque<RepairView>,
     ongoing: OpenIncidents,
 }
 
-impl Journal {
+impl EventRecorder {
     pub(super) fn resume(&mut self, cx: &Context<'_>) {
         if cx.is_replicated {
             self.ongoing.resume(&cx.record.state.incidents);

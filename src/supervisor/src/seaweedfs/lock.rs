@@ -13,17 +13,17 @@ use tokio::time::sleep;
 use super::RepairError;
 
 #[derive(Debug, Default)]
-pub(super) struct SharedLock(Mutex<Weak<Mutex<Lease>>>);
+pub(super) struct SharedLock(Mutex<Weak<Mutex<HeldLock>>>);
 
 #[derive(Debug)]
-struct Lease {
+struct HeldLock {
     lock: Lock,
     renewed: Moment,
     lost: Option<RepairError>,
 }
 
-impl Lease {
-    async fn keep(&mut self) -> Result<(), RepairError> {
+impl HeldLock {
+    async fn renew_if_due(&mut self) -> Result<(), RepairError> {
         if self.lost.is_none() && Clock.now().since(self.renewed) >= Lock::RENEW_EVERY / 2 {
             self.renewed = Clock.now();
             self.lost = self.lock.renew().await.as_ref().err().map(lock_error);
@@ -42,17 +42,17 @@ fn lock_error(error: &Error) -> RepairError {
 
 impl SharedLock {
     /// Runs `work` under the lock, and drops it if the lock is lost.
-    pub(super) async fn hold<T>(
+    pub(super) async fn run_locked<T>(
         &self,
         client: &Client,
         holder: &str,
         work: impl Future<Output = T>,
     ) -> Result<T, RepairError> {
-        let lease = self.acquire(client, holder).await?;
+        let held = self.acquire(client, holder).await?;
         let result = async {
             let mut work = pin!(work);
             loop {
-                lease.lock().await.keep().await?;
+                held.lock().await.renew_if_due().await?;
                 tokio::select! {
                     // After this process was suspended, the lock is checked before any further call.
                     biased;
@@ -63,25 +63,25 @@ impl SharedLock {
         }
         .await;
         let _no_acquisition_meanwhile = self.0.lock().await;
-        if let Some(last) = Arc::into_inner(lease) {
+        if let Some(last) = Arc::into_inner(held) {
             last.into_inner().lock.release().await;
         }
         result
     }
 
-    async fn acquire(&self, client: &Client, holder: &str) -> Result<Arc<Mutex<Lease>>, RepairError> {
+    async fn acquire(&self, client: &Client, holder: &str) -> Result<Arc<Mutex<HeldLock>>, RepairError> {
         let mut current = self.0.lock().await;
-        if let Some(lease) = current.upgrade() {
-            return Ok(lease);
+        if let Some(held) = current.upgrade() {
+            return Ok(held);
         }
         let renewed = Clock.now();
         let lock = client.lock(holder).await.map_err(|error| lock_error(&error))?;
-        let lease = Arc::new(Mutex::new(Lease {
+        let held = Arc::new(Mutex::new(HeldLock {
             lock,
             renewed,
             lost: None,
         }));
-        *current = Arc::downgrade(&lease);
-        Ok(lease)
+        *current = Arc::downgrade(&held);
+        Ok(held)
     }
 }

@@ -38,7 +38,7 @@ pub(super) struct Repairs {
     /// Steps stay here until a survey shows their result.
     started: BTreeMap<VolumeId, StartedStep>,
     /// The load that running steps put on each server.
-    slots: RepairSlots,
+    server_load: RepairSlots,
     busy_since: Moment,
     is_due: bool,
     not_before: Moment,
@@ -108,7 +108,7 @@ impl Repairs {
         for (volume, _) in self.started.extract_if(.., |_, it| {
             it.ended.is_some_and(|at| surveyed.since(at) >= TOPOLOGY_LAG)
         }) {
-            self.slots.release(volume);
+            self.server_load.release(volume);
         }
         self.started
             .iter()
@@ -149,7 +149,7 @@ impl Repairs {
         due.retain(|(step, _)| {
             Removal::of(step).is_none_or(|removal| cx.record.state.approved_removals.contains(&removal))
         });
-        for (step, rate) in self.slots.begin_all(&mut due) {
+        for (step, rate) in self.server_load.begin_all(&mut due) {
             let finding = view
                 .plan
                 .report
@@ -197,7 +197,7 @@ impl Repairs {
             return;
         };
         started.ended = Some(now);
-        self.slots.end(&started.step);
+        self.server_load.end(&started.step);
         let Outcome::Repaired(step, result) = outcome else {
             return;
         };

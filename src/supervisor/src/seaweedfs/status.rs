@@ -14,7 +14,7 @@ use quorate_model::{Moment, Severity};
 use quorate_planner::seaweedfs::{WaitReason, compliance, policy_gaps};
 
 use super::frontends::FrontendHealth;
-use super::journal::{Journal, summarize_steps};
+use super::journal::{EventRecorder, summarize_steps};
 use super::policies::PolicySync;
 use super::repairs::{Repairs, millis, permission};
 use super::server_list::maintenance_key;
@@ -58,14 +58,14 @@ impl StatusCache {
         &self,
         cx: &Context<'_>,
         repairs: &Repairs,
-        journal: &Journal,
+        events: &EventRecorder,
         known_servers: &KnownServers,
     ) -> Option<SeaweedfsStatus> {
         let mut status = self.status.clone()?;
         status.automatic = !cx.record.spec.manual;
         status.running = repairs.views(cx.now);
-        status.repairs = journal.repairs.iter().cloned().collect();
-        status.incidents = journal.incidents.iter().cloned().collect();
+        status.repairs = events.repairs.iter().cloned().collect();
+        status.incidents = events.incidents.iter().cloned().collect();
         for server in &mut status.members {
             server.maintenance = cx
                 .record

@@ -59,7 +59,7 @@ impl Machine {
     /// Grants a lease in reply to the primary's report. It ends at most `lease_ttl` after the last quorum
     /// acknowledgement. A successor is elected later than that, and waits at least as long from its election (I10).
     pub(super) fn grant(&mut self, now: Moment, node: &NodeId, seq: u64, effects: &mut Vec<Effect>) {
-        if !self.may_act(now) || !self.violations.is_empty() || self.is_proposing(is_begin) {
+        if !self.may_act(now) || !self.violations.is_empty() || self.is_proposing(begins_epoch) {
             return;
         }
         let leased = self.plan.as_ref().and_then(|plan| plan.lease.as_ref());
@@ -82,6 +82,6 @@ impl Machine {
     }
 }
 
-const fn is_begin(change: &Change) -> bool {
+const fn begins_epoch(change: &Change) -> bool {
     matches!(change, Change::Begin { .. })
 }

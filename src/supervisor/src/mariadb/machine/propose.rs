@@ -7,7 +7,7 @@ use quorate_model::mariadb::{PLANNER, Plan};
 use quorate_model::{Change, Moment, OperationId, UnixMillis};
 
 use super::{Denied, Done, Effect, Machine, OperatorRequest, ProposalOutcome};
-use crate::runner::{CommandDraft, Completion};
+use crate::runner::{Completion, NewCommand};
 
 /// How many recent entries of the journal, the cluster's list of committed changes, are searched for a proposal's own
 /// entry.
@@ -91,7 +91,7 @@ impl Machine {
         operator_request: Option<OperatorRequest>,
         effects: &mut Vec<Effect>,
     ) {
-        let draft = CommandDraft {
+        let command = NewCommand {
             key: None,
             cluster: self.settings.spec.cluster.clone(),
             by: by.to_owned(),
@@ -99,7 +99,7 @@ impl Machine {
         };
         effects.push(Effect::Propose(self.proposals.start(
             now,
-            draft,
+            command,
             Proposed {
                 change,
                 operator_request,
@@ -129,13 +129,13 @@ impl Machine {
         let applied = if removed { u64::MAX } else { self.state.index };
         let mut journal = self.state.journal.iter().rev().take(JOURNAL_SEARCH_DEPTH);
         let find = |key: &OperationId| journal.find(|entry| entry.key == *key).map(|entry| entry.index);
-        if let Some((index, flight)) = self.proposals.settle(applied, find) {
+        if let Some((index, in_flight)) = self.proposals.finish_if_applied(applied, find) {
             let done = Done::Committed {
-                operation: flight.key,
+                operation: in_flight.key,
                 epoch: self.state.epoch,
                 index,
             };
-            effects.extend(flight.data.answer(Ok(done)));
+            effects.extend(in_flight.data.answer(Ok(done)));
         }
     }
 
@@ -160,6 +160,6 @@ impl Machine {
 
     /// The change in flight.
     pub(super) fn proposing(&self) -> Option<&Change> {
-        self.proposals.in_flight().map(|flight| &flight.data.change)
+        self.proposals.in_flight().map(|in_flight| &in_flight.data.change)
     }
 }

@@ -27,7 +27,7 @@ pub(super) struct Published {
     count: u64,
     at: Moment,
     /// When the planned table first lacked this one's primary.
-    deposed_at: Option<Moment>,
+    primary_lost_at: Option<Moment>,
 }
 
 impl Published {
@@ -35,7 +35,7 @@ impl Published {
     fn is_superseded(&mut self, table: &RouteTable, now: Moment) -> bool {
         let last = &self.table;
         if table.lazy_confirmation && last.writable.is_some() && table.writable.is_none() {
-            return now.since(*self.deposed_at.get_or_insert(now)) >= NO_PRIMARY_DELAY;
+            return now.since(*self.primary_lost_at.get_or_insert(now)) >= NO_PRIMARY_DELAY;
         }
         let write_route = |table: &RouteTable| {
             (
@@ -69,7 +69,7 @@ impl Machine {
             table,
             count,
             at: now,
-            deposed_at: None,
+            primary_lost_at: None,
         });
     }
 

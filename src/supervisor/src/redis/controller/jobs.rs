@@ -161,7 +161,11 @@ fn describe(error: &OperationError) -> String {
 }
 
 /// Checks a planned operation and turns it into the start of a job.
-pub(super) fn admit(record: &Record<Redis>, request: &Request, members: &Members) -> Result<Prepared<Redis>, Denied> {
+pub(super) fn prepare_job(
+    record: &Record<Redis>,
+    request: &Request,
+    members: &Members,
+) -> Result<Prepared<Redis>, Denied> {
     if let Some(job) = record.active_jobs().next().filter(|_| !request.dry_run) {
         return Err(Denied::PreconditionFailed {
             why: format!(

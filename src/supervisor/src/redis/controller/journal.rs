@@ -34,7 +34,7 @@ const ROUTINE_KINDS: [&str; 4] = ["repaired", "repair_failed", "replica_lagging"
 const ROUTINE_PERIOD_MS: u64 = 3_600_000;
 
 #[derive(Debug, Default)]
-pub(super) struct Journal {
+pub(super) struct EventRecorder {
     pub(super) history: History,
     successor_unresponsive_since: Option<Moment>,
     next_map_commit_at: Option<Moment>,
@@ -42,7 +42,7 @@ pub(super) struct Journal {
     failures: Vec<(Step, Moment)>,
 }
 
-impl Journal {
+impl EventRecorder {
     /// A leader that has just started continues from the committed map.
     pub(super) fn resume(&mut self, cx: &Cx<'_>) {
         if cx.leads

@@ -100,7 +100,7 @@ pub(super) fn status(
         deferred_actions: repairs
             .deferred
             .iter()
-            .map(|deferred| held_back(deferred, cx.now))
+            .map(|deferred| deferred_action(deferred, cx.now))
             .collect(),
         generation: map
             .as_ref()
@@ -216,7 +216,7 @@ fn server(cx: &Cx<'_>, polled: &AssessedPoll, views: &Views<'_>, id: &NodeId, me
     }
 }
 
-fn held_back(deferred: &DeferredRepair, now: Moment) -> HeldBackView {
+fn deferred_action(deferred: &DeferredRepair, now: Moment) -> HeldBackView {
     let waiting_for = match deferred.wait_for {
         Some(WaitReason::Paused) => "`quorate resume` or `quorate redis fix`, since the cluster is paused",
         Some(WaitReason::Manual) => "`quorate redis fix`, since `repair` is `manual`",

@@ -23,8 +23,8 @@ pub(super) async fn migrate(
     // Copies of the keys that were in transit when a node failed.
     let mut at_risk = AtRiskKeys::default();
     let ended = Box::pin(rounds(session, remaining, &mut at_risk)).await;
-    let accounted = rescue::verify_arrival(session, at_risk).await;
-    ended.and_then(|report| accounted.map(|()| report))
+    let verified = rescue::verify_arrival(session, at_risk).await;
+    ended.and_then(|report| verified.map(|()| report))
 }
 
 async fn rounds(

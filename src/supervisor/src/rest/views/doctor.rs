@@ -104,11 +104,11 @@ fn of_mariadb(machine: &mut Machine, now: Moment, group: Group) -> DoctorView {
 fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
     let mut findings = Vec::new();
     findings.extend(machine.unreachable_proxies(now).into_iter().map(|problem| {
-        found(FindingCode::DoorUnreachable, SeverityView::Critical, problem, "availability: their clients cannot use this node, also when it is the primary",
+        new_finding(FindingCode::DoorUnreachable, SeverityView::Critical, problem, "availability: their clients cannot use this node, also when it is the primary",
             "compare its `door` in the supervisors' configuration with the agent's, and check `door.routers` and the firewalls; if it is the primary and some routers still reach it, `quorate switchover --to` a node that all reach")
     }));
     findings.extend(status::partitions(machine, now).into_iter().map(|problem| {
-        found(
+        new_finding(
             FindingCode::SupervisorCutOff,
             SeverityView::Warning,
             problem,
@@ -117,7 +117,7 @@ fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
         )
     }));
     findings.extend(status::routers_silent_alarm(machine, now).map(|problem| {
-        found(
+        new_finding(
             FindingCode::RoutersSilent,
             SeverityView::Critical,
             problem,
@@ -126,7 +126,7 @@ fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
         )
     }));
     findings.extend(machine.router_login_faults(now).map(|problem| {
-        found(
+        new_finding(
             FindingCode::RouterLogin,
             SeverityView::Critical,
             problem,
@@ -135,7 +135,7 @@ fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
         )
     }));
     findings.extend(machine.router_disk_faults(now).map(|problem| {
-        found(
+        new_finding(
             FindingCode::RouterDisk,
             SeverityView::Warning,
             problem,
@@ -152,7 +152,7 @@ pub(in crate::rest) fn add_undeclared<'a>(
     clusters: impl Iterator<Item = (&'a ClusterId, &'a SupervisorId)>,
 ) {
     let findings = clusters.map(|(cluster, voter)| {
-        found(
+        new_finding(
             FindingCode::ConfigDiffers,
             SeverityView::Warning,
             format!("cluster `{cluster}` is configured for supervisor {voter}, and not for the leader"),
@@ -166,7 +166,7 @@ pub(in crate::rest) fn add_undeclared<'a>(
 /// Clusters that were removed and are still in this supervisor's configuration.
 pub(in crate::rest) fn add_removed(doctor: &mut DoctorView, clusters: impl Iterator<Item = ClusterId>) {
     let findings = clusters.map(|cluster| {
-        found(
+        new_finding(
             FindingCode::ConfigRemoved,
             SeverityView::Notice,
             format!("cluster `{cluster}` was removed, and is still configured"),
@@ -178,7 +178,7 @@ pub(in crate::rest) fn add_removed(doctor: &mut DoctorView, clusters: impl Itera
 }
 
 pub(super) fn of_maintenance(node: &str, maintenance: &PauseView) -> FindingView {
-    found(
+    new_finding(
         FindingCode::NodeMaintenance,
         SeverityView::Notice,
         format!(
@@ -191,8 +191,8 @@ pub(super) fn of_maintenance(node: &str, maintenance: &PauseView) -> FindingView
 }
 
 /// Adds findings that belong to no MariaDB node, and keeps the worst first.
-pub(in crate::rest) fn extend(doctor: &mut DoctorView, found: impl Iterator<Item = FindingView>) {
-    doctor.cluster.extend(found);
+pub(in crate::rest) fn extend(doctor: &mut DoctorView, new_finding: impl Iterator<Item = FindingView>) {
+    doctor.cluster.extend(new_finding);
     doctor.cluster.sort_by_key(|finding| Reverse(finding.severity));
     doctor.worst = doctor.worst.max(doctor.cluster.first().map(|finding| finding.severity));
 }
@@ -210,7 +210,7 @@ fn of_node(machine: &Machine, plan: &Plan, now: Moment, node: &NodeId, status_vi
             .map(|maintenance| of_maintenance(&status_view.id, maintenance)),
     );
     if report.is_none() && !machine.state().is_out_of_service(node) {
-        findings.push(found(
+        findings.push(new_finding(
             FindingCode::AgentUnheard,
             SeverityView::Warning,
             format!("the agent of {node} has never reported to this supervisor"),
@@ -223,7 +223,7 @@ fn of_node(machine: &Machine, plan: &Plan, now: Moment, node: &NodeId, status_vi
     {
         findings.extend(known::of_node(
             status_view,
-            plan.nodes.get(node).and_then(|verdict| verdict.stuck),
+            plan.nodes.get(node).and_then(|assessment| assessment.stuck),
         ));
     }
     findings.sort_by_key(|finding| Reverse(finding.severity));
@@ -233,7 +233,7 @@ fn of_node(machine: &Machine, plan: &Plan, now: Moment, node: &NodeId, status_vi
 /// Findings about the supervisors' quorum, disks and versions.
 fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
     let no_quorum = group.no_quorum_reason().into_iter().map(|why| {
-        found(
+        new_finding(
             FindingCode::SupervisorsNoQuorum,
             SeverityView::Critical,
             why,
@@ -247,7 +247,7 @@ fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
     });
     let filling = machine.disks().filter(|(_, disk)| disk.is_filling()).map(|(id, disk)| {
         let full = disk.used_percent() >= 100;
-        found(
+        new_finding(
             FindingCode::SupervisorDisk,
             if full {
                 SeverityView::Critical
@@ -263,7 +263,7 @@ fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
         )
     });
     let unwritable = group.bad_disks.iter().map(|problem| {
-        found(
+        new_finding(
             FindingCode::SupervisorNoVote,
             SeverityView::Critical,
             problem.clone(),
@@ -272,7 +272,7 @@ fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
         )
     });
     let outdated = machine.outdated().map(|(id, why)| {
-        found(
+        new_finding(
             FindingCode::SupervisorOutdated,
             SeverityView::Critical,
             status::outdated(id, why),
@@ -281,7 +281,7 @@ fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
         )
     });
     let unfinished = machine.on_older_build().map(|(id, format)| {
-        found(
+        new_finding(
             FindingCode::SupervisorOlder,
             SeverityView::Notice,
             format!("supervisor {id} runs an older version than others: it understands format {format} of the log"),
@@ -300,7 +300,7 @@ fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
 fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<FindingView> {
     let mut findings = Vec::new();
     for violation in machine.violations() {
-        findings.push(found(
+        findings.push(new_finding(
             FindingCode::Audit,
             SeverityView::Critical,
             format!("{}: {}", violation.invariant, violation.what),
@@ -318,7 +318,7 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
         } else {
             "; see docs/runbooks/blocked-failover.md"
         };
-        findings.push(found(
+        findings.push(new_finding(
             FindingCode::WritesBlocked,
             SeverityView::Critical,
             blocked.why.clone(),
@@ -331,7 +331,7 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
         ));
     }
     findings.extend(status::unprotected_alarm(machine.state(), group).map(|problem| {
-        found(
+        new_finding(
             FindingCode::WritesUnprotected,
             SeverityView::Critical,
             problem,
@@ -340,7 +340,7 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
         )
     }));
     for peer in machine.duplicate_peers(now) {
-        findings.push(found(
+        findings.push(new_finding(
             FindingCode::PeerTwice,
             SeverityView::Critical,
             status::duplicate_id(peer),
@@ -358,7 +358,7 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
     findings
 }
 
-pub(super) fn found(
+pub(super) fn new_finding(
     code: FindingCode,
     severity: SeverityView,
     problem: String,

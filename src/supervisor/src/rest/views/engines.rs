@@ -8,7 +8,7 @@ use quorate_api::rest::{
 use quorate_model::FindingCode;
 use quorate_model::redis::SLOTS;
 
-use super::doctor::{finding, found, of_maintenance};
+use super::doctor::{finding, new_finding, of_maintenance};
 use super::pause;
 use crate::backup::BackupController;
 use crate::engines::Engines;
@@ -68,7 +68,7 @@ impl EngineClusters {
         summary.paused.clone_from(&status.paused);
         if let Some(pause) = &status.paused {
             summary.worsen(Health::Degraded, "the schedule is paused");
-            self.findings.push(found(
+            self.findings.push(new_finding(
                 FindingCode::Paused,
                 SeverityView::Warning,
                 format!("the backup schedule is paused by {}: {}", pause.by, pause.why),
@@ -102,7 +102,7 @@ impl EngineClusters {
         summary.paused = snapshot.record.paused.as_ref().map(pause);
         if let Some(pause) = &snapshot.record.paused {
             summary.worsen(Health::Degraded, "automatic actions are paused");
-            findings.push(found(
+            findings.push(new_finding(
                 FindingCode::Paused,
                 SeverityView::Warning,
                 format!("automatic actions are paused by {}: {}", pause.by, pause.why),
@@ -134,7 +134,7 @@ fn unobserved(cluster: &ClusterRef) -> (ClusterSummary, Vec<FindingView>) {
     let problem = "this supervisor has not completed its first poll";
     let mut summary = ClusterSummary::new(cluster.engine, &cluster.name, String::new());
     summary.worsen(Health::Degraded, problem);
-    let finding = found(
+    let finding = new_finding(
         FindingCode::ClusterUnobserved,
         SeverityView::Warning,
         problem.to_owned(),
@@ -175,5 +175,5 @@ fn seaweedfs_findings(cluster: &SeaweedfsStatus) -> Vec<FindingView> {
 fn with_impact(problems: &[TroubleView], impact: &str) -> impl Iterator<Item = FindingView> {
     problems
         .iter()
-        .map(move |it| found(it.code.clone(), it.severity, it.problem.clone(), impact, &it.repair))
+        .map(move |it| new_finding(it.code.clone(), it.severity, it.problem.clone(), impact, &it.repair))
 }

@@ -16,7 +16,7 @@ use quorate_model::mariadb::{
 };
 use quorate_model::{FindingCode, Moment, NodeId, RouterId, Severity, SupervisorId, UnixMillis};
 
-use super::{forecast, held_back, millis, pause};
+use super::{deferred_action, forecast, millis, pause};
 use crate::group::{Group, SILENT_AFTER};
 use crate::mariadb::machine::Machine;
 use crate::runner::Voter as _;
@@ -56,7 +56,11 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
         routers: most_relevant(routers),
         forecast: forecast(&plan.forecast, group),
         paused: state.paused.as_ref().map(pause),
-        deferred_actions: plan.held_back.iter().map(|held| held_back(held, now, group)).collect(),
+        deferred_actions: plan
+            .held_back
+            .iter()
+            .map(|deferred| deferred_action(deferred, now, group))
+            .collect(),
         alarms: service_alarms(plan.blocked.as_ref(), group, state)
             .chain(alarms(machine, now, group))
             .chain(cut_off)
@@ -123,19 +127,19 @@ const fn phase(phase: Phase, blocked: Option<&Blocked>) -> PhaseView {
 }
 
 fn node_status(machine: &Machine, node: &NodeId, spec: &ClusterSpec, plan: &Plan) -> NodeStatus {
-    let verdict = plan.nodes.get(node);
+    let assessment = plan.nodes.get(node);
     let disk = machine
         .observations()
         .report(node)
         .and_then(|report| report.probes.space);
     NodeStatus {
         id: node.to_string(),
-        role: verdict.map_or(NodeRoleView::None, role),
-        state: verdict.map_or(NodeStateView::Unknown, condition),
-        gtid: verdict.map_or_else(String::new, |verdict| verdict.gtid.to_string()),
-        lag_ms: verdict.and_then(|verdict| verdict.lag_ms),
-        age_ms: verdict.and_then(|verdict| verdict.age).map(millis),
-        note: verdict.map_or_else(String::new, |verdict| verdict.note.clone()),
+        role: assessment.map_or(NodeRoleView::None, role),
+        state: assessment.map_or(NodeStateView::Unknown, condition),
+        gtid: assessment.map_or_else(String::new, |assessment| assessment.gtid.to_string()),
+        lag_ms: assessment.and_then(|assessment| assessment.lag_ms),
+        age_ms: assessment.and_then(|assessment| assessment.age).map(millis),
+        note: assessment.map_or_else(String::new, |assessment| assessment.note.clone()),
         proxy_address: spec.nodes.get(node).map_or_else(String::new, |node| node.door.clone()),
         disk_size_bytes: disk.map(|it| it.size),
         disk_free_bytes: disk.map(|it| it.free),
@@ -170,16 +174,16 @@ fn rebuild(machine: &Machine, node: &NodeId, rebuild: &Rebuild) -> RebuildView {
     }
 }
 
-const fn role(verdict: &NodeVerdict) -> NodeRoleView {
-    match verdict.role {
+const fn role(assessment: &NodeVerdict) -> NodeRoleView {
+    match assessment.role {
         NodeRole::Primary => NodeRoleView::Primary,
         NodeRole::Replica => NodeRoleView::Replica,
         NodeRole::None => NodeRoleView::None,
     }
 }
 
-const fn condition(verdict: &NodeVerdict) -> NodeStateView {
-    match verdict.state {
+const fn condition(assessment: &NodeVerdict) -> NodeStateView {
+    match assessment.state {
         NodeState::Healthy => NodeStateView::Healthy,
         NodeState::Joining => NodeStateView::Joining,
         NodeState::Lagging => NodeStateView::Lagging,

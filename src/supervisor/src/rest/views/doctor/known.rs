@@ -10,7 +10,7 @@ use quorate_api::rest::{
 use quorate_model::mariadb::{GtidSet, HISTORY_DOMAIN, StuckCode};
 use quorate_model::{Epoch, FindingCode};
 
-use super::found;
+use super::new_finding;
 use crate::group::{RAFT_PORT_ADVICE, SILENT_AFTER};
 use crate::rest::views::millis;
 use crate::rest::views::status::{ROUTER_SILENT_AFTER_MS, stale_router_problem, unconfirmed_router_problem};
@@ -39,7 +39,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
     let mut findings = of_supervisors(supervisors, *quorum);
     findings.extend(paused.as_ref().map(of_pause));
     if matches!(phase, PhaseView::Forming | PhaseView::Revoking | PhaseView::Elected) {
-        findings.push(found(
+        findings.push(new_finding(
             FindingCode::EpochChanging,
             SeverityView::Warning,
             format!("epoch {epoch} is not open yet"),
@@ -48,7 +48,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
         ));
     }
     if *quorum && primary.is_some() && forecast.successor.is_none() && !forecast.uncertain && paused.is_none() {
-        findings.push(found(
+        findings.push(new_finding(
             FindingCode::NoSuccessor,
             SeverityView::Warning,
             forecast.note.clone(),
@@ -67,7 +67,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
     findings.extend(
         deferred_actions
             .iter()
-            .map(|held| of_held_back(held, *phase, paused.is_some())),
+            .map(|deferred| of_deferred_action(deferred, *phase, paused.is_some())),
     );
     findings
 }
@@ -79,7 +79,7 @@ fn later_epoch_sequence_numbers(status: &ClusterStatus) -> Option<FindingView> {
     let position: GtidSet = status.nodes.iter().find(is_primary)?.gtid.parse().ok()?;
     let last = position.seq(HISTORY_DOMAIN)?;
     (last >= Epoch(status.epoch).next().first_seq()).then(|| {
-        found(
+        new_finding(
             FindingCode::NumbersForeign,
             SeverityView::Notice,
             format!(
@@ -118,7 +118,7 @@ pub(super) fn of_node(node: &NodeStatus, stuck: Option<StuckCode>) -> Option<Fin
     let last_error = last_error
         .filter(|last_error| !note.contains(last_error))
         .map_or_else(String::new, |last_error| format!("; the last attempt: {last_error}"));
-    Some(found(
+    Some(new_finding(
         code.clone(),
         if is_expected {
             SeverityView::Notice
@@ -207,7 +207,7 @@ pub(super) fn unexplained_alarms(alarms: &[String], reported: &[&FindingView]) -
         unexplained_alarms.filter(|alarm| !reported.iter().any(|finding| alarm.contains(&finding.problem)));
     unexplained_alarms
         .map(|alarm| {
-            found(
+            new_finding(
                 FindingCode::Alarm,
                 SeverityView::Critical,
                 alarm.clone(),
@@ -244,7 +244,7 @@ fn of_supervisor(supervisor: &SupervisorStatus, quorum: bool) -> Option<FindingV
         (MemberRole::Learner, _) => format!("supervisor {id} has no vote yet"),
         (MemberRole::Leader | MemberRole::Follower, _) => return None,
     };
-    Some(found(
+    Some(new_finding(
         FindingCode::SupervisorMissing,
         SeverityView::Warning,
         what,
@@ -268,7 +268,7 @@ fn of_pause(pause: &PauseView) -> FindingView {
         at_unix_ms: _,
         until_unix_ms: _,
     } = pause;
-    found(
+    new_finding(
         FindingCode::Paused,
         SeverityView::Warning,
         format!("automatic action is paused by {by}: {why}"),
@@ -288,7 +288,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
         build: _,
     } = router;
     if let Some(problem) = stale_router_problem(router, epoch) {
-        return Some(found(
+        return Some(new_finding(
             FindingCode::RouterStale,
             SeverityView::Warning,
             problem,
@@ -300,7 +300,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
         (None, _, _) => format!("router {id} has not reported here"),
         (Some(ms), _, _) if *ms > ROUTER_SILENT_AFTER_MS => format!("router {id} has not reported for {} s", ms / 1000),
         (_, Some(confirmed), _) if phase == PhaseView::Open && *confirmed < epoch => {
-            return Some(found(
+            return Some(new_finding(
                 FindingCode::RouterUnconfirmed,
                 if settled {
                     SeverityView::Warning
@@ -314,7 +314,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
         }
         // Routers hold clients briefly in normal operation, so report it only while the epoch is not open.
         (_, _, Some(waiting_connections)) if *waiting_connections > 0 && phase != PhaseView::Open => {
-            return Some(found(
+            return Some(new_finding(
                 FindingCode::RouterHolds,
                 SeverityView::Notice,
                 format!("clients of router {id} wait for a server: {waiting_connections}"),
@@ -324,7 +324,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
         }
         _ => return None,
     };
-    Some(found(
+    Some(new_finding(
         FindingCode::RouterAway,
         SeverityView::Notice,
         problem,
@@ -333,12 +333,12 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
     ))
 }
 
-fn of_held_back(held: &HeldBackView, phase: PhaseView, paused: bool) -> FindingView {
+fn of_deferred_action(deferred: &HeldBackView, phase: PhaseView, paused: bool) -> FindingView {
     let HeldBackView {
         what,
         waiting_for,
         until_ms,
-    } = held;
+    } = deferred;
     let lost = match (paused, phase) {
         (true, _) => "this action does not run until the pause ends",
         (false, PhaseView::Open) => "this action is delayed; writes continue",
@@ -350,7 +350,7 @@ fn of_held_back(held: &HeldBackView, phase: PhaseView, paused: bool) -> FindingV
         (false, None) => "if it lasts, fix what it waits for",
     };
     let problem = format!("held back: {what}; waits for {waiting_for}");
-    found(FindingCode::HeldBack, SeverityView::Notice, problem, lost, remedy)
+    new_finding(FindingCode::HeldBack, SeverityView::Notice, problem, lost, remedy)
 }
 
 #[cfg(test)]

@@ -96,7 +96,7 @@ fn clients_that_wait_are_told_while_the_epoch_is_not_open() {
 
 #[test]
 fn an_alarm_is_told_once() {
-    let told = found(
+    let told = new_finding(
         FindingCode::DiskFull,
         SeverityView::Critical,
         "disk full: /data".to_owned(),
