@@ -3,7 +3,7 @@
 use futures_util::StreamExt as _;
 use futures_util::future::ready;
 use futures_util::stream;
-use quorate_model::seaweedfs::{Access, Damage, Step, Topology, VolumeId, missing_objects};
+use quorate_model::seaweedfs::{Damage, Step, Topology, VolumeId, Writability, missing_objects};
 
 use crate::comparison::Comparison;
 use crate::replicas::Replicas;
@@ -68,7 +68,7 @@ impl Client {
         let replicas = self.replicas(topology, volume, 0);
         let is_torn = match replicas.status_if_any(server_addr).await? {
             Some(status) if status.read_only => {
-                replicas.read_copy_index(server_addr, &[]).await?.access == Access::Torn
+                replicas.read_copy_index(server_addr, &[]).await?.writability == Writability::Torn
             }
             Some(_) => replicas.is_unlinked(server_addr).await?,
             // The copy was unmounted after the topology was read.

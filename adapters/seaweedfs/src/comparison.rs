@@ -72,7 +72,7 @@ impl<'a> Comparison<'a> {
         for Index { server_addr, state, .. } in &indexes {
             for copies in [&mut self.states, &mut self.page] {
                 let copy = copies.entry(server_addr.clone()).or_default();
-                (copy.access, copy.revision) = (state.access, state.revision);
+                (copy.writability, copy.revision) = (state.writability, state.revision);
             }
         }
         let mut lowest = indexes.iter().map(|it| it.window.lowest).max().unwrap_or_default();

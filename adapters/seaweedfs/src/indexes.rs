@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::hash::RandomState;
 
 use futures_util::future::try_join_all;
-use quorate_model::seaweedfs::{Access, CopyIndex, CopyIndexes, ObjectId};
+use quorate_model::seaweedfs::{CopyIndex, CopyIndexes, ObjectId, Writability};
 use tokio::sync::SemaphorePermit;
 
 use crate::Error;
@@ -173,17 +173,17 @@ impl Replicas<'_> {
             }
             None => !exists,
         };
-        let access = match (is_torn, read_only, info.read_only) {
-            (true, ..) => Access::Torn,
-            (false, false, _) => Access::Writable,
-            (false, true, true) => Access::MarkedReadOnly,
-            (false, true, false) => Access::ReadOnly,
+        let writability = match (is_torn, read_only, info.read_only) {
+            (true, ..) => Writability::Torn,
+            (false, false, _) => Writability::Writable,
+            (false, true, true) => Writability::MarkedReadOnly,
+            (false, true, false) => Writability::ReadOnly,
         };
         Ok(Index {
             server_addr: server_addr.to_owned(),
             state: CopyIndex {
                 revision: status.revision,
-                access,
+                writability,
                 ..CopyIndex::default()
             },
             window: window.finish(),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::seaweedfs::{
-    Access, CopyIndexes, MissingObject, ObjectId, ObjectLocation, Topology, VolumeId, missing_objects,
+    CopyIndexes, MissingObject, ObjectId, ObjectLocation, Topology, VolumeId, Writability, missing_objects,
 };
 use tokio::time::sleep;
 
@@ -205,7 +205,7 @@ impl Replicas<'_> {
         let is_writable = |it: &&MissingObject<'_>| {
             copies
                 .get(it.server_addr)
-                .is_some_and(|copy| copy.access == Access::Writable)
+                .is_some_and(|copy| copy.writability == Writability::Writable)
         };
         let (writable, others): (Vec<_>, Vec<_>) = missing.iter().partition(is_writable);
         for it in writable {

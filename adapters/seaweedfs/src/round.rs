@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use quorate_model::seaweedfs::{RepairSlots, Step, Topology};
+use quorate_model::seaweedfs::{RepairLimiter, Step, Topology};
 use tokio::time::sleep;
 
 use crate::{Client, Error, Lock};
@@ -47,8 +47,11 @@ impl Client {
             (step, result)
         };
         // `slots` limits the steps that run on each server at once. It is unrelated to volume slots.
-        let (mut slots, mut running, mut round) =
-            (RepairSlots::default(), FuturesUnordered::new(), RepairRound::default());
+        let (mut slots, mut running, mut round) = (
+            RepairLimiter::default(),
+            FuturesUnordered::new(),
+            RepairRound::default(),
+        );
         let (mut start_deadline, mut renewal) = (pin!(sleep(BEGIN_WITHIN)), pin!(sleep(Lock::RENEW_EVERY)));
         while round.lock_error.is_none() {
             running.extend(slots.begin_all(&mut steps).into_iter().map(execute));

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use quorate_model::seaweedfs::{
-    Access, CopyIndexes, MissingObject, ObjectId, Placement, Step, missed_deletions, missing_objects, surplus_copy,
+    CopyIndexes, MissingObject, ObjectId, Placement, Step, Writability, missed_deletions, missing_objects, surplus_copy,
 };
 use tokio::time::sleep;
 
@@ -135,7 +135,7 @@ impl Replicas<'_> {
         let found = self.read_copy_index(quarantined_at, &[]).await;
         if found
             .as_ref()
-            .is_ok_and(|it| it.access == Access::Writable && it.revision == revision)
+            .is_ok_and(|it| it.writability == Writability::Writable && it.revision == revision)
         {
             return Ok(true);
         }
@@ -153,7 +153,8 @@ impl Replicas<'_> {
             match Box::pin(self.restore(source, &objects, &holders)).await {
                 // No copy has these objects intact, so the old files are not worth keeping. That is unknown if the
                 // source is torn, since it accepts no writes and no restore was tried.
-                Err(Error::Corrupt { .. }) if self.read_copy_index(source, &[]).await?.access != Access::Torn => {}
+                Err(Error::Corrupt { .. })
+                    if self.read_copy_index(source, &[]).await?.writability != Writability::Torn => {}
                 restored => restored?,
             }
         }
@@ -353,7 +354,7 @@ impl Replicas<'_> {
             Err(Error::ReadOnly { at: server_addr, .. })
                 if copies
                     .get(&server_addr)
-                    .is_some_and(|copy| copy.access == Access::ReadOnly) =>
+                    .is_some_and(|copy| copy.writability == Writability::ReadOnly) =>
             {
                 self.reload(&server_addr).await?;
                 let copies = self.recheck_missing(copies.clone()).await?;

@@ -1,6 +1,6 @@
 //! Verifies that the files of an unmounted copy are redundant, without mounting it.
 
-use quorate_model::seaweedfs::{Access, CopyIndexes, Topology, VolumeId, surplus_copy};
+use quorate_model::seaweedfs::{CopyIndexes, Topology, VolumeId, Writability, surplus_copy};
 
 use crate::comparison::Comparison;
 use crate::replicas::Replicas;
@@ -52,7 +52,7 @@ impl Client {
         let needed = Comparison::new(&holders).next_page(&replicas, &is_needed).await?;
         Ok(needed.is_some_and(|page| {
             page.values()
-                .all(|copy| copy.live.is_empty() && copy.access != Access::Torn)
+                .all(|copy| copy.live.is_empty() && copy.writability != Writability::Torn)
         }))
     }
 }

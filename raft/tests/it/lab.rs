@@ -216,7 +216,7 @@ impl Lab {
         let Some(state) = state.mariadb(&"lab".into()) else {
             return Vec::new();
         };
-        let notes = state.journal.iter().filter(|entry| entry.kind == "noted");
+        let notes = state.event_log.iter().filter(|entry| entry.kind == "noted");
         notes.map(|entry| entry.key.as_str().to_owned()).collect()
     }
 

@@ -9,7 +9,7 @@ mod task;
 
 pub use order::{JobOrder, MariadbNode, MariadbSource, Order, RedisSource, SeaweedfsSource};
 pub use record::{ATTEMPTS_MAX, Backup, Change, Finished, History, Retention, Spec, State, Worker};
-pub use report::{Archive, Coverage, JobOutcome, JobReport, OUTPUT_BYTES_MAX, Report, Window};
+pub use report::{Archive, ClusterBackups, JobOutcome, JobReport, OUTPUT_BYTES_MAX, Report, Window};
 pub use task::{Find, Restore, RestorePoint, Routine, Scope, TableName, Target, Task};
 
 /// The name of a tier's only backup record. Jobs, events and `pause --cluster` use it.

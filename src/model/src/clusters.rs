@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::backup::Backup;
 use crate::cluster::{Engine, Note, Origin, RECORD_FORMAT, Record, RecordChange, Records, Shared};
-use crate::mariadb::{JournalEntry, State};
+use crate::mariadb::{EventLogEntry, State};
 use crate::redis::{Map, MapUpdate, Redis};
 use crate::seaweedfs::Seaweedfs;
 use crate::{Change, ClusterId, Command, Epoch, OperationId, Refusal, Reply, UnixMillis};
@@ -42,7 +42,7 @@ pub struct Tier {
     pub backup_records: Records<Backup>,
     /// The latest events that belong to no cluster's event log, oldest first.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub events: Shared<VecDeque<JournalEntry>>,
+    pub events: Shared<VecDeque<EventLogEntry>>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -287,7 +287,7 @@ impl Tier {
 
 fn change_record<E: Engine>(
     records: &mut Records<E>,
-    tier_events: &mut Shared<VecDeque<JournalEntry>>,
+    tier_events: &mut Shared<VecDeque<EventLogEntry>>,
     name: &ClusterId,
     origin: &Origin<'_>,
     change: &RecordChange<E>,

@@ -31,7 +31,7 @@ pub use gtid::{Gtid, GtidSet, HISTORY_DOMAIN, LOCAL_DOMAIN, ParseGtidError};
 pub use observations::{FailoverBlocker, Link, Observations, PromotionFailure, Timestamped, VoterView};
 pub use order::{LeaseGrant, Order, Task};
 pub use persistent_fault::{FaultKind, PersistentFault};
-pub use plan::{Blocked, Forecast, HeldBack, NodeRole, NodeState, NodeVerdict, Plan, Reason};
+pub use plan::{Blocked, Forecast, HeldBack, NodeAssessment, NodeRole, NodeState, Plan, Reason};
 pub use reason::{Coded, ExitKind, ExitReason, StepError, StepErrorKind, StuckCode, StuckReason};
 pub use rebuild::{
     Rebuild, RebuildProgress, RebuildStep, rebuilt_incarnation, recommended_free_space, space_for_binlogs,
@@ -42,7 +42,7 @@ pub use report::{AgentReport, IoThread, LeaseKind, ProbeFacts, Progress, ProxySt
 pub use route::{Endpoint, RouteTable, RouterReport};
 pub use spec::{ClusterSpec, EmptyAckSet, NodeSpec, Policy, ReadFence, RebuildPolicy};
 pub use state::{
-    EpochRecord, EventDetail, HISTORY_MAX, JOURNAL_MAX, JournalEntry, NodeRecord, Operation, PLANNER, Pause, Phase,
+    EVENT_LOG_MAX, EpochRecord, EventDetail, EventLogEntry, HISTORY_MAX, NodeRecord, Operation, PLANNER, Pause, Phase,
     State,
 };
 pub use timeline::{Term, Timeline};

@@ -25,7 +25,7 @@ pub use filer::{FilerConfig, FilerUpdate, PathRule, RuleChanges};
 pub use master::MasterRole;
 pub use member::{Member, MemberKind};
 pub use objects::{
-    Access, CopyIndex, CopyIndexes, MissingObject, ObjectId, ObjectLocation, SurplusCopy, missed_deletions,
+    CopyIndex, CopyIndexes, MissingObject, ObjectId, ObjectLocation, SurplusCopy, Writability, missed_deletions,
     missing_objects, surplus_copy,
 };
 pub use path::{PLACEHOLDER_COLLECTION, collection_label, collection_of, path_of};
@@ -36,7 +36,7 @@ pub use record::{
     Change, Goal, InventoryDelta, KnownAgent, KnownServer, KnownServers, Removal, Seaweedfs, Spec, State, Task,
 };
 pub use repair::{Allocation, FenceProposal, GrowRequest, HealthReport, Step, StorageFinding};
-pub use repair_slots::RepairSlots;
+pub use repair_slots::RepairLimiter;
 pub use topology::{Damage, Disk, LastSeen, Topology, Volume, VolumeServer, WriteCounters};
 pub use volume_id::VolumeId;
 pub use volume_map::VolumeMap;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::seaweedfs::{
-    Access, CopyIndex, CopyIndexes, Damage, MissingObject, ObjectId, ObjectLocation, Placement, Step, Topology, Volume,
-    VolumeId, VolumeServer, WriteCounters, missing_objects, surplus_copy,
+    CopyIndex, CopyIndexes, Damage, MissingObject, ObjectId, ObjectLocation, Placement, Step, Topology, Volume,
+    VolumeId, VolumeServer, Writability, WriteCounters, missing_objects, surplus_copy,
 };
 
 /// The files of one volume on one server.
@@ -55,7 +55,7 @@ impl Replica {
     /// Whether a crash during a write has made it permanently read-only.
     #[must_use]
     pub fn is_torn(&self) -> bool {
-        self.objects.access == Access::Torn
+        self.objects.writability == Writability::Torn
     }
 
     fn describe(&self, with_damage: bool) -> Volume {
@@ -103,7 +103,7 @@ impl Server {
     /// Crashes during a write to a volume, if it serves that one.
     pub fn tear(&mut self, id: VolumeId) {
         if let Some(copy) = self.mounted_mut(id) {
-            copy.objects.access = Access::Torn;
+            copy.objects.writability = Writability::Torn;
             self.is_up = false;
         }
     }

@@ -7,7 +7,7 @@ use proptest::prelude::{Just, Strategy, any, prop_oneof, proptest};
 use proptest::test_runner::TestCaseError;
 use proptest::{prop_assert, prop_assert_eq};
 use quorate_model::Moment;
-use quorate_model::seaweedfs::{Placement, Policies, RepairSlots, Step, VolumeId};
+use quorate_model::seaweedfs::{Placement, Policies, RepairLimiter, Step, VolumeId};
 use quorate_planner::seaweedfs::{AntiEntropyState, examine};
 use quorate_sim::seaweedfs::model::{Model, Server};
 
@@ -178,7 +178,7 @@ impl Cluster {
         let due = repairs.filter(|step| grace_expired || !matches!(step, Step::Copy { .. } | Step::Replace { .. }));
         let doubtful = self.compared.routine_comparisons(&topology, self.now());
         let steps = compare.iter().chain(due).chain(&doubtful);
-        RepairSlots::default().begin_all(&mut steps.map(|step| (step.clone(), 0)).collect())
+        RepairLimiter::default().begin_all(&mut steps.map(|step| (step.clone(), 0)).collect())
     }
 
     fn poll(&mut self, grace_expired: bool, fail: u8) {

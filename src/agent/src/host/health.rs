@@ -161,7 +161,7 @@ fn rebuild(rebuild: Option<&RebuildProgress>, scrape: &Scrape) {
             RebuildStep::Waiting => 1,
             RebuildStep::Copying => 2,
             RebuildStep::Preparing => 3,
-            RebuildStep::Placing => 4,
+            RebuildStep::Installing => 4,
         }),
     );
     scrape.gauge(

@@ -146,7 +146,7 @@ impl Report for AgentReport {
 
     /// The pause or other setting in `order` that forbids automatic promotions, if any.
     fn automation_blocker(&self, order: &AgentOrder, now: UnixMillis) -> Option<AutomationBlocker> {
-        order.automation_hold(now)
+        order.automation_blocker(now)
     }
 
     fn collect(&self, scrape: &Scrape) {

@@ -46,7 +46,7 @@ async fn the_price_of_a_copy_between_agents() {
     let began = at(RebuildStep::Copying).await;
     let copied = at(RebuildStep::Preparing).await;
     let bytes = cluster.supervisor.last("m2").unwrap().rebuild.unwrap().copied;
-    let prepared = at(RebuildStep::Placing).await;
+    let prepared = at(RebuildStep::Installing).await;
     until(&cluster, "m2", |report| report.rebuild.is_none() && report.vouch).await;
     let placed = Instant::now();
     cluster.follow("m2", 1, "m1").await;

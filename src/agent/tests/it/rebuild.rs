@@ -322,7 +322,7 @@ async fn a_recipient_killed_at_any_moment_has_one_data_directory_and_goes_on() {
     seen(&cluster, "m3", "vouches", |report| report.vouch.then_some(())).await;
     let writer = Writer::start(&cluster, "m1", 1, 1).await;
     // An empty disk: initialised by itself, then rebuilt like any other.
-    for step in [RebuildStep::Copying, RebuildStep::Preparing, RebuildStep::Placing] {
+    for step in [RebuildStep::Copying, RebuildStep::Preparing, RebuildStep::Installing] {
         order(&cluster, "m3", 1, "op", "m2").await;
         let reached = |report: &AgentReport| (report.rebuild.as_ref()?.step == step).then_some(());
         seen(&cluster, "m3", "reaches the step", reached).await;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use quorate_api::pki::Authority;
 use quorate_api::tls::{Role, Tls};
-use quorate_model::mariadb::{JOURNAL_MAX, Phase, State};
+use quorate_model::mariadb::{EVENT_LOG_MAX, Phase, State};
 use quorate_model::{Cause, Tier};
 use quorate_raft::{COMMAND_VERSION, Config, HandshakeLimit, Member, Node, Profile, Revocations};
 use serde_json::{Value, json};
@@ -112,7 +112,7 @@ fn assert_epochs(state: &State, reported: &[Value]) {
 fn assert_events(state: &State, reported: &[Value]) {
     assert!(reported.len() >= 10);
     for event in reported {
-        let entry = state.journal.iter().find(|entry| event["index"] == entry.index);
+        let entry = state.event_log.iter().find(|entry| event["index"] == entry.index);
         let entry = entry.unwrap_or_else(|| panic!("this event is lost: {event}"));
         let kind = event["kind"].as_str().unwrap();
         let is_renamed = RENAMED_EVENTS.contains(&kind) && entry.kind == "routers_admitted";
@@ -151,7 +151,7 @@ async fn opens_whole(commit: &str, format: u32) -> Arc<Tier> {
     assert_eq!(early.format, if format < 3 { 0 } else { format });
     let (tier, state) = open(commit, "raft-snapshot").await;
     assert_eq!(state.format, format);
-    assert_eq!(state.journal.len(), JOURNAL_MAX);
+    assert_eq!(state.event_log.len(), EVENT_LOG_MAX);
     assert!(state.history.iter().any(|record| record.cause == Cause::PrimaryDown));
     tier
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::backup::{Archive, Coverage, Window};
+use quorate_model::backup::{Archive, ClusterBackups, Window};
 use quorate_model::cluster::EngineKind;
 use quorate_model::{Finding, UnixMillis};
 use quorate_planner::backup::{scratch_space, unreadable_objects};
@@ -57,7 +57,7 @@ impl Catalog {
         (newest.unreadable_objects > 0).then(|| unreadable_objects(cluster, newest.unreadable_objects))
     }
 
-    pub(super) fn coverage(&self, kind: Kind, cluster: &str) -> Coverage {
+    pub(super) fn coverage(&self, kind: Kind, cluster: &str) -> ClusterBackups {
         let times = self
             .snapshots
             .get(&(kind, cluster.to_owned()))
@@ -69,7 +69,7 @@ impl Catalog {
         );
         // Without binlogs, nothing between two base backups is restorable.
         let from = if kind == Kind::Mariadb { newest } else { oldest };
-        Coverage {
+        ClusterBackups {
             engine: match kind {
                 Kind::Mariadb => EngineKind::Mariadb,
                 Kind::Redis => EngineKind::Redis,
@@ -103,7 +103,7 @@ async fn snapshots(lineage: &Lineage) -> Result<BTreeMap<(Kind, String), Vec<Sna
 }
 
 /// Replaces the window with the one that the archive proves.
-pub(super) fn add_archive(coverage: &mut Coverage, state: ArchiveState, started: UnixMillis, now: UnixMillis) {
+pub(super) fn add_archive(coverage: &mut ClusterBackups, state: ArchiveState, started: UnixMillis, now: UnixMillis) {
     coverage.window = state.windows.last().map(|it| Window {
         from: it.from.time,
         to: it.to.time,

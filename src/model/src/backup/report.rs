@@ -29,7 +29,7 @@ pub struct Report {
     /// This lineage has no backup, but another one in the repository has. No job is scheduled until an operator restores or backs up.
     pub awaiting_restore: bool,
     /// What this lineage can restore. Empty until the worker has an order and has read the catalog.
-    pub clusters: Vec<Coverage>,
+    pub clusters: Vec<ClusterBackups>,
     /// The jobs of the current order.
     pub jobs: Vec<JobReport>,
     /// Further problems, such as a missing program.
@@ -38,7 +38,7 @@ pub struct Report {
 
 /// The backups of one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Coverage {
+pub struct ClusterBackups {
     /// Its engine.
     pub engine: EngineKind,
     /// Its name.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use serde::{Deserialize, Serialize};
 
 use super::{Engine, EngineKind, Job, JobId, JobState, Note, RecordChange, Shared};
-use crate::mariadb::{EventDetail, JOURNAL_MAX, JournalEntry, Pause};
+use crate::mariadb::{EVENT_LOG_MAX, EventDetail, EventLogEntry, Pause};
 use crate::{Epoch, OperationId, Refusal, Reply, UnixMillis};
 
 /// Jobs kept per cluster. The oldest finished job is dropped first.
@@ -30,7 +30,7 @@ pub struct Record<E: Engine> {
     /// Nodes in maintenance.
     pub maintenance: BTreeMap<String, Pause>,
     /// The latest events, oldest first.
-    pub events: Shared<VecDeque<JournalEntry>>,
+    pub events: Shared<VecDeque<EventLogEntry>>,
     /// Active and recent jobs.
     pub jobs: Shared<BTreeMap<JobId, Job<E::Job>>>,
     /// The engine's own facts.
@@ -54,7 +54,7 @@ pub struct Origin<'a> {
 
 impl Origin<'_> {
     /// Appends an event to a bounded event log.
-    pub(crate) fn log(&self, events: &mut VecDeque<JournalEntry>, note: Note) {
+    pub(crate) fn log(&self, events: &mut VecDeque<EventLogEntry>, note: Note) {
         let detail = EventDetail {
             node: None,
             warning: note.is_warning(),
@@ -64,10 +64,10 @@ impl Origin<'_> {
         if let Some(why) = self.why {
             what = format!("{what}: {why}");
         }
-        if events.len() >= JOURNAL_MAX {
+        if events.len() >= EVENT_LOG_MAX {
             events.pop_front();
         }
-        events.push_back(JournalEntry {
+        events.push_back(EventLogEntry {
             index: self.index,
             at: self.at,
             by: self.by.to_owned(),

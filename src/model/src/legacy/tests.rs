@@ -34,7 +34,10 @@ fn the_error_of_a_step_reaches_the_supervisor_also_with_an_unknown_kind() {
     let with = |kind| Progress::Stuck {
         epoch: Epoch(3),
         why: StuckReason {
-            step_error: Some(StepError { kind, number: Some(1227) }),
+            step_error: Some(StepError {
+                kind,
+                number: Some(1227),
+            }),
             ..StuckReason::from("refused")
         },
     };
@@ -142,7 +145,7 @@ fn event(state: &mut State, change: &Change) -> (Option<NodeId>, bool) {
         state.apply(index, &from_value::<Command>(command).unwrap()),
         Reply::Applied { index }
     );
-    let entry = state.journal.back().unwrap();
+    let entry = state.event_log.back().unwrap();
     assert_eq!(to_value(entry).unwrap().get("detail").is_some(), state.format >= 3);
     (entry.node(), entry.is_warning())
 }

@@ -8,8 +8,8 @@ mod nodes;
 
 use std::collections::BTreeMap;
 
-use crate::mariadb::state::{EpochRecord, EventDetail, JournalEntry, Operation, Pause};
-use crate::mariadb::{Admission, EventKind, Evidence, Gtid, GtidSet, HISTORY_MAX, JOURNAL_MAX, Phase, State, Term};
+use crate::mariadb::state::{EpochRecord, EventDetail, EventLogEntry, Operation, Pause};
+use crate::mariadb::{Admission, EVENT_LOG_MAX, EventKind, Evidence, Gtid, GtidSet, HISTORY_MAX, Phase, State, Term};
 use crate::{Cause, Change, Command, Epoch, Incarnation, NodeId, Refusal, Reply};
 
 /// An operator's acceptance of data loss applies only to a failover that begins within this many milliseconds.
@@ -22,13 +22,13 @@ impl State {
     /// are harmless (I1, I16).
     pub fn apply(&mut self, index: u64, command: &Command) -> Reply {
         self.index = index;
-        if let Some(first) = self.journal.iter().rev().find(|entry| entry.key == command.key) {
+        if let Some(first) = self.event_log.iter().rev().find(|entry| entry.key == command.key) {
             return Reply::Repeated { index: first.index };
         }
         match self.change(index, command) {
             Ok((kind, what)) => {
                 let detail = self.stores_codes().then(|| event_detail(&command.change));
-                self.journal.push_back(JournalEntry {
+                self.event_log.push_back(EventLogEntry {
                     index,
                     at: command.at,
                     by: command.by.clone(),
@@ -38,8 +38,8 @@ impl State {
                     what,
                     detail,
                 });
-                while self.journal.len() > JOURNAL_MAX {
-                    self.journal.pop_front();
+                while self.event_log.len() > EVENT_LOG_MAX {
+                    self.event_log.pop_front();
                 }
                 Reply::Applied { index }
             }

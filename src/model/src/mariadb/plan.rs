@@ -24,7 +24,7 @@ pub struct Plan {
     /// Deferred actions, with their conditions and deadlines.
     pub held_back: Vec<HeldBack>,
     /// The status of each node.
-    pub nodes: BTreeMap<NodeId, NodeVerdict>,
+    pub nodes: BTreeMap<NodeId, NodeAssessment>,
     /// Why writes are blocked; none while they succeed, or during a brief change of primary.
     pub blocked: Option<Blocked>,
     /// What would happen if the primary's machine were lost now.
@@ -100,7 +100,7 @@ pub enum NodeState {
 
 /// The planner's assessment of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeVerdict {
+pub struct NodeAssessment {
     /// Its role.
     pub role: NodeRole,
     /// Its condition.

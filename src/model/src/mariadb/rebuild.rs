@@ -76,7 +76,8 @@ pub enum RebuildStep {
     /// The copy is made consistent (`mariabackup --prepare`).
     Preparing,
     /// The copy is verified and replaces the old directory, which is quarantined.
-    Placing,
+    #[serde(rename = "placing")]
+    Installing,
 }
 
 impl RebuildProgress {
@@ -107,7 +108,7 @@ impl fmt::Display for RebuildStep {
             Self::Waiting => "waiting",
             Self::Copying => "copying",
             Self::Preparing => "preparing",
-            Self::Placing => "placing",
+            Self::Installing => "placing",
         })
     }
 }

@@ -12,7 +12,7 @@ use crate::{Cause, Epoch, Incarnation, NodeId, OperationId, UnixMillis, legacy};
 /// Epochs kept with their evidence; older ones are only in the event log.
 pub const HISTORY_MAX: usize = 64;
 /// Events kept; older ones are in the supervisors' own logs.
-pub const JOURNAL_MAX: usize = 1024;
+pub const EVENT_LOG_MAX: usize = 1024;
 
 /// The requester recorded for the planner's own changes.
 pub const PLANNER: &str = "planner";
@@ -74,7 +74,8 @@ pub struct State {
     /// The last epochs, oldest first.
     pub history: VecDeque<EpochRecord>,
     /// The latest events, oldest first.
-    pub journal: VecDeque<JournalEntry>,
+    #[serde(rename = "journal")]
+    pub event_log: VecDeque<EventLogEntry>,
 }
 
 impl State {
@@ -207,7 +208,7 @@ pub struct EpochRecord {
 
 /// The event that records one applied command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct JournalEntry {
+pub struct EventLogEntry {
     /// Log index.
     pub index: u64,
     /// When it was proposed.
@@ -236,7 +237,7 @@ pub struct EventDetail {
     pub warning: bool,
 }
 
-impl JournalEntry {
+impl EventLogEntry {
     /// Whether the event is of this kind.
     #[must_use]
     pub fn is(&self, kind: EventKind) -> bool {

@@ -107,7 +107,7 @@ pub struct AgentOrder {
 impl AgentOrder {
     /// The reason that automatic promotions are forbidden at `now`, if any.
     #[must_use]
-    pub fn automation_hold(&self, now: UnixMillis) -> Option<AutomationBlocker> {
+    pub fn automation_blocker(&self, now: UnixMillis) -> Option<AutomationBlocker> {
         if is_pause_active(self.paused.as_ref(), now) {
             return Some(AutomationBlocker::Paused);
         }

@@ -34,14 +34,14 @@ pub struct CopyIndex {
     /// The number of times that the copy was compacted.
     pub revision: u32,
     /// Whether the copy accepts writes.
-    pub access: Access,
+    pub writability: Writability,
     /// The highest id that is live both here and in another copy. Only needed if the subset omits that object.
     pub last_shared: Option<ObjectId>,
 }
 
 /// Whether a copy accepts writes. Surplus copies are quarantined in the order of these variants.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Access {
+pub enum Writability {
     /// Permanently unwritable: [`Damage::Torn`](super::Damage::Torn). A write would fail and still extend the file.
     Torn,
     /// Temporarily unwritable: the disk is full, or quarantining the copy was interrupted.
@@ -83,7 +83,7 @@ impl CopyIndex {
 pub fn missing_objects(copies: &CopyIndexes) -> Vec<MissingObject<'_>> {
     let deleted = |object| copies.values().any(|copy| copy.deleted.contains(&object));
     let mut found = BTreeMap::new();
-    for (server_addr, copy) in copies.iter().filter(|(_, copy)| copy.access != Access::Torn) {
+    for (server_addr, copy) in copies.iter().filter(|(_, copy)| copy.writability != Writability::Torn) {
         for (from, other) in copies {
             let lacking_objects = copy.lacking_objects(other);
             for (object, location) in lacking_objects.filter(|(object, _)| !deleted(*object)) {
@@ -103,7 +103,9 @@ pub fn missing_objects(copies: &CopyIndexes) -> Vec<MissingObject<'_>> {
 /// its data.
 #[must_use]
 pub fn missed_deletions(copies: &CopyIndexes) -> Vec<MissingObject<'_>> {
-    let writable = copies.iter().filter(|(_, copy)| copy.access == Access::Writable);
+    let writable = copies
+        .iter()
+        .filter(|(_, copy)| copy.writability == Writability::Writable);
     let all = writable.flat_map(|(server_addr, copy)| copy.live.keys().map(move |object| (server_addr, *object)));
     let missed = all.filter_map(|(server_addr, object)| {
         let (from, location) = copies
@@ -129,7 +131,7 @@ pub struct SurplusCopy<'a> {
 }
 
 /// Chooses which surplus copy among `candidate_servers` to quarantine. It prefers a copy whose removal needs no write to an
-/// unwritable copy, then goes by [`Access`], then by the fewest objects to transfer.
+/// unwritable copy, then goes by [`Writability`], then by the fewest objects to transfer.
 ///
 /// The remaining copies receive every object that is not known to be deleted. Compaction erases the record of
 /// deletions, so an object that is only in copies with an older revision, and in fewer than `required_copies`, is assumed to
@@ -169,12 +171,13 @@ pub fn surplus_copy<'a>(
         }
     }
     counts.retain(|object, (count, _, _)| *count >= required_copies && !deleted(object));
-    let access = |server_addr: &str| copies.get(server_addr).map(|copy| copy.access).unwrap_or_default();
-    let any_intact = copies.values().any(|copy| copy.access != Access::Torn);
+    let writability = |server_addr: &str| copies.get(server_addr).map(|copy| copy.writability).unwrap_or_default();
+    let any_intact = copies.values().any(|copy| copy.writability != Writability::Torn);
     let plan_removal = |server_addr: &'a String| {
         // Torn copies are removed one after another, so only the intact copies must receive everything.
-        let is_also_removed =
-            move |copy: &CopyIndex| any_intact && copy.access == Access::Torn && access(server_addr) == Access::Torn;
+        let is_also_removed = move |copy: &CopyIndex| {
+            any_intact && copy.writability == Writability::Torn && writability(server_addr) == Writability::Torn
+        };
         let others = || {
             copies
                 .iter()
@@ -212,10 +215,10 @@ pub fn surplus_copy<'a>(
             let is_blocked = surplus_copy
                 .transfers
                 .iter()
-                .any(|it| access(it.server_addr) != Access::Writable);
+                .any(|it| writability(it.server_addr) != Writability::Writable);
             (
                 is_blocked,
-                access(surplus_copy.server_addr),
+                writability(surplus_copy.server_addr),
                 surplus_copy.transfers.len(),
                 unique_objects(surplus_copy),
             )
@@ -296,11 +299,11 @@ mod tests {
     #[test]
     fn nothing_is_written_to_a_copy_that_takes_no_writes() {
         let holders = ["a", "b", "c"].map(ToOwned::to_owned);
-        let chosen = |access, live: &[ObjectId]| {
+        let chosen = |writability, live: &[ObjectId]| {
             let all = copies([
                 copy(&[1, 7], &[]),
                 CopyIndex {
-                    access,
+                    writability,
                     ..copy(live, &[])
                 },
                 copy(&[1, 2, 3], &[]),
@@ -309,11 +312,11 @@ mod tests {
             assert!(found.transfers.iter().all(|it| it.server_addr != "b"), "{found:?}");
             found.server_addr.to_owned()
         };
-        for access in [Access::Torn, Access::ReadOnly, Access::MarkedReadOnly] {
-            assert_eq!(chosen(access, &[1, 2, 3]), "b");
+        for writability in [Writability::Torn, Writability::ReadOnly, Writability::MarkedReadOnly] {
+            assert_eq!(chosen(writability, &[1, 2, 3]), "b");
         }
-        assert_eq!(chosen(Access::ReadOnly, &[1, 2, 3, 7]), "b");
-        assert_ne!(chosen(Access::MarkedReadOnly, &[1, 2, 3, 7]), "b");
+        assert_eq!(chosen(Writability::ReadOnly, &[1, 2, 3, 7]), "b");
+        assert_ne!(chosen(Writability::MarkedReadOnly, &[1, 2, 3, 7]), "b");
     }
 
     #[test]

@@ -46,14 +46,14 @@ impl StepCost {
 
 /// The load that running repair steps put on each server.
 #[derive(Debug, Clone, Default)]
-pub struct RepairSlots {
+pub struct RepairLimiter {
     load: BTreeMap<(String, Queue), usize>,
     /// Volumes with a started step, and its cost. A second step for one of them would have been planned without the
     /// result of the first.
     volumes: BTreeMap<VolumeId, StepCost>,
 }
 
-impl RepairSlots {
+impl RepairLimiter {
     /// Starts a step, unless one of its servers is busy, or its volume has had a step and is not yet
     /// [released](Self::release). `rate` is the step's limit in bytes per second; 0: no limit.
     pub fn begin(&mut self, step: &Step, rate: u64) -> bool {
@@ -123,13 +123,13 @@ mod tests {
     fn a_server_has_one_copy_with_a_budget_or_two_without() {
         for (rate, expected) in [(1, 1), (0, 2)] {
             let mut copies = (0..3).map(|volume| copy(volume, rate)).collect();
-            assert_eq!(RepairSlots::default().begin_all(&mut copies).len(), expected);
+            assert_eq!(RepairLimiter::default().begin_all(&mut copies).len(), expected);
         }
     }
 
     #[test]
     fn copies_do_not_overtake_a_step_that_needs_the_whole_server() {
-        let mut busy = RepairSlots::default();
+        let mut busy = RepairLimiter::default();
         let running = busy.begin_all(&mut vec![copy(1, 0)]);
         let holders = vec!["a".to_owned(), "b".to_owned()];
         let whole = (Step::Reconcile { volume: 2, holders }, 0);
@@ -142,7 +142,7 @@ mod tests {
     /// Volumes with a single copy waited for minutes behind one of a bucket with `--rate 1`.
     #[test]
     fn a_slow_copy_holds_up_only_those_of_its_budget() {
-        let mut busy = RepairSlots::default();
+        let mut busy = RepairLimiter::default();
         assert!(busy.begin(&copy(1, 1).0, 1));
         let mut waiting = vec![copy(2, 1), copy(3, 50), copy(4, 0)];
         assert_eq!(busy.begin_all(&mut waiting), [copy(3, 50), copy(4, 0)]);
@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn a_volume_gets_another_step_only_from_a_look_after_its_last() {
         let holders = vec!["a".to_owned(), "b".to_owned()];
-        let (mut busy, step) = (RepairSlots::default(), Step::Reconcile { volume: 1, holders });
+        let (mut busy, step) = (RepairLimiter::default(), Step::Reconcile { volume: 1, holders });
         for _ in 0..2 {
             assert!(busy.begin(&step, 0));
             busy.end(&step);

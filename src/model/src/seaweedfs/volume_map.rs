@@ -130,7 +130,7 @@ impl<T: Clone> VolumeMap<T> {
     /// The value of a volume, which is created if there is none.
     pub fn get_or_insert_with(&mut self, id: VolumeId, create: impl FnOnce() -> T) -> &mut T {
         let (table, page) = table_and_page(id);
-        let page = slot(slot(&mut self.tables, table), page).get_or_insert_with(|| Page {
+        let page = element_at(element_at(&mut self.tables, table), page).get_or_insert_with(|| Page {
             present: 0,
             entries: Arc::default(),
         });
@@ -184,11 +184,11 @@ impl<T: Clone> VolumeMap<T> {
     }
 }
 
-fn slot<T: Default>(slots: &mut Vec<T>, index: usize) -> &mut T {
-    if slots.len() <= index {
-        slots.resize_with(index + 1, T::default);
+fn element_at<T: Default>(elements: &mut Vec<T>, index: usize) -> &mut T {
+    if elements.len() <= index {
+        elements.resize_with(index + 1, T::default);
     }
-    &mut slots[index]
+    &mut elements[index]
 }
 
 impl<T> Default for VolumeMap<T> {

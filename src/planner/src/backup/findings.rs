@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::backup::{Backup, Coverage, Report, Routine};
+use quorate_model::backup::{Backup, ClusterBackups, Report, Routine};
 use quorate_model::cluster::Record;
 use quorate_model::{Bytes, Finding, UnixMillis};
 
@@ -80,7 +80,7 @@ fn repository_fault(report: &Report) -> Option<Fault<'_>> {
     }
 }
 
-fn cluster_faults(cluster: &Coverage, interval_s: u32, now: UnixMillis) -> Vec<Fault<'_>> {
+fn cluster_faults(cluster: &ClusterBackups, interval_s: u32, now: UnixMillis) -> Vec<Fault<'_>> {
     let Some(last) = cluster.last_backup else {
         return vec![Fault::NeverBackedUp(cluster)];
     };

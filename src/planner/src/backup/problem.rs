@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::backup::Coverage;
+use quorate_model::backup::ClusterBackups;
 use quorate_model::cluster::JobState;
 use quorate_model::{Bytes, Finding, FindingCode, Severity};
 
@@ -36,15 +36,15 @@ pub(super) enum Fault<'a> {
     DrillFailed {
         detail: &'a str,
     },
-    NeverBackedUp(&'a Coverage),
+    NeverBackedUp(&'a ClusterBackups),
     BackupStale {
-        cluster: &'a Coverage,
+        cluster: &'a ClusterBackups,
         age_ms: u64,
         interval_s: u32,
     },
-    ArchiveWithoutBase(&'a Coverage),
+    ArchiveWithoutBase(&'a ClusterBackups),
     ArchiveBehind {
-        cluster: &'a Coverage,
+        cluster: &'a ClusterBackups,
         lag_ms: u64,
         error: Option<&'a str>,
     },

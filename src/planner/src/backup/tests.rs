@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use quorate_model::backup::{
-    ATTEMPTS_MAX, Archive, Backup, Change, Coverage, Find, Finished, JobOutcome, JobReport, OUTPUT_BYTES_MAX, Report,
-    Spec, Task, Worker,
+    ATTEMPTS_MAX, Archive, Backup, Change, ClusterBackups, Find, Finished, JobOutcome, JobReport, OUTPUT_BYTES_MAX,
+    Report, Spec, Task, Worker,
 };
 use quorate_model::cluster::{EngineKind, JobId, JobState, Note, Origin, Record, RecordChange};
 use quorate_model::{OperationId, Reply, UnixMillis};
@@ -25,7 +25,7 @@ struct Tier {
 
 impl Tier {
     fn new() -> Self {
-        let coverage = Coverage {
+        let coverage = ClusterBackups {
             engine: EngineKind::Mariadb,
             cluster: "main".to_owned(),
             backups: 1,

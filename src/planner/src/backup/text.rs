@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use quorate_model::backup::{Coverage, OUTPUT_BYTES_MAX};
+use quorate_model::backup::{ClusterBackups, OUTPUT_BYTES_MAX};
 use quorate_model::{Finding, FindingCode, Severity};
 
 use super::problem::{Abort, Fault, Problem};
@@ -38,7 +38,7 @@ impl From<Fault<'_>> for Problem {
 }
 
 fn problem(fault: Fault<'_>) -> String {
-    let name = |it: &Coverage| format!("{} cluster `{}`", it.engine, it.cluster);
+    let name = |it: &ClusterBackups| format!("{} cluster `{}`", it.engine, it.cluster);
     match fault {
         Fault::WorkerDown => "no backup worker is connected".to_owned(),
         Fault::RepositoryUnusable { repository, error } => {

@@ -235,7 +235,7 @@ pub(crate) fn has_cancellable_rebuild(view: &ClusterView<'_>, node: &NodeId) -> 
     };
     let is_untouched = view
         .rebuild_progress(node)
-        .is_none_or(|copy| copy.step != RebuildStep::Placing);
+        .is_none_or(|copy| copy.step != RebuildStep::Installing);
     let is_optional = rebuild.by != PLANNER && !rebuild.accept_loss;
     is_optional && is_untouched && report.incarnation == rebuild.incarnation && !report.pristine
 }

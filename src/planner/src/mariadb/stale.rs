@@ -5,7 +5,7 @@
 //! data.
 
 use quorate_model::mariadb::{
-    self as model, AgentReport, ClusterSpec, NodeRole, NodeState, NodeVerdict, Observations, Phase, Plan, Progress,
+    self as model, AgentReport, ClusterSpec, NodeAssessment, NodeRole, NodeState, Observations, Phase, Plan, Progress,
     State,
 };
 use quorate_model::{Moment, NodeId};
@@ -95,11 +95,11 @@ fn is_ahead(state: &State, report: &AgentReport) -> bool {
 }
 
 /// The node's role and condition, without the parts that depend on the log.
-fn as_reported(view: &ClusterView<'_>, node: &NodeId) -> NodeVerdict {
+fn as_reported(view: &ClusterView<'_>, node: &NodeId) -> NodeAssessment {
     let from_log = assess_node(view, node);
     let running = view.fresh_report(node).filter(|report| server_facts(report).is_some());
     let Some(report) = running.filter(|_| view.stall(node).is_none()) else {
-        return NodeVerdict {
+        return NodeAssessment {
             role: NodeRole::None,
             ..from_log
         };
@@ -109,7 +109,7 @@ fn as_reported(view: &ClusterView<'_>, node: &NodeId) -> NodeVerdict {
         Progress::Following { epoch, source } => (NodeRole::Replica, NodeNote::ReportsFollowing(source, *epoch)),
         _ => (NodeRole::None, NodeNote::ReportsPromise(report.promised)),
     };
-    NodeVerdict {
+    NodeAssessment {
         role,
         state: NodeState::Unknown,
         stuck: None,

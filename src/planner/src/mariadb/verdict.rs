@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_model::mariadb::{
-    AgentReport, FaultKind, GtidSet, IoThread, NodeRole, NodeState, NodeVerdict, Phase, Progress, RebuildProgress,
+    AgentReport, FaultKind, GtidSet, IoThread, NodeAssessment, NodeRole, NodeState, Phase, Progress, RebuildProgress,
     RebuildStep, ReplicationError, ReplicationErrorKind, ServerFacts, ServerState, StuckCode,
 };
 use quorate_model::{CodeGroup, Finding, FindingCode, NodeId};
@@ -23,7 +23,7 @@ const STUCK_AFTER: Duration = Duration::from_secs(2);
 const LAG_READING_AGE_MAX: Duration = Duration::from_secs(2);
 
 /// The role and condition of every declared node.
-pub(crate) fn assess_nodes(view: &ClusterView<'_>) -> BTreeMap<NodeId, NodeVerdict> {
+pub(crate) fn assess_nodes(view: &ClusterView<'_>) -> BTreeMap<NodeId, NodeAssessment> {
     view.spec
         .nodes
         .keys()
@@ -32,10 +32,10 @@ pub(crate) fn assess_nodes(view: &ClusterView<'_>) -> BTreeMap<NodeId, NodeVerdi
 }
 
 /// The role and condition of one node.
-pub(crate) fn assess_node(view: &ClusterView<'_>, node: &NodeId) -> NodeVerdict {
+pub(crate) fn assess_node(view: &ClusterView<'_>, node: &NodeId) -> NodeAssessment {
     let Some(report) = view.report(node) else {
         let is_primary = view.state.primary.as_ref() == Some(node);
-        return NodeVerdict {
+        return NodeAssessment {
             role: if is_primary { NodeRole::Primary } else { NodeRole::None },
             state: NodeState::Unknown,
             stuck: None,
@@ -48,7 +48,7 @@ pub(crate) fn assess_node(view: &ClusterView<'_>, node: &NodeId) -> NodeVerdict 
     let facts = server_facts(report);
     let (state, note) = condition(view, node, report);
     let age = view.response_age(node);
-    NodeVerdict {
+    NodeAssessment {
         role: role(view, node, report),
         state,
         stuck: stuck_code(view, node, report).filter(|_| state == NodeState::Stuck),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{RepairSlots, Step};
+use quorate_model::seaweedfs::{RepairLimiter, Step};
 
 /// The most steps that an estimate simulates, since the cost is quadratic.
 const SAMPLE_MAX: usize = 512;
@@ -39,7 +39,7 @@ pub fn estimate(steps: &[&Step], limit: impl Fn(&Step) -> u64) -> Estimate {
 pub fn duration(steps: &[&Step], bytes_per_second: impl Fn(&Step) -> u64) -> Duration {
     let step_duration =
         |step: &Step| Duration::from_secs_f64(step.bytes() as f64 / bytes_per_second(step).max(1) as f64);
-    let (mut limiter, mut now) = (RepairSlots::default(), Duration::ZERO);
+    let (mut limiter, mut now) = (RepairLimiter::default(), Duration::ZERO);
     let (mut waiting, mut running) = (steps.to_vec(), Vec::new());
     loop {
         running.extend(

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::{Strategy, any, proptest};
 use proptest::{prop_assert, prop_assert_eq};
 use quorate_model::seaweedfs::{
-    FailureDomain, HealthReport, Placement, Policies, Policy, RepairSlots, ServerLocation, Step, Topology, Volume,
+    FailureDomain, HealthReport, Placement, Policies, Policy, RepairLimiter, ServerLocation, Step, Topology, Volume,
     VolumeId, VolumeMap, VolumeServer,
 };
 use quorate_model::{Moment, Severity};
@@ -62,7 +62,7 @@ fn look(topology: &Topology, policies: &Policies) -> HealthReport {
 
 /// What a round begins at once, if no rate is set.
 fn together(steps: impl Iterator<Item = Step>) -> Vec<Step> {
-    let begun = RepairSlots::default().begin_all(&mut steps.map(|step| (step, 0)).collect());
+    let begun = RepairLimiter::default().begin_all(&mut steps.map(|step| (step, 0)).collect());
     begun.into_iter().map(|(step, _)| step).collect()
 }
 

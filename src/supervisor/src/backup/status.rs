@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_api::rest::{BackupClusterView, BackupRunView, BackupStatus, EngineView, FindingView, PauseView};
-use quorate_model::backup::{Backup, Change, Coverage, History, Report, Routine};
+use quorate_model::backup::{Backup, Change, ClusterBackups, History, Report, Routine};
 use quorate_model::cluster::{EngineKind, Note, RecordChange};
 use quorate_model::{Finding, FindingCode, Moment, Severity};
 use quorate_planner::backup::{Problem, findings, is_restoring, next_backup};
@@ -102,7 +102,7 @@ fn run(last: History) -> Option<BackupRunView> {
     })
 }
 
-fn cluster(coverage: &Coverage) -> BackupClusterView {
+fn cluster(coverage: &ClusterBackups) -> BackupClusterView {
     let archive = coverage.archive.as_ref();
     BackupClusterView {
         engine: match coverage.engine {

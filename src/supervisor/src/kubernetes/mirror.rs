@@ -10,7 +10,7 @@ use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_kubernetes::{Kubernetes, KubernetesError, PodView};
 use quorate_model::cluster::Engine as _;
-use quorate_model::mariadb::{JournalEntry, RouterReport};
+use quorate_model::mariadb::{EventLogEntry, RouterReport};
 use quorate_model::{ClusterId, Moment, RouterId};
 use quorate_raft::{Node, Role};
 use tokio::sync::{mpsc, oneshot};
@@ -139,7 +139,7 @@ impl KubernetesPublisher {
                 }
                 if self.config.events && !nodes.is_empty() {
                     let state = self.node.state().mariadb(id).cloned().unwrap_or_default();
-                    failures.extend(self.publish(&state.journal, &nodes, progress).await.err());
+                    failures.extend(self.publish(&state.event_log, &nodes, progress).await.err());
                 }
             }
             if !self.is_leader() || failures.iter().any(KubernetesError::is_outage) {
@@ -226,7 +226,7 @@ impl KubernetesPublisher {
     /// the API server is unavailable.
     async fn publish(
         &self,
-        journal: &VecDeque<JournalEntry>,
+        journal: &VecDeque<EventLogEntry>,
         nodes: &[&PodView],
         progress: &mut PublishedState,
     ) -> Result<(), KubernetesError> {

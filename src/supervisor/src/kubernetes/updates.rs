@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use quorate_kubernetes::{Event, PodView};
-use quorate_model::mariadb::{EventKind, JournalEntry};
+use quorate_model::mariadb::{EventKind, EventLogEntry};
 
 /// Label with the role of a database pod.
 pub(super) const ROLE_LABEL: &str = "quorate.io/role";
@@ -39,7 +39,7 @@ pub(super) fn silent(routers: &BTreeMap<String, bool>) -> impl Iterator<Item = &
 }
 
 /// The Kubernetes events for a journal entry: one on the pods' owner, and one on each pod that it concerns.
-pub(super) fn events(pods: &[&PodView], entry: &JournalEntry) -> Vec<Event> {
+pub(super) fn events(pods: &[&PodView], entry: &EventLogEntry) -> Vec<Event> {
     let Some((reason, warning)) = reason(entry) else {
         return Vec::new();
     };
@@ -63,7 +63,7 @@ pub(super) fn events(pods: &[&PodView], entry: &JournalEntry) -> Vec<Event> {
 }
 
 /// The Kubernetes event reason for an entry, and whether it is a warning. None for bookkeeping entries.
-fn reason(entry: &JournalEntry) -> Option<(String, bool)> {
+fn reason(entry: &EventLogEntry) -> Option<(String, bool)> {
     let capitalize = |word: &str| {
         word.split_at_checked(1)
             .map(|(first, rest)| first.to_uppercase() + rest)

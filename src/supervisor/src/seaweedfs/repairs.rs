@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use quorate_api::rest::RunningView;
 use quorate_model::cluster::Note;
-use quorate_model::seaweedfs::{Change, Goal, Removal, RepairSlots, Step, Topology, VolumeId};
+use quorate_model::seaweedfs::{Change, Goal, Removal, RepairLimiter, Step, Topology, VolumeId};
 use quorate_model::{FindingCode, Moment};
 use quorate_planner::seaweedfs::{PlannerState, RETRY_AFTER};
 
@@ -38,7 +38,7 @@ pub(super) struct Repairs {
     /// Steps stay here until a survey shows their result.
     started: BTreeMap<VolumeId, StartedStep>,
     /// The load that running steps put on each server.
-    server_load: RepairSlots,
+    server_load: RepairLimiter,
     busy_since: Moment,
     is_due: bool,
     not_before: Moment,

@@ -7,7 +7,7 @@ use quorate_api::link::{FromSupervisor, Peer, ToSupervisor, receive, send};
 use quorate_api::rest::{AdoptEventRequest, ErrorCode, Health, JobStateView, JobView};
 use quorate_api::tls::Role;
 use quorate_model::UnixMillis;
-use quorate_model::backup::{Coverage, JobOutcome, JobReport, Order, Report};
+use quorate_model::backup::{ClusterBackups, JobOutcome, JobReport, Order, Report};
 use quorate_model::cluster::{EngineKind, JobState};
 use quorate_supervisor::Config;
 use quorate_supervisor::config::{BackupConfig, RaftProfile, SeaweedfsConfig};
@@ -48,7 +48,7 @@ struct Worker {
 
 impl Worker {
     fn start(group: &Group, instance: u64, awaiting_restore: bool) -> Self {
-        let coverage = Coverage {
+        let coverage = ClusterBackups {
             engine: EngineKind::Seaweedfs,
             cluster: "store".to_owned(),
             backups: 1,

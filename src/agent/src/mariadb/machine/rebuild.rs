@@ -5,7 +5,7 @@
 //! in place unless it was already exchanged. Invariant: no server starts while a rebuild may be using the data
 //! directory.
 //!
-//! `boot` numbers the runs of the server process. `Placing` is the stage that verifies the copy and installs it.
+//! `boot` numbers the runs of the server process. `Installing` is the stage that verifies the copy and installs it.
 
 use std::time::Duration;
 
@@ -125,7 +125,7 @@ impl Machine {
             (RebuildStep::Waiting, None) => format!("about to copy the data of {source}"),
             (RebuildStep::Copying, _) => format!("copying the data of {source}"),
             (RebuildStep::Preparing, _) => "making the copied data consistent".to_owned(),
-            (RebuildStep::Placing, _) => "checking the copied data and putting it in place".to_owned(),
+            (RebuildStep::Installing, _) => "checking the copied data and putting it in place".to_owned(),
         };
         Some(Progress::Busy { epoch, activity })
     }

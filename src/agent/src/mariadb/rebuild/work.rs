@@ -162,7 +162,7 @@ impl RebuildWorker {
             }
         };
         // This cannot be cancelled, because the state machine must learn which directory is in place.
-        reporter.step = RebuildStep::Placing;
+        reporter.step = RebuildStep::Installing;
         reporter.report().await;
         blocking(move || install_copy(&home).map_err(RebuildError::files(&home))).await?;
         self.context.connector.reset_log_state().await;
@@ -208,13 +208,13 @@ impl RebuildWorker {
             limit: START_TIMEOUT,
         };
         // Starts a server on the copy to set its GTID position, and stops it again.
-        reporter.during(RebuildStep::Placing, adopt(adoption)).await?;
+        reporter.during(RebuildStep::Installing, adopt(adoption)).await?;
 
         let recording = self.record_errant_transactions(job, &tools, state, replaced.as_ref(), &identity);
-        reporter.during(RebuildStep::Placing, recording).await?;
+        reporter.during(RebuildStep::Installing, recording).await?;
         let (run_as, final_identity) = (self.context.launch.run_as.clone(), identity.clone());
         let marking_complete = blocking(move || Ok(mark_complete(&datadir, &final_identity, run_as.as_deref())?));
-        reporter.during(RebuildStep::Placing, marking_complete).await?;
+        reporter.during(RebuildStep::Installing, marking_complete).await?;
         Ok(identity)
     }
 

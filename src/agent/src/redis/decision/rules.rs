@@ -208,7 +208,7 @@ impl Rules<'_> {
 
     /// The pause or other setting in the order that forbids automatic promotions, if any.
     fn blocker(self) -> Option<AutomationBlocker> {
-        self.order.automation_hold(self.now)
+        self.order.automation_blocker(self.now)
     }
 
     fn restart(self, takeover: &Step, files: &DataDirState, observations: &Observations) -> Option<Restart> {

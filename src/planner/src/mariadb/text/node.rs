@@ -170,7 +170,7 @@ fn rebuild_progress(f: &mut Formatter<'_>, progress: &RebuildProgress) -> fmt::R
         }
         RebuildStep::Copying => write!(f, "{step} from {source}: {copied}"),
         RebuildStep::Waiting => write!(f, "waiting to copy from {source}"),
-        RebuildStep::Preparing | RebuildStep::Placing => write!(f, "{step} the copy of {source}"),
+        RebuildStep::Preparing | RebuildStep::Installing => write!(f, "{step} the copy of {source}"),
     }?;
     if let Some(left) = progress.remaining() {
         write!(f, ", about {} s left", left.as_secs())?;

@@ -127,7 +127,7 @@ impl Machine {
         // A removed cluster has no state that could include it.
         let removed = self.is_proposing(|change| matches!(change, Change::Removed { .. }));
         let applied = if removed { u64::MAX } else { self.state.index };
-        let mut journal = self.state.journal.iter().rev().take(JOURNAL_SEARCH_DEPTH);
+        let mut journal = self.state.event_log.iter().rev().take(JOURNAL_SEARCH_DEPTH);
         let find = |key: &OperationId| journal.find(|entry| entry.key == *key).map(|entry| entry.index);
         if let Some((index, in_flight)) = self.proposals.finish_if_applied(applied, find) {
             let done = Done::Committed {

@@ -4,14 +4,14 @@ use std::collections::VecDeque;
 
 use quorate_api::rest::{EngineView, EventPage, EventView};
 use quorate_model::Tier;
-use quorate_model::mariadb::{JOURNAL_MAX, JournalEntry};
+use quorate_model::mariadb::{EVENT_LOG_MAX, EventLogEntry};
 
 use crate::rest::cluster_ref::ClusterRef;
 
 /// A cluster's journal, or the supervisors' own.
 struct Journal<'a> {
     cluster: Option<&'a ClusterRef>,
-    entries: &'a VecDeque<JournalEntry>,
+    entries: &'a VecDeque<EventLogEntry>,
 }
 
 /// The journals that a request reads.
@@ -26,8 +26,8 @@ impl EventSources {
     /// The first events after a log index, or else the newest ones.
     pub(in crate::rest) fn page(&self, tier: &Tier, after: Option<u64>, limit: usize) -> EventPage {
         let journals = self.clusters.iter().filter_map(|cluster| {
-            let entries: &VecDeque<JournalEntry> = match cluster.engine {
-                EngineView::Mariadb => &tier.mariadb(&cluster.id)?.journal,
+            let entries: &VecDeque<EventLogEntry> = match cluster.engine {
+                EngineView::Mariadb => &tier.mariadb(&cluster.id)?.event_log,
                 EngineView::Redis => &tier.redis_records.get(&cluster.id)?.events,
                 EngineView::Seaweedfs => &tier.seaweedfs_records.get(&cluster.id)?.events,
                 EngineView::Backup => &tier.backup_records.get(&cluster.id)?.events,
@@ -55,7 +55,7 @@ fn merge(journals: &[Journal<'_>], after: Option<u64>, limit: usize) -> EventPag
             Some(after) => entries.partition_point(|entry| entry.index <= after),
             None => entries.len().saturating_sub(limit),
         };
-        let oldest = entries.front().filter(|_| entries.len() >= JOURNAL_MAX);
+        let oldest = entries.front().filter(|_| entries.len() >= EVENT_LOG_MAX);
         gap |= oldest
             .zip(after)
             .is_some_and(|(oldest, after)| oldest.index > after + 1);
@@ -84,7 +84,7 @@ fn merge(journals: &[Journal<'_>], after: Option<u64>, limit: usize) -> EventPag
     }
 }
 
-fn event(entry: &JournalEntry, cluster: Option<&ClusterRef>) -> EventView {
+fn event(entry: &EventLogEntry, cluster: Option<&ClusterRef>) -> EventView {
     // The log stores an event of the tier with its first MariaDB cluster.
     let cluster = cluster.filter(|_| entry.by != crate::inference::AUTHOR);
     EventView {
@@ -110,7 +110,7 @@ mod tests {
     fn page(journals: &[Vec<u64>], after: Option<u64>, limit: usize) -> EventPage {
         let entry = |index: &u64| {
             let entry = json!({"index": index, "at": 0, "by": "", "key": "", "epoch": 0, "kind": "", "what": ""});
-            serde_json::from_value::<JournalEntry>(entry).unwrap()
+            serde_json::from_value::<EventLogEntry>(entry).unwrap()
         };
         let all: Vec<VecDeque<_>> = journals.iter().map(|it| it.iter().map(entry).collect()).collect();
         let journals: Vec<_> = all.iter().map(|entries| Journal { cluster: None, entries }).collect();
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn dropped_events_of_any_cluster_are_a_gap() {
-        let journals = [vec![1, 2], (50..).take(JOURNAL_MAX).collect()];
+        let journals = [vec![1, 2], (50..).take(EVENT_LOG_MAX).collect()];
         assert!(page(&journals, Some(1), 10).gap);
         assert!(!page(&journals, Some(49), 10).gap);
     }

@@ -11,8 +11,8 @@ use quorate_api::rest::{
     SupervisorStatus,
 };
 use quorate_model::mariadb::{
-    Admission, Blocked, ClusterSpec, NodeRole, NodeState, NodeVerdict, Phase, Plan, Progress, Rebuild, RebuildProgress,
-    RebuildStep, State,
+    Admission, Blocked, ClusterSpec, NodeAssessment, NodeRole, NodeState, Phase, Plan, Progress, Rebuild,
+    RebuildProgress, RebuildStep, State,
 };
 use quorate_model::{FindingCode, Moment, NodeId, RouterId, Severity, SupervisorId, UnixMillis};
 
@@ -164,7 +164,7 @@ fn rebuild(machine: &Machine, node: &NodeId, rebuild: &Rebuild) -> RebuildView {
             None | Some(RebuildStep::Waiting) => RebuildStepView::Waiting,
             Some(RebuildStep::Copying) => RebuildStepView::Copying,
             Some(RebuildStep::Preparing) => RebuildStepView::Preparing,
-            Some(RebuildStep::Placing) => RebuildStepView::Placing,
+            Some(RebuildStep::Installing) => RebuildStepView::Placing,
         },
         copied: progress.map_or(0, |progress| progress.copied),
         total: progress.map_or(0, |progress| progress.total),
@@ -174,7 +174,7 @@ fn rebuild(machine: &Machine, node: &NodeId, rebuild: &Rebuild) -> RebuildView {
     }
 }
 
-const fn role(assessment: &NodeVerdict) -> NodeRoleView {
+const fn role(assessment: &NodeAssessment) -> NodeRoleView {
     match assessment.role {
         NodeRole::Primary => NodeRoleView::Primary,
         NodeRole::Replica => NodeRoleView::Replica,
@@ -182,7 +182,7 @@ const fn role(assessment: &NodeVerdict) -> NodeRoleView {
     }
 }
 
-const fn condition(assessment: &NodeVerdict) -> NodeStateView {
+const fn condition(assessment: &NodeAssessment) -> NodeStateView {
     match assessment.state {
         NodeState::Healthy => NodeStateView::Healthy,
         NodeState::Joining => NodeStateView::Joining,
