@@ -13,8 +13,8 @@ use tokio::time::sleep;
 use crate::bar::PromotionBar;
 use crate::node_connection::{NodeConnection, find};
 use crate::parse::{Info, replication};
-use crate::timeouts::{PAUSE_MAX, POLL_EVERY, POLLS_MAX, REPLY_TIMEOUT, STEP_MAX};
-use crate::uncoded::UncodedError;
+use crate::timeouts::{PAUSE_MAX, POLL_EVERY, POLLS_MAX, REPLY_TIMEOUT, STEP_TIMEOUT};
+use crate::uncoded::ErrReplyKind;
 use crate::{Client, StepError};
 
 /// Whether a replica without a complete copy may take over.
@@ -44,21 +44,21 @@ impl Client {
                 let mut connection = self.connection(on, observations, REPLY_TIMEOUT).await?;
                 match connection.cluster(&["FORGET", node.as_str()]).await {
                     // The node has already forgotten it.
-                    Err(error) if error.is(UncodedError::UnknownNode) => Ok(()),
+                    Err(error) if error.is(ErrReplyKind::UnknownNode) => Ok(()),
                     outcome => outcome.map(drop),
                 }
             }
             Step::Replicate { node, master } => {
-                let mut connection = self.connection(node, observations, STEP_MAX).await?;
+                let mut connection = self.connection(node, observations, STEP_TIMEOUT).await?;
                 connection.cluster(&["REPLICATE", master.as_str()]).await.map(drop)
             }
             Step::SetStable { node, slot } => self.set_stable(node, *slot, observations).await,
             Step::FinishMigration { slot, from, to, winner } => {
-                let mut mover = self.slot_migrator(from, to, observations).await?;
+                let mut migrator = self.slot_migrator(from, to, observations).await?;
                 // After a failover either side may have lost its migration flag. The source would then accept writes
                 // that the end of the migration deletes.
                 self.reopen(*slot, from, to, observations).await?;
-                mover.finish(&[*slot], *winner).await.map(drop)
+                migrator.finish(&[*slot], *winner).await.map(drop)
             }
             Step::ReopenMigration { slot, from, to } => self.reopen(*slot, from, to, observations).await,
             Step::ReturnKeys { slot, from, to } => {
@@ -71,7 +71,7 @@ impl Client {
                 self.set_stable(from, *slot, observations).await
             }
             Step::Reset { node } => {
-                let mut connection = self.connection(node, observations, STEP_MAX).await?;
+                let mut connection = self.connection(node, observations, STEP_TIMEOUT).await?;
                 connection.cluster(&["RESET", "HARD"]).await?;
                 // A reset empties only a replica's memory. Its next start would load the old keys from the AOF.
                 connection.execute(&cmd("FLUSHALL"), "FLUSHALL").await.map(drop)
@@ -88,7 +88,7 @@ impl Client {
         incomplete_copy: IncompleteCopy,
         observations: &Observations,
     ) -> Result<(), StepError> {
-        let mut connection = self.connection(node, observations, STEP_MAX).await?;
+        let mut connection = self.connection(node, observations, STEP_TIMEOUT).await?;
         check_candidate(&mut connection, node, from, incomplete_copy, observations).await?;
         let promotion = self
             .prepare_promotion(&mut connection, node, from, observations)
@@ -104,8 +104,8 @@ impl Client {
     /// to twice the node timeout after another failover. Writes are paused until the replica has caught up and become
     /// the master.
     async fn hand_over(&self, node: &NodeId, from: &NodeId, observations: &Observations) -> Result<(), StepError> {
-        let mut master = self.connection(from, observations, STEP_MAX).await?;
-        let mut replica = self.connection(node, observations, STEP_MAX).await?;
+        let mut master = self.connection(from, observations, STEP_TIMEOUT).await?;
+        let mut replica = self.connection(node, observations, STEP_TIMEOUT).await?;
         let promoted = async {
             pause_writes(&mut master, &mut replica).await?;
             let promotion = self.prepare_promotion(&mut replica, node, from, observations).await?;
@@ -162,7 +162,7 @@ impl Client {
         observations: &Observations,
     ) -> Result<(), StepError> {
         self.set_importing(to, slot, from, observations).await?;
-        let mut source = self.connection(from, observations, STEP_MAX).await?;
+        let mut source = self.connection(from, observations, STEP_TIMEOUT).await?;
         source.set_slots(&[slot], "MIGRATING", to).await
     }
 
@@ -178,13 +178,13 @@ impl Client {
         if !self.claimed_by(owner, observations).await?.contains(slot) {
             return Err(StepError::Changed(format!("{owner} no longer owns slot {slot}")));
         }
-        let mut connection = self.connection(node, observations, STEP_MAX).await?;
+        let mut connection = self.connection(node, observations, STEP_TIMEOUT).await?;
         connection.set_slots(&[slot], "NODE", owner).await?;
         connection.set_slots(&[slot], "IMPORTING", owner).await
     }
 
     async fn set_stable(&self, node: &NodeId, slot: u16, observations: &Observations) -> Result<(), StepError> {
-        let mut connection = self.connection(node, observations, STEP_MAX).await?;
+        let mut connection = self.connection(node, observations, STEP_TIMEOUT).await?;
         connection
             .cluster(&["SETSLOT", &slot.to_string(), "STABLE"])
             .await
@@ -192,9 +192,9 @@ impl Client {
     }
 
     async fn copy_functions(&self, node: &NodeId, from: &NodeId, observations: &Observations) -> Result<(), StepError> {
-        let mut source = self.connection(from, observations, STEP_MAX).await?;
+        let mut source = self.connection(from, observations, STEP_TIMEOUT).await?;
         let copy_functions: Vec<u8> = source.query(cmd("FUNCTION").arg("DUMP"), "FUNCTION DUMP").await?;
-        let mut target = self.connection(node, observations, STEP_MAX).await?;
+        let mut target = self.connection(node, observations, STEP_TIMEOUT).await?;
         let mut restore = cmd("FUNCTION");
         restore.arg("RESTORE").arg(copy_functions).arg("REPLACE");
         target.execute(&restore, "FUNCTION RESTORE").await.map(drop)

@@ -7,7 +7,7 @@ use quorate_model::redis::{Observations, key_slot};
 use redis::cmd;
 
 use crate::node_connection::{NodeConnection, views};
-use crate::timeouts::STEP_MAX;
+use crate::timeouts::STEP_TIMEOUT;
 use crate::{Client, StepError};
 
 /// The largest key that is backed up, in bytes of server memory. Backups are held in this process.
@@ -86,7 +86,7 @@ impl Client {
             let owned = all.filter(|(backup, _)| owner.slots.contains(key_slot(&backup.key)));
             let (keys, results): (Vec<_>, Vec<_>) = owned.map(|(backup, result)| (backup.key.clone(), result)).unzip();
             if !keys.is_empty()
-                && let Ok(mut connection) = self.connection(&owner.id, observations, STEP_MAX).await
+                && let Ok(mut connection) = self.connection(&owner.id, observations, STEP_TIMEOUT).await
                 && let Ok(replies) = connection.query_each(&cmd("EXISTS"), &keys, "EXISTS").await
             {
                 results

@@ -8,12 +8,12 @@ use quorate_model::redis::{NodeId, Observations};
 use redis::cmd;
 
 use crate::node_connection::NodeConnection;
-use crate::timeouts::STEP_MAX;
+use crate::timeouts::STEP_TIMEOUT;
 use crate::{Client, StepError};
 
 /// Redis's default.
-const ADMITTED: u64 = 100;
-const BARRED: u64 = 65_001;
+const DEFAULT_PRIORITY: u64 = 100;
+const BARRED_PRIORITY: u64 = 65_001;
 /// Priorities from this value upwards encode an offset.
 const WITH_OFFSET: u64 = 1 << 30;
 
@@ -38,7 +38,7 @@ impl Client {
         observations: &Observations,
     ) -> Result<(), StepError> {
         let bar = offset.map_or(PromotionBar::Lifted, PromotionBar::Until);
-        bar.apply(&mut self.connection(replica, observations, STEP_MAX).await?)
+        bar.apply(&mut self.connection(replica, observations, STEP_TIMEOUT).await?)
             .await
     }
 }
@@ -53,8 +53,8 @@ impl PromotionBar {
 
     const fn priority(self) -> u64 {
         match self {
-            Self::Lifted => ADMITTED,
-            Self::Set => BARRED,
+            Self::Lifted => DEFAULT_PRIORITY,
+            Self::Set => BARRED_PRIORITY,
             Self::Until(offset) => WITH_OFFSET + offset % WITH_OFFSET,
         }
     }
@@ -63,7 +63,7 @@ impl PromotionBar {
 /// The bytes that a replica at `offset` is known to lack; none if it is not barred.
 pub(crate) fn awaited_bytes(priority: u64, offset: u64) -> Option<u64> {
     if priority < WITH_OFFSET {
-        return (priority == BARRED).then_some(0);
+        return (priority == BARRED_PRIORITY).then_some(0);
     }
     let ahead = priority.wrapping_sub(offset) % WITH_OFFSET;
     Some(if ahead < WITH_OFFSET / 2 { ahead } else { 0 })

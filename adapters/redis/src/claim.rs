@@ -5,8 +5,8 @@ use quorate_model::redis::{NodeId, Observation, Observations, SlotSet, View};
 use redis::cmd;
 
 use crate::node_connection::{NodeConnection, find, views};
-use crate::timeouts::STEP_MAX;
-use crate::uncoded::UncodedError;
+use crate::timeouts::STEP_TIMEOUT;
+use crate::uncoded::ErrReplyKind;
 use crate::{Client, StepError};
 
 impl Client {
@@ -18,7 +18,7 @@ impl Client {
         slots: &SlotSet,
         observations: &Observations,
     ) -> Result<(), StepError> {
-        let mut peer = self.connection(node, observations, STEP_MAX).await?;
+        let mut peer = self.connection(node, observations, STEP_TIMEOUT).await?;
         let node_table = peer.nodes().await?;
         let Some(dead) = node_table.get(from).filter(|dead| dead.slots == *slots) else {
             return Err(StepError::Changed(format!("the slots of {from} have changed")));
@@ -54,8 +54,8 @@ impl Client {
         observations: &Observations,
     ) -> Result<(), StepError> {
         let slots: Vec<u16> = slots.iter().collect();
-        let mut claimant = self.connection(node, observations, STEP_MAX).await?;
-        let mut holder = self.connection(owner, observations, STEP_MAX).await?;
+        let mut claimant = self.connection(node, observations, STEP_TIMEOUT).await?;
+        let mut holder = self.connection(owner, observations, STEP_TIMEOUT).await?;
         if claimant.keys_in(&slots).await? > 0 || holder.keys_in(&slots).await? == 0 {
             return Err(StepError::Changed(format!(
                 "nodes other than {owner} have keys of these slots"
@@ -66,7 +66,7 @@ impl Client {
         let others = views(observations).filter(|view| view.master().is_none() && view.nodes.contains_key(owner));
         let others = others.filter(|view| ![node, owner].contains(&&view.id));
         for other in others {
-            let mut peer = self.connection(&other.id, observations, STEP_MAX).await?;
+            let mut peer = self.connection(&other.id, observations, STEP_TIMEOUT).await?;
             peer.set_slots(&slots, "NODE", owner).await?;
         }
         holder.cluster(&["BUMPEPOCH"]).await.map(drop)
@@ -74,7 +74,7 @@ impl Client {
 
     /// The slots that a node currently reports as its own.
     pub(crate) async fn claimed_by(&self, node: &NodeId, observations: &Observations) -> Result<SlotSet, StepError> {
-        let mut node_table = self.connection(node, observations, STEP_MAX).await?.nodes().await?;
+        let mut node_table = self.connection(node, observations, STEP_TIMEOUT).await?.nodes().await?;
         Ok(node_table.remove(node).map(|own| own.slots).unwrap_or_default())
     }
 
@@ -87,7 +87,7 @@ impl Client {
         observations: &Observations,
     ) -> Result<(), StepError> {
         let overlaps = |other: &SlotSet| slots.iter().any(|slot| other.contains(slot));
-        let node_table = self.connection(node, observations, STEP_MAX).await?.nodes().await?;
+        let node_table = self.connection(node, observations, STEP_TIMEOUT).await?.nodes().await?;
         let receivers = node_table.values().filter(|peer| !peer.myself && overlaps(&peer.slots));
         for receiver in receivers.filter(|peer| find(&peer.id, observations).is_ok()) {
             if overlaps(&self.claimed_by(&receiver.id, observations).await?) {
@@ -114,12 +114,12 @@ impl Client {
         self.ensure_unclaimed(node, slots, observations).await?;
         let views = || views(observations).filter(|view| !view.valkey);
         for replica in views().filter(|view| view.master() == Some(node)) {
-            self.connection(&replica.id, observations, STEP_MAX)
+            self.connection(&replica.id, observations, STEP_TIMEOUT)
                 .await?
                 .unassign(slots)
                 .await?;
         }
-        let mut peer = self.connection(node, observations, STEP_MAX).await?;
+        let mut peer = self.connection(node, observations, STEP_TIMEOUT).await?;
         // A node that finishes importing a slot broadcasts its slots immediately, so claim the last one that way.
         let is_peer = |view: &&View| view.id != *node && view.nodes.contains_key(node);
         let other = views().filter(is_peer).find(|view| view.master().is_none());
@@ -147,7 +147,7 @@ impl NodeConnection {
         add.arg("ADDSLOTSRANGE").arg(bounds(slots));
         match self.execute(&add, "CLUSTER ADDSLOTSRANGE").await {
             // Its node table assigns some of them to another node.
-            Err(error) if error.is(UncodedError::SlotAssigned) => {
+            Err(error) if error.is(ErrReplyKind::SlotAssigned) => {
                 let slots: Vec<u16> = slots.iter().collect();
                 self.set_slots(&slots, "NODE", own).await
             }
@@ -173,7 +173,7 @@ impl NodeConnection {
     async fn unassign(&mut self, slots: &SlotSet) -> Result<(), StepError> {
         for slot in slots.iter() {
             match self.cluster(&["DELSLOTS", &slot.to_string()]).await {
-                Err(error) if error.is(UncodedError::SlotUnassigned) => {}
+                Err(error) if error.is(ErrReplyKind::SlotUnassigned) => {}
                 outcome => drop(outcome?),
             }
         }

@@ -157,10 +157,10 @@ impl Client {
             return self.log_in(stream, reply_timeout).await;
         };
         // A connection that timed out earlier is kept in the `stalled` pool and continued, which saves a handshake.
-        let origin = PoolKey::new(tls.stalled(), address, &stream, &self.account);
+        let pool_key = PoolKey::new(tls.stalled(), address, &stream, &self.account);
         let handshake = || tls.handshake(address, stream);
         let login = |stream| self.begin_login(stream, reply_timeout);
-        Box::pin(origin.open(handshake, login, reply_timeout)).await
+        Box::pin(pool_key.open(handshake, login, reply_timeout)).await
     }
 
     /// Logs in with a timeout. The library's own timeouts start only after the login, which a frozen server never
@@ -193,7 +193,7 @@ impl Client {
             Ok(WatchedConnection {
                 connection,
                 last_poll_duration: Duration::ZERO,
-                origin: None,
+                pool_key: None,
                 closed,
             })
         })

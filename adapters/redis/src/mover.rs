@@ -29,8 +29,8 @@ use crate::backup::{Backup, VALUE_MAX};
 use crate::bar::PromotionBar;
 use crate::node_connection::{MIGRATOR_PREFIX, NodeConnection, find, views};
 use crate::parse::{Info, replication};
-use crate::timeouts::{POLL_EVERY, POLLS_MAX, STEP_MAX};
-use crate::uncoded::UncodedError;
+use crate::timeouts::{POLL_EVERY, POLLS_MAX, STEP_TIMEOUT};
+use crate::uncoded::ErrReplyKind;
 use crate::{Client, StepError};
 
 pub use capacity::{Footprint, Memory};
@@ -80,7 +80,7 @@ impl Client {
     pub async fn disconnect_migrators(&self, observations: &Observations) -> Result<(), StepError> {
         let masters: Vec<_> = views(observations).filter(|view| view.master().is_none()).collect();
         for master in masters {
-            self.connection(&master.id, observations, STEP_MAX)
+            self.connection(&master.id, observations, STEP_TIMEOUT)
                 .await?
                 .kill_migrators()
                 .await?;
@@ -113,7 +113,7 @@ impl Client {
         let in_sync =
             |master| views(observations).find(|view| view.master() == Some(master) && view.replication.is_in_sync());
         let replica = match in_sync(to) {
-            Some(view) => Some(self.connection(&view.id, observations, STEP_MAX).await?),
+            Some(view) => Some(self.connection(&view.id, observations, STEP_TIMEOUT).await?),
             None => None,
         };
         let mut slot_migrator = SlotMigrator {
@@ -170,7 +170,7 @@ impl SlotMigrator<'_> {
     /// Completes the migration of open slots. If the target runs out of memory they are rolled back, or it would refuse all writes.
     pub(crate) async fn finish(&mut self, slots: &[u16], winner: ConflictWinner) -> Result<usize, StepError> {
         match self.transfer(slots, winner).await {
-            Err(error) if error.is(UncodedError::TargetFull) && winner == ConflictWinner::Source => {
+            Err(error) if error.is(ErrReplyKind::TargetFull) && winner == ConflictWinner::Source => {
                 let address = self.target.address().to_owned();
                 let rollback = Box::pin(self.roll_back(slots)).await.err().map(Box::new);
                 Err(StepError::TargetFull { address, rollback })
@@ -185,20 +185,20 @@ impl SlotMigrator<'_> {
         // keys in these slots.
         let databases = self.source.databases().await?;
         self.databases.extend(databases);
-        self.target.sync_slots().await?;
-        self.source.sync_slots().await?;
+        self.target.save_cluster_config().await?;
+        self.source.save_cluster_config().await?;
         let keys = self.move_keys_durably(slots, winner).await?;
         // While the slots are open, a replica that lacks their keys is not promoted.
         if self.unreplicated_keys > 0 {
             self.await_replication().await?;
         }
         self.target.set_slots(slots, "NODE", self.to).await?;
-        self.target.sync_slots().await?;
+        self.target.save_cluster_config().await?;
         let rest = std::iter::once(&mut self.source).chain(&mut self.others);
         for outcome in join_all(rest.map(|connection| connection.set_slots(slots, "NODE", self.to))).await {
             match outcome {
                 // The node has lost its last slot and has already become a replica.
-                Err(error) if error.is(UncodedError::NotMaster) => {}
+                Err(error) if error.is(ErrReplyKind::NotMaster) => {}
                 outcome => outcome?,
             }
         }
@@ -213,7 +213,7 @@ impl SlotMigrator<'_> {
     /// Moves the keys with `appendfsync always` on the target. If the migration is killed or loses a server, the target
     /// keeps that setting until it restarts.
     async fn move_keys_durably(&mut self, slots: &[u16], winner: ConflictWinner) -> Result<usize, StepError> {
-        let former = self.target.sync_always().await?;
+        let former = self.target.set_appendfsync_always().await?;
         let moved = Box::pin(self.move_all_keys(slots, winner)).await;
         let has_replied = match &moved {
             Err(StepError::Refused { source, .. }) => source.code().is_some_and(|code| code != "IOERR"),
@@ -266,7 +266,7 @@ impl SlotMigrator<'_> {
                 .execute(&self.migrate(database, &keys, ConflictWinner::Target), "MIGRATE")
                 .await
             {
-                Err(error) if error.is(UncodedError::TargetHasKey) => {
+                Err(error) if error.is(ErrReplyKind::TargetHasKey) => {
                     self.migrate_individually(database, &keys, winner).await?;
                 }
                 outcome => drop(outcome?),
@@ -306,7 +306,7 @@ impl SlotMigrator<'_> {
             let one = std::slice::from_ref(key);
             let migrate = self.migrate(database, one, ConflictWinner::Target);
             match self.source.execute(&migrate, "MIGRATE").await {
-                Err(error) if error.is(UncodedError::TargetHasKey) => {}
+                Err(error) if error.is(ErrReplyKind::TargetHasKey) => {}
                 outcome => {
                     outcome?;
                     continue;

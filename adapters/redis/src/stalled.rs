@@ -38,7 +38,7 @@ pub(crate) struct WatchedConnection {
     /// The duration of the last poll on this connection.
     pub(crate) last_poll_duration: Duration,
     /// None without TLS.
-    pub(crate) origin: Option<Arc<PoolKey>>,
+    pub(crate) pool_key: Option<Arc<PoolKey>>,
     pub(crate) closed: CancellationToken,
 }
 
@@ -77,7 +77,7 @@ pub(crate) struct PoolKey {
 
 /// One caller's wait for a connection. Dropping it keeps the unfinished stage.
 struct Attempt<'a> {
-    origin: &'a PoolKey,
+    pool_key: &'a PoolKey,
     stage: Option<Stage>,
     since: Instant,
 }
@@ -138,7 +138,7 @@ impl PoolKey {
             }
         }
         let mut attempt = Attempt {
-            origin: self,
+            pool_key: self,
             stage: Some(Stage::Handshake(Box::new(handshake()?))),
             since: Instant::now(),
         };
@@ -164,7 +164,7 @@ impl PoolKey {
         let nth = entries.iter().position(|entry| entry.target == self.target)?;
         let Entry { stage, since, .. } = entries.remove(nth);
         Some(Attempt {
-            origin: self,
+            pool_key: self,
             stage: Some(stage),
             since,
         })
@@ -206,7 +206,7 @@ impl Attempt<'_> {
             reply?;
         }
         self.stage = None;
-        watched.origin = Some(Arc::new(self.origin.clone()));
+        watched.pool_key = Some(Arc::new(self.pool_key.clone()));
         Ok(watched)
     }
 }
@@ -214,7 +214,7 @@ impl Attempt<'_> {
 impl Drop for Attempt<'_> {
     fn drop(&mut self) {
         if let Some(stage) = self.stage.take() {
-            self.origin.keep(stage, self.since);
+            self.pool_key.keep(stage, self.since);
         }
     }
 }
@@ -273,9 +273,9 @@ impl Drop for Requests {
         // The pool key is taken out, or the pool would own itself.
         if *self.unanswered.get_mut() > 0
             && *self.is_reusable.get_mut()
-            && let Some(origin) = self.watched.origin.take()
+            && let Some(pool_key) = self.watched.pool_key.take()
         {
-            origin.keep(Stage::Open(self.watched.clone()), Instant::now());
+            pool_key.keep(Stage::Open(self.watched.clone()), Instant::now());
         }
     }
 }

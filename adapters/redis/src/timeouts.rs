@@ -14,9 +14,9 @@ pub(crate) const RECONNECT_MAX: Duration = Duration::from_millis(100);
 /// accordingly.
 pub(crate) const REPLY_TIMEOUT: Duration = Duration::from_millis(600);
 /// The reply timeout for a step. A takeover, or a command that involves other nodes, can take longer than a query.
-pub(crate) const STEP_MAX: Duration = Duration::from_secs(5);
+pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest that a switchover pauses writes at a time. It must outlast the takeover.
-pub const PAUSE_MAX: Duration = STEP_MAX;
+pub const PAUSE_MAX: Duration = STEP_TIMEOUT;
 /// The polling interval while waiting for a replica to catch up or take over.
 pub(crate) const POLL_EVERY: Duration = Duration::from_millis(10);
 /// The most polls in one wait, which add up to half of `PAUSE_MAX`.

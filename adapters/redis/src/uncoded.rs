@@ -6,7 +6,7 @@ use crate::StepError;
 
 /// An error reply that a step must tell apart from other `ERR` replies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum UncodedError {
+pub(crate) enum ErrReplyKind {
     /// `CLUSTER FORGET` names a node that the server does not know.
     UnknownNode,
     /// `CLUSTER ADDSLOTSRANGE` names a slot that has an owner.
@@ -21,14 +21,14 @@ pub(crate) enum UncodedError {
     TargetFull,
 }
 
-impl UncodedError {
+impl ErrReplyKind {
     fn of(error: &RedisError) -> Option<Self> {
-        const PHRASES: [(&str, UncodedError); 5] = [
-            ("Unknown node", UncodedError::UnknownNode),
-            ("already busy", UncodedError::SlotAssigned),
-            ("already unassigned", UncodedError::SlotUnassigned),
-            ("only with masters", UncodedError::NotMaster),
-            ("BUSYKEY", UncodedError::TargetHasKey),
+        const PHRASES: [(&str, ErrReplyKind); 5] = [
+            ("Unknown node", ErrReplyKind::UnknownNode),
+            ("already busy", ErrReplyKind::SlotAssigned),
+            ("already unassigned", ErrReplyKind::SlotUnassigned),
+            ("only with masters", ErrReplyKind::NotMaster),
+            ("BUSYKEY", ErrReplyKind::TargetHasKey),
         ];
         // The whole text is searched, because the error of a pipeline lists those of its commands.
         let text = error.to_string();
@@ -42,8 +42,8 @@ impl UncodedError {
 
 impl StepError {
     /// Whether a server refused the command with this error.
-    pub(crate) fn is(&self, kind: UncodedError) -> bool {
-        matches!(self, Self::Refused { source, .. } if UncodedError::of(source) == Some(kind))
+    pub(crate) fn is(&self, kind: ErrReplyKind) -> bool {
+        matches!(self, Self::Refused { source, .. } if ErrReplyKind::of(source) == Some(kind))
     }
 }
 
@@ -51,25 +51,25 @@ impl StepError {
 mod tests {
     use super::*;
 
-    fn classify(reply: &str) -> Option<UncodedError> {
+    fn classify(reply: &str) -> Option<ErrReplyKind> {
         let value = redis::parse_redis_value(format!("-{reply}\r\n").as_bytes()).unwrap();
-        UncodedError::of(&value.extract_error().unwrap_err())
+        ErrReplyKind::of(&value.extract_error().unwrap_err())
     }
 
     #[test]
     fn replies_are_identified_by_their_text() {
         for (reply, expected) in [
-            ("ERR Unknown node 07c37dfe", UncodedError::UnknownNode),
-            ("ERR Slot 7 is already busy", UncodedError::SlotAssigned),
-            ("ERR Slot 7 is already unassigned", UncodedError::SlotUnassigned),
-            ("ERR Please use SETSLOT only with masters.", UncodedError::NotMaster),
+            ("ERR Unknown node 07c37dfe", ErrReplyKind::UnknownNode),
+            ("ERR Slot 7 is already busy", ErrReplyKind::SlotAssigned),
+            ("ERR Slot 7 is already unassigned", ErrReplyKind::SlotUnassigned),
+            ("ERR Please use SETSLOT only with masters.", ErrReplyKind::NotMaster),
             (
                 "ERR Target instance replied with error: BUSYKEY Target key name already exists.",
-                UncodedError::TargetHasKey,
+                ErrReplyKind::TargetHasKey,
             ),
             (
                 "ERR Target instance replied with error: OOM command not allowed when used memory > 'maxmemory'.",
-                UncodedError::TargetFull,
+                ErrReplyKind::TargetFull,
             ),
         ] {
             assert_eq!(classify(reply), Some(expected), "{reply}");

@@ -59,7 +59,7 @@ impl Client {
     ///
     /// # Errors
     /// The server does not answer.
-    pub async fn check_tail(
+    pub async fn check_for_torn_copy(
         &self,
         topology: &Topology,
         volume: VolumeId,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use quorate_model::mariadb::HISTORY_DOMAIN;
 
 use super::attach::stop_and_check_backlog;
-use super::domain::switch_to_history_domain;
+use super::domain::switch_to_replicated_domain;
 use super::{ActError, Backlog};
 use crate::contract::ACK_TIMEOUT_MS;
 use crate::observe::{Facts, observe};
@@ -32,7 +32,7 @@ pub async fn arm_semi_sync(session: &mut Session, limit: Duration) -> Result<Fac
     let before = stop_and_check_backlog(session, &Backlog::Refuse, deadline).await?;
     // Sessions can be killed safely only before semi-sync is on, while no commit waits for an acknowledgement.
     if !before.semi_sync.master_enabled {
-        switch_to_history_domain(session, deadline).await?;
+        switch_to_replicated_domain(session, deadline).await?;
     }
     // Semi-sync is never toggled: disabling it would report every waiting commit as successful.
     if !before.semi_sync.master_enabled {

@@ -14,14 +14,14 @@ const OPERATION: &str = "end the sessions that began before the promotion";
 
 /// The users that are never killed: the server's own threads, and replicas. A replica that is still connecting does not
 /// show as `Binlog Dump` yet, and killing it then can stop its replication permanently (error 1595).
-const NEVER_WRITE: [&str; 3] = ["system user", "event_scheduler", REPLICATION_USER];
+const NON_WRITING_USERS: [&str; 3] = ["system user", "event_scheduler", REPLICATION_USER];
 /// The interval between checks that the killed sessions have ended.
 const POLL: Duration = Duration::from_millis(1);
 
 /// Sets the global `gtid_domain_id` and kills all older client sessions. A session keeps the domain that it started
 /// with, and replicas acknowledge transactions of the local domain without storing them. The agent's own sessions stay,
 /// because they do not write to the binlog by default ([`Session::enable_binlog`]).
-pub(super) async fn switch_to_history_domain(session: &mut Session, deadline: Deadline) -> Result<(), ActError> {
+pub(super) async fn switch_to_replicated_domain(session: &mut Session, deadline: Deadline) -> Result<(), ActError> {
     let switch = format!("SET GLOBAL gtid_domain_id={HISTORY_DOMAIN}; SHOW PROCESSLIST");
     let sets = session.row_sets(OPERATION, &switch, deadline.left()).await?;
     let older = clients(sets.last().map_or(&[], Vec::as_slice), session.id());
@@ -58,7 +58,7 @@ fn clients(rows: &[Row], own_session_id: u32) -> Vec<u32> {
         .find(|(id, _)| *id == own_session_id)
         .map(|(_, user)| user.clone());
     all.into_iter()
-        .filter(|(_, user)| !NEVER_WRITE.contains(&user.as_str()) && Some(user) != agent.as_ref())
+        .filter(|(_, user)| !NON_WRITING_USERS.contains(&user.as_str()) && Some(user) != agent.as_ref())
         .map(|(id, _)| id)
         .collect()
 }

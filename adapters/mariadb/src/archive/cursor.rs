@@ -101,8 +101,8 @@ impl Cursor {
         if let Some(discontinuity) = advanced.fill(&mut batch, limit, batch_bytes)? {
             return Ok(discontinuity);
         }
-        if advanced.archived.history() == self.archived.history() {
-            let reached = advanced.logged.history() == self.archived.history();
+        if advanced.archived.default_domain_gtid() == self.archived.default_domain_gtid() {
+            let reached = advanced.logged.default_domain_gtid() == self.archived.default_domain_gtid();
             return Ok(if reached { Next::Current } else { Next::Behind });
         }
         if !batch.partial && !advanced.unverified_domains.is_empty() {
@@ -130,7 +130,7 @@ impl Cursor {
             if file != self.file_position.file {
                 // Each file starts with the state of the log, which reveals a lost file or a lost end of the previous one.
                 let listed = GtidPosition::from(state_before(path)?);
-                if listed.history() != self.logged.history() || !self.logged.covers(&listed) {
+                if listed.default_domain_gtid() != self.logged.default_domain_gtid() || !self.logged.covers(&listed) {
                     return Ok(Some(Next::Missing));
                 }
                 self.file_position = Position { file, offset: 0 };
@@ -174,7 +174,7 @@ impl Cursor {
             }
             batch.bytes += transaction.bytes.end - transaction.bytes.start;
             batch.partial = heartbeat
-                && self.archived.history() == Some(transaction.gtid)
+                && self.archived.default_domain_gtid() == Some(transaction.gtid)
                 && (batch.bytes >= batch_bytes || batch.excerpts.len() >= BATCH_FILES);
             match ranges.last_mut() {
                 Some(last) if last.end == transaction.bytes.start => last.end = transaction.bytes.end,

@@ -18,7 +18,7 @@ impl GtidPosition {
     }
 
     /// The last GTID of the domain that primaries write by default.
-    pub fn history(&self) -> Option<Gtid> {
+    pub fn default_domain_gtid(&self) -> Option<Gtid> {
         self.get(HISTORY_DOMAIN)
     }
 

@@ -64,7 +64,7 @@ impl Adoption<'_> {
         chown_tree(self.launch.run_as.as_deref(), &datadir).map_err(files)?;
         let connector = Connector::new(layout, self.account);
         Ok(match start(self, &connector, options).await {
-            Err(error) if is_backup && error.has_prepared() => {
+            Err(error) if is_backup && error.has_prepared_transactions() => {
                 // A replica prepares transactions before their turn to commit. They are not in the copy's binlog state,
                 // so they are replicated again.
                 Server::roll_back_prepared(self.launch, self.limit).await?;

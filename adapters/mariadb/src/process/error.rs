@@ -67,7 +67,7 @@ impl ProcessError {
 
     /// Whether the server refuses to start because it has prepared transactions and no binlog to resolve them with.
     #[must_use]
-    pub fn has_prepared(&self) -> bool {
+    pub fn has_prepared_transactions(&self) -> bool {
         matches!(self, Self::DiedAtStart { tail, .. } if tail.contains("prepared transactions!"))
     }
 }

@@ -5,7 +5,7 @@ use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 
 /// How many bytes at the end of the log are read.
-const WINDOW_BYTES: u64 = 8 * 1024;
+const END_BYTES: u64 = 8 * 1024;
 /// The first message of each server start.
 const STARTING: &str = "[Note] Starting MariaDB";
 /// How many lines an error carries.
@@ -13,7 +13,7 @@ const LINES_MAX: usize = 4;
 
 /// The last error lines of the current start, or its last lines if there are no errors.
 pub(super) fn last_errors(log: &Path) -> String {
-    let Ok(text) = window(log) else {
+    let Ok(text) = read_end(log) else {
         return "(it cannot be read)".to_owned();
     };
     // Earlier starts wrote into the same log.
@@ -29,11 +29,11 @@ pub(super) fn last_errors(log: &Path) -> String {
     chosen.iter().skip(from).copied().collect::<Vec<_>>().join(" | ")
 }
 
-fn window(log: &Path) -> std::io::Result<String> {
+fn read_end(log: &Path) -> std::io::Result<String> {
     let mut file = File::open(log)?;
     let length = file.metadata()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(WINDOW_BYTES)))?;
+    file.seek(SeekFrom::Start(length.saturating_sub(END_BYTES)))?;
     let mut bytes = Vec::new();
-    file.take(WINDOW_BYTES).read_to_end(&mut bytes)?;
+    file.take(END_BYTES).read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }

@@ -11,7 +11,7 @@ const ALWAYS: &str = "always";
 
 impl NodeConnection {
     /// Makes the server sync its AOF before each reply. Returns the former setting if it has changed.
-    pub(super) async fn sync_always(&mut self) -> Result<Option<String>, StepError> {
+    pub(super) async fn set_appendfsync_always(&mut self) -> Result<Option<String>, StepError> {
         let setting: Option<(String, String)> = self
             .if_allowed(cmd("CONFIG").arg(&["GET", "appendfsync"]), "CONFIG GET")
             .await?;
@@ -29,7 +29,7 @@ impl NodeConnection {
     }
 
     /// `CLUSTER SETSLOT` writes `nodes.conf` without syncing it.
-    pub(super) async fn sync_slots(&mut self) -> Result<(), StepError> {
+    pub(super) async fn save_cluster_config(&mut self) -> Result<(), StepError> {
         self.if_allowed::<Value>(cmd("CLUSTER").arg("SAVECONFIG"), "CLUSTER SAVECONFIG")
             .await
             .map(drop)

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::SlotMigrator;
 use crate::StepError;
 use crate::node_connection::NodeConnection;
-use crate::timeouts::{POLL_EVERY, POLLS_MAX, STEP_MAX};
+use crate::timeouts::{POLL_EVERY, POLLS_MAX, STEP_TIMEOUT};
 
 impl SlotMigrator<'_> {
     /// Returns open slots and their keys to the source, and reports the number of keys. The migrator must not be used
@@ -51,7 +51,7 @@ impl SlotMigrator<'_> {
         let Some(address) = &self.source_replica else {
             return Ok(None);
         };
-        self.client.connection_to(address, STEP_MAX).await.map(Some)
+        self.client.connection_to(address, STEP_TIMEOUT).await.map(Some)
     }
 
     fn reverse(&mut self, replica: Option<NodeConnection>) {

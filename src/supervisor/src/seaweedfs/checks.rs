@@ -24,7 +24,7 @@ pub(super) async fn run_checks(
             }
             on_start(check);
             let result = match check.depth {
-                CheckDepth::Tail => client.check_tail(topology, check.volume, server).await,
+                CheckDepth::Tail => client.check_for_torn_copy(topology, check.volume, server).await,
                 CheckDepth::Objects => client.check_objects(topology, check.volume, server, rate).await,
             };
             if let Err(error @ (Error::Timeout { .. } | Error::Unreachable { .. })) = &result {

@@ -116,7 +116,7 @@ async fn copy(
             source.node
         )))
     };
-    manifest.gtid = Some(position.history().ok_or_else(empty)?);
+    manifest.gtid = Some(position.default_domain_gtid().ok_or_else(empty)?);
     manifest.time = time;
     manifest.server_version = version.map(|version| version.to_string());
     confirm(dialer, &position).await.map_err(Failure::Node)?;

@@ -203,7 +203,7 @@ impl Splicer {
 
     /// Adds the part of a segment that is new and not beyond the target.
     pub(super) fn append(&mut self, mut scanner: Scanner) -> Result<()> {
-        while self.position.history() != Some(self.target)
+        while self.position.default_domain_gtid() != Some(self.target)
             && let Some(Entry {
                 transaction, previous, ..
             }) = scanner.read()?
@@ -228,7 +228,7 @@ impl Splicer {
 
     /// Fails unless exactly the target was reached.
     pub(super) fn finish(&mut self) -> Result<()> {
-        if self.position.history() != Some(self.target) {
+        if self.position.default_domain_gtid() != Some(self.target) {
             return Err(Error::damaged(format!(
                 "the binlog archive does not reach {}. Run `quorate backup verify`",
                 self.target

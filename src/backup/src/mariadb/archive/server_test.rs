@@ -90,7 +90,7 @@ impl Fixture {
     async fn base(&self, ms: u64) -> Head {
         let (lineage, position) = (&self.store.lineage, self.run(""));
         let mut manifest = lineage.draft(Kind::Mariadb, "main");
-        (manifest.time, manifest.gtid) = (time(ms), position.history());
+        (manifest.time, manifest.gtid) = (time(ms), position.default_domain_gtid());
         manifest
             .set_details(&Details {
                 position: position.clone(),
@@ -104,7 +104,7 @@ impl Fixture {
         Head {
             point: Point {
                 time: time(ms),
-                gtid: position.history().unwrap(),
+                gtid: position.default_domain_gtid().unwrap(),
             },
             position,
         }
@@ -173,7 +173,10 @@ async fn targets_resolve_exactly_despite_forged_timestamps_other_domains_and_ove
     let fixture = Fixture::start().await;
     let base = fixture.base(0).await;
     let set = |assignment: &str| format!("SET {assignment};");
-    let first = fixture.run(&[beat(100), insert(1)].concat()).history().unwrap();
+    let first = fixture
+        .run(&[beat(100), insert(1)].concat())
+        .default_domain_gtid()
+        .unwrap();
     fixture.run(
         &[
             set("timestamp=2000000000"),
@@ -281,7 +284,10 @@ async fn an_older_base_replaces_a_damaged_or_missing_one() {
 async fn a_discarded_tail_leaves_the_archive_and_missing_files_are_detected() {
     let fixture = Fixture::start().await;
     let base = fixture.base(0).await;
-    let kept = fixture.run(&[beat(100), insert(1)].concat()).history().unwrap();
+    let kept = fixture
+        .run(&[beat(100), insert(1)].concat())
+        .default_domain_gtid()
+        .unwrap();
     let length = fixture.index().with_extension("000001").metadata().unwrap().len();
     let acknowledged = Position {
         file: 1,
@@ -290,7 +296,7 @@ async fn a_discarded_tail_leaves_the_archive_and_missing_files_are_detected() {
     fixture.run(&[insert(2), beat(300)].concat());
     let mut cursor = Cursor::new(fixture.index(), base.position.clone());
     assert!(matches!(cursor.read(acknowledged, u64::MAX).unwrap(), Next::Batch(_)));
-    assert_eq!(cursor.position().history(), Some(kept));
+    assert_eq!(cursor.position().default_domain_gtid(), Some(kept));
 
     // An unprotected primary's tail is archived and backed up. Its successor lacks it, and reuses the file name.
     let tail = fixture.archive(&base, u64::MAX).await;
@@ -298,7 +304,7 @@ async fn a_discarded_tail_leaves_the_archive_and_missing_files_are_detected() {
     assert!(matches!(fixture.next(&tail, acknowledged), Next::Behind));
     let successor =
         format!("RESET MASTER; SET GLOBAL gtid_binlog_state='{kept}'; SET server_id=2, gtid_seq_no=1000000000001;");
-    let next = fixture.run(&(successor + &beat(2000))).history().unwrap();
+    let next = fixture.run(&(successor + &beat(2000))).default_domain_gtid().unwrap();
     let jump = EpochGap { after: kept, next };
     assert!(matches!(fixture.next(&tail, Position::MAX), Next::Discarded(found) if found == jump));
     fixture.store.record_jumps(&[jump]).await.unwrap();
@@ -392,7 +398,7 @@ async fn find_counts_changed_rows_of_every_column_type_also_in_a_compressed_binl
         );
         assert_eq!(
             (found.changes[0].time, Some(found.changes[0].before)),
-            (time(ms), before.history())
+            (time(ms), before.default_domain_gtid())
         );
         let newest = find(lineage, "main", &Filter { limit: 1, ..filter }, spool, &progress)
             .await

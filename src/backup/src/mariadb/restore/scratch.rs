@@ -279,7 +279,7 @@ async fn start(launch: &Launch, account: &Account) -> Result<Server, ProcessErro
     let connector = Connector::new(&launch.layout, account);
     let mut server = Server::start(launch)?;
     let mut ready = server.ready(&connector, SHORT).await;
-    if ready.as_ref().is_err_and(ProcessError::has_prepared) {
+    if ready.as_ref().is_err_and(ProcessError::has_prepared_transactions) {
         // A replica prepares transactions ahead of their commit. They are after the base's GTID, so the replay repeats them.
         Server::roll_back_prepared(launch, SHORT).await?;
         server = Server::start(launch)?;
