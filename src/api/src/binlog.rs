@@ -106,7 +106,7 @@ pub async fn forward_redacted(
             _ => return Err(io::Error::other("the server sends no binlog")),
         };
         let is_whole = packet.left == 0 && packet.len < PACKET_MAX;
-        let is_forwarded = match redactor.view(event, is_whole) {
+        let is_forwarded = match redactor.redaction(event, is_whole) {
             Redaction::Unchanged => {
                 output.bytes.extend(header(packet.len, packet.seq));
                 output.bytes.extend_from_slice(&head);

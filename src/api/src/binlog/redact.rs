@@ -42,7 +42,7 @@ impl Redactor {
     }
 
     /// Redacts the next event. If `is_whole` is false, `event` is only the start of a long row or statement event.
-    pub(super) fn view(&mut self, event: &[u8], is_whole: bool) -> Redaction {
+    pub(super) fn redaction(&mut self, event: &[u8], is_whole: bool) -> Redaction {
         let Some((header, body)) = event.split_first_chunk::<HEADER_BYTES>() else {
             return Redaction::Omitted;
         };
@@ -61,27 +61,31 @@ impl Redactor {
                 Redaction::Unchanged
             }
             code::GTID => {
-                let view = with_body(inner.get(..GtidEvent::FIXED_BYTES).unwrap_or(inner));
+                let redaction = with_body(inner.get(..GtidEvent::FIXED_BYTES).unwrap_or(inner));
                 self.is_wanted = false;
-                view
+                redaction
             }
             code::ANNOTATE_ROWS => {
                 let marker = leading_marker(inner);
-                let view = with_body(if marker.is_some() { OTHER_MARKER } else { b"" });
+                let redaction = with_body(if marker.is_some() { OTHER_MARKER } else { b"" });
                 self.is_wanted = marker.is_some_and(|marker| self.wanted.contains(&marker));
-                if self.is_wanted { Redaction::Unchanged } else { view }
+                if self.is_wanted {
+                    Redaction::Unchanged
+                } else {
+                    redaction
+                }
             }
             code::TABLE_MAP if self.is_wanted => Redaction::Unchanged,
             code::TABLE_MAP => with_body(&table(inner)),
             kind if rows::kind(kind).is_some() => {
                 let fixed = inner.get(..table_map::FIXED_BYTES).unwrap_or(inner);
-                let view = if self.is_wanted {
+                let redaction = if self.is_wanted {
                     Redaction::Unchanged
                 } else {
                     with_body(fixed)
                 };
                 self.is_wanted &= !rows::ends_statement(inner);
-                view
+                redaction
             }
             code::QUERY => match QueryEvent::parse(inner).ok().map(|query| query.text) {
                 Some(text) if leading_marker(text).is_some_and(|marker| self.wanted.contains(&marker)) => {
@@ -137,21 +141,21 @@ mod tests {
     #[test]
     fn ones_own_statement_is_shown_whole_and_its_neighbours_are_not() {
         let mut redactor = Redactor::new([7].into());
-        assert_eq!(redactor.view(&marked(7), true), Redaction::Unchanged);
+        assert_eq!(redactor.redaction(&marked(7), true), Redaction::Unchanged);
         for event in rows() {
-            assert_eq!(redactor.view(&event, true), Redaction::Unchanged);
+            assert_eq!(redactor.redaction(&event, true), Redaction::Unchanged);
         }
         for event in rows() {
             assert_ne!(
-                redactor.view(&event, true),
+                redactor.redaction(&event, true),
                 Redaction::Unchanged,
                 "rows without a text follow"
             );
         }
-        redactor.view(&marked(7), true);
-        redactor.view(&event(162, &[0; 13]), true);
+        redactor.redaction(&marked(7), true);
+        redactor.redaction(&event(162, &[0; 13]), true);
         assert_ne!(
-            redactor.view(&rows()[3], true),
+            redactor.redaction(&rows()[3], true),
             Redaction::Unchanged,
             "another transaction"
         );
@@ -170,7 +174,7 @@ mod tests {
             event(16, b"12345678"),
         ]);
         for event in events {
-            if let Redaction::Redacted(shown) = redactor.view(&event, true) {
+            if let Redaction::Redacted(shown) = redactor.redaction(&event, true) {
                 seen.extend(shown);
             }
         }
@@ -181,7 +185,10 @@ mod tests {
         for told in ["/*q:0000000000000000*/", "first", "other", "COMMIT"] {
             assert!(seen.contains(told), "{told}: {seen}");
         }
-        assert_eq!(redactor.view(&event(163, b"a list of GTIDs"), true), Redaction::Omitted);
+        assert_eq!(
+            redactor.redaction(&event(163, b"a list of GTIDs"), true),
+            Redaction::Omitted
+        );
     }
 
     #[test]
@@ -189,8 +196,8 @@ mod tests {
         let mut redactor = Redactor::new(BTreeSet::new());
         let mut format = vec![0; 70];
         format[65] = 1;
-        assert_eq!(redactor.view(&event(15, &format), true), Redaction::Unchanged);
-        let Redaction::Redacted(shown) = redactor.view(&event(160, b"textCRC4"), true) else {
+        assert_eq!(redactor.redaction(&event(15, &format), true), Redaction::Unchanged);
+        let Redaction::Redacted(shown) = redactor.redaction(&event(160, b"textCRC4"), true) else {
             panic!("shown or hidden whole")
         };
         assert_eq!(shown.len(), HEADER_BYTES + CHECKSUM_BYTES);

@@ -171,16 +171,16 @@ impl Trust {
         self.check_cluster(&certificate)?;
         let (peer, validity) = (&certificate.holder, certificate.validity);
         if valid_at != now
-            && let Some(left_out) = self.log_limit.due(peer.to_string(), Clock.now())
+            && let Some(suppressed) = self.log_limit.due(peer.to_string(), Clock.now())
         {
             if valid_at < now {
                 tracing::error!(
-                    %peer, ended = validity.last_day(), left_out,
+                    %peer, ended = validity.last_day(), left_out = suppressed,
                     "a peer's certificate has expired; it is still accepted: renew it (docs/runbooks/certificate-expiry.md)"
                 );
             } else {
                 tracing::error!(
-                    %peer, begins = validity.first_day(), left_out,
+                    %peer, begins = validity.first_day(), left_out = suppressed,
                     "a peer's certificate is not valid yet; it is still accepted: check this machine's clock"
                 );
             }
