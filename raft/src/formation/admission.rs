@@ -51,7 +51,7 @@ pub(crate) async fn admit(inner: &Inner, request: AdmitRequest) -> Result<(), Wi
         .filter(|(id, other)| other.name == member.name && *id != node_id)
         .map(|(id, _)| *id)
         .collect();
-    if inner.is_settled_voter(node_id) {
+    if inner.is_voter_in_final_config(node_id) {
         return Ok(());
     }
     check_name(inner, &member)?;

@@ -30,22 +30,22 @@ const FORM_TIMEOUT: Duration = Duration::from_secs(5);
 /// One attempt by a node without an identity (a cluster id and a Raft id on its disk) to form a group or join a running
 /// one. Returns its progress.
 pub(super) async fn form_or_join(inner: &Arc<Inner>) -> Formation {
-    let survey = probe::survey(inner).await;
-    if survey.running().next().is_some() {
-        return joining::request_id(inner, &survey).await;
+    let statuses = probe::query_statuses(inner).await;
+    if statuses.running().next().is_some() {
+        return joining::request_id(inner, &statuses).await;
     }
     let mut cluster = [0_u8; 16];
     if let Err(error) = OsRng.try_fill_bytes(&mut cluster) {
         let why = format!("the system gives no random bytes: {error}");
         return Formation::Refused { why };
     }
-    form(inner, &survey, hex(&cluster)).await
+    form(inner, &statuses, hex(&cluster)).await
 }
 
 /// One attempt by a node that has an identity but whose log was never initialised. Returns its progress.
 pub(super) async fn resume_bootstrap(inner: &Arc<Inner>, me: &Identity) -> Formation {
-    let survey = probe::survey(inner).await;
-    let own_group_is_running = survey
+    let statuses = probe::query_statuses(inner).await;
+    let own_group_is_running = statuses
         .running()
         .any(|(_, phase)| matches!(phase, Phase::Running { cluster_id, .. } if *cluster_id == me.cluster_id));
     if own_group_is_running && has_lowest_name(inner) {
@@ -57,20 +57,20 @@ pub(super) async fn resume_bootstrap(inner: &Arc<Inner>, me: &Identity) -> Forma
             ),
         };
     }
-    if survey.running().next().is_some() {
+    if statuses.running().next().is_some() {
         // The leader knows this id and is about to send the log.
         return Formation::Joining {
             id: Some(me.node_id),
             detail: "waiting for the leader to send the log".to_owned(),
         };
     }
-    form(inner, &survey, me.cluster_id.clone()).await
+    form(inner, &statuses, me.cluster_id.clone()).await
 }
 
 /// Assigns every peer its identity and initialises Raft, if all peers agree and this node has the lowest name.
-async fn form(inner: &Arc<Inner>, survey: &PeerStatuses, cluster_id: String) -> Formation {
+async fn form(inner: &Arc<Inner>, statuses: &PeerStatuses, cluster_id: String) -> Formation {
     let digest = inner.config.peers_digest();
-    let mut waiting_for = survey.obstacles(&digest);
+    let mut waiting_for = statuses.obstacles(&digest);
     let voters = inner.config.initial_voters();
     if waiting_for.is_empty()
         && !has_lowest_name(inner)

@@ -16,12 +16,12 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(4);
 const ADMIT_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// Requests a new id from the leader of a running group, and stores it as this disk's identity.
-pub(super) async fn request_id(inner: &Arc<Inner>, survey: &PeerStatuses) -> Formation {
+pub(super) async fn request_id(inner: &Arc<Inner>, statuses: &PeerStatuses) -> Formation {
     let mut detail = "no leader is known yet".to_owned();
     let Some(member) = inner.config.own_member().cloned() else {
         return Formation::Starting;
     };
-    for (peer, phase) in survey.running() {
+    for (peer, phase) in statuses.running() {
         let Phase::Running { leader, .. } = phase else {
             continue;
         };
@@ -65,8 +65,8 @@ pub(super) async fn request_admission(inner: &Arc<Inner>, me: &Identity) -> Form
     let leader = match inner.leader() {
         Some((_, leader)) => Some(leader),
         None => {
-            let survey = probe::survey(inner).await;
-            survey.running().find_map(|(_, phase)| match phase {
+            let statuses = probe::query_statuses(inner).await;
+            statuses.running().find_map(|(_, phase)| match phase {
                 Phase::Running { cluster_id, leader, .. } if *cluster_id == me.cluster_id => leader.clone(),
                 Phase::Running { .. } | Phase::IdAssigned { .. } | Phase::Empty => None,
             })
@@ -91,8 +91,8 @@ pub(super) async fn request_admission(inner: &Arc<Inner>, me: &Identity) -> Form
 /// Checks whether the group has removed this id or belongs to another cluster. Called when no leader is in contact or
 /// this id is not a voter in the final, non-joint configuration.
 pub(super) async fn check_removal(inner: &Arc<Inner>, me: &Identity) -> Formation {
-    let survey = probe::survey(inner).await;
-    let foreign = survey.running().find_map(|(peer, phase)| match phase {
+    let statuses = probe::query_statuses(inner).await;
+    let foreign = statuses.running().find_map(|(peer, phase)| match phase {
         Phase::Running { cluster_id, .. } if *cluster_id != me.cluster_id => Some((peer, cluster_id)),
         Phase::Running { .. } | Phase::IdAssigned { .. } | Phase::Empty => None,
     });
@@ -105,7 +105,7 @@ pub(super) async fn check_removal(inner: &Arc<Inner>, me: &Identity) -> Formatio
             ),
         };
     }
-    let removed = survey.running().any(|(_, phase)| match phase {
+    let removed = statuses.running().any(|(_, phase)| match phase {
         Phase::Running {
             cluster_id,
             members,

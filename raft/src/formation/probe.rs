@@ -34,7 +34,7 @@ pub(super) struct PeerStatuses {
     pub(super) responses: Vec<(Member, Result<StatusResponse, CallError>)>,
 }
 
-pub(super) async fn survey(inner: &Inner) -> PeerStatuses {
+pub(super) async fn query_statuses(inner: &Inner) -> PeerStatuses {
     let others = inner.config.peers.iter().filter(|peer| peer.name != inner.config.name);
     let requests = others.map(|peer| async move {
         let answer = inner.call_peer(peer, path::STATUS, &(), PROBE_TIMEOUT).await;

@@ -64,7 +64,7 @@ async fn step(inner: &Arc<Inner>) -> Formation {
     if let Err(error) = inner.finish_membership_change().await {
         tracing::warn!(%error, "a membership change that a former leader began is not finished yet");
     }
-    if inner.is_settled_voter(me.node_id) {
+    if inner.is_voter_in_final_config(me.node_id) {
         // A voter with recent contact from a leader has not been removed.
         if inner.leader().is_some() {
             return Formation::Member;

@@ -179,7 +179,7 @@ impl Inner {
     ///
     /// A leader can die between the two phases of a replacement. The joint configuration then also needs a majority of
     /// the old voters, one of which has lost its disk.
-    pub(crate) fn is_settled_voter(&self, id: RaftId) -> bool {
+    pub(crate) fn is_voter_in_final_config(&self, id: RaftId) -> bool {
         let Some(raft) = self.raft() else {
             return false;
         };
