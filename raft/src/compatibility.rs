@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_older_build_has_left_out_is_understood() {
+    fn fields_omitted_by_an_older_build_are_accepted() {
         let mut proposal = begin();
         proposal.command["change"]["unknown_but_empty"] = Value::Null;
         Compatibility::default().command(&proposal).unwrap();

@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn names_what_is_wrong() {
+    fn an_invalid_raft_config_names_the_problem() {
         let mut wrong = config();
         wrong.name = "s9".to_owned();
         assert_eq!(wrong.check(), Err(ConfigError::NotAPeer("s9".to_owned())));

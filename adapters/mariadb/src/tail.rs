@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn the_engine_tells_how_far_it_had_committed() {
+    fn the_engine_reports_its_last_committed_position() {
         let log = "2026-12-21  4:47:39 0 [Note] InnoDB: Last binlog file './binlog.000002', position 249685\n\
                    2026-12-21  4:47:47 0 [Note] InnoDB: Last binlog file './binlog.000003', position 538000\n2026-12-21 …";
         assert_eq!(

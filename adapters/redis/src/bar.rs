@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_awaited_is_read_back_across_the_wrap() {
+    fn the_awaited_offset_is_decoded_across_wraparound() {
         for mark in [500, 7 * WITH_OFFSET - 1, 7 * WITH_OFFSET + 1] {
             let priority = PromotionBar::Until(mark).priority();
             assert!(i32::try_from(priority).is_ok());

@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn of_several_addresses_that_one_stays_by_which_others_look_for_the_node() {
+    fn of_several_addresses_the_one_that_other_nodes_use_is_kept() {
         let seen = [
             replies("a", "10.1.0.4:6379"),
             replies("a", "redis-0.nodes:6379"),
@@ -318,7 +318,7 @@ mod tests {
     }
     /// The kernel accepts the connection, but the login is never answered.
     #[tokio::test]
-    async fn a_frozen_server_is_silent_and_holds_nobody_up() {
+    async fn a_frozen_server_does_not_delay_polling_the_others() {
         let frozen = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = frozen.local_addr().unwrap().to_string();
         let client = Client::default();

@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_loss_is_grave_and_a_quiet_round_is_clean() {
+    fn data_loss_is_severe_and_a_quiet_round_is_clean() {
         let calm = looks(|_| (Says::Writable, 3));
         assert_eq!(judge(&account(&[(1000, 1100)]), &calm).findings, []);
         let lossy = Account {
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_forecast_excuses_the_time_that_it_named() {
+    fn an_outage_within_the_forecast_time_is_accepted() {
         let closed = |millis| (2_250..12_000).contains(&millis);
         let mut told = looks(|millis| (if closed(millis) { Says::Closed } else { Says::Writable }, 3));
         for look in &mut told {
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_that_says_something_else_than_a_client_sees_is_found() {
+    fn a_status_that_contradicts_the_clients_is_found() {
         let blind = judge(&account(&[(2000, 6000)]), &looks(|_| (Says::Writable, 3)));
         assert!(
             matches!(blind.findings[..], [Finding::StatusDisagrees(_, 4000)]),

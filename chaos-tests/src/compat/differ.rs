@@ -70,14 +70,14 @@ mod tests {
     }
 
     #[test]
-    fn a_difference_says_where_it_is_and_what_each_side_has() {
+    fn a_difference_shows_its_location_and_both_sides() {
         let found = differences(&lines("a b c"), &lines("a x y c"), None);
         assert_eq!(found.len(), 1);
         assert_eq!((found[0].after.as_str(), &found[0].lines), ("a", &lines("-b +x +y")));
     }
 
     #[test]
-    fn what_two_direct_runs_do_not_agree_on_is_not_the_routers() {
+    fn differences_between_two_direct_runs_are_not_blamed_on_the_router() {
         let (direct, through) = (lines("a 1 b 2 c"), lines("a 7 b 3 c"));
         let found = differences(&direct, &through, Some(&lines("a 8 b 2 c")));
         assert_eq!(found.len(), 1);

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_by_chance_may_stay_away() {
+    fn a_nondeterministic_difference_may_be_absent() {
         let reasons = Reasons::parse(&format!("{LIST}  by_chance: true\n")).unwrap();
         assert!(reasons.outlived(&["kill", "show"]).is_empty());
     }

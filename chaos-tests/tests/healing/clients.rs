@@ -150,7 +150,7 @@ fn a_replaced_receiver_confirms_no_write() -> Result<()> {
 /// Scenario: A Redis master dies with a transaction that reads and deletes, and a compare-and-set. Neither is sent
 /// again.
 #[test]
-fn what_would_answer_differently_is_not_repeated() -> Result<()> {
+fn non_idempotent_commands_are_not_retried() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     let mut client = Connection::open(&cluster.control.router)?;
     client.must("SET {b} 5", "OK")?;
@@ -219,7 +219,7 @@ fn a_login_does_not_wait_for_a_replaced_master() -> Result<()> {
 /// Scenario: A replaced Redis master resumes while all other nodes are frozen. Its confirmations are held back, and the
 /// writes go to its successor.
 #[test]
-fn a_master_is_not_believed_on_its_own_word() -> Result<()> {
+fn a_masters_own_claim_is_not_enough_to_route_to_it() -> Result<()> {
     let cluster = up(&Layout {
         relays: true,
         ..Layout::of(6)

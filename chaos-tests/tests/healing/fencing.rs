@@ -173,7 +173,7 @@ fn a_master_hands_over_before_its_disk_is_full() -> Result<()> {
 /// Scenario: The disk of a Redis master without a replica is full for a while. Its AOF is rewritten, and it restarts
 /// with all keys.
 #[test]
-fn a_log_that_could_not_be_written_is_written_anew() -> Result<()> {
+fn an_aof_that_could_not_be_written_is_rewritten() -> Result<()> {
     let mut cluster = up(&Layout {
         parents: true,
         ..Layout::of(3)

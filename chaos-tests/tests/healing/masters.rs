@@ -78,7 +78,7 @@ fn a_master_that_only_supervisors_miss_is_left_alone() -> Result<()> {
 
 /// Scenario: The leading supervisor dies with a Redis master: before it has decided, or right after the takeover. The next one leaves one master.
 #[test]
-fn the_leading_supervisor_dies_amid_a_takeover() -> Result<()> {
+fn the_leading_supervisor_dies_during_a_takeover() -> Result<()> {
     for is_after in [false, true] {
         let mut cluster = up(&Layout::of(9))?;
         let (leader, _) = cluster.control.leader()?;
@@ -163,7 +163,7 @@ fn a_master_dies_with_an_epoch_that_its_replica_never_saw() -> Result<()> {
 /// Scenario: In a Redis Cluster of 36 servers, of which the supervisors poll only a sample for its view, a master is
 /// killed and replaced.
 #[test]
-fn a_large_cluster_is_sampled_and_mended() -> Result<()> {
+fn a_large_cluster_is_sampled_and_repaired() -> Result<()> {
     let mut cluster = up(&Layout::of(36))?;
     cluster.servers[0].kill()?;
     cluster.ask(&format!("SET {TAG} 1"))?;
@@ -187,7 +187,7 @@ fn a_large_cluster_is_sampled_and_mended() -> Result<()> {
 /// Scenario: A Redis server without an agent is killed between two polls. The supervisors' connection reports it
 /// immediately, and only once.
 #[test]
-fn a_killed_server_is_noticed_without_a_look() -> Result<()> {
+fn a_killed_server_is_noticed_without_polling() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     tokio::runtime::Runtime::new()?.block_on(async {
         let client = quorate_redis::Client::default().persistent();

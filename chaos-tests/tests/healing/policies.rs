@@ -85,7 +85,7 @@ fn a_cache_gives_a_lost_shard_to_its_neighbour() -> Result<()> {
 /// Scenario: The same, and all other nodes have new addresses when the lost master returns. Its keys are still
 /// quarantined.
 #[test]
-fn keys_are_put_aside_although_all_others_have_moved() -> Result<()> {
+fn keys_are_quarantined_although_all_others_have_moved() -> Result<()> {
     let mut cluster = lose_shard("cache")?;
     until("the neighbour with all of the slots", || {
         Ok(cluster.servers[1].ask("CLUSTER NODES")?.contains(" 0-10921\n"))
@@ -105,7 +105,7 @@ fn keys_are_put_aside_although_all_others_have_moved() -> Result<()> {
 /// Scenario: The same, and only the neighbour itself knows that it has the slots when the lost master returns. Its keys
 /// are still quarantined.
 #[test]
-fn keys_are_put_aside_although_few_know_the_new_owner() -> Result<()> {
+fn keys_are_quarantined_although_few_know_the_new_owner() -> Result<()> {
     let mut cluster = up(&Layout {
         policy: "cache",
         parents: true,
@@ -211,7 +211,7 @@ fn redis_does_not_elect_a_stale_replica_either() -> Result<()> {
 
 /// Scenario: A stale replica has taken over from a Redis master. When that one returns, its newer data is kept aside.
 #[test]
-fn the_newer_data_of_a_replaced_master_is_kept_aside() -> Result<()> {
+fn the_newer_data_of_a_replaced_master_is_quarantined() -> Result<()> {
     let mut cluster = up(&Layout {
         policy: "cache",
         parents: true,

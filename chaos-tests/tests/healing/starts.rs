@@ -54,7 +54,7 @@ fn lets_its_replica_lead(mut cluster: Cluster, count: &str, why: &str) -> Result
 
 /// Scenario: A Redis master has lost its log, and still has a snapshot, which it would not load. It does not wipe its replica.
 #[test]
-fn a_snapshot_beside_a_lost_log_is_no_data() -> Result<()> {
+fn a_snapshot_without_its_aof_does_not_count_as_data() -> Result<()> {
     let damage = |folder: &Path| Ok(fs::remove_dir_all(folder.join("appendonlydir"))?);
     waits_for_its_replica(damage, "waits: it has no data")
 }
@@ -201,7 +201,7 @@ fn a_sound_log_is_not_blamed_for_another_error() -> Result<()> {
 
 /// Scenario: A Redis master without a parent comes back empty under a new name at its old address. Its replica leads before it has copied that.
 #[test]
-fn an_impostor_does_not_wipe_the_replica() -> Result<()> {
+fn a_master_restarted_empty_does_not_wipe_the_replica() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     let count = write_many(&cluster)?;
     Cluster::replicated(&cluster.servers[0])?;

@@ -183,7 +183,7 @@ fn back_door(socket: &Path) -> String {
 /// Scenario: A user on the database's host reads the binlog over the server's socket, bypassing the agent, and
 /// acknowledges.
 #[test]
-fn somebody_who_acknowledges_past_the_door_is_an_alarm() {
+fn an_acknowledging_replica_that_bypasses_the_proxy_raises_an_alarm() {
     let alone = Alone::up(&[]);
     let (lab, primary) = (&alone.lab, alone.primary());
     let info = lab.info().unwrap();

@@ -78,7 +78,7 @@ fn clients_can_neither_forge_their_address_nor_use_internal_accounts() {
 /// Scenario: The declared address of a replica's proxy port is wrong. `doctor` reports it, and if the node is elected
 /// anyway, another one takes over.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_with_an_unreachable_door_is_reported_and_does_not_stay_elected() {
+async fn a_node_with_an_unreachable_proxy_is_reported_and_does_not_stay_elected() {
     let alone = Alone::up(&[]);
     let lab = &alone.lab;
     let hidden = lab.status().unwrap().ack_set.swap_remove(0);

@@ -68,7 +68,7 @@ async fn left_out(how: &str, named: &str) {
 
 /// Scenario: An administrator sets a replication filter on a replica.
 #[tokio::test]
-async fn a_replica_with_a_filter_is_made_anew() {
+async fn a_replica_with_a_filter_is_rebuilt() {
     left_out(
         "SET GLOBAL replicate_ignore_db='app'",
         "an administrator set replicate_ignore_db=app",
@@ -78,7 +78,7 @@ async fn a_replica_with_a_filter_is_made_anew() {
 
 /// Scenario: An administrator makes a replica ignore changes that do not fit its data.
 #[tokio::test]
-async fn a_replica_that_forgives_differences_is_made_anew() {
+async fn a_replica_in_idempotent_mode_is_rebuilt() {
     left_out(
         "SET GLOBAL slave_exec_mode='IDEMPOTENT'",
         "slave_exec_mode=IDEMPOTENT was set",
@@ -88,7 +88,7 @@ async fn a_replica_that_forgives_differences_is_made_anew() {
 
 /// Scenario: An administrator makes a replica skip transactions.
 #[tokio::test]
-async fn a_replica_that_skipped_transactions_is_made_anew() {
+async fn a_replica_that_skipped_transactions_is_rebuilt() {
     left_out(
         "SET GLOBAL sql_slave_skip_counter=10",
         "an administrator set sql_slave_skip_counter",
@@ -145,7 +145,7 @@ async fn must_fail_over(alone: &Alone) {
 /// Scenario: An administrator replays another cluster's binlog on the primary, or drops the database `quorate`, and the
 /// primary is lost.
 #[tokio::test]
-async fn foreign_server_ids_and_a_dropped_database_keep_nobody_from_leading() {
+async fn foreign_server_ids_and_a_dropped_database_do_not_block_promotion() {
     let alone = Alone::up(&[]);
     let mut admin = alone.past_the_door(&alone.primary()).await;
     for sql in [
@@ -214,7 +214,7 @@ async fn init_connect_and_a_delay_of_the_replicas_hold_up_no_failover() {
 /// Scenario: An administrator changes `server_id` and `tx_read_only` on the primary, drops the database `quorate`, and
 /// leaves an XA transaction prepared.
 #[tokio::test]
-async fn what_somebody_changed_on_the_primary_is_given_back() {
+async fn manual_changes_on_the_primary_are_reverted() {
     let alone = Alone::up(&[]);
     let before = alone.lab.status().unwrap();
     let mut admin = alone.past_the_door(&alone.primary()).await;
@@ -275,7 +275,7 @@ async fn replicas_that_ask_for_compression_go_on_acknowledging() {
 ///
 /// Scenario: A replica is elected, and the only other one is lost before it acknowledges the first row. The alarm's command lets it open alone.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_elected_primary_that_nobody_follows_opens_alone_once_an_operator_agrees() {
+async fn an_elected_primary_without_replicas_opens_alone_once_an_operator_agrees() {
     let alone = Alone::up(&[]);
     let lab = &alone.lab;
     let before = lab.wait_healthy(RECOVERY).unwrap();

@@ -59,7 +59,7 @@ fn prepared() -> Alone {
 
 /// Scenario: A backup tool, or a person, holds a lock that no commit gets past.
 #[test]
-fn a_lock_that_holds_up_commits_is_named_and_deposes_nobody() {
+fn a_lock_that_blocks_commits_is_named_and_causes_no_failover() {
     let alone = prepared();
     held(&alone, &["FLUSH TABLES WITH READ LOCK"]);
     held(&alone, &["BACKUP STAGE START", "BACKUP STAGE BLOCK_COMMIT"]);
@@ -90,7 +90,7 @@ fn a_lock_on_quorates_own_tables_is_not_taken_for_an_outage() {
 
 /// Scenario: A backup tool waits for its lock behind a long statement, and every write waits behind the backup tool.
 #[test]
-fn somebody_who_waits_for_a_lock_behind_a_long_statement_deposes_nobody() {
+fn a_lock_wait_behind_a_long_statement_causes_no_failover() {
     let alone = prepared();
     let before = alone.lab.status().unwrap();
     let info = alone.lab.info().unwrap();
@@ -271,7 +271,7 @@ fn leads_in_spite_of(statements: &str, then: impl Fn(&Alone)) {
 ///
 /// Scenario: A session locks a table on the primary, and clients wait for it.
 #[tokio::test]
-async fn whoever_locks_a_table_that_clients_wait_for_is_named() {
+async fn the_holder_of_a_table_lock_that_blocks_clients_is_named() {
     let alone = Alone::up(&[]);
     let mut client = Conn::new(alone.options()).await.unwrap();
     for sql in ["CREATE DATABASE IF NOT EXISTS app", "CREATE TABLE app.locked (a INT)"] {
@@ -360,7 +360,7 @@ impl Drop for Local {
 /// Scenario: A replica falls behind: a report's transaction stays open before an `ALTER TABLE`, a session locks a table
 /// for a backup, or a large `UPDATE` hits a table without a key.
 #[test]
-fn who_and_what_keeps_a_replica_from_applying_is_named() {
+fn the_session_and_lock_that_block_an_applier_are_named() {
     let alone = prepared();
     let before = alone.lab.wait_healthy(RECOVERY).unwrap();
     let info = alone.lab.info().unwrap();

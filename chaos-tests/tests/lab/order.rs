@@ -42,7 +42,7 @@ impl Trace {
 
 /// Scenario: All machines lose power at once, right after a replica acknowledged a commit.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_flushes_relay_logs_and_promises_before_it_tells_of_them() {
+async fn a_replica_flushes_relay_logs_and_promises_before_reporting_them() {
     let alone = Alone::up(&[]);
     SetWorkload::prepare(&alone.options()).await.unwrap();
     let info = alone.lab.info().unwrap();

@@ -158,7 +158,7 @@ async fn a_failover_without_the_account_of_the_replicas_ends_by_itself() {
 ///
 /// Scenario: An administrator restarts a replica's IO thread while its acknowledgements are switched off.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_that_receives_without_acknowledging_is_attached_anew() {
+async fn a_replica_that_receives_without_acknowledging_is_reattached() {
     let alone = Alone::up(&[]);
     let lab = &alone.lab;
     let before = lab.wait_healthy(RECOVERY).unwrap();
@@ -189,7 +189,7 @@ async fn a_replica_that_receives_without_acknowledging_is_attached_anew() {
 ///
 /// Scenario: An administrator has stopped the appliers of both replicas, and the primary's machine freezes.
 #[tokio::test(flavor = "multi_thread")]
-async fn appliers_that_somebody_stopped_go_on_when_the_primary_is_gone() {
+async fn manually_stopped_appliers_resume_when_the_primary_is_gone() {
     let alone = Alone::up(&[]);
     let lab = &alone.lab;
     write(&alone, "CREATE DATABASE IF NOT EXISTS app").await;
@@ -242,7 +242,7 @@ async fn a_primary_that_dies_in_a_pause_opens_again_and_the_pause_ends_by_itself
 
 /// Scenario: Two of three nodes are gone.
 #[tokio::test(flavor = "multi_thread")]
-async fn two_lost_replicas_are_told_as_what_they_are() {
+async fn two_lost_replicas_are_reported_as_lost() {
     let alone = Alone::up(&["--restart-delay", "never"]);
     let before = alone.lab.status().unwrap();
     for replica in &before.ack_set {
@@ -262,7 +262,7 @@ async fn two_lost_replicas_are_told_as_what_they_are() {
 ///
 /// Scenario: The primary has no file descriptor left for a new client.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_primary_that_lets_nobody_in_is_replaced() {
+async fn a_primary_that_refuses_all_connections_is_replaced() {
     let alone = Alone::up(&[]);
     let before = alone.lab.status().unwrap();
     nemesis::take_file_descriptors(&alone.lab, before.primary.as_deref().unwrap()).unwrap();
@@ -276,7 +276,7 @@ async fn a_primary_that_lets_nobody_in_is_replaced() {
 
 /// Scenario: An administrator lowers `max_connections` on the primary below its current number of connections.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_limit_that_lets_nobody_in_is_lifted() {
+async fn a_limit_that_blocks_all_connections_is_lifted() {
     let alone = Alone::up(&[]);
     let before = alone.lab.status().unwrap();
     let primary = before.primary.as_deref().unwrap();

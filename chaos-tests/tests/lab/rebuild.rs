@@ -132,7 +132,7 @@ async fn a_node_that_diverged_is_rebuilt_by_itself_while_writes_go_on() {
 
 /// Scenario: An operator rebuilds a node by hand, first to see what it would do, then from a source of their choice.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_is_rebuilt_by_hand_after_a_look_at_what_it_would_do() {
+async fn a_node_is_rebuilt_manually_after_a_dry_run() {
     let alone = Alone::up(&[]);
     let lab = &alone.lab;
     SetWorkload::prepare(&alone.options()).await.unwrap();
@@ -310,7 +310,7 @@ async fn a_primary_that_crashes_while_both_replicas_cannot_go_on_leads_again() {
 ///
 /// Scenario: The data files of both replicas are damaged at once.
 #[tokio::test(flavor = "multi_thread")]
-async fn two_damaged_replicas_are_made_anew_once_an_operator_agrees() {
+async fn two_damaged_replicas_are_rebuilt_once_an_operator_agrees() {
     let (alone, before, workload) = under_load().await;
     let lab = &alone.lab;
     for replica in &before.ack_set {

@@ -115,7 +115,7 @@ async fn a_failover_whose_leader_dies_while_elected_is_completed_by_the_next() {
 ///
 /// Scenario: A supervisor that has missed a switchover, or lost its disk, reaches the agents and no other supervisor.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_supervisor_whose_log_is_behind_says_that_it_does_not_know() {
+async fn a_supervisor_whose_log_is_behind_reports_an_unknown_state() {
     let alone = Alone::up(&[]);
     let lab = &alone.lab;
     let before = lab.wait_healthy(RECOVERY).unwrap();

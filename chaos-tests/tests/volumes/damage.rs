@@ -72,7 +72,7 @@ fn of_too_many_copies_the_torn_one_goes() -> Result<()> {
 
 /// Scenario: A copy of a SeaweedFS volume is torn, and there is no spare server: it is rebuilt in place.
 #[test]
-fn a_torn_copy_is_made_anew_where_no_other_server_is() -> Result<()> {
+fn a_torn_copy_is_rebuilt_in_place_if_there_is_no_other_server() -> Result<()> {
     let (mut store, volume, [a, b]) = with_a_volume()?;
     store.put(volume, &[7], SMALL, &[a])?;
     change(&mut store, volume, a, LONGER)?;
@@ -84,7 +84,7 @@ fn a_torn_copy_is_made_anew_where_no_other_server_is() -> Result<()> {
 
 /// Scenario: All copies of a SeaweedFS volume are torn: nothing is changed, and the advice works.
 #[test]
-fn without_a_sound_copy_a_person_decides() -> Result<()> {
+fn without_an_intact_copy_an_operator_decides() -> Result<()> {
     let (mut store, volume, [a, b, _]) = with_a_volume()?;
     change(&mut store, volume, a, LONGER)?;
     change(&mut store, volume, b, LONGER)?;
@@ -106,7 +106,7 @@ fn without_a_sound_copy_a_person_decides() -> Result<()> {
 
 /// Scenario: A bit flips in a copy of a SeaweedFS volume: it is found, that copy is not copied, and the object is restored.
 #[test]
-fn a_flipped_bit_is_found_and_mended() -> Result<()> {
+fn a_flipped_bit_is_found_and_repaired() -> Result<()> {
     let mut store = up(&Layout::of(&[1, 2, 3, 4]))?;
     let (volume, [a, b, c, d]) = store.volume("020")?;
     store.put(volume, &FIRST, SMALL, &[a, b, c])?;
@@ -147,7 +147,7 @@ fn flip_index(store: &mut Store, volume: u32, at: usize) -> Result<()> {
 
 /// Scenario: Bits flip in the index of a SeaweedFS volume: a scrub finds the objects that can no longer be read there.
 #[test]
-fn a_flipped_index_is_found_and_mended() -> Result<()> {
+fn a_flipped_index_is_found_and_repaired() -> Result<()> {
     let (mut store, volume, [a, b]) = with_a_volume()?;
     flip_index(&mut store, volume, a)?;
     let said = store.storage("repair --scrub")?;
@@ -182,7 +182,7 @@ fn two_damaged_copies_do_not_outvote_a_sound_one() -> Result<()> {
 /// Scenario: An object is corrupt in both copies of a SeaweedFS volume, and intact in a quarantined one: it is restored
 /// from there.
 #[test]
-fn a_copy_that_was_put_aside_restores_what_is_corrupt_in_all_others() -> Result<()> {
+fn a_quarantined_copy_restores_objects_corrupt_in_all_other_copies() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
     change(&mut store, volume, a, FLIP)?;
     store.kill(b)?;
@@ -228,7 +228,7 @@ fn with_a_copy_aside() -> Result<(Store, u32, [usize; 3])> {
 /// Scenario: The next copy of a SeaweedFS volume goes to a server that has a quarantined one: that one is completed,
 /// and repairs its damaged source.
 #[test]
-fn a_copy_that_was_put_aside_is_used_again() -> Result<()> {
+fn a_quarantined_copy_is_used_again() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_copy_aside()?;
     let aside = fs::read(store.servers[b].file(volume, "dat"))?;
     flip(&store, volume, a, CONTENT)?;
@@ -267,7 +267,7 @@ fn a_new_copy_does_not_overwrite_the_last_sound_object() -> Result<()> {
 /// Scenario: A bit flips in the index of a running SeaweedFS volume server: it is repaired before the server's next
 /// start, and blocks no other repair.
 #[test]
-fn an_index_that_flips_under_a_running_server_is_mended() -> Result<()> {
+fn an_index_that_flips_under_a_running_server_is_repaired() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
     flip(&store, volume, a, NUMBER)?;
     says(&store, "check --scrub", "1 objects do not match")?;
@@ -330,7 +330,7 @@ fn a_copy_that_an_operator_has_marked_is_left_alone() -> Result<()> {
 
 /// Scenario: Objects are written to a volume server with `--fsync-interval`. Its agent syncs data and index each time, and no unchanged file.
 #[test]
-fn a_parent_syncs_what_its_volume_server_has_written() -> Result<()> {
+fn the_agent_syncs_the_writes_of_its_volume_server() -> Result<()> {
     let (mut store, volume, [a, b]) = with_a_volume()?;
     store.kill(a)?;
     let trace = store.servers[a].dir.with_extension("trace");

@@ -48,7 +48,7 @@ fn no_copy_goes_to_a_full_disk() -> Result<()> {
 /// Scenario: SeaweedFS's volume servers have almost no free slots: this is reported before a loss stops writes, and no
 /// volume is requested.
 #[test]
-fn used_slots_are_told_before_a_failure() -> Result<()> {
+fn used_slots_are_reported_before_a_failure() -> Result<()> {
     let mut store = up(&Layout {
         volume_flags: &["-max=2"],
         ..Layout::of(&[1, 2])
@@ -138,7 +138,7 @@ fn volumes_that_share_a_number_are_left_alone() -> Result<()> {
 /// Scenario: A SeaweedFS volume is erasure coded on three servers: it is left alone, and a finding warns that one loss
 /// would destroy it.
 #[test]
-fn shards_are_not_touched_and_their_risk_is_told() -> Result<()> {
+fn shards_are_not_touched_and_their_risk_is_reported() -> Result<()> {
     let (mut store, volume, [a, ..]) = with_a_volume::<3>()?;
     store.shell(&format!("ec.encode -volumeId {volume} -collection b -force"))?;
     // The script spreads only the shards that the masters know by then, which may be none.

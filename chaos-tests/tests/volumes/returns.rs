@@ -15,7 +15,7 @@ fn replace(store: &mut Store, volume: u32, [a, b, c]: [usize; 3]) -> Result<()> 
 
 /// Scenario: A SeaweedFS volume server comes back with an object that no other copy has: the others get it, and its files stay.
 #[test]
-fn what_only_the_returned_copy_has_is_kept() -> Result<()> {
+fn objects_that_only_the_returned_copy_has_are_kept() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
     store.put(volume, &[7], SMALL, &[a])?;
     replace(&mut store, volume, [a, b, c])?;

@@ -195,7 +195,7 @@ fn a_lost_disk_rejoins_under_a_new_id_and_replaces_the_old_voter() {
 }
 
 #[test]
-fn a_removed_disk_that_returns_is_told_so() {
+fn a_removed_disk_that_returns_learns_of_its_removal() {
     let mut lab = Lab::formed();
     lab.write("one");
     let host = (lab.leader() + 1) % 3;

@@ -136,7 +136,7 @@ fn a_slow_handshake_is_completed() {
 }
 
 #[test]
-fn a_follower_that_hears_nothing_disturbs_nobody() {
+fn a_follower_that_receives_nothing_does_not_disrupt_the_cluster() {
     let mut lab = Lab::new();
     // Peers reach s3 through a relay; s3 reaches them directly.
     let (proxy, target) = behind_a_relay(&mut lab, 2, Duration::ZERO);

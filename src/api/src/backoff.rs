@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_double_up_to_a_second_and_begin_anew_after_a_good_link() {
+    fn backoff_doubles_up_to_a_second_and_resets_after_a_good_link() {
         let mut backoff = Backoff::new();
         let pauses: Vec<_> = (0..7).map(|_| backoff.longest_after(None).as_millis()).collect();
         assert_eq!(pauses, [50, 100, 200, 400, 800, 1000, 1000]);

@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn each_source_is_logged_once_in_a_while_with_what_was_left_out() {
+    fn each_source_is_rate_limited_and_logs_its_suppressed_count() {
         let limit = LogLimit::new(Duration::from_secs(10));
         assert_eq!(limit.due("a", at(1)), Some(0));
         assert_eq!(limit.due("b", at(1)), Some(0));

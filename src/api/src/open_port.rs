@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn silent_visitors_make_room_for_those_who_come() {
+    async fn idle_connections_are_evicted_for_new_ones() {
         let mut port = port(IDLE_MAX).await;
         let address = port.local_addr().unwrap();
         let (mut silent, mut visits) = (Vec::new(), Vec::new());
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_idle_visit_ends() {
+    async fn an_idle_connection_is_closed() {
         let mut port = port(Duration::from_millis(20)).await;
         let _silent = TcpStream::connect(port.local_addr().unwrap()).await.unwrap();
         let (mut connection, _) = port.accept().await;

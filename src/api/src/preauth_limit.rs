@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn known_addresses_lose_no_place_to_strangers_from_many() {
+    fn known_addresses_are_not_evicted_by_many_unknown_ones() {
         let limiter = limits(3, 3);
         limiter.admit(from(1)).unwrap().mark_authenticated();
         let known = [limiter.admit(from(1)).unwrap(), limiter.admit(from(1)).unwrap()];
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_has_proven_itself_holds_no_place_and_is_never_sent_away() {
+    fn an_authenticated_peer_holds_no_slot_and_is_never_evicted() {
         let limiter = limits(1, 1);
         let peer = limiter.admit(from(1)).unwrap();
         peer.mark_authenticated();

@@ -99,7 +99,7 @@ fn snapshots_gain_no_field_before_format_3_which_reaches_all_clusters() {
 
 /// A supervisor was upgraded: its log and snapshot are from before there were several clusters.
 #[test]
-fn what_one_cluster_has_agreed_on_is_taken_over() {
+fn single_cluster_state_is_migrated_into_a_tier() {
     let mut tier = Tier::default();
     declare(&mut tier, 1, "main");
     let declared = tier.mariadb(&"main".into()).unwrap().clone();
@@ -137,7 +137,7 @@ fn routers_that_came_one_by_one_are_known() {
 
 /// Its replicas may still hold acknowledged writes of a later epoch than a new beginning would know.
 #[test]
-fn a_removed_cluster_is_never_formed_anew() {
+fn a_removed_cluster_is_never_formed_again() {
     let mut tier = Tier::default();
     declare(&mut tier, 1, "main");
     let remove = command("main", "r", Change::Removed { why: "sold".to_owned() });

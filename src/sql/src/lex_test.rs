@@ -107,7 +107,7 @@ fn the_first_comment_is_kept() {
 }
 
 #[test]
-fn what_does_not_end_or_depends_on_the_version_is_unsure() {
+fn unterminated_or_version_dependent_text_is_uncertain() {
     let unsure = |text: &'static str| {
         let mut lexer = Lexer::new(text.as_bytes(), Dialect::default());
         lexer.by_ref().count();
@@ -162,7 +162,7 @@ fn dialects() {
 }
 
 #[test]
-fn literals_say_what_they_mean() {
+fn literals_decode_to_their_values() {
     let plain = Dialect::default();
     let said = |literal: &'static str| String::from_utf8(unquote(literal.as_bytes(), plain).into_owned()).unwrap();
     assert_eq!(said("'abc'"), "abc");

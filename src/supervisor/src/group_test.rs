@@ -131,7 +131,7 @@ fn a_supervisor_with_a_full_disk_makes_no_majority() {
 
 /// The advice was to start them again, and they ended again.
 #[test]
-fn of_supervisors_that_ended_with_a_full_disk_that_is_said() {
+fn supervisors_that_exited_with_a_full_disk_are_reported() {
     let mut machine = machine();
     hears_of_disk(&mut machine, START, "s2", Some(DiskSpace { size: 1000, free: 0 }));
     let (seen, _) = group(Duration::ZERO).with_reachability(&machine, START.after(SILENT_AFTER));
@@ -141,7 +141,7 @@ fn of_supervisors_that_ended_with_a_full_disk_that_is_said() {
 
 /// A leader without links can still commit a failover, so it must not report a lost majority.
 #[test]
-fn a_leader_without_links_says_that_and_not_that_its_majority_is_gone() {
+fn a_leader_without_links_reports_that_and_not_a_lost_majority() {
     let (mut machine, now) = (machine(), START.after(SILENT_AFTER));
     machine.handle(now, Event::Leadership { leading: true, term: 1 });
     machine.handle(now, Event::QuorumAcked { age: Duration::ZERO });
@@ -215,7 +215,7 @@ fn a_leader_that_commits_nothing_says_so_and_its_followers_too() {
 /// A supervisor that is cut off from the leader only must not claim that no failover is possible: the other two can
 /// perform one.
 #[test]
-fn a_supervisor_without_a_leader_believes_one_that_has_a_quorum() {
+fn a_supervisor_without_a_leader_trusts_one_that_has_a_quorum() {
     let (mut other, mut apart) = (machine(), machine());
     let standing = RaftStatus {
         has_quorum: true,
@@ -272,7 +272,7 @@ fn a_supervisor_that_started_without_its_log_is_a_learner() {
 
 /// For a second after each start a voter was shown as a learner.
 #[test]
-fn a_vote_is_told_at_once_and_only_once() {
+fn a_vote_is_reported_at_once_and_only_once() {
     let mut started = machine();
     assert!(sent_view(&mut started, START).lacks_vote);
     let votes = Event::RaftStatusChanged(RaftStatus {

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn the_state_follows_what_clients_can_reach() {
+    fn the_state_follows_client_reachability() {
         let (good, down) = ((Serving, Some(1)), (Down, None));
         for (first, second, state, code) in [
             (

@@ -52,7 +52,7 @@ mod tests {
 
     /// Heartbeats passed and entries did not, and the supervisor was shown as sound.
     #[test]
-    fn a_voter_straggles_once_it_lacks_an_entry_for_seconds() {
+    fn a_voter_is_lagging_once_it_lacks_an_entry_for_seconds() {
         let mut stragglers = LaggingVoters::default();
         let mut check = |last_log: u64, third: u64| {
             let raft = NodeMetrics {

@@ -105,7 +105,7 @@ fn a_late_supervisor_delays_neither_the_clusters_nor_the_format() {
 }
 
 #[test]
-fn a_tier_founded_with_an_older_supervisor_has_a_rollback_window() {
+fn a_tier_created_with_an_older_supervisor_has_a_rollback_window() {
     let mut rig = Rig::leading(Tier::default());
     assert_eq!(rig.run(&[FORMAT, 2], 1), 0);
     assert!(!rig.machine.is_bootstrapping(rig.now));

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_linked_is_listed_and_what_only_tests_need_is_not() {
+    fn linked_crates_are_listed_and_test_only_crates_are_not() {
         let list = list(&Context::discover(false).unwrap()).unwrap();
         let parts = list["components"].as_array().unwrap();
         let has = |name: &str| parts.iter().any(|component| component["name"] == name);

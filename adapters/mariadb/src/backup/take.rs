@@ -189,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_of_the_copy_is_read_from_what_the_program_wrote() {
+    fn the_backup_end_position_is_parsed_from_the_program_output() {
         let info =
             "lock_time = 0\nbinlog_pos = filename 'binlog.000001', position '1944', GTID of the last change '0-11-8'\n";
         assert_eq!(position_in(info), Some(("binlog.000001".to_owned(), 1944)));

@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn who_may_choose_the_domain_is_named_with_the_privilege() {
+    fn accounts_that_can_set_the_gtid_domain_are_named_with_the_privilege() {
         let check_account = |access: u64| {
             check_domain_privileges(
                 "etl",
@@ -332,7 +332,7 @@ mod tests {
 
     /// A wrong router password refuses every client, so it must be reported.
     #[test]
-    fn a_routers_account_with_another_password_is_told() {
+    fn a_router_account_with_another_password_is_reported() {
         let found = Privileges {
             plugin: NATIVE.to_owned(),
             authentication_string: native_password_hash(&account("another-one").password),
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn a_routers_account_that_reads_the_binlog_is_told() {
+    fn a_router_account_that_can_read_the_binlog_is_reported() {
         let check_account = |access| {
             let privileges = Privileges {
                 access,

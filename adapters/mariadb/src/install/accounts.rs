@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn each_line_is_one_statement_and_people_are_left_alone() {
+    fn each_line_is_one_statement_and_user_accounts_are_untouched() {
         let sql = init_file_sql(&secrets());
         assert!(sql.lines().all(|line| line.ends_with(';')), "{sql}");
         assert!(sql.starts_with("SET sql_log_bin=0;"), "{sql}");

@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn what_leaves_no_difference_is_known() {
+    fn harmless_local_statements_are_recognized() {
         for text in [
             "analyze table r",
             "/* report 7 */ ANALYZE /* x */ TABLE r PERSISTENT FOR ALL",

@@ -45,7 +45,7 @@ fn named(locks: &[Lock]) -> Option<u64> {
 const INSERT: &str = "insert into t values (1)";
 
 #[test]
-fn a_writer_waits_for_who_bars_writers_and_not_for_readers() {
+fn a_writer_is_blocked_by_write_blocking_locks_and_not_by_readers() {
     for mode in WRITE_BLOCKING_MODES {
         let barred = format!("{} app.t", mode.trim_start_matches("MDL_"));
         // With the lock of an earlier statement; without a text; through a trigger.
@@ -66,7 +66,7 @@ fn a_writer_waits_for_who_bars_writers_and_not_for_readers() {
 }
 
 #[test]
-fn of_two_locked_tables_the_statement_tells_which() {
+fn the_statement_identifies_which_of_two_locked_tables_blocks_it() {
     let locks = [
         has(1, 50, "SHARED_READ_ONLY app.values_"),
         has(2, 40, "SHARED_READ_ONLY app.in"),
@@ -96,7 +96,7 @@ fn ddl_waits_for_readers_of_its_table() {
 }
 
 #[test]
-fn a_writer_behind_somebody_who_waits_himself_is_told_the_first() {
+fn a_writer_behind_a_waiting_session_is_traced_to_the_root_blocker() {
     let locks = [
         has(1, 60, "SHARED_READ app.t"),
         waits(2, 10, "INTENTION_EXCLUSIVE app", "lock tables t write"),
@@ -106,7 +106,7 @@ fn a_writer_behind_somebody_who_waits_himself_is_told_the_first() {
 }
 
 #[test]
-fn who_wants_a_table_unchanged_waits_for_its_writers() {
+fn a_request_to_block_writes_to_a_table_waits_for_its_writers() {
     let locks = [
         has(1, 60, "SHARED_READ app.t"),
         has(2, 9, "SHARED_WRITE app.t"),
@@ -116,7 +116,7 @@ fn who_wants_a_table_unchanged_waits_for_its_writers() {
 }
 
 #[test]
-fn a_lock_of_the_engine_is_looked_for_at_the_same_table() {
+fn an_engine_lock_is_traced_to_a_holder_of_the_same_table() {
     let mut writer = applier(waits(3, 5, "SHARED_WRITE app.t", INSERT));
     writer.state = "Waiting for table level lock".to_owned();
     assert_eq!(named(&[has(1, 9, "SHARED_READ app.t"), writer]), Some(1));
@@ -137,7 +137,7 @@ fn the_agent_is_never_named() {
 }
 
 #[test]
-fn who_keeps_clients_from_a_table_is_named_when_they_have_waited_long() {
+fn a_lock_holder_is_named_when_clients_have_waited_long() {
     let alter = "alter table t add x int";
     let locks = [
         has(50, 60, "SHARED_READ app.t"),

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn what_debian_13_brings_is_supported_and_what_cannot_truncate_is_refused() {
+    fn the_debian_13_version_is_supported_and_versions_that_cannot_truncate_are_refused() {
         let of = |major, minor, patch| support(ServerVersion::new(major, minor, patch));
         for (minor, patch) in [(4, 3), (4, 10), (8, 2), (8, 9)] {
             assert_eq!(of(11, minor, patch), Support::Verified, "11.{minor}.{patch}");

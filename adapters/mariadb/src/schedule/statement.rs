@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn alter_keeps_what_it_does_not_name() {
+    fn alter_keeps_unspecified_attributes() {
         let altered = |text| match change(text, "app") {
             Some(Change::Altered { renamed, enabled, .. }) => (renamed, enabled),
             other => panic!("{text}: {other:?}"),

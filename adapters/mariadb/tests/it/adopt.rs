@@ -12,7 +12,7 @@ use crate::support::{LIMIT, Node, secrets};
 
 /// A replica that applies in parallel prepares transactions before it is their turn, and so does a primary whose commits wait.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_only_prepared_in_a_copy_is_rolled_back() {
+async fn prepared_transactions_in_a_copy_are_rolled_back() {
     let mut node = Node::started("m1", 1).await;
     node.open_for_test().await;
     let mut admin = node.admin().await;

@@ -91,7 +91,7 @@ async fn dangerous_accounts_are_found() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn variables_that_somebody_changed_get_their_values_again() {
+async fn manually_changed_variables_are_restored() {
     let mut node = Node::started("m1", 1).await;
     node.open_for_test().await;
     let mut admin = node.admin().await;
@@ -139,7 +139,7 @@ async fn a_dropped_account_of_the_agent_is_found() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tables_that_a_crash_or_a_restart_harms_are_found() {
+async fn tables_that_are_not_crash_or_restart_safe_are_found() {
     let mut node = Node::started("m1", 1).await;
     node.open_for_test().await;
     let mut app = node.app().await;
@@ -196,7 +196,7 @@ async fn tables_that_a_crash_or_a_restart_harms_are_found() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_routers_account_reads_what_it_must_and_writes_nothing_and_is_missed() {
+async fn the_router_account_is_read_only_and_its_absence_is_reported() {
     let mut node = Node::started("m1", 1).await;
     node.open_for_test().await;
     let mut router = node.client("quorate_router", "router-secret").await;

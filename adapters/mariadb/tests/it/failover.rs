@@ -12,7 +12,7 @@ use tokio_util::task::TaskTracker;
 use crate::support::{Cluster, LIMIT, Node, Relay, timed, until};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn writes_are_acknowledged_and_reach_everybody() {
+async fn writes_are_acknowledged_and_reach_every_replica() {
     let mut cluster = Cluster::of(3).await;
     let mut app = cluster.nodes[0].app().await;
     timed(

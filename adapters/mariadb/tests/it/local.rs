@@ -170,7 +170,7 @@ async fn a_promotion_does_not_cut_off_a_replica_that_is_just_connecting() {
 
 /// A new primary that once logged something for itself, in a binlog that is purged by now, and an old one that did so too.
 #[tokio::test(flavor = "multi_thread")]
-async fn replicas_pass_over_what_a_new_primary_once_logged_for_itself() {
+async fn replicas_skip_the_local_changes_of_a_new_primary() {
     let Cluster { mut nodes, relays } = Cluster::of(3).await;
     let mut admin = nodes[1].admin().await;
     for sql in [

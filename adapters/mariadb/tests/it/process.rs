@@ -49,7 +49,7 @@ async fn killing_the_parent_kills_the_server() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_exit_is_known_at_once_and_says_how() {
+async fn an_exit_is_reported_at_once_with_its_status() {
     let mut node = Node::started("m1", 1).await;
     let server = node.server.take().unwrap();
     let mut watch = server.exit_watch();
@@ -87,7 +87,7 @@ async fn a_failed_start_quotes_the_servers_own_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_agent_run_by_root_can_run_the_server_as_somebody_else() {
+async fn an_agent_run_by_root_can_run_the_server_as_another_user() {
     require_root("run the server as the user `mysql`").unwrap();
     let home = scratch().unwrap();
     let layout = Layout::below(home.path());

@@ -85,7 +85,7 @@ async fn a_salvage_can_go_on_after_a_crash_in_its_middle() {
 
 /// Scenario: A power cut tears the end of a relay log.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_torn_relay_log_gives_what_is_whole() {
+async fn a_torn_relay_log_yields_its_complete_transactions() {
     let mut cluster = Cluster::of(2).await;
     cluster.nodes[1]
         .admin()

@@ -7,7 +7,7 @@ use crate::support::{Cluster, LIMIT};
 
 /// In a data directory that predates the record of events, the binlog alone shows which were enabled.
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_record_the_binlog_tells_which_events_were_enabled() {
+async fn without_a_record_the_binlog_shows_which_events_were_enabled() {
     let Cluster {
         mut nodes,
         relays: _relays,

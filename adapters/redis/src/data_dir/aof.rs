@@ -149,7 +149,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn only_what_the_server_would_load_is_data() {
+    fn only_files_that_the_server_would_load_count_as_data() {
         let dir = tempfile::tempdir().unwrap();
         let has_data = || ["yes", "no"].map(|log| data_dir(&dir, log).has_data());
         write_log(&dir, 1, 500);

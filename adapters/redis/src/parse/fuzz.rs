@@ -196,7 +196,7 @@ proptest! {
     }
 
     #[test]
-    fn damaged_info_yields_only_what_it_says(text in damaged(any_info())) {
+    fn damaged_info_yields_no_invented_values(text in damaged(any_info())) {
         let info = Info::of(&text);
         let _ = write_refusal(&info);
         let offset = replication(&info).offset;

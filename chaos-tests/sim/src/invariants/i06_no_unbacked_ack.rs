@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_acknowledgement_that_nobody_backs_is_caught() {
+    fn an_ack_without_a_replica_copy_is_caught() {
         let trace = |held_by: &[&str], unprotected| Trace {
             writes: vec![Write {
                 row: 7,

@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_and_restlessness_are_caught() {
+    fn unexplained_stalls_and_continued_changes_are_caught() {
         assert_eq!(check(&trace(Phase::Open, 0, &[])), Ok(()));
         assert_eq!(check(&trace(Phase::Revoking, 0, &["election: m3 is silent"])), Ok(()));
         assert!(check(&trace(Phase::Revoking, 0, &[])).is_err());

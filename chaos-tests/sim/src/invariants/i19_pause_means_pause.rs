@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn in_a_pause_the_primary_may_come_back_and_nobody_else() {
+    fn in_a_pause_only_the_old_primary_may_be_elected() {
         let run = |next: &str, paused| {
             checked(vec![
                 decision(PLANNER, false, elect("m1")),

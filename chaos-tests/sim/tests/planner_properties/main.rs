@@ -125,7 +125,7 @@ mod histories {
         }
 
         #[test]
-        fn without_faults_only_people_change_the_primary(steps in prop::collection::vec(any::<Step>(), 20..120)) {
+        fn without_faults_only_operators_change_the_primary(steps in prop::collection::vec(any::<Step>(), 20..120)) {
             let world = run(&steps, false);
             prop_assert_eq!(history(&world.trace), Ok(()));
             prop_assert_eq!(world.state.phase, Phase::Open);

@@ -246,7 +246,7 @@ proptest! {
 
     /// Scenario: SeaweedFS volume servers come and go with old copies while disks die, repairs break off and clients write: nothing that was confirmed is lost.
     #[test]
-    fn no_confirmed_object_is_lost_whoever_comes_back_with_what(
+    fn no_confirmed_object_is_lost_whichever_servers_return(
         servers in 3..6_usize, copies in 1..3_u32, events in vec(event(), 1..80)
     ) {
         let mut cluster = Cluster::new(servers, Placement::from_number(copies));

@@ -14,8 +14,8 @@ use crate::world::World;
 
 pub(super) const CASES: &[Case] = &[
     (
-        "what_is_measured_is_all_that_the_session_did",
-        what_is_measured_is_all_that_the_session_did,
+        "status_counters_cover_the_whole_session",
+        status_counters_cover_the_whole_session,
     ),
     ("a_connection_is_asked_for_what_it_did_where_it_did_it", on_a_replica),
     ("the_last_id_is_found_as_null", auto_is_null),
@@ -40,7 +40,7 @@ fn answers(login: &Login, statements: &[&str]) -> Result<Vec<Vec<Vec<Option<Stri
     all.collect()
 }
 
-fn what_is_measured_is_all_that_the_session_did(world: &World) -> Result<()> {
+fn status_counters_cover_the_whole_session(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s59m (id INT PRIMARY KEY, v INT)",
         "INSERT INTO s59m SELECT seq, seq FROM seq_1_to_20",

@@ -8,12 +8,12 @@ use crate::world::World;
 
 pub(super) const CASES: &[Case] = &[
     (
-        "what_a_failed_statement_committed_is_read",
-        what_a_failed_statement_committed_is_read,
+        "rows_committed_by_a_failed_statement_are_visible_to_reads",
+        rows_committed_by_a_failed_statement_are_visible_to_reads,
     ),
     (
-        "what_a_statement_sets_before_it_fails_is_known",
-        what_a_statement_sets_before_it_fails_is_known,
+        "state_set_by_a_statement_before_it_fails_is_tracked",
+        state_set_by_a_statement_before_it_fails_is_tracked,
     ),
     (
         "variables_of_get_diagnostics_have_their_values",
@@ -28,7 +28,7 @@ pub(super) const CASES: &[Case] = &[
 /// Writes of which each is read at once.
 const TURNS: usize = 30;
 
-fn what_a_failed_statement_committed_is_read(world: &World) -> Result<()> {
+fn rows_committed_by_a_failed_statement_are_visible_to_reads(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE failing (id INT PRIMARY KEY AUTO_INCREMENT, v INT)",
         "CREATE OR REPLACE TABLE failing_aria (id INT PRIMARY KEY) ENGINE = Aria",
@@ -72,7 +72,7 @@ fn what_a_failed_statement_committed_is_read(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn what_a_statement_sets_before_it_fails_is_known(world: &World) -> Result<()> {
+fn state_set_by_a_statement_before_it_fails_is_tracked(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s60f (id INT PRIMARY KEY, v INT)",
         "INSERT INTO s60f VALUES (1, 0)",

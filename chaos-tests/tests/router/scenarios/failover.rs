@@ -16,7 +16,7 @@ pub(super) const CASES: &[Case] = &[
         "statements_and_variables_survive_a_failover",
         statements_and_variables_survive_a_failover,
     ),
-    ("a_server_that_dies_amid_a_file", a_server_that_dies_amid_a_file),
+    ("a_server_that_dies_during_a_file", a_server_that_dies_during_a_file),
     (
         "a_failover_at_every_point_of_a_transaction",
         a_failover_at_every_point_of_a_transaction,
@@ -43,13 +43,13 @@ pub(super) const CASES: &[Case] = &[
         an_update_in_flight_is_applied_once,
     ),
     (
-        "a_statement_ends_though_nobody_can_take_over",
-        a_statement_ends_though_nobody_can_take_over,
+        "a_statement_ends_even_if_no_failover_is_possible",
+        a_statement_ends_even_if_no_failover_is_possible,
     ),
 ];
 
 /// It waited for an answer until its server was awake again: for ever, where that had lost its machine.
-fn a_statement_ends_though_nobody_can_take_over(world: &World) -> Result<()> {
+fn a_statement_ends_even_if_no_failover_is_possible(world: &World) -> Result<()> {
     world.lab.wait_healthy(RECOVERY)?;
     world.make(&["CREATE OR REPLACE TABLE s70b (id INT PRIMARY KEY AUTO_INCREMENT, v INT)"])?;
     let (primary, replicas) = (world.primary()?, world.replicas()?);
@@ -135,7 +135,7 @@ fn statements_and_variables_survive_a_failover(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn a_server_that_dies_amid_a_file(world: &World) -> Result<()> {
+fn a_server_that_dies_during_a_file(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s63k (a INT PRIMARY KEY, b VARCHAR(200))"])?;
     world.lab.wait_healthy(RECOVERY)?;
     let epoch = world.lab.status()?.epoch;

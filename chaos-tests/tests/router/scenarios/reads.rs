@@ -30,12 +30,12 @@ pub(super) const CASES: &[Case] = &[
         about_the_last_statement,
     ),
     (
-        "what_a_client_was_told_is_known_to_all_sessions_at_once",
-        what_a_client_was_told_is_known_to_all_sessions_at_once,
+        "an_acknowledged_write_is_visible_to_all_sessions_at_once",
+        an_acknowledged_write_is_visible_to_all_sessions_at_once,
     ),
     (
-        "what_a_statement_left_is_asked_for_where_it_ran",
-        what_a_statement_left_is_asked_for_where_it_ran,
+        "statement_diagnostics_are_read_from_the_server_that_ran_it",
+        statement_diagnostics_are_read_from_the_server_that_ran_it,
     ),
     (
         "reads_that_the_primary_never_takes_wait_for_a_replica",
@@ -279,7 +279,7 @@ pub(super) fn wait_for_route(session: &mut Session, item: &str, what: &str) -> R
 }
 
 /// The client has received only the start of a long reply, which acknowledges a commit.
-fn what_a_client_was_told_is_known_to_all_sessions_at_once(world: &World) -> Result<()> {
+fn an_acknowledged_write_is_visible_to_all_sessions_at_once(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s52t (id INT PRIMARY KEY)"])?;
     // It learns of the row from the writer's reply, or not for long.
     let router = Sidecar::start(world, "slow-monitor", |config| config.reads.monitor_ms = 2000)?;
@@ -345,7 +345,7 @@ fn about_the_last_statement(world: &World) -> Result<()> {
 }
 
 /// Queries the state that a read has left on a server which is no longer eligible for other reads.
-fn what_a_statement_left_is_asked_for_where_it_ran(world: &World) -> Result<()> {
+fn statement_diagnostics_are_read_from_the_server_that_ran_it(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s59e (id INT PRIMARY KEY, v VARCHAR(10))",
         "INSERT INTO s59e VALUES (1, 'x'), (2, '2'), (3, '3')",

@@ -31,12 +31,12 @@ pub(super) const CASES: &[Case] = &[
         parameters_keep_the_types_that_they_had,
     ),
     (
-        "what_was_written_under_other_settings_stays_as_it_was",
-        what_was_written_under_other_settings_stays_as_it_was,
+        "writes_made_under_earlier_settings_replay_unchanged",
+        writes_made_under_earlier_settings_replay_unchanged,
     ),
     (
-        "a_prepared_text_means_what_it_meant",
-        a_prepared_text_means_what_it_meant,
+        "a_prepared_statement_keeps_its_original_settings",
+        a_prepared_statement_keeps_its_original_settings,
     ),
 ];
 
@@ -307,7 +307,7 @@ fn make_other_database(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn what_was_written_under_other_settings_stays_as_it_was(world: &World) -> Result<()> {
+fn writes_made_under_earlier_settings_replay_unchanged(world: &World) -> Result<()> {
     make_other_database(world)?;
     world.make(&[
         "CREATE OR REPLACE TABLE s67s (id INT PRIMARY KEY, v VARCHAR(64), t TIMESTAMP NULL)",
@@ -343,7 +343,7 @@ fn what_was_written_under_other_settings_stays_as_it_was(world: &World) -> Resul
 }
 
 /// A server keeps the default database and `sql_mode` with a prepared statement. Another one prepares it later.
-fn a_prepared_text_means_what_it_meant(world: &World) -> Result<()> {
+fn a_prepared_statement_keeps_its_original_settings(world: &World) -> Result<()> {
     make_other_database(world)?;
     world.make(&[
         "CREATE OR REPLACE TABLE s67x (v VARCHAR(9))",

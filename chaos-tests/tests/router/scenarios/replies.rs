@@ -19,8 +19,8 @@ pub(super) const CASES: &[Case] = &[
         a_lost_reply_leaves_the_session_as_it_would_be,
     ),
     (
-        "what_nobody_waits_for_is_not_written",
-        what_nobody_waits_for_is_not_written,
+        "abandoned_writes_are_not_executed",
+        abandoned_writes_are_not_executed,
     ),
     (
         "a_setting_that_writes_is_carried_out_once",
@@ -194,7 +194,7 @@ fn a_setting_that_writes_is_carried_out_once(world: &World) -> Result<()> {
 }
 
 /// If a client gives up and retries on another connection, its first attempt must not overwrite the retry.
-fn what_nobody_waits_for_is_not_written(world: &World) -> Result<()> {
+fn abandoned_writes_are_not_executed(world: &World) -> Result<()> {
     const CLIENTS: i32 = 8;
     world.make(&[
         "CREATE OR REPLACE TABLE s69ra (id INT PRIMARY KEY, v INT)",

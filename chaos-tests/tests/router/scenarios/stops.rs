@@ -13,12 +13,12 @@ use crate::world::{RECOVERY, USER, World};
 pub(super) const CASES: &[Case] = &[
     ("kill_reaches_the_right_session", kill_reaches_the_right_session),
     (
-        "kill_of_an_expression_means_what_it_gives",
-        kill_of_an_expression_means_what_it_gives,
+        "kill_evaluates_its_expression",
+        kill_evaluates_its_expression,
     ),
     (
-        "kill_of_what_does_not_exist_or_belongs_to_others",
-        kill_of_what_does_not_exist_or_belongs_to_others,
+        "kill_of_a_missing_or_foreign_session",
+        kill_of_a_missing_or_foreign_session,
     ),
     ("kill_of_who_waits_for_a_connection", while_waiting),
 ];
@@ -107,7 +107,7 @@ fn kill_reaches_the_right_session(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn kill_of_an_expression_means_what_it_gives(world: &World) -> Result<()> {
+fn kill_evaluates_its_expression(world: &World) -> Result<()> {
     for kill in [
         "KILL QUERY @victim",
         "KILL QUERY IF(@victim > 0, @victim, CONNECTION_ID())",
@@ -149,7 +149,7 @@ fn kill_of_an_expression_means_what_it_gives(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn kill_of_what_does_not_exist_or_belongs_to_others(world: &World) -> Result<()> {
+fn kill_of_a_missing_or_foreign_session(world: &World) -> Result<()> {
     let mut replies = Vec::new();
     let mut owner = Session::open(&world.as_admin(world.through()?)?)?;
     for login in [world.around()?, world.through()?] {

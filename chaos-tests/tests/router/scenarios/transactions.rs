@@ -18,16 +18,16 @@ pub(super) const CASES: &[Case] = &[
         read_only,
     ),
     (
-        "a_read_only_transaction_that_lost_its_server_is_told_so",
-        a_read_only_transaction_that_lost_its_server_is_told_so,
+        "a_read_only_transaction_that_lost_its_server_gets_an_error",
+        a_read_only_transaction_that_lost_its_server_gets_an_error,
     ),
     (
-        "what_comes_after_a_read_only_transaction",
-        what_comes_after_a_read_only_transaction,
+        "session_state_after_a_read_only_transaction",
+        session_state_after_a_read_only_transaction,
     ),
     (
-        "what_is_no_part_of_a_read_only_transaction",
-        what_is_no_part_of_a_read_only_transaction,
+        "statements_that_do_not_belong_in_a_read_only_transaction",
+        statements_that_do_not_belong_in_a_read_only_transaction,
     ),
     ("nothing_writes_on_a_replica", nothing_writes_on_a_replica),
     (
@@ -78,7 +78,7 @@ fn begin_and_commit_hidden_in_prepared_statements(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn a_read_only_transaction_that_lost_its_server_is_told_so(world: &World) -> Result<()> {
+fn a_read_only_transaction_that_lost_its_server_gets_an_error(world: &World) -> Result<()> {
     let mut session = world.session()?;
     session.run("START TRANSACTION READ ONLY")?;
     let server = session.value("SELECT @@server_id")?;
@@ -143,7 +143,7 @@ fn read_only(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn what_comes_after_a_read_only_transaction(world: &World) -> Result<()> {
+fn session_state_after_a_read_only_transaction(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s55a (id INT PRIMARY KEY)"])?;
     let mut session = world.session()?;
     let begin = "START TRANSACTION READ ONLY";
@@ -195,7 +195,7 @@ fn what_comes_after_a_read_only_transaction(world: &World) -> Result<()> {
     session.run("ROLLBACK").map(drop)
 }
 
-fn what_is_no_part_of_a_read_only_transaction(world: &World) -> Result<()> {
+fn statements_that_do_not_belong_in_a_read_only_transaction(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s55c (id INT PRIMARY KEY)"])?;
     let begin = "START TRANSACTION READ ONLY";
     let primary = world.primary_id()?;

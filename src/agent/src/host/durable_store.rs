@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_was_cut_off_leaves_what_was_kept_before() {
+    fn an_interrupted_write_leaves_the_previous_state() {
         let home = tempfile::tempdir().unwrap();
         let state = DurableStore::new(home.path(), "c".into(), "m1".into());
         state.load_or_create(false).unwrap();
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_promise_is_told_only_when_it_is_on_disk() {
+    async fn a_promise_is_reported_only_when_it_is_on_disk() {
         let home = tempfile::tempdir().unwrap();
         let state = DurableStore::new(home.path(), "c".into(), "m1".into());
         state.load_or_create(false).unwrap();

@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_cannot_pose_as_the_directory() {
+    fn a_name_cannot_be_mistaken_for_the_directory() {
         let sql =
             r"INSERT INTO `b` (`dirhash`,`name`,`directory`,`meta`) VALUES (1,'x\',\'/y\\','/a/it\'s',_binary'cut";
         assert_eq!(

@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn bytes_pass_both_ways_and_a_failure_is_told() {
+    async fn bytes_pass_both_ways_and_a_failure_is_reported() {
         let (relay, Relay(remote)) = (Relay::bind().await.unwrap(), Relay::bind().await.unwrap());
         let ask = async |request: String| {
             let (mut local, mut answer) = (

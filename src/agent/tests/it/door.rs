@@ -9,7 +9,7 @@ const LENGTHS: [usize; 5] = [0, 1, 16_384, 70_000, 1_000_000];
 const ROUNDS: usize = 2000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn queries_and_results_pass_through_the_door_unchanged() {
+async fn queries_and_results_pass_through_the_proxy_unchanged() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
     let mut direct = cluster.admin("m1").await;
     let mut through = cluster.port("m1", 1).await.app().await.unwrap();

@@ -68,7 +68,7 @@ async fn a_killed_primary_is_replaced_and_comes_back_as_a_replica() {
 
 /// Scenario: A primary that still lives is replaced.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_living_primary_is_fenced_by_death_and_its_clients_are_cut() {
+async fn a_running_primary_is_fenced_by_a_kill_and_its_clients_are_disconnected() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
     let port = cluster.port("m1", 1).await;
     let mut client = port.app().await.unwrap();

@@ -31,7 +31,7 @@ async fn without_any_authority_clients_are_put_out_and_replication_goes_on() {
 
 /// Scenario: The primary can reach a replica but no supervisor.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_keeps_the_door_open_and_then_delays_its_revocation() {
+async fn a_replica_keeps_the_proxy_open_and_then_delays_its_revocation() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
     let port = cluster.port("m1", 1).await;
     let mut client = port.app().await.unwrap();

@@ -149,7 +149,7 @@ async fn a_killed_agent_takes_its_server_along_and_keeps_its_promise() {
 ///
 /// Scenario: A node is frozen for longer than its lease, then resumes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_agent_that_was_frozen_past_its_lease_serves_nobody_from_the_past() {
+async fn an_agent_frozen_past_its_lease_serves_no_stale_reads() {
     let mut cluster = Cluster::gated(&["m2"]).await;
     let config = cluster.config("m1", 9);
     cluster.adopt(config.clone());

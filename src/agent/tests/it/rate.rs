@@ -18,7 +18,7 @@ const LIMIT: Duration = Duration::from_secs(900);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a benchmark, and needs room for three copies"]
-async fn the_price_of_a_copy_between_agents() {
+async fn the_cost_of_a_copy_between_agents() {
     let cluster = filled().await;
     let (plain, packed) = (alone(&cluster, false), alone(&cluster, true));
     let task = Task::Rebuild {

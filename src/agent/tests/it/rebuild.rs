@@ -171,7 +171,7 @@ async fn diverge(cluster: &Cluster, node: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_diverged_node_comes_back_and_what_only_it_had_can_be_replayed() {
+async fn a_diverged_node_rejoins_and_its_lost_transactions_can_be_replayed() {
     let cluster = Cluster::open(&["m1", "m2", "m3"]).await;
     fill(&cluster).await;
     cluster.serve("m1", 1, &["m2"]).await;

@@ -58,7 +58,7 @@ async fn an_agent_that_cannot_start_says_why() {
 
 /// Scenario: A node is started with another node's data directory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_foreign_or_forgetful_data_directory_is_not_touched() {
+async fn a_data_directory_with_foreign_or_bad_state_is_not_touched() {
     let mut cluster = Cluster::gated(&["m1"]).await;
     cluster.ask_to_stop("m1");
     cluster.stopped("m1").await.unwrap();
@@ -80,7 +80,7 @@ async fn a_foreign_or_forgetful_data_directory_is_not_touched() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_door_refuses_strangers_by_code() {
+async fn the_proxy_refuses_unknown_peers_with_an_error_code() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
     let door = cluster.door("m1");
     let router = &cluster.router;
@@ -133,7 +133,7 @@ async fn the_door_refuses_strangers_by_code() {
 /// Scenario: A router's key is stolen, and its certificate is revoked at run time. Its connections close, a new one is
 /// refused, and other clients are unaffected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_revoked_router_is_shut_out_of_a_running_door() {
+async fn a_revoked_router_is_shut_out_of_a_running_proxy() {
     let mut cluster = Cluster::open(&["m1", "m2"]).await;
     let stolen = cluster.port("m1", 1).await;
     let mut app = stolen.app().await.unwrap();
@@ -178,7 +178,7 @@ async fn a_revoked_router_is_shut_out_of_a_running_door() {
 /// Half-open connections must not keep routers and replicas from the proxy port. Clients must not log in with the
 /// agents' accounts or declare their own address.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_neither_fill_the_door_nor_pass_for_somebody_else() {
+async fn clients_can_neither_exhaust_the_proxy_nor_impersonate_others() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
     let mut held = Vec::new();
     for _ in 0..700 {
@@ -214,7 +214,7 @@ async fn clients_neither_fill_the_door_nor_pass_for_somebody_else() {
 /// Scenario: Another process on a replica's host dials the port through which its server replicates. It gets
 /// nothing, and replication goes on.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nobody_but_the_server_reaches_the_primary_through_a_replicas_relay() {
+async fn only_the_server_reaches_the_primary_through_a_replicas_relay() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
     let mut stranger = TcpStream::connect(cluster.agents["m2"].config.relay.listen)
         .await

@@ -54,7 +54,7 @@ async fn a_router_is_shown_its_own_statements_only() {
 ///
 /// Scenario: A replica logs a local transaction, is promoted, and purges its old binlogs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_search_needs_no_binlog_of_what_the_server_logged_for_itself() {
+async fn a_search_needs_no_binlog_of_local_changes() {
     let cluster = Cluster::open(&["m1", "m2", "m3"]).await;
     for replica in ["m2", "m3"] {
         cluster.attached(replica).await;

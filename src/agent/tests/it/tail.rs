@@ -49,7 +49,7 @@ async fn comes_back(cluster: &Cluster, received: GtidSet) -> Option<String> {
 ///
 /// Scenario: A primary is killed with a transaction in its binlog that a replica has received and not acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_primary_keeps_what_others_have_received() {
+async fn a_killed_primary_keeps_transactions_that_replicas_received() {
     let writers = TaskTracker::new();
     let (cluster, received) = one_received(&writers).await;
     assert_eq!(comes_back(&cluster, received).await, None);
@@ -58,7 +58,7 @@ async fn a_killed_primary_keeps_what_others_have_received() {
 
 /// Scenario: A primary is killed with a transaction in its binlog that no replica has received.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_primary_loses_what_nobody_has_received() {
+async fn a_killed_primary_drops_transactions_that_no_replica_received() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
     let mut app = cluster.port("m1", 1).await.app().await.unwrap();
     app.query_drop("INSERT INTO app.t VALUES (1)").await.unwrap();
@@ -85,7 +85,7 @@ async fn a_killed_primary_loses_what_nobody_has_received() {
 ///
 /// Scenario: A primary is killed with a transaction and a DDL statement in its binlog that no replica has received.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_primary_starts_with_a_definition_that_nobody_has_received() {
+async fn a_killed_primary_starts_with_ddl_that_no_replica_received() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
     let mut app = cluster.port("m1", 1).await.app().await.unwrap();
     let mut other = cluster.port("m1", 1).await.app().await.unwrap();

@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn ones_own_statement_is_shown_whole_and_its_neighbours_are_not() {
+    fn the_target_statement_is_shown_in_full_and_its_neighbours_are_not() {
         let mut redactor = Redactor::new([7].into());
         assert_eq!(redactor.redaction(&marked(7), true), Redaction::Unchanged);
         for event in rows() {

@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_public_key_is_what_the_server_keeps() {
+    fn the_public_key_matches_the_one_stored_by_the_server() {
         // SELECT ed25519_password('secret'), as in MariaDB's manual.
         let known = parse_public_key("ZIgUREUg5PVgQ6LskhXmO+eZLS0nC8be6HPjYWR4YJY").unwrap();
         assert_eq!(public_key(b"secret"), known);

@@ -96,7 +96,7 @@ mod tests {
     const PASSWORD: &[u8] = b"G!ider27";
 
     #[test]
-    fn the_hash_is_what_password_says() {
+    fn the_hash_matches_the_password_function() {
         // SELECT PASSWORD('secret')
         let known = parse_stage2("*14E65567ABDB5135D0CFD9A70B3032C179A49EE7").unwrap();
         let found: Stage2 = Sha1::digest(stage1(b"secret").as_slice()).into();
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_yields_what_answers_another_scramble() {
+    fn an_auth_response_yields_the_secret_for_another_scramble() {
         let secret = stage1(PASSWORD);
         let stage2: Stage2 = Sha1::digest(secret.as_slice()).into();
         let derived = verify(&auth_response(&secret, &SCRAMBLE), &SCRAMBLE, &stage2).unwrap();

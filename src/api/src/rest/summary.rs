@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn maintenance_excuses_a_stopped_replica_but_not_a_primary() {
+    fn maintenance_tolerates_a_stopped_replica_but_not_a_stopped_primary() {
         let mut status = status();
         for (index, state) in [(1, Health::Healthy), (0, Health::Critical)] {
             let node = &mut status["clusters"][0]["nodes"][index];

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn every_handshake_pays_for_four_more_until_something_changes() {
+    fn handshakes_resume_from_tickets_until_the_certificates_change() {
         let dir = tempfile::tempdir().unwrap();
         let authority = Authority::create(dir.path(), "test").unwrap();
         let load = |role, name| Tls::load(&authority.issue(role, name, &[]).unwrap()).unwrap();
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_of_servers_is_bounded() {
+    fn the_ticket_cache_is_bounded() {
         let purse = SessionTicketCache::default();
         for nth in 0..10 * SERVERS_MAX {
             let name = ServerName::try_from(format!("m{nth}.agent.quorate")).unwrap();

@@ -51,7 +51,7 @@ async fn accepted(router: &Tls, agent: &Tls) -> bool {
 }
 
 #[tokio::test]
-async fn an_ended_certificate_is_accepted_and_nothing_else_about_it_is_forgiven() {
+async fn an_expired_certificate_is_accepted_but_all_other_checks_apply() {
     let dir = tempfile::tempdir().unwrap();
     let ended = authority(dir.path(), "prod").with_days(0);
     let (r1, m1) = (load(&ended, Role::Router, "r1"), load(&ended, Role::Agent, "m1"));
@@ -72,7 +72,7 @@ async fn an_ended_certificate_is_accepted_and_nothing_else_about_it_is_forgiven(
 }
 
 #[tokio::test]
-async fn parts_of_two_clusters_refuse_each_other_under_one_authority() {
+async fn components_of_two_clusters_refuse_each_other_under_one_authority() {
     let dir = tempfile::tempdir().unwrap();
     let (prod, test) = (authority(dir.path(), "prod"), authority(dir.path(), "test"));
     let nameless = Authority::load(dir.path()).unwrap();

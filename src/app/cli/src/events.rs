@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repair_is_told_once_unless_more_is_known_of_it() {
+    fn a_repair_is_printed_once_unless_it_has_new_details() {
         let mut seen = SeenRepairs::default();
         let mut new = |repairs: &[Repair]| seen.add(repairs.to_vec()).len();
         assert_eq!(

@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_is_written_as_people_do() {
+    fn durations_are_written_in_human_readable_form() {
         assert_eq!(span("30m"), Ok(Duration::from_secs(1800)));
         assert_eq!(span("1h 30m"), Ok(Duration::from_secs(5400)));
         for wrong in ["", "30", "-5m", "0s", "soon"] {

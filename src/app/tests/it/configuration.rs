@@ -99,7 +99,7 @@ pub(crate) fn check(dir: &Path, verb: &str, yaml: &str) -> (i32, String) {
 }
 
 #[test]
-fn right_ones_pass() {
+fn valid_configurations_pass() {
     let dir = tempfile::tempdir().unwrap();
     for (verb, yaml) in [("route", ROUTER), ("agent", AGENT), ("supervise", SUPERVISOR)] {
         let (code, err) = check(dir.path(), verb, yaml);

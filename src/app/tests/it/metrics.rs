@@ -15,7 +15,7 @@ const DEPRECATED_UNIT: &str = "quorate_agent_lag_milliseconds use base unit \"se
 
 /// Units other than seconds and bytes, missing help texts and misleading suffixes: what `promtool` complains of.
 #[test]
-fn promtool_finds_nothing_to_say_of_any_parts_metrics() {
+fn promtool_accepts_the_metrics_of_every_component() {
     let lab = Lab::new();
     let (code, _, err) = lab.lab(&["up", "--detach", "--timeout", "180"]);
     assert_eq!(code, 0, "{err}");

@@ -12,7 +12,7 @@ fn without_a_target_the_remedy_is_named() {
 }
 
 #[test]
-fn nobody_there_is_an_exit_code_of_its_own() {
+fn an_unreachable_supervisor_has_its_own_exit_code() {
     let dir = tempfile::tempdir().unwrap();
     let pki = dir.path().join("pki");
     assert_eq!(run(&["pki", "init", text(&pki), "--cluster", "test"]).0, 0);

@@ -11,7 +11,7 @@ use crate::operations::{break_redis_and_s3, cli, events, first_master, full_lab,
 /// Regression test: when its supervisor froze, the page showed stale status as current, did not switch to another
 /// supervisor, offered no actions, and kept its token form.
 #[test]
-fn the_page_outlives_its_supervisor_and_acts_for_who_may() {
+fn the_page_outlives_its_supervisor_and_acts_for_authorized_users() {
     let lab = Lab::new();
     let (code, _, err) = lab.lab(&["up", "--detach", "--timeout", "180"]);
     assert_eq!(code, 0, "{err}");

@@ -412,7 +412,7 @@ fn a_master_that_lost_its_data_starts_as_a_replica_and_hands_over_when_it_is_sto
 }
 
 #[test]
-fn what_is_no_cluster_is_said_in_words() {
+fn a_non_cluster_gets_a_readable_error() {
     let free = free_port();
     let (code, _, err) = run(&["redis", "check", &format!("127.0.0.1:{free}")]);
     assert_eq!(code, 1);

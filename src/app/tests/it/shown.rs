@@ -11,7 +11,7 @@ use crate::{run, text};
 /// A server that hung read `healthy, replicating` with a lag of 141 ms, and two frozen supervisors read `follower` under a
 /// forecast that named a successor.
 #[test]
-fn what_does_not_answer_is_not_shown_as_it_was() {
+fn an_unresponsive_component_is_not_shown_with_stale_state() {
     let lab = Lab::new();
     let (code, _, err) = lab.lab(&["up", "--detach", "--timeout", "180"]);
     assert_eq!(code, 0, "{err}");

@@ -155,7 +155,7 @@ fn check_config_reads_password_files_without_quoting_them() {
 }
 
 #[test]
-fn a_router_starts_on_localhost_and_warns_of_what_releases_ignored() {
+fn a_router_starts_on_localhost_and_warns_of_settings_that_releases_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let [rw, ro, supervisor] = [(); 3].map(|()| quorate_testkit::free_port().unwrap());
     let yaml = format!("{ROUTER}  hold_wait_ms: 20s\nlisten:\n  rw: localhost:{rw}\n  ro: localhost:{ro}\nredis:\n");

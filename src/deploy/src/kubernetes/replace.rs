@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_surely_gone_and_has_siblings_is_freed() {
+    fn only_pods_of_a_lost_machine_that_have_other_replicas_are_freed() {
         let why = |machine: &Machine| {
             check_replaceable("n3", "quorate", machine)
                 .err()

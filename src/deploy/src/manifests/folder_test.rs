@@ -174,7 +174,7 @@ fn of_a_seaweedfs_only_gateways_and_filers_are_open_to_other_pods() {
 /// Jobs are immutable, so another version needs new ones. Changed server settings must restart the pods without manual
 /// action.
 #[test]
-fn another_version_makes_new_jobs_and_changed_settings_start_pods_anew() {
+fn another_version_makes_new_jobs_and_changed_settings_restart_pods() {
     let home = tempfile::tempdir().unwrap();
     let made = |values: &str| -> BTreeMap<String, Value> {
         fs::write(home.path().join(FILE), values).unwrap();
@@ -292,7 +292,7 @@ metadata: {name: web}
 }
 
 #[test]
-fn supervisors_have_the_roots_key_only_while_they_shall_renew_certificates() {
+fn supervisors_have_the_root_key_only_while_renewal_is_enabled() {
     let home = tempfile::tempdir().unwrap();
     let dir = home.path();
     for wanted in [true, false] {
@@ -332,7 +332,7 @@ fn with_classic_sidecars_no_init_container_keeps_running() {
 }
 
 #[test]
-fn the_overlay_in_the_repository_is_what_its_answers_give_and_holds_no_secret() {
+fn the_checked_in_overlay_matches_its_answers_and_holds_no_secret() {
     for name in ["three-node", "ai-platform"] {
         let overlay = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("../../manifests/overlays")
@@ -362,7 +362,7 @@ fn a_second_cluster_does_not_take_the_place_of_the_first() {
 
 /// Redis verifies its own and its clients' certificates with OpenSSL.
 #[test]
-fn certificates_are_valid_in_nineteen_years_and_replace_those_of_two() {
+fn certificates_are_valid_in_nineteen_years_and_replace_two_year_ones() {
     let home = tempfile::tempdir().unwrap();
     let (dir, pki) = (home.path(), home.path().join("secrets/pki"));
     fs::write(dir.join(FILE), "redis: {}\nseaweedfs: {}\nbackup: {claim: nfs}\n").unwrap();

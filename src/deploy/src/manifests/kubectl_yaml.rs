@@ -164,7 +164,7 @@ mod tests {
 
     /// The expected values are the output of `kubectl label --local -o json`, version 1.32.
     #[test]
-    fn values_mean_what_they_mean_to_kubectl() {
+    fn values_are_parsed_as_kubectl_parses_them() {
         for (yaml, expected) in [
             (
                 "[0400, 0o400, -0x1F, +12, 0b101, 1_000, 1_, 08, 1e3, 1.]",

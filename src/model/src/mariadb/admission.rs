@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_written_as_a_list_and_everybody_as_a_word() {
+    fn names_serialize_as_a_list_and_admit_all_as_a_keyword() {
         for (admission, text) in [
             (named(&["r1", "r2"]), r#"["r1","r2"]"#),
             (named(&[]), "[]"),
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_let_in_by_both_is_within_each() {
+    fn an_intersection_is_a_subset_of_both_admissions() {
         let all = [
             named(&[]),
             named(&["a"]),

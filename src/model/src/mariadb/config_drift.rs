@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_alike_or_not_known_yet_is_not_found() {
+    fn equal_or_unknown_settings_are_not_drift() {
         let known = values(&[("sql_mode", "ANSI"), ("lower_case_table_names", "0")]);
         assert!(found(&[known.clone(), known.clone(), BTreeMap::new()]).is_empty());
         assert!(found(&[]).is_empty());

@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn covers_compares_within_a_domain_whoever_wrote() {
+    fn covers_compares_within_a_domain_regardless_of_server_id() {
         assert!(set("0-2-10").covers(&set("0-1-9")));
         assert!(!set("0-2-10").covers(&set("0-1-11")));
         assert!(!set("0-2-10").covers(&set("1-1-1")));
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_server_logged_for_itself_is_parted_from_the_history() {
+    fn local_changes_are_separated_from_the_history() {
         let (history, local) = set("0-1-7,0-2-9,3-1-1,1000000000-2-5").split_local();
         assert_eq!(history, set("0-1-7,0-2-9,3-1-1"));
         assert_eq!(local, set("1000000000-2-5"));
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn text_round_trips_and_rubbish_is_named() {
+    fn text_round_trips_and_invalid_input_is_named() {
         assert_eq!(set(" 1-1-7,0-1-5 ").to_string(), "0-1-5,1-1-7");
         for bad in ["0-1", "0-1-2-3", "a-1-2", "0-1-"] {
             assert!(bad.parse::<GtidSet>().unwrap_err().to_string().contains(bad));

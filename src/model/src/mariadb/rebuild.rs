@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_left_is_told_only_while_it_can_be_known() {
+    fn the_remaining_time_is_reported_only_when_it_can_be_estimated() {
         let mut progress = RebuildProgress {
             operation: "op".into(),
             source: "m2".into(),

@@ -135,14 +135,14 @@ mod tests {
 
     /// `SET SESSION gtid_domain_id=5` before one insert on the primary made every node diverged.
     #[test]
-    fn a_transaction_in_a_domain_that_a_session_chose_condemns_nobody() {
+    fn a_transaction_in_a_domain_set_by_a_session_is_not_divergence() {
         assert!(timeline().errant(&"0-10-22,5-11-1".parse().unwrap()).is_empty());
     }
 
     /// `SET SESSION server_id=1` before one insert on the primary, or another cluster's binlog that was brought in there, made every node diverged,
     /// and none could lead any more.
     #[test]
-    fn a_server_id_that_a_session_of_the_primary_chose_condemns_nobody() {
+    fn a_server_id_set_by_a_session_of_the_primary_is_not_divergence() {
         let mut timeline = Timeline::default();
         let mut lead = |epoch: u64, server_id, last| {
             timeline.close(last);

@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn streams_share_what_is_left_with_their_ids() {
+    fn stream_keys_are_the_first_half_of_the_remaining_arguments() {
         let streams = KeySpec {
             begin: BeginSearch::After {
                 word: b"STREAMS".to_vec(),
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn words_are_counted_with_the_name() {
+    fn arity_includes_the_command_name() {
         let accepts_arity = |arity, arguments| {
             Command {
                 arity,

@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_inherits_what_its_master_had_last() {
+    fn a_replica_inherits_the_last_slots_of_its_master() {
         // `r` replicates `a` and has not yet learnt of three moves: slot 1 to `b`, 5 to `a`, and 2 to `c`, which hangs.
         let replica = view_of("r", &[("r", "", 1), ("a", "0-3", 1), ("b", "4-5", 2), ("c", "6", 3)]);
         let mut b = view_of("b", &[("a", "0 3 5", 4), ("b", "1 4", 6), ("c", "2 6", 5)]);
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn without_any_other_word_its_own_counts() {
+    fn without_other_views_the_replicas_own_view_counts() {
         let replica = view_of("r", &[("a", "0-99", 1)]);
         let inheritance = inherit(&replica, &[], &id("a"));
         assert_eq!(

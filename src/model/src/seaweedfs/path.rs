@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_collection_tells_its_folder() {
+    fn a_collection_determines_its_folder() {
         for path in ["/data/", "/data/a_b/", "/data/a/b/", "/_/"] {
             assert_eq!(collection_label(&collection_of(path).unwrap()), path);
         }

@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn copies_belong_where_the_digits_say() {
+    fn copies_are_placed_according_to_the_replication_digits() {
         assert_eq!(Placement::from_number(10).copies(), 2);
         assert_eq!(Placement::from_number(110).to_string(), "110");
         // Another rack of the same data centre.

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_volume_gets_another_step_only_from_a_look_after_its_last() {
+    fn a_volume_gets_another_step_only_from_a_survey_after_its_last() {
         let holders = vec!["a".to_owned(), "b".to_owned()];
         let (mut busy, step) = (RepairLimiter::default(), Step::Reconcile { volume: 1, holders });
         for _ in 0..2 {

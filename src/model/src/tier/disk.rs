@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn four_fifths_are_no_news_and_more_is() {
+    fn a_disk_is_filling_only_above_80_percent() {
         let space = |free| DiskSpace { size: 1000, free };
         assert_eq!((space(200).used_percent(), space(200).is_filling()), (80, false));
         assert_eq!((space(199).used_percent(), space(199).is_filling()), (81, true));

@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replica_is_behind_for_as_long_as_it_surely_lacks_something() {
+    fn a_replica_is_behind_while_it_provably_lacks_data() {
         let at = |second: u64, offset| Position {
             replication_id: "h".to_owned(),
             offset,

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_finding_is_told_when_it_begins_spreads_and_ends() {
+    fn a_finding_is_reported_when_it_begins_spreads_and_ends() {
         let (mut ongoing, mut now) = (OpenIncidents::default(), Moment::ZERO);
         let mut look = |found: &[(FindingCode, &str)], is_complete| {
             now = now.after(Duration::from_secs(1));

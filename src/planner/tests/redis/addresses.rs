@@ -34,7 +34,7 @@ fn a_second_address_counts_only_when_the_first_one_is_gone() {
 }
 
 #[test]
-fn nodes_that_have_swapped_their_addresses_are_told_apart() {
+fn nodes_that_have_swapped_their_addresses_are_distinguished() {
     let mut scene = Scene::whole();
     also_at(&mut scene, 2, 3, "process 2");
     also_at(&mut scene, 3, 2, "process 3");

@@ -48,7 +48,7 @@ fn a_balanced_cluster_stays_as_it_is() {
 }
 
 #[test]
-fn a_new_master_gets_its_share_and_no_slot_moves_in_vain() {
+fn a_new_master_gets_its_share_and_no_slot_moves_needlessly() {
     let scene = with_an_empty_master();
     let migrations = rebalance(&scene.observations, &BTreeMap::new()).unwrap();
     assert_eq!(after(&scene, &migrations), [4096; 4]);
@@ -111,7 +111,7 @@ fn so_many_slots_or_these_go_where_they_are_wanted() {
 }
 
 #[test]
-fn who_takes_over_from_the_receiver_gets_the_rest() {
+fn the_successor_of_the_receiver_gets_the_remaining_slots() {
     let mut scene = Scene::whole();
     let before = scene.observations.clone();
     let begun = reshard(&before, &id(1), &SlotSelection::Number(10, vec![id(2)])).unwrap();
@@ -159,7 +159,7 @@ fn nodes_are_found_by_address_and_by_the_beginning_of_their_name() {
 }
 
 #[test]
-fn an_empty_server_is_invited_and_follows_who_needs_it_most() {
+fn an_empty_server_joins_and_replicates_the_master_that_needs_it_most() {
     let mut scene = Scene::whole();
     let mut view = match &scene.observations[&address(5)] {
         Observation::Reachable(view) => view.clone(),
@@ -197,7 +197,7 @@ fn an_empty_server_is_invited_and_follows_who_needs_it_most() {
 }
 
 #[test]
-fn whoever_leaves_is_forgotten_by_all_and_leaves_nobody_without_a_master() {
+fn a_removed_node_is_forgotten_by_all_and_orphans_no_replica() {
     let scene = Scene::whole();
     assert!(plan_removal(&scene.observations, &id(1)).is_err(), "it has slots");
     let steps = plan_removal(&scene.observations, &id(4)).unwrap();

@@ -64,7 +64,7 @@ fn a_claim_on_some_slots_is_withdrawn_and_a_takeover_or_a_move_is_not() {
 }
 
 #[test]
-fn a_master_writes_alone_only_if_most_are_there_and_nobody_has_replaced_it() {
+fn a_master_writes_alone_only_with_a_majority_present_and_if_not_replaced() {
     let may = |change: fn(&mut Scene)| {
         let mut scene = Scene::whole();
         change(&mut scene);
@@ -106,7 +106,7 @@ fn known(nth: usize) -> NodeTable {
 
 /// The server started, met the claim, and deleted its keys.
 #[test]
-fn a_claim_counts_before_most_have_heard_of_it() {
+fn a_claim_counts_before_it_reaches_a_majority() {
     let after = |heir: usize, slots: &str| {
         let mut scene = Scene::whole();
         scene.dies(1);
@@ -130,7 +130,7 @@ fn a_claim_counts_while_its_master_does_not_answer() {
 }
 
 #[test]
-fn data_is_put_aside_only_if_another_shard_has_all_its_slots() {
+fn data_is_quarantined_only_if_another_shard_has_all_its_slots() {
     let after = |heir: usize, slots: &str, is_claimed: bool| {
         let mut scene = Scene::whole();
         scene.dies(1);
@@ -214,7 +214,7 @@ fn a_replica_that_lacks_writes_does_not_take_over_while_another_one_is_silent() 
 
 /// `quorate redis fix` promoted the replica that the supervisors had just barred.
 #[test]
-fn a_barred_replica_is_not_promoted_by_whoever_has_not_seen_its_master() {
+fn a_barred_replica_is_not_promoted_by_a_supervisor_that_never_saw_its_master() {
     let mut scene = Scene::whole();
     scene.dies(1);
     assert!(codes(&scene).contains(&"master.dead".to_owned()));

@@ -38,7 +38,7 @@ fn steps(scene: &Scene) -> Vec<String> {
 }
 
 #[test]
-fn a_whole_cluster_has_no_trouble() {
+fn a_healthy_cluster_has_no_finding() {
     let scene = Scene::whole();
     let found = quorate_planner::redis::examine(&scene.observations);
     assert_eq!(found.findings, []);
@@ -76,7 +76,7 @@ fn two_of_three_masters_are_replaced_at_once() {
 }
 
 #[test]
-fn whoever_sees_less_than_half_does_nothing() {
+fn a_supervisor_that_sees_less_than_half_does_nothing() {
     let mut scene = Scene::whole();
     for nth in [1, 2, 3, 4] {
         scene
@@ -117,7 +117,7 @@ fn a_master_that_others_reach_is_left_alone() {
 
 /// Connections to a machine without power stand for a while, and Redis itself waits for its node timeout.
 #[test]
-fn a_master_whose_machine_is_gone_is_replaced_once_nobody_has_heard_from_it() {
+fn a_master_whose_machine_is_gone_is_replaced_once_no_node_has_contact() {
     let mut scene = Scene::whole();
     let why = "no connection within 500ms".to_owned();
     scene
@@ -132,7 +132,7 @@ fn a_master_whose_machine_is_gone_is_replaced_once_nobody_has_heard_from_it() {
 
 /// `redis-cli --cluster del-node` leaves it running.
 #[test]
-fn a_node_that_was_taken_out_keeps_nobody_from_repairs() {
+fn a_removed_node_does_not_block_repairs() {
     let mut scene = Scene::whole();
     scene.others_forget(6);
     scene.view(6, |view| {
@@ -255,7 +255,7 @@ fn a_copy_of_a_node_stops_everything() {
 }
 
 #[test]
-fn a_replica_that_copies_from_an_old_address_is_told_again() {
+fn a_replica_that_copies_from_an_old_address_is_repointed() {
     let mut scene = Scene::whole();
     scene.view(4, |view| {
         view.replication.link_up = false;
@@ -347,7 +347,7 @@ fn due_with(grace: Grace, scene: &Scene, millis: u64) -> Vec<String> {
 }
 
 #[test]
-fn an_outage_is_mended_at_the_second_look_and_a_half_moved_slot_after_half_a_minute() {
+fn an_outage_is_repaired_at_the_second_poll_and_an_open_slot_after_30_seconds() {
     let mut scene = Scene::whole();
     scene.dies(1);
     assert_eq!(due_after(&scene, 0), Vec::<String>::new());
@@ -381,7 +381,7 @@ fn a_node_that_was_forgotten_is_not_brought_back_at_once() {
 }
 
 #[test]
-fn what_changes_from_look_to_look_is_never_due() {
+fn a_finding_that_flaps_between_polls_is_never_due() {
     let mut scene = Scene::whole();
     scene.dies(1);
     let found = quorate_planner::redis::examine(&scene.observations);
@@ -397,7 +397,7 @@ fn what_changes_from_look_to_look_is_never_due() {
 }
 
 #[test]
-fn nobody_mends_what_only_one_supervisor_sees() {
+fn a_problem_seen_by_only_one_supervisor_is_not_repaired() {
     let mut scene = Scene::whole();
     scene.dies(1);
     let found = quorate_planner::redis::examine(&scene.observations);
@@ -520,7 +520,7 @@ fn a_move_that_goes_on_is_left_alone() {
 
 /// It kept its data and lost its `nodes.conf`: it takes itself for a cluster of its own.
 #[test]
-fn a_node_that_forgot_the_cluster_keeps_nobody_from_repairs() {
+fn a_node_that_forgot_the_cluster_does_not_block_repairs() {
     let mut scene = Scene::whole();
     scene.loses_its_disk(6);
     scene.view(9, |view| {
@@ -602,7 +602,7 @@ fn a_server_that_comes_back_elsewhere_without_its_disk_takes_the_place_of_the_ol
 }
 
 #[test]
-fn slots_without_an_owner_go_to_whoever_has_their_keys() {
+fn unowned_slots_go_to_the_node_that_has_their_keys() {
     let mut scene = Scene::whole();
     let lost: SlotSet = "100-199".parse().unwrap();
     scene.each(|view| {
@@ -638,7 +638,7 @@ fn a_full_master_is_found_and_gets_no_more_slots() {
 
 /// Regression test: otherwise the new master reports migrated keys as missing, and the target refuses the slot.
 #[test]
-fn who_takes_over_amid_a_move_learns_of_it() {
+fn a_successor_during_a_slot_migration_learns_of_it() {
     let mut scene = Scene::whole();
     scene.view(2, |view| {
         let own = view.nodes.get_mut(&view.id).unwrap();

@@ -48,7 +48,7 @@ fn a_slot_that_two_masters_take_for_each_others_goes_back_with_its_keys() {
 
 /// The move was ended and the receiver forgotten, with the keys that had left.
 #[test]
-fn a_dead_receiver_without_slots_is_given_up_only_by_a_person() {
+fn a_dead_receiver_without_slots_is_given_up_only_by_an_operator() {
     let mut scene = Scene::whole();
     scene.others_report(5, |line| line.role = quorate_model::redis::Role::Master);
     scene.dies(5);

@@ -40,7 +40,7 @@ fn a_master_that_starts_again_lets_its_replica_lead_first() {
 }
 
 #[test]
-fn a_master_without_data_never_starts_before_those_who_may_have_it() {
+fn a_master_without_data_never_starts_before_nodes_that_may_have_it() {
     let mut scene = without(1);
     scene
         .observations

@@ -23,7 +23,7 @@ fn a_server_that_lacks_a_user_is_named_with_that_user() {
 }
 
 #[test]
-fn a_server_that_does_not_tell_its_users_lacks_none() {
+fn a_server_that_does_not_report_its_users_lacks_none() {
     let mut scene = Scene::whole();
     scene.each(|view| view.users = Some(have(&["default", "shop"])));
     scene.view(5, |view| view.users = None);

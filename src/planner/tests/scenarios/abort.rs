@@ -18,7 +18,7 @@ fn frozen(scene: &mut Scene, position: &str) {
 }
 
 #[test]
-fn nobody_caught_up_in_time() {
+fn a_handover_aborts_if_no_replica_catches_up_in_time() {
     let mut scene = Scene::handing_over();
     scene.pass(300);
     frozen(&mut scene, "0-1-130");

@@ -81,7 +81,7 @@ fn a_failed_member_is_cut_then_a_barrier_then_it_leaves() {
 }
 
 #[test]
-fn a_short_miss_is_forgiven() {
+fn a_short_miss_is_tolerated() {
     let mut scene = Scene::open();
     scene.pass(900);
     scene.refresh_except(&["m3"]);
@@ -130,7 +130,7 @@ fn by_declared_policy_commits_go_on_unprotected() {
 }
 
 #[test]
-fn what_was_written_without_protection_is_on_a_replica_before_it_joins() {
+fn unprotected_writes_are_on_a_replica_before_it_joins() {
     let mut scene = alone();
     let lone = |scene: &Scene, position: &str, armed: bool| {
         let mut report = serving("m1", 1, position, &[]);
@@ -163,7 +163,7 @@ fn what_was_written_without_protection_is_on_a_replica_before_it_joins() {
 /// Guards against a cluster that can never fail over after losing two disks at once, although both nodes have caught up
 /// again.
 #[test]
-fn members_that_all_lost_their_disks_join_anew_without_a_commit_that_waits_for_nobody() {
+fn members_that_all_lost_their_disks_rejoin_without_an_unprotected_commit() {
     let mut scene = Scene::open();
     for name in ["m2", "m3"] {
         let mut report = following(name, 1, "m1", "0-1-90");
@@ -352,7 +352,7 @@ fn a_member_that_is_silent_in_several_reports_leaves_and_joins_once_it_is_steady
 }
 
 #[test]
-fn without_a_sound_member_nobody_waits_for_a_steady_stream() {
+fn without_a_healthy_member_joining_does_not_wait_for_a_steady_stream() {
     let mut scene = two();
     stream(&mut scene, "m3", 700);
     assert_eq!(scene.plan().ack_set(), None);

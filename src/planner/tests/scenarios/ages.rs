@@ -124,7 +124,7 @@ fn a_replica_that_stopped_with_an_error_is_stuck_and_names_it() {
 
 /// The forecast must not name a successor that would not be elected.
 #[test]
-fn in_a_pause_the_forecast_says_that_nobody_takes_over() {
+fn in_a_pause_the_forecast_predicts_no_failover() {
     let mut scene = Scene::open();
     assert_eq!(scene.plan().forecast.successor, Some(node("m2")));
     scene.commit(Change::Paused {

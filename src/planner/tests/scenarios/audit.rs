@@ -51,7 +51,7 @@ fn an_election_without_all_of_the_ack_set() {
 }
 
 #[test]
-fn an_election_of_one_who_lacks_rows() {
+fn an_election_of_a_node_that_lacks_rows() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-100"));
     scene.receive(revoked("m3", 2, "0-1-101"));
@@ -74,7 +74,7 @@ fn an_election_on_a_member_that_does_not_vouch_or_was_wiped() {
 }
 
 #[test]
-fn an_election_below_what_was_agreed() {
+fn an_election_below_the_agreed_position() {
     let mut scene = Scene::elected();
     scene.crash("m2");
     scene.step();
@@ -100,7 +100,7 @@ fn an_old_primary_opened_in_place_after_a_restart() {
 }
 
 #[test]
-fn an_abort_that_forgets_who_could_acknowledge() {
+fn an_abort_that_drops_possible_ack_set_members() {
     let mut scene = Scene::handing_over();
     scene.pass(601);
     scene.refresh();
@@ -211,7 +211,7 @@ fn acknowledgements_from_outside_the_agreed_set() {
 }
 
 #[test]
-fn roles_that_nobody_was_elected_for() {
+fn orders_that_contradict_the_elected_roles() {
     let scene = Scene::open();
     let serve = Task::Serve {
         ack_set: [node("m3")].into(),
@@ -233,7 +233,7 @@ fn roles_that_nobody_was_elected_for() {
 }
 
 #[test]
-fn a_diverged_or_unseen_node_told_to_follow() {
+fn a_follow_order_to_a_diverged_or_unseen_node() {
     let mut scene = Scene::elected();
     scene.receive(revoked("m1", 2, "0-1-104"));
     let follow = || Task::Follow {
@@ -293,7 +293,7 @@ fn a_directory_replaced_under_a_proof() {
 }
 
 #[test]
-fn what_only_people_decide() {
+fn changes_reserved_for_operators() {
     let scene = Scene::open();
     assert!(
         with(

@@ -6,7 +6,7 @@ use quorate_model::{Change, Incarnation};
 use super::scene::{Ask, Scene, following, node, revoked, set};
 
 #[test]
-fn everybody_is_revoked_first() {
+fn all_nodes_are_revoked_first() {
     let plan = Scene::failed_over().plan();
     for name in ["m1", "m2", "m3"] {
         assert_eq!(plan.task(name), Some(&Task::Revoke), "{name}");
@@ -22,7 +22,7 @@ fn everybody_is_revoked_first() {
 }
 
 #[test]
-fn the_most_advanced_leads_when_the_whole_ack_set_has_spoken() {
+fn the_most_advanced_leads_when_the_whole_ack_set_has_reported() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-100"));
     assert_eq!(scene.plan().elects(), None, "m3 may have acknowledged more");
@@ -85,7 +85,7 @@ fn a_wiped_member_blocks() {
 }
 
 #[test]
-fn the_word_of_a_member_that_died_afterwards_counts() {
+fn the_report_of_a_member_that_died_afterwards_counts() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m3", 2, "0-1-100"));
     scene.pass(3_000);
@@ -132,7 +132,7 @@ fn proof_of_death_with_the_whole_binlog_replaces_a_lost_member() {
 }
 
 #[test]
-fn proof_of_death_does_not_help_one_who_lacks_the_tail() {
+fn proof_of_death_does_not_help_a_node_that_lacks_the_tail() {
     let mut scene = Scene::failed_over();
     scene.again("m1", |report| {
         report.promised = quorate_model::Epoch(2);
@@ -186,7 +186,7 @@ fn a_replica_is_preferred_to_the_one_that_just_failed() {
 }
 
 #[test]
-fn nobody_leads_without_anyone_to_acknowledge() {
+fn no_node_is_elected_without_a_replica_to_acknowledge() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m3", 2, "0-1-100"));
     scene.pass(3_000);
@@ -309,7 +309,7 @@ fn a_hung_or_dead_server_of_a_member_has_no_position() {
 }
 
 #[test]
-fn a_member_that_diverged_before_it_could_acknowledge_blocks_nobody() {
+fn a_member_that_diverged_before_it_could_acknowledge_does_not_block_failover() {
     let mut scene = Scene::elected();
     scene.commit(Change::AckSetChanged {
         epoch: scene.state.epoch,

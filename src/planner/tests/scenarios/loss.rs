@@ -138,7 +138,7 @@ fn an_old_primary_with_a_new_disk_does_not_hide_the_way_to_go_on_alone() {
 
 /// The lost disk is recovered before the election.
 #[test]
-fn whoever_comes_back_before_the_election_is_heard() {
+fn a_node_that_returns_before_the_election_is_considered() {
     let mut scene = two_lost();
     give_up(&mut scene, "m3");
     scene.receive(revoked("m3", 2, "0-1-105"));
@@ -147,7 +147,7 @@ fn whoever_comes_back_before_the_election_is_heard() {
 }
 
 #[test]
-fn whoever_comes_back_after_the_election_has_diverged_and_is_made_anew() {
+fn a_node_that_returns_after_the_election_has_diverged_and_is_rebuilt() {
     let mut scene = two_lost();
     give_up(&mut scene, "m3");
     give_up(&mut scene, "m1");
@@ -167,7 +167,7 @@ fn whoever_comes_back_after_the_election_has_diverged_and_is_made_anew() {
 
 /// It was away while the others went on: even what was agreed upon is missing there.
 #[test]
-fn one_that_lacks_what_was_agreed_leads_if_nobody_else_is_left() {
+fn a_node_below_the_agreed_position_leads_if_no_other_is_left() {
     let mut scene = Scene::elected();
     scene.receive(ready("m2", 2, "0-2-2000000000001", &["m3"]));
     scene.step();
@@ -191,7 +191,7 @@ fn one_that_lacks_what_was_agreed_leads_if_nobody_else_is_left() {
 }
 
 #[test]
-fn nothing_is_given_up_while_somebody_leads() {
+fn no_loss_is_accepted_while_there_is_a_primary() {
     let scene = Scene::open();
     assert!(ask(&scene, "m3").unwrap_err().contains("writes continue"));
 }

@@ -28,7 +28,7 @@ fn the_elected_node_is_promoted_and_asked_for_the_agreed_position() {
 }
 
 #[test]
-fn the_old_agents_word_fences_reads() {
+fn confirmation_from_the_old_agent_fences_reads() {
     let mut scene = ready_scene();
     assert!(!scene.plan().opens());
     scene.again("m1", |report| {
@@ -41,7 +41,7 @@ fn the_old_agents_word_fences_reads() {
 }
 
 #[test]
-fn every_routers_word_fences_reads() {
+fn confirmation_from_every_router_fences_reads() {
     let mut scene = ready_scene();
     scene.router("r1", 1);
     let plan = scene.plan();
@@ -80,7 +80,7 @@ fn the_end_of_the_lease_fences_reads() {
 /// The set of routers that may read from the old primary is unknown, so confirmations from the known ones prove
 /// nothing.
 #[test]
-fn of_unnamed_routers_only_the_lease_tells_that_they_are_gone() {
+fn only_lease_expiry_proves_that_unnamed_routers_are_gone() {
     let mut scene = ready_scene();
     scene.state.routers = Admission::Any;
     scene.router("r1", 2);
@@ -105,7 +105,7 @@ fn a_new_leader_waits_a_whole_lease_from_its_own_start() {
 }
 
 #[test]
-fn a_bounded_fence_waits_for_nobody() {
+fn a_bounded_fence_waits_for_no_confirmation() {
     let mut scene = ready_scene();
     scene.seen.leader_since = scene.now;
     scene.policy(|policy| policy.read_fence = ReadFence::Bounded);
@@ -120,7 +120,7 @@ fn a_row_of_another_epoch_opens_nothing() {
 }
 
 #[test]
-fn whoever_returns_helps_a_candidate_whose_ack_set_is_gone() {
+fn a_returning_node_helps_a_candidate_whose_ack_set_is_gone() {
     let mut scene = Scene::elected();
     assert_eq!(scene.state.ack_set.len(), 1);
     scene.pass(3_000);

@@ -46,7 +46,7 @@ fn a_primary_that_comes_back_in_a_pause_opens_again() {
 }
 
 #[test]
-fn once_the_pause_is_over_anybody_may_take_over() {
+fn once_the_pause_is_over_any_node_may_take_over() {
     let mut scene = back();
     scene.step();
     for name in ["m2", "m3"] {
@@ -58,7 +58,7 @@ fn once_the_pause_is_over_anybody_may_take_over() {
 }
 
 #[test]
-fn a_primary_that_somebody_stopped_stays_closed_in_a_pause() {
+fn a_manually_stopped_primary_stays_closed_in_a_pause() {
     for shut_down in [true, false] {
         let mut scene = Scene::open();
         scene.commit(Change::Paused {
@@ -83,7 +83,7 @@ fn a_primary_that_somebody_stopped_stays_closed_in_a_pause() {
 }
 
 #[test]
-fn a_primary_that_lacks_something_stays_closed_in_a_pause() {
+fn a_primary_that_lacks_transactions_stays_closed_in_a_pause() {
     let mut scene = back();
     scene.facts("m3", |facts| facts.received = set("0-1-101"));
     stays_closed(&scene, "m3 has received more");

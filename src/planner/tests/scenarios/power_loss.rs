@@ -45,7 +45,7 @@ fn the_primary_returns_first_and_leads_nothing_by_itself() {
 }
 
 #[test]
-fn in_any_order_the_most_advanced_leads_once_all_who_could_acknowledge_have_spoken() {
+fn in_any_order_the_most_advanced_leads_once_all_possible_ackers_have_reported() {
     for order in [
         ["m1", "m2", "m3"],
         ["m1", "m3", "m2"],
@@ -107,7 +107,7 @@ fn a_led_it_dies_b_leads_it_dies_a_returns_alone_and_stays_blocked() {
 }
 
 #[test]
-fn a_salvage_that_lost_something_blocks_with_a_reason() {
+fn an_incomplete_salvage_blocks_with_a_reason() {
     let mut scene = dark();
     back(&mut scene, "m1");
     scene.step();

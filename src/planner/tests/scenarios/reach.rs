@@ -216,7 +216,7 @@ fn the_forecast_knows_of_a_cut_between_replicas() {
 
 /// The refusal must not claim that it is not serving: it may be serving every router.
 #[test]
-fn a_primary_that_is_not_heard_is_called_silent() {
+fn a_primary_that_does_not_report_is_marked_silent() {
     let mut scene = Scene::open();
     scene.pass(5_000);
     scene.refresh_except(&["m1"]);

@@ -93,7 +93,7 @@ fn a_candidate_that_still_applies_is_given_up_for_one_that_is_ready() {
 }
 
 #[test]
-fn the_role_does_not_wander_between_two_that_both_need_long() {
+fn the_role_does_not_alternate_between_two_slow_candidates() {
     let mut scene = busy();
     for _ in 0..100 {
         applies(&mut scene, &["m2", "m3"], 2_500);
@@ -328,7 +328,7 @@ fn a_server_that_cannot_start_on_its_full_disk_is_stuck() {
 
 /// It was named as the successor, and as unable to become primary, in one status.
 #[test]
-fn the_forecast_names_nobody_whose_applier_cannot_go_on() {
+fn the_forecast_names_no_node_whose_applier_is_stuck() {
     let mut scene = Scene::open();
     for name in ["m2", "m3"] {
         scene.facts(name, |facts| {

@@ -68,7 +68,7 @@ fn copying(scene: &mut Scene, name: &str, source: &str) {
 /// Both agents report that they are stuck. If each rebuild waited for the other, the primary's next crash would be a
 /// permanent outage.
 #[test]
-fn two_replicas_that_cannot_do_what_the_primary_did_are_rebuilt_one_after_the_other() {
+fn two_replicas_with_apply_errors_are_rebuilt_one_after_the_other() {
     let mut scene = stopped(&["m2", "m3"], MISSING_TABLE);
     for name in ["m2", "m3"] {
         scene.again(name, |report| {
@@ -90,7 +90,7 @@ fn two_replicas_that_cannot_do_what_the_primary_did_are_rebuilt_one_after_the_ot
 }
 
 #[test]
-fn a_replica_that_cannot_do_what_the_primary_did_leaves_the_ack_set_and_is_rebuilt() {
+fn a_replica_with_an_apply_error_leaves_the_ack_set_and_is_rebuilt() {
     let mut scene = Scene::open();
     stops(&mut scene, "m2", MISSING_TABLE);
     let plan = scene.plan();
@@ -126,7 +126,7 @@ fn a_replica_that_cannot_do_what_the_primary_did_leaves_the_ack_set_and_is_rebui
 }
 
 #[test]
-fn errors_that_pass_cost_no_directory_and_unknown_ones_much_patience() {
+fn transient_errors_cause_no_rebuild_and_unknown_ones_only_after_a_long_wait() {
     for (error, patience) in [
         ("Lock wait timeout exceeded (error 1205)", None),
         ("error reconnecting to master (error 2003)", None),
@@ -142,7 +142,7 @@ fn errors_that_pass_cost_no_directory_and_unknown_ones_much_patience() {
 }
 
 #[test]
-fn a_retry_under_way_does_not_begin_the_wait_anew_and_progress_ends_it() {
+fn a_running_retry_does_not_reset_the_wait_and_progress_ends_it() {
     let mut scene = Scene::open();
     for _ in 0..5 {
         stops(&mut scene, "m2", MISSING_TABLE);
@@ -217,7 +217,7 @@ fn a_diverged_node_is_rebuilt_at_once() {
 }
 
 #[test]
-fn nothing_is_rebuilt_by_itself_in_a_pause_or_when_people_decide_it() {
+fn no_automatic_rebuild_in_a_pause_or_under_a_manual_policy() {
     let mut scene = diverged();
     scene.policy(|policy| policy.rebuild = RebuildPolicy::Manual);
     let plan = scene.plan();
@@ -239,7 +239,7 @@ fn nothing_is_rebuilt_by_itself_in_a_pause_or_when_people_decide_it() {
 }
 
 #[test]
-fn a_rebuild_that_a_person_called_off_is_not_begun_again_by_itself() {
+fn a_rebuild_cancelled_by_an_operator_is_not_restarted_automatically() {
     let mut scene = diverged();
     scene.step();
     scene.commit(Change::RebuildCancelled {
@@ -265,7 +265,7 @@ fn a_copy_from_a_silent_source_promises_no_end() {
 }
 
 #[test]
-fn a_failover_takes_its_course_and_the_copy_goes_on() {
+fn a_failover_proceeds_and_the_copy_continues() {
     let mut scene = rebuilding();
     copying(&mut scene, "m2", "m3");
     let plan = scene.plan();
@@ -491,7 +491,7 @@ fn a_dead_member_leaves_before_one_that_is_to_be_rebuilt() {
 }
 
 #[test]
-fn a_node_in_trouble_soon_after_its_rebuild_is_not_copied_again_and_again() {
+fn a_node_that_fails_soon_after_its_rebuild_is_not_rebuilt_repeatedly() {
     let mut scene = rebuilding();
     let mut made = following("m2", 1, "m1", "0-1-100");
     (made.incarnation, made.server_id) = (Incarnation::new("dir-new"), 12);
@@ -534,7 +534,7 @@ fn a_node_that_differs_after_every_copy_is_copied_less_and_less_often() {
 }
 
 #[test]
-fn who_became_primary_meanwhile_is_not_rebuilt() {
+fn a_node_that_became_primary_meanwhile_is_not_rebuilt() {
     let mut scene = stopped(&["m2"], MISSING_TABLE);
     scene.step();
     scene.crash("m1");
@@ -553,7 +553,7 @@ fn who_became_primary_meanwhile_is_not_rebuilt() {
 }
 
 #[test]
-fn an_operator_is_told_where_a_copy_would_come_from_or_why_there_is_none() {
+fn an_operator_sees_the_rebuild_source_or_why_there_is_none() {
     let scene = Scene::open();
     let ask = |name: &str, from: Option<&str>| {
         rebuild_precheck(
@@ -695,7 +695,7 @@ fn an_elected_primary_opens_alone_where_that_is_declared() {
 
 /// Consent to writes without a second copy is no consent to lose acknowledged ones.
 #[test]
-fn nobody_opens_alone_who_may_lack_acknowledged_writes() {
+fn a_node_that_may_lack_acknowledged_writes_never_opens_alone() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-100"));
     scene.pass(12_000);

@@ -19,7 +19,7 @@ fn a_router_that_reports_is_admitted_by_a_commit_first() {
 }
 
 #[test]
-fn a_router_is_forgotten_only_after_the_door_is_shut_to_it() {
+fn a_router_is_forgotten_only_after_the_proxy_is_shut_to_it() {
     let mut scene = Scene::open();
     scene.pass(61_000);
     for name in ["m2", "m3"] {

@@ -125,7 +125,7 @@ fn a_supervisor_that_missed_a_failover_repeats_the_agents_and_advises_nothing() 
 }
 
 #[test]
-fn a_lost_primary_that_nobody_can_replace_blocks() {
+fn a_lost_primary_without_a_successor_blocks() {
     let mut scene = Scene::open();
     scene.pass(5_000);
     scene.refresh_except(&["m1", "m3"]);
@@ -305,7 +305,7 @@ fn members_that_hang_are_named_and_nothing_is_to_be_given_up() {
 
 /// A node with a full disk must not count as a replica that will acknowledge.
 #[test]
-fn a_person_is_asked_for_room_when_only_one_could_lead() {
+fn an_operator_is_asked_for_disk_space_when_only_one_could_lead() {
     let mut scene = Scene::open();
     scene.pass(15_000);
     scene.refresh_except(&["m1"]);
@@ -317,7 +317,7 @@ fn a_person_is_asked_for_room_when_only_one_could_lead() {
 
 /// Freeing space is not enough if the only other server hangs or has no data, because it cannot acknowledge.
 #[test]
-fn room_is_not_enough_beside_a_server_that_hangs_or_is_empty() {
+fn disk_space_is_not_enough_if_another_server_hangs_or_is_empty() {
     for is_empty in [false, true] {
         let mut scene = without_m3();
         scene.pass(15_000);
@@ -336,7 +336,7 @@ fn room_is_not_enough_beside_a_server_that_hangs_or_is_empty() {
 
 /// The advice must not claim that m2 lacks writes that are on m2.
 #[test]
-fn a_server_that_hangs_is_not_said_to_lack_what_it_has() {
+fn a_hung_server_is_not_reported_as_lacking_data_that_it_has() {
     let mut scene = Scene::open();
     scene.pass(15_000);
     scene.refresh_except(&["m1", "m3"]);
@@ -351,7 +351,7 @@ fn a_server_that_hangs_is_not_said_to_lack_what_it_has() {
 
 /// The status must not claim that the supervisors will resolve this.
 #[test]
-fn a_person_is_asked_for_room_when_no_server_can_start() {
+fn an_operator_is_asked_for_disk_space_when_no_server_can_start() {
     let mut scene = Scene::open();
     scene.pass(15_000);
     scene.refresh_except(&["m1"]);
@@ -397,7 +397,7 @@ fn the_member_that_alone_may_have_the_last_transaction_is_asked_for() {
 
 /// The dead primary was sent for, and `--accept-loss` offered, while two nodes had everything.
 #[test]
-fn replicas_that_answer_with_full_disks_need_room_and_nobody_else() {
+fn responsive_replicas_with_full_disks_need_only_disk_space() {
     let mut scene = Scene::open();
     scene.pass(15_000);
     scene.refresh_except(&["m1"]);
@@ -587,7 +587,7 @@ fn an_election_does_not_restart_the_time_of_an_outage() {
 
 /// The advice was to bring the old primary back, which ended nothing; then it spoke of acknowledged writes that both nodes had.
 #[test]
-fn an_old_primary_with_an_unshared_tail_is_no_way_out_but_tells_what_is_at_stake() {
+fn an_old_primary_with_an_unshared_tail_is_ineligible_but_shows_the_possible_loss() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-100"));
     let remedy = |scene: &mut Scene, silent: &[&str]| {
@@ -669,7 +669,7 @@ fn the_node_that_would_go_on_alone_is_not_the_one_to_rebuild() {
 
 /// The alarm only pointed to `explain`.
 #[test]
-fn a_candidate_that_its_replica_cannot_reach_asks_for_a_person() {
+fn a_candidate_that_its_replica_cannot_reach_asks_for_an_operator() {
     let mut scene = Scene::elected();
     connects(&mut scene, "m2");
     scene.pass(15_000);

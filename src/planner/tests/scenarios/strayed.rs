@@ -122,7 +122,7 @@ fn a_replica_that_can_never_go_on_is_judged_so_and_not_elected() {
 }
 
 #[test]
-fn a_replica_begins_after_what_its_new_primary_logged_for_itself() {
+fn a_replica_starts_after_the_local_changes_of_its_new_primary() {
     let mut scene = Scene::elected();
     scene.facts("m2", |facts| facts.local_position = set("1000000000-12-3"));
     assert!(
@@ -132,7 +132,7 @@ fn a_replica_begins_after_what_its_new_primary_logged_for_itself() {
 
 /// Otherwise no node could take over, not even one on which an operator skipped a transaction that it could not apply.
 #[test]
-fn one_with_a_difference_takes_over_from_a_lost_machine_if_nobody_else_can() {
+fn a_replica_with_local_changes_replaces_a_lost_machine_if_no_other_can() {
     let mut scene = Scene::open();
     for name in ["m2", "m3"] {
         strays(&mut scene, name);

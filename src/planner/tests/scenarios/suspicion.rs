@@ -59,7 +59,7 @@ fn a_restarted_server_does_not_lead_on() {
 }
 
 #[test]
-fn a_restart_that_nobody_saw_shows_in_semi_sync() {
+fn an_unobserved_restart_shows_in_semi_sync() {
     let mut scene = Scene::open();
     let stuck = Progress::Stuck {
         epoch: quorate_model::Epoch(1),
@@ -98,7 +98,7 @@ fn silence_needs_a_second_witness() {
 
 /// The agents restart the appliers once they have no primary to follow, which takes a new epoch.
 #[test]
-fn appliers_that_somebody_stopped_do_not_keep_a_silent_primary() {
+fn manually_stopped_appliers_do_not_keep_a_silent_primary() {
     for (why, begins) in [(None, true), (Some("Table 'a.b' doesn't exist (error 1146)"), false)] {
         let mut scene = silent();
         for name in ["m2", "m3"] {
@@ -187,7 +187,7 @@ fn silence_without_a_successor_is_held_back() {
 }
 
 #[test]
-fn a_cut_replication_path_ends_the_term_of_a_living_primary() {
+fn a_cut_replication_path_ends_the_term_of_a_live_primary() {
     let mut scene = Scene::open();
     scene.again("m1", |report| report.probes.commit_stuck = Duration::from_millis(1_100));
     assert_eq!(scene.plan().begins(), None, "replicas are fed: slow, not cut");
@@ -295,7 +295,7 @@ fn streams_without_a_byte_end_the_term_of_a_primary_whose_commits_hang() {
 
 /// Both replicas have applied the commit, but its acknowledgement was lost, and replicas never resend one.
 #[test]
-fn commits_that_everybody_has_received_do_not_wait_for_ever() {
+fn commits_that_all_replicas_received_do_not_wait_forever() {
     let mut scene = Scene::open();
     scene.facts("m1", |facts| facts.waiting_commits = 1);
     scene.again("m1", |report| report.probes.commit_stuck = Duration::from_millis(4_900));
@@ -402,7 +402,7 @@ fn over_the_flap_budget_a_disk_that_stays_stalled_is_answered_too() {
 /// Three machines: one with a supervisor and a database returns after a power cut, then the one with the new primary
 /// freezes. The restarted voter never had a report from that primary, and must still confirm its failure.
 #[test]
-fn a_restarted_voter_misses_a_primary_that_it_never_heard_of() {
+fn a_restarted_voter_suspects_a_primary_that_never_reported() {
     let mut scene = silent();
     stale_streams(&mut scene);
     scene.restarted_witness(1_000, &["m2", "m3"]);
@@ -414,7 +414,7 @@ fn a_restarted_voter_misses_a_primary_that_it_never_heard_of() {
 }
 
 #[test]
-fn a_restarted_voter_that_hears_nobody_is_no_witness() {
+fn a_restarted_voter_without_any_reports_is_no_witness() {
     let mut scene = silent();
     stale_streams(&mut scene);
     scene.restarted_witness(60_000, &[]);
@@ -445,7 +445,7 @@ fn two_voters_that_have_just_started_do_not_depose_a_healthy_primary() {
 }
 
 #[test]
-fn a_restarted_leader_misses_a_primary_that_it_never_heard_of() {
+fn a_restarted_leader_suspects_a_primary_that_never_reported() {
     let mut scene = Scene::open();
     scene.seen.agents.remove(&node("m1"));
     scene.seen.leader_since = scene.now;
@@ -543,7 +543,7 @@ fn a_candidate_that_is_there_can_acknowledge_its_successor() {
 
 /// Seed 1284 of the simulation: a candidate that alone holds what is required, restarted, stayed elected for ever.
 #[test]
-fn a_candidate_that_alone_holds_what_is_required_tries_again_under_a_new_epoch() {
+fn the_only_candidate_with_the_required_position_retries_under_a_new_epoch() {
     let mut scene = Scene::elected();
     scene.again("m2", |report| {
         report.progress = Progress::Stuck {

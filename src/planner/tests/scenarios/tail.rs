@@ -57,7 +57,7 @@ fn it_starts_after_the_clients_of_its_successor_have_logged_in() {
 }
 
 #[test]
-fn what_one_replica_has_received_to_the_end_is_kept() {
+fn transactions_fully_received_by_one_replica_are_kept() {
     let mut scene = killed_at("0-1-105");
     assert_eq!(kept(&scene), None, "nobody is known to have more than 100");
     scene.receive(revoked("m3", 2, "0-1-105"));
@@ -66,7 +66,7 @@ fn what_one_replica_has_received_to_the_end_is_kept() {
 
 /// The one that is missing may have acknowledged the last write.
 #[test]
-fn nothing_is_cut_before_every_member_of_the_ack_set_has_spoken() {
+fn nothing_is_truncated_before_every_ack_set_member_has_reported() {
     let mut scene = killed_at("0-1-107");
     scene.receive(revoked("m3", 2, "0-1-103"));
     assert_eq!(kept(&scene), None);
@@ -76,7 +76,7 @@ fn nothing_is_cut_before_every_member_of_the_ack_set_has_spoken() {
 
 /// A replica has lost its disk. If the tail were truncated and then required, no node could be elected.
 #[test]
-fn everything_is_kept_if_those_who_could_tell_have_lost_their_disks() {
+fn the_whole_tail_is_kept_if_all_witnesses_lost_their_disks() {
     let mut scene = killed_at("0-1-107");
     scene.receive(revoked("m2", 2, "0-1-103"));
     scene.pass(4_000);
@@ -102,7 +102,7 @@ fn once_another_leads_everything_ends_where_that_began() {
 
 /// It was elected with more than the only member of its ack set had, and died before that had received the rest.
 #[test]
-fn what_an_elected_node_held_already_is_not_cut_off() {
+fn transactions_that_an_elected_node_already_held_are_not_truncated() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-105"));
     scene.receive(revoked("m3", 2, "0-1-100"));
@@ -135,7 +135,7 @@ fn a_primary_that_dies_in_a_pause_keeps_what_a_replica_has() {
 }
 
 #[test]
-fn a_replica_that_died_is_told_nothing() {
+fn a_dead_replica_gets_no_truncation_point() {
     let mut scene = Scene::open();
     scene.crash("m2");
     let plan = scene.plan();

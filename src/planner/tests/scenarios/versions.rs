@@ -86,7 +86,7 @@ fn nothing_acknowledged_is_given_up_for_an_older_version_and_the_role_goes_back_
 }
 
 #[test]
-fn who_was_given_the_role_on_purpose_keeps_it() {
+fn a_primary_chosen_by_switchover_keeps_the_role() {
     let mut scene = Scene::open();
     upgraded(&mut scene, &["m1"]);
     scene.state.operation.as_mut().unwrap().cause = Cause::Switchover {
@@ -132,7 +132,7 @@ fn data_are_copied_within_a_major_version_only() {
 }
 
 #[test]
-fn agents_that_do_not_tell_their_version_are_treated_as_before() {
+fn agents_that_report_no_version_are_treated_as_before() {
     let mut scene = Scene::open();
     scene.again("m2", |report| report.version = Some(NEW));
     scene.facts("m1", |facts| facts.binlog_pos = set("0-1-101"));

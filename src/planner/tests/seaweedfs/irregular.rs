@@ -11,7 +11,7 @@ fn copy<'a>(topology: &'a mut Topology, id: VolumeId, at: &str) -> &'a mut Volum
 }
 
 #[test]
-fn two_buckets_volumes_of_one_number_are_neither_mixed_nor_put_aside_nor_copied() {
+fn volumes_of_two_buckets_with_one_id_are_not_mixed_quarantined_or_copied() {
     for placement in [0, 10, 20] {
         let mut topology = servers(&[1, 2, 3], 5);
         put(&mut topology, 1, placement, &["1", "2"]);
@@ -57,7 +57,7 @@ fn a_replication_that_has_no_place_is_not_passed_on() {
 
 /// The intact copy that has returned must not be the one that is quarantined.
 #[test]
-fn no_copy_is_put_aside_while_another_is_known_to_be_corrupt() {
+fn no_copy_is_quarantined_while_another_is_known_to_be_corrupt() {
     let mut topology = servers(&[1, 2, 3], 5);
     put(&mut topology, 1, 10, &["1", "2", "3"]);
     copy(&mut topology, 1, "2").damage = Some(quorate_model::seaweedfs::Damage::Corrupt(vec![7]));

@@ -41,7 +41,7 @@ fn volumes_without_any_copy_are_remembered() {
 }
 
 #[test]
-fn a_bucket_may_have_been_deleted_if_living_servers_dropped_all_other_copies() {
+fn a_bucket_may_have_been_deleted_if_live_servers_dropped_all_other_copies() {
     let after = |is_dropped: bool, has_more: bool| {
         let (mut memory, mut topology) = (VolumeInventory::default(), servers(&[1, 2, 3], 5));
         put(&mut topology, 1, 10, &["1", "2"]);

@@ -73,7 +73,7 @@ fn steps(topology: &Topology) -> Vec<String> {
 }
 
 #[test]
-fn a_whole_cluster_has_no_trouble() {
+fn a_healthy_cluster_has_no_finding() {
     let mut topology = servers(&[1, 2, 3], 5);
     put(&mut topology, 1, 10, &["1", "2"]);
     put(&mut topology, 2, 10, &["2", "3"]);
@@ -101,7 +101,7 @@ fn the_last_slot_goes_to_a_volume_with_data() {
 }
 
 #[test]
-fn without_room_in_the_right_place_nothing_is_copied_and_it_is_said() {
+fn without_space_in_the_right_place_nothing_is_copied_and_it_is_reported() {
     let mut topology = servers(&[1, 1], 5);
     put(&mut topology, 1, 10, &["1"]);
     let found = look(&topology, &Policies::new());
@@ -117,7 +117,7 @@ fn without_room_in_the_right_place_nothing_is_copied_and_it_is_said() {
 }
 
 #[test]
-fn a_server_that_is_back_has_its_old_copy_put_aside() {
+fn a_server_that_is_back_has_its_old_copy_quarantined() {
     let mut topology = servers(&[1, 2, 3], 5);
     put(&mut topology, 1, 10, &["1", "2", "3"]);
     topology.servers.get_mut("2").unwrap().free = 1;
@@ -130,7 +130,7 @@ fn a_server_that_is_back_has_its_old_copy_put_aside() {
 }
 
 #[test]
-fn a_loss_that_would_stop_writes_is_told_before() {
+fn a_loss_that_would_stop_writes_is_reported_in_advance() {
     let mut topology = servers(&[1, 2, 3], 0);
     topology.servers.get_mut("1").unwrap().free = 1;
     topology.servers.get_mut("2").unwrap().free = 1;
@@ -149,7 +149,7 @@ fn a_loss_that_would_stop_writes_is_told_before() {
 }
 
 #[test]
-fn filers_that_hang_are_told_and_without_any_there_is_no_s3() {
+fn hung_filers_are_reported_and_without_any_there_is_no_s3() {
     let found = |answer: &[(&str, bool)], unread: Option<FilerReadError>| {
         let answer = answer.iter().map(|(name, answers)| ((*name).to_owned(), *answers));
         filers_finding(&answer.collect(), unread.as_ref()).map(|trouble| (trouble.code.to_string(), trouble.severity))
@@ -172,7 +172,7 @@ fn filers_that_hang_are_told_and_without_any_there_is_no_s3() {
 }
 
 #[test]
-fn gateways_that_hang_or_are_gone_are_told() {
+fn gateways_that_hang_or_are_gone_are_reported() {
     let found = |answer: &[(&str, bool)], were| {
         let answer = answer.iter().map(|(name, answers)| ((*name).to_owned(), *answers));
         gateways_finding(&answer.collect(), were).map(|trouble| (trouble.code.to_string(), trouble.severity))
@@ -226,7 +226,7 @@ fn new_data_gets_as_many_copies_as_there_are_servers_for() {
 }
 
 #[test]
-fn full_servers_are_no_place_for_new_volumes_but_those_that_are_there_count() {
+fn full_servers_get_no_new_volumes_but_their_existing_ones_count() {
     let wanted = policy(3, 1);
     let mut topology = servers(&[1, 2, 3], 5);
     topology.servers.get_mut("3").unwrap().free = 0;
@@ -236,7 +236,7 @@ fn full_servers_are_no_place_for_new_volumes_but_those_that_are_there_count() {
 }
 
 #[test]
-fn what_was_written_with_fewer_copies_is_completed_when_servers_are_back() {
+fn under_replicated_writes_are_completed_when_servers_are_back() {
     let wanted = policy(3, 1);
     let mut topology = servers(&[1, 2], 5);
     put(&mut topology, 1, 10, &["1", "2"]);
@@ -299,7 +299,7 @@ fn a_silent_server_gets_no_new_data_as_long_as_others_can_take_it() {
 }
 
 #[test]
-fn a_leader_without_servers_has_not_heard_of_them_yet() {
+fn a_leader_without_servers_is_still_waiting_for_their_heartbeats() {
     let found = look(&Topology::default(), &policy(2, 1));
     assert_eq!(found.findings.len(), 1);
     assert_eq!(found.findings[0].code.as_str(), "servers.unheard");
@@ -378,7 +378,7 @@ fn further_copies_are_spread_over_the_slots_that_there_are() {
 
 /// Without this finding, the shortage would show only after a server is lost, and its volumes would stay at one copy.
 #[test]
-fn too_few_slots_for_a_repair_are_told_before_the_loss() {
+fn too_few_slots_for_a_repair_are_reported_before_the_loss() {
     let mut topology = servers(&[1, 2, 3, 4], 2);
     let said = |topology: &Topology| -> Vec<String> {
         let found = look(topology, &Policies::new()).findings;
@@ -396,7 +396,7 @@ fn too_few_slots_for_a_repair_are_told_before_the_loss() {
 }
 
 #[test]
-fn a_full_cluster_is_told_before_somebody_makes_a_bucket() {
+fn a_full_cluster_is_reported_before_a_bucket_is_created() {
     let mut topology = servers(&[1, 2, 3], 0);
     put(&mut topology, 1, 10, &["1", "2"]);
     let codes = |topology: &Topology| -> Vec<String> {

@@ -5,7 +5,7 @@ use quorate_planner::seaweedfs::{CheckDepth, ScrubState};
 use super::*;
 
 #[test]
-fn copies_that_stay_when_another_is_put_aside_are_read_first_and_once() {
+fn copies_that_stay_when_another_is_quarantined_are_scrubbed_first_and_once() {
     let mut topology = servers(&[1, 2, 3], 5);
     put(&mut topology, 1, 10, &["1", "2", "3"]);
     put(&mut topology, 2, 10, &["1", "2"]);

@@ -117,7 +117,7 @@ fn is_withheld_after(silent_s: u64, then: &[&str]) -> bool {
 }
 
 #[test]
-fn a_volume_is_withheld_after_a_hang_or_anybodys_repair_but_not_after_a_restart() {
+fn a_volume_is_withheld_after_a_hang_or_any_repair_but_not_after_a_restart() {
     assert!(is_withheld_after(8, &["1", "2"]));
     assert!(is_withheld_after(1, &["2", "3"]));
     assert!(!is_withheld_after(1, &["1", "2"]));

@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn writers_know_only_the_primary_or_who_is_elected() {
+    fn writers_know_only_the_primary_or_the_elected_node() {
         let balance = Balance::default();
         let now = Moment::ZERO;
         assert_eq!(

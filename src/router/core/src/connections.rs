@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_epoch_is_drained_when_its_last_seat_is_given_back() {
+    async fn an_epoch_is_drained_when_its_last_connection_is_released() {
         let connections = Connections::new();
         let drained = connections.drained();
         let old = connections.enter(Epoch(1)).unwrap();

@@ -123,7 +123,7 @@ fn an_older_drain_does_not_confirm_a_newer_epoch() {
 }
 
 #[test]
-fn a_restart_serves_from_disk_and_keeps_its_word() {
+fn a_restart_serves_from_disk_and_rejects_older_epochs() {
     let mut machine = machine();
     let effects = machine.handle(at(0), Event::Restored(table(7, 20, Some("m3"))));
     assert_eq!(

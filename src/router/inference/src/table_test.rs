@@ -128,7 +128,7 @@ fn silence_ejects_a_pod_early_only_if_another_responds() {
 }
 
 #[test]
-fn a_dead_worker_is_avoided_and_only_calls_queued_behind_its_last_batch_are_innocent() {
+fn a_dead_worker_is_avoided_and_only_calls_queued_behind_its_last_batch_are_not_suspect() {
     let (mut table, dead) = (table(), ResponseClass::DeadWorker("m_0_0".to_owned()));
     let innocent =
         [0, 10, 1000].map(|ms| pod(&mut table, 1).record(&infer(), &dead, NOW.after(Duration::from_millis(ms))));

@@ -45,7 +45,7 @@ async fn both_directions_arrive_whole_through_a_narrow_pipe() {
 }
 
 #[tokio::test]
-async fn last_words_are_delivered_before_the_end_is_told() {
+async fn final_bytes_are_delivered_before_the_close_is_reported() {
     let closed = with_relay(64 * 1024, |mut client, mut server| async move {
         server.write_all(b"shutdown in progress").await.unwrap();
         drop(server);

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_time_out_is_left_as_it_is() {
+    fn commands_without_a_timeout_are_unchanged() {
         for text in [
             "BLPOP a 0",
             "BLPOP a -1",

@@ -81,7 +81,7 @@ fn masters_keep_their_order_when_one_is_replaced() {
 }
 
 #[test]
-fn who_does_not_answer_in_time_is_the_same_still() {
+fn a_node_that_times_out_keeps_its_identity() {
     let before = example(&["a", "b", "c"]);
     let nodes: Vec<NodeLine> = [(0, 0..=5460), (1, 5461..=10921), (2, 10922..=16383)]
         .into_iter()
@@ -92,7 +92,7 @@ fn who_does_not_answer_in_time_is_the_same_still() {
 }
 
 #[test]
-fn a_node_of_another_cluster_is_never_believed() {
+fn a_node_of_another_cluster_is_never_trusted() {
     let foreign = NodeReport {
         address: "foreign:6379".to_owned(),
         run_id: "f".to_owned(),
@@ -120,7 +120,7 @@ fn a_node_of_another_cluster_is_never_believed() {
 }
 
 #[test]
-fn one_that_slept_is_not_believed_alone() {
+fn a_stale_node_is_not_trusted_alone() {
     let before = example(&["a", "b", "c"]);
     let taken = of(&[
         line("new", 9, 0..=5460),
@@ -139,7 +139,7 @@ fn one_that_slept_is_not_believed_alone() {
 }
 
 #[test]
-fn a_late_answer_tells_of_a_restart_and_of_nothing_else() {
+fn a_late_answer_only_signals_a_restart() {
     let (before, claim) = (example(&["a", "b"]), of(&[line("node1", 9, 0..=16383)]));
     assert!(before.after_restart(&report_from(1, "b", &claim)).is_none());
     let after = before.after_restart(&report_from(1, "again", &claim)).unwrap();

@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn only_replicas_that_have_what_their_master_had_are_near() {
+    fn only_replicas_that_reached_their_masters_offset_are_near() {
         let map = example_with_replicas(&["a", "b"]);
         let [first, second] = map.masters() else { unreachable!() };
         let [one, other] = map.replicas() else { unreachable!() };

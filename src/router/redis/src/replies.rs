@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_vouches_for_is_forgotten_with_the_next_write() {
+    fn unconfirmed_writes_are_forgotten_with_the_next_write() {
         let replies = ReplyQueue::unlimited();
         let map = super::super::map::example(&["a", "b"]);
         let [first, second] = map.masters() else { panic!() };

@@ -100,7 +100,7 @@ mod tests {
     const ID: &str = "18F3B666A65A94BFC5DBEBB6";
 
     #[test]
-    fn a_request_id_tells_the_time_better_than_a_date() {
+    fn a_request_id_gives_a_more_precise_time_than_a_date() {
         let reported = u64::from_str_radix(&ID[..16], 16).unwrap() / 1_000_000;
         let at = |ms: u64| UnixMillis(reported + ms);
         let offset = ClockOffset::of(&response(RESPONSE_DATE, Some(ID)), at(0), at(3)).unwrap();
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_writes_after_the_wait_writes_later() {
+    fn a_write_after_the_wait_has_a_later_timestamp() {
         // One gateway is two seconds behind, the other one ahead.
         let both = ClockOffset { min: -2010, max: -2000 }.union(ClockOffset { min: 990, max: 1000 });
         let now = UnixMillis(1_000_500);

@@ -8,7 +8,7 @@ fn at(addresses: &[&str]) -> Arc<Gateways> {
 }
 
 #[test]
-fn whoever_failed_is_asked_last() {
+fn a_failed_gateway_is_tried_last() {
     let gateways = at(&["a:1", "b:1", "c:1"]);
     let first = gateways.choose(true, &[], None).unwrap().clone();
     first.penalise(true);

@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_has_not_ended_is_remembered() {
+    fn only_unfinished_requests_are_remembered() {
         let tracked = ConditionalUploads::default();
         let mut open = OpenAttempts::new(&tracked, "/b/k");
         open.add(0, Some(sent(5)));

@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_objects_are_told_from_the_rest() {
+    fn whole_object_requests_are_distinguished_from_the_rest() {
         for (method, path, kind) in [
             ("PUT", "/b/k", Kind::Put),
             ("PUT", "/b/k/l?x-id=PutObject", Kind::Put),
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_signed_stays() {
+    fn signed_request_parts_are_preserved() {
         let request = Request::put("/b/a%2Fb%20c?x=%7e")
             .header("host", "127.0.0.1:8333")
             .header("connection", "close")

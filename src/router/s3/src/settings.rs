@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_are_told_from_buckets_and_objects() {
+    fn settings_are_distinguished_from_buckets_and_objects() {
         for (method, path, expected) in [
             ("PUT", "/b?versioning", true),
             ("PUT", "/b/?cors=&x-id=PutBucketCors", true),

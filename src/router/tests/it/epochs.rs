@@ -121,7 +121,7 @@ async fn serves_from_disk_with_no_supervisor_and_never_goes_back() {
 }
 
 #[tokio::test]
-async fn a_door_that_is_not_open_yet_is_tried_until_it_is() {
+async fn a_proxy_that_is_not_open_yet_is_tried_until_it_is() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
     let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::NoClients).await;

@@ -56,7 +56,7 @@ async fn reconnect_repeatedly(address: SocketAddr, on: Arc<AtomicBool>, done: Ar
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nobody_notices_that_another_process_takes_over_under_load() {
+async fn a_takeover_under_load_is_invisible_to_clients() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
     let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
@@ -100,7 +100,7 @@ async fn nobody_notices_that_another_process_takes_over_under_load() {
 }
 
 #[tokio::test]
-async fn the_old_one_leaves_an_epoch_when_the_new_one_hears_of_it() {
+async fn the_old_router_leaves_an_epoch_when_the_new_one_learns_of_it() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
     let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
@@ -201,7 +201,7 @@ async fn no_epoch_is_confirmed_that_the_old_one_has_not_left() {
 }
 
 #[tokio::test]
-async fn who_only_asks_or_is_somebody_else_gets_nothing() {
+async fn an_unfinished_or_foreign_takeover_gets_no_sockets() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
     let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;

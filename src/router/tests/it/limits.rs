@@ -37,7 +37,7 @@ async fn a_wait_that_is_too_long_ends_with_the_reason() {
 }
 
 #[tokio::test]
-async fn too_many_connections_and_too_many_waiting_are_told_apart() {
+async fn too_many_connections_and_too_many_waiting_are_distinguished() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
     let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
@@ -71,7 +71,7 @@ async fn a_client_that_gives_up_waiting_frees_its_place() {
 }
 
 #[tokio::test]
-async fn those_who_wait_are_told_when_the_router_stops() {
+async fn waiting_clients_get_an_error_when_the_router_stops() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
     let router = fixture.router(&[&supervisor]).await;
@@ -96,7 +96,7 @@ pub(crate) async fn get(router: &RunningRouter, path: &str) -> String {
 }
 
 #[tokio::test]
-async fn health_readiness_and_metrics_are_told() {
+async fn health_readiness_and_metrics_are_reported() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
     let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
@@ -131,7 +131,7 @@ async fn health_readiness_and_metrics_are_told() {
 
 /// Regression: the router stayed ready forever and reported to its clients that no primary was open.
 #[tokio::test]
-async fn a_router_that_hears_only_the_beginning_of_a_failover_finds_that_out() {
+async fn a_router_that_sees_only_the_start_of_a_failover_detects_it() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
     let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
@@ -160,7 +160,7 @@ async fn a_router_that_hears_only_the_beginning_of_a_failover_finds_that_out() {
 
 /// Regression: no client was served, while `status`, `doctor` and `/readyz` reported no problem.
 #[tokio::test]
-async fn a_door_that_does_not_know_this_router_is_reported() {
+async fn a_proxy_that_does_not_know_this_router_is_reported() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
     let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::OtherRouters).await;

@@ -36,7 +36,7 @@ fn text(output: &Output) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_client_works_is_cut_held_released_and_told_why() {
+async fn the_client_works_is_cut_held_released_and_given_a_reason() {
     let fixture = Fixture::new();
     // The redo log has room for the 20 MB row.
     let options = [

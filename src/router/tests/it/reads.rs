@@ -77,7 +77,7 @@ async fn readers_are_kept_from_the_primary_if_the_setting_says_so() {
 }
 
 #[tokio::test]
-async fn a_header_says_who_a_reader_is_and_the_server_hears_it() {
+async fn a_header_identifies_a_reader_to_the_server() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
     let m2 = FakeProxy::echo(&fixture, "m2", AcceptedClients::Readers(1)).await;

@@ -23,7 +23,7 @@ async fn a_port_in_use_is_named_with_its_field() {
 }
 
 #[tokio::test]
-async fn another_ones_certificate_is_refused() {
+async fn a_certificate_of_another_identity_is_refused() {
     let fixture = Fixture::new();
     for (role, name) in [(Role::Router, "r2"), (Role::Agent, "r1")] {
         let mut config = fixture.config(&[]);
@@ -37,7 +37,7 @@ async fn another_ones_certificate_is_refused() {
 }
 
 #[tokio::test]
-async fn a_state_file_of_another_cluster_is_refused_and_a_damaged_one_set_aside() {
+async fn a_state_file_of_another_cluster_is_refused_and_a_damaged_one_moved_aside() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
     let router = fixture.router(&[&supervisor]).await;
@@ -68,7 +68,7 @@ async fn a_supervisor_of_another_cluster_is_no_help() {
 }
 
 #[tokio::test]
-async fn a_door_of_another_node_is_not_passed() {
+async fn the_proxy_of_another_node_is_not_used() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
     let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;

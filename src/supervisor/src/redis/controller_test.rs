@@ -248,7 +248,7 @@ fn a_restart_does_not_make_a_stale_replica_eligible() {
 }
 
 #[test]
-fn a_follower_bars_a_stale_replica_at_first_sight() {
+fn a_follower_bars_a_stale_replica_at_the_first_poll() {
     let mut it = Supervisor::new(Policy::Store);
     it.outrun_replica(10);
     it.restart();

@@ -37,7 +37,7 @@ pub(crate) async fn until(group: &Group, what: &str, wanted: impl Fn(&DoctorView
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_tier_whose_certificates_have_all_ended_fails_over_and_says_so() {
+async fn a_tier_whose_certificates_have_all_expired_fails_over_and_reports_it() {
     let mut group = Group::lasting(3, 0);
     group.start();
     let agents = Agents::start(&group);
@@ -77,7 +77,7 @@ async fn replaced_certificates_are_in_use_and_shown_without_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stolen_router_certificate_is_shut_out_while_everybody_runs() {
+async fn a_stolen_router_certificate_is_shut_out_without_a_restart() {
     let mut group = Group::new(1);
     group.start();
     group.until("a leader", |_| true).await;
@@ -104,7 +104,7 @@ async fn a_stolen_router_certificate_is_shut_out_while_everybody_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_part_of_another_cluster_is_refused_whatever_it_says() {
+async fn a_component_of_another_cluster_is_refused_whatever_it_claims() {
     let mut group = Group::new(1);
     group.start();
     group.until("a leader", |_| true).await;
@@ -118,7 +118,7 @@ async fn the_part_of_another_cluster_is_refused_whatever_it_says() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_thief_does_not_outlast_a_revocation_by_a_renewal() {
+async fn a_stolen_certificate_cannot_escape_revocation_by_renewal() {
     let mut group = Group::lasting(1, 0);
     let ca_key = group.dir.path().join("pki").join(CA_KEY);
     group.configs.get_mut("s1").unwrap().renewal = Some(RenewalConfig { ca_key });

@@ -193,7 +193,7 @@ async fn a_supervisor_whose_disk_hangs_is_reported() {
 
 /// If it kept leading, no failover would be possible, although the other two supervisors reach all agents.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_hears_no_agent_gives_way() {
+async fn a_leader_without_agent_reports_steps_down() {
     let mut group = Group::new(3);
     group.start();
     let leader = group.until("a leader", |_| true).await.answered_by;

@@ -17,7 +17,7 @@ fn agent(node: &str) -> Peer {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn strangers_are_refused_by_name() {
+async fn unknown_peers_are_refused_by_name() {
     let mut group = Group::new(1);
     group.start();
     group.client("viewer").status().await.ok();
@@ -90,7 +90,7 @@ async fn a_new_link_of_a_peer_replaces_its_old_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_wrong_at_the_start_is_named() {
+async fn startup_errors_are_named() {
     let group = Group::new(2);
     let config = group.configs["s1"].clone();
 

@@ -408,7 +408,7 @@ async fn a_follower_points_to_the_leader_and_leadership_can_be_handed_over() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_supervisor_the_client_says_whom_it_tried() {
+async fn without_a_supervisor_the_client_lists_the_addresses_it_tried() {
     let group = Group::new(1);
     let error = group.client("viewer").status().await.unwrap_err();
     assert!(matches!(error, ClientError::Unreachable { .. }));

@@ -35,7 +35,7 @@ mod tests {
     const ACKNOWLEDGEMENT: &[u8] = b"\x03\0\0\0\xefab";
 
     #[test]
-    fn what_follows_the_request_for_the_stream_waits_for_the_disk() {
+    fn packets_after_the_binlog_stream_request_wait_for_the_disk() {
         let mut greeting = HandshakeTracker::default();
         // A login whose first byte is that of the request.
         assert!(greeting.is_handshake(b"\x02\0\0\x01\x12a"));
@@ -47,7 +47,7 @@ mod tests {
 
     /// Part of a packet, several of them, or the request with an acknowledgement behind it.
     #[test]
-    fn what_is_not_one_whole_packet_ends_the_greeting() {
+    fn anything_but_one_complete_packet_ends_the_handshake() {
         for bytes in [&QUESTION[..3], &QUESTION[..6], &[REQUEST, ACKNOWLEDGEMENT].concat()] {
             let mut greeting = HandshakeTracker::default();
             assert!(!greeting.is_handshake(bytes), "{bytes:?}");

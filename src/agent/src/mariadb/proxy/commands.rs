@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_cannot_say_from_where_it_comes() {
+    fn a_client_cannot_spoof_its_source_address() {
         let text = b"PROXY TCP4 10.0.0.1 10.0.0.2 1 2\r\n".to_vec();
         let binary = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\x00\x02\0\0".to_vec();
         let announced = LoginPolicy::of(Some(&LoginAs::Application {

@@ -25,7 +25,7 @@ fn replica(node: &str, epoch: u64) -> ConnectionKind {
 }
 
 #[test]
-fn only_the_epoch_of_the_door_and_admitted_routers_come_in() {
+fn the_proxy_accepts_only_its_epoch_and_admitted_routers() {
     let gate = AdmissionGate::new(10, Arc::default());
     assert_eq!(
         gate.admit(client("r1", 1), None).unwrap_err().code,
@@ -71,7 +71,7 @@ fn acknowledgements_follow_the_ack_set() {
 }
 
 #[tokio::test]
-async fn a_replica_that_comes_early_is_let_in_when_the_door_opens() {
+async fn a_replica_that_comes_early_is_let_in_when_the_proxy_opens() {
     let gate = AdmissionGate::new(1, Arc::default());
     let early = gate.admit_within(replica("m2", 2), None, Duration::from_secs(60));
     let opening = async {
@@ -114,7 +114,7 @@ fn clients_are_limited_and_replicas_are_not() {
 }
 
 #[test]
-fn a_lease_that_ended_is_seen_without_anybody_telling() {
+fn an_expired_lease_is_noticed_without_notification() {
     let gate = AdmissionGate::new(1, Arc::default());
     assert!(!gate.leased());
     gate.set_lease_deadline(Clock.now().after(Duration::from_secs(60)));

@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_routers_themselves_use_the_routers_account_and_nobody_the_others() {
+    fn only_routers_use_the_router_account_and_other_internal_accounts_are_refused() {
         let application = LoginPolicy::of(Some(&LoginAs::Application {
             sends_proxy_header: false,
         }));

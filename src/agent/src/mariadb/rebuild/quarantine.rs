@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_else_has_outlives_every_limit() {
+    fn the_only_copy_of_data_is_exempt_from_quarantine_limits() {
         let home = tempfile::tempdir().unwrap();
         let now = Clock.unix();
         keep(home.path(), "old", UnixMillis(1), Some(0), 10);
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_else_has_is_told_until_it_is_taken_away() {
+    fn lost_transactions_are_reported_until_their_quarantine_is_removed() {
         let home = tempfile::tempdir().unwrap();
         keep(home.path(), "same", UnixMillis(3), Some(0), 10);
         assert_eq!(lost_transactions_finding(home.path()), None);

@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_is_said_arrives_and_nonsense_is_refused() {
+    async fn messages_round_trip_and_garbage_is_refused() {
         let (mut a, mut b) = tokio::io::duplex(256);
         let end = Control::End {
             state: "0-1-5".parse().unwrap(),

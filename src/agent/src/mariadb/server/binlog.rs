@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_gives_up_its_binlog_is_heard_at_once_and_nobody_else() {
+    fn a_disabled_binlog_is_detected_at_once_and_only_for_the_current_server() {
         let folder = tempfile::TempDir::new().unwrap();
         let path = folder.path().join("error.log");
         std::fs::write(&path, WORDS).unwrap();

@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_limit_that_was_lowered_is_told_from_one_that_is_reached() {
+    fn a_lowered_limit_is_distinguished_from_a_reached_one() {
         let of = |used, max| classify(Connections { used, max }, 500);
         assert_eq!(of(499, 500), ConnectionExhaustion::Available);
         assert_eq!(of(9, 10), ConnectionExhaustion::Available, "nobody is kept out");

@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_disk_that_writes_one_that_is_full_and_one_that_refuses_are_told_apart() {
+    fn writable_full_and_failing_disks_are_distinguished() {
         let home = tempfile::TempDir::new().unwrap();
         assert_eq!(probe(home.path(), 1), DiskStatus::Writable);
         let DiskStatus::Full(why) = probe(home.path(), u64::MAX) else {

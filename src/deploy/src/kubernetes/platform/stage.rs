@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_object_follows_what_it_depends_on() {
+    fn every_object_follows_its_dependencies() {
         let stages = [
             ("Namespace", "ai-platform", Some("namespaces")),
             ("ConfigMap", "triton-green", Some("triton")),

@@ -72,7 +72,7 @@ fn invalid_settings_are_named() {
 }
 
 #[test]
-fn the_sites_own_add_ons_replace_ours_unless_those_are_installed() {
+fn site_add_ons_replace_bundled_ones_unless_those_are_installed() {
     let daemon =
         |image: &str| json!({"kind": "DaemonSet", "spec": {"template": {"spec": {"containers": [{"image": image}]}}}});
     let pool = |range: &str| json!({"kind": "IPAddressPool", "spec": {"addresses": [range]}});

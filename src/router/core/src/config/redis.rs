@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_work_is_named() {
+    fn invalid_settings_are_named() {
         let side = |nodes: &[&str]| {
             let nodes = nodes.iter().map(|node| (*node).to_owned()).collect();
             RedisSide::with_defaults(nodes, default_listen())

@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_cannot_work_is_named() {
+    fn invalid_settings_are_named() {
         let side = |gateways: &[&str]| {
             let gateways = gateways.iter().map(|it| (*it).to_owned()).collect();
             S3Side::with_defaults(gateways, default_listen())

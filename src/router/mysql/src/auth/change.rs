@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read() {
+    fn encoding_and_decoding_round_trip() {
         assert_eq!(
             ChangeUser::parse(&change().packet(CAPABILITIES), CAPABILITIES),
             Some(change())

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_for_everybody_and_one_that_is_no_json_are_refused_without_quoting() {
+    fn world_readable_and_non_json_files_are_refused_without_quoting_them() {
         let (_dir, path) = file(r#"{"ann": "pw"}"#, 0o644);
         assert!(Credentials::open(&path).unwrap_err().to_string().contains("chmod"));
         let (_dir, path) = file(r#"{"ann": hunter2}"#, 0o600);

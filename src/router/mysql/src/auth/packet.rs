@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_is_written_is_read_and_no_byte_more() {
+    async fn a_packet_round_trips_without_reading_extra_bytes() {
         let (mut here, mut there) = tokio::io::duplex(64);
         Packets::new(&mut here, 3).write(b"hello").await.unwrap();
         here.write_all(b"tail").await.unwrap();

@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read() {
+    fn encoding_and_decoding_round_trip() {
         assert_eq!(Response::parse(&response().packet()), Some(response()));
     }
 

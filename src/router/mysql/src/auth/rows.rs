@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn null_and_empty_are_told_apart() {
+    fn null_and_empty_are_distinguished() {
         assert_eq!(
             row(b"\xfb\0\x02ab", 3),
             Some(vec![None, Some(Bytes::new()), Some(Bytes::from_static(b"ab"))])

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parts_survive_the_packet() {
+    fn error_fields_round_trip_through_the_packet() {
         let error = ServerError::new(1045, *b"28000", "Access denied");
         assert_eq!(ServerError::parse(&error.packet()), Some(error));
     }

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read() {
+    fn encoding_and_decoding_round_trip() {
         let switch = AuthSwitch {
             plugin: "client_ed25519",
             scramble: &[3; 32],

@@ -76,7 +76,7 @@ fn equals_take_turns_and_the_busy_are_spared() {
 }
 
 #[test]
-fn a_slow_server_gets_less_and_a_session_does_not_hop_for_a_trifle() {
+fn a_slow_server_gets_less_and_a_session_does_not_switch_for_a_small_gain() {
     let fleet = fleet(Some("m1"), &["m2", "m3"]);
     healthy(&fleet);
     for _ in 0..50 {
@@ -113,7 +113,7 @@ fn a_session_that_has_just_moved_leaves_only_an_unfit_replica() {
 }
 
 #[test]
-fn who_covers_the_token_is_preferred_but_not_run_over() {
+fn a_replica_that_covers_the_token_is_preferred_but_not_overloaded() {
     let fleet = fleet(Some("m1"), &["m2", "m3"]);
     healthy(&fleet);
     server(&fleet, "m3").advance_applied(9);

@@ -37,7 +37,7 @@ fn a_new_epoch_begins_carefully_and_an_old_one_changes_nothing() {
 }
 
 #[test]
-fn who_waits_at_the_door_lets_others_begin() {
+fn dials_waiting_at_the_proxy_let_others_begin() {
     let mut dials = Dials::new();
     for _ in 0..MAX {
         assert!(dials.begin(Epoch(1)));
@@ -70,7 +70,7 @@ fn step() -> impl Strategy<Value = Step> {
 proptest! {
     /// No dial is forgotten or invented, and none begins beyond the window.
     #[test]
-    fn what_is_begun_is_bounded(steps in proptest::collection::vec(step(), 0..400)) {
+    fn concurrent_dials_are_bounded(steps in proptest::collection::vec(step(), 0..400)) {
         let mut dials = Dials::new();
         let (mut epoch, mut under_way, mut waiting) = (1, 0_u32, 0_u32);
         for step in steps {

@@ -38,7 +38,7 @@ fn a_replica_is_as_new_as_the_primary_was_when_last_seen_there() {
 }
 
 #[test]
-fn an_idle_primary_leaves_nobody_behind() {
+fn an_idle_primary_causes_no_lag() {
     let mut reference = PrimaryHistory::default();
     for at in 0..1000 {
         reference.record_poll(Epoch(1), reading(at * 100, S + 5, None));
@@ -47,7 +47,7 @@ fn an_idle_primary_leaves_nobody_behind() {
 }
 
 #[test]
-fn the_heartbeat_tells_what_history_does_not_however_wrong_the_clocks() {
+fn the_heartbeat_gives_lag_beyond_the_history_despite_clock_skew() {
     // The primary's clock is ahead by 7,000,000 ms. A beat a second, seen 30 to 90 ms later.
     let mut reference = PrimaryHistory::default();
     for n in 0..100_u64 {
@@ -62,7 +62,7 @@ fn the_heartbeat_tells_what_history_does_not_however_wrong_the_clocks() {
 }
 
 #[test]
-fn a_clock_that_was_set_makes_nobody_look_fresh() {
+fn a_clock_change_makes_no_replica_look_fresh() {
     for jump in [-3_600_000_i64, 3_600_000] {
         let mut reference = PrimaryHistory::default();
         for n in 0..40_u64 {
@@ -77,7 +77,7 @@ fn a_clock_that_was_set_makes_nobody_look_fresh() {
 }
 
 #[test]
-fn nobody_falls_behind_while_no_primary_is_open() {
+fn lag_does_not_grow_while_no_primary_is_open() {
     let mut reference = PrimaryHistory::default();
     reference.record_poll(Epoch(1), reading(1000, S + 1, None));
     reference.stop_clock(ms(1050));
@@ -91,7 +91,7 @@ fn nobody_falls_behind_while_no_primary_is_open() {
 }
 
 #[test]
-fn a_long_history_is_thinned_out_and_never_flatters() {
+fn a_long_history_is_thinned_and_never_understates_lag() {
     let mut reference = PrimaryHistory::default();
     for n in 0..10_000_u64 {
         reference.record_poll(Epoch(1), reading(n * 100, S + n, None));

@@ -129,7 +129,7 @@ fn granted(waiting: Result<Acquisition<TestKey, Connection>, AcquireError>) -> P
 }
 
 #[tokio::test]
-async fn the_last_one_given_back_is_given_out_first_and_only_to_whom_it_fits() {
+async fn the_pool_is_lifo_and_hands_out_only_matching_connections() {
     let world = World::new(4, 4, 8);
     let (ada, bob) = (key("m1", 1, 1), key("m1", 1, 2));
     let [first, second] = [0, 1].map(|_| world.connected(&ada, granted(world.try_take(&ada))));
@@ -144,7 +144,7 @@ async fn the_last_one_given_back_is_given_out_first_and_only_to_whom_it_fits() {
 }
 
 #[tokio::test]
-async fn who_waits_makes_others_give_back_and_is_served_in_order() {
+async fn waiters_make_others_release_and_are_served_in_order() {
     let world = World::new(1, 4, 8);
     let (ada, bob) = (key("m1", 1, 1), key("m1", 1, 2));
     let (place, connection) = world.connected(&ada, granted(world.try_take(&ada)));
@@ -171,7 +171,7 @@ async fn who_waits_makes_others_give_back_and_is_served_in_order() {
 }
 
 #[tokio::test]
-async fn while_the_window_is_full_connections_that_come_back_serve_who_waits() {
+async fn while_the_window_is_full_returned_connections_serve_waiters() {
     let world = World::new(100, 4, 8);
     let (ada, bob) = (key("m1", 1, 1), key("m1", 1, 2));
     let mut dialling: Vec<_> = (0..8).map(|_| granted(world.try_take(&ada))).collect();
@@ -211,7 +211,7 @@ async fn while_the_window_is_full_connections_that_come_back_serve_who_waits() {
 }
 
 #[tokio::test]
-async fn who_stops_waiting_loses_nothing_for_the_next() {
+async fn a_cancelled_waiter_loses_nothing_for_the_next() {
     let world = World::new(1, 4, 8);
     let ada = key("m1", 1, 1);
     let place = granted(world.try_take(&ada));

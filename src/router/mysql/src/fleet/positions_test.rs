@@ -28,7 +28,7 @@ fn server(fleet: &Fleet, node: &str) -> Arc<Server> {
 }
 
 #[test]
-fn what_is_known_stays_while_the_node_stays() {
+fn a_position_is_kept_while_the_node_stays() {
     let fleet = Fleet::new();
     fleet.apply_route_table(&table(1, Some("m1"), &["m2", "m3"]));
     server(&fleet, "m2").advance_applied(7);
@@ -40,7 +40,7 @@ fn what_is_known_stays_while_the_node_stays() {
 }
 
 #[test]
-fn a_node_that_comes_back_is_a_stranger_even_to_what_is_still_learned_of_the_former() {
+fn a_returning_node_ignores_late_updates_for_its_former_entry() {
     let fleet = Fleet::new();
     fleet.apply_route_table(&table(1, Some("m1"), &["m2", "m3"]));
     let former = server(&fleet, "m2");
@@ -52,7 +52,7 @@ fn a_node_that_comes_back_is_a_stranger_even_to_what_is_still_learned_of_the_for
 }
 
 #[test]
-fn a_doubted_server_starts_afresh_and_keeps_its_load() {
+fn a_suspect_server_is_reset_and_keeps_its_load() {
     let fleet = Fleet::new();
     fleet.apply_route_table(&table(1, Some("m1"), &["m2"]));
     let former = server(&fleet, "m2");
@@ -100,7 +100,7 @@ fn latency_follows_slowly_and_outstanding_exactly() {
 }
 
 #[tokio::test]
-async fn who_is_elected_leads_but_is_not_open() {
+async fn an_elected_node_is_primary_but_not_open() {
     let fleet = Fleet::new();
     fleet.apply_route_table(&table(1, Some("m1"), &["m2", "m3"]));
     let load = server(&fleet, "m2").load.clone();

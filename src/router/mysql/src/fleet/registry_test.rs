@@ -38,7 +38,7 @@ async fn a_kill_reaches_its_session_once_and_the_end_of_a_session_stays() {
 }
 
 #[tokio::test]
-async fn what_a_kill_has_done_is_known_when_it_is_answered() {
+async fn the_effect_of_a_kill_is_known_when_it_is_answered() {
     let registry = Registry::new(7);
     let session = registry.register("rw", address(), NOW);
     assert_eq!(session.await_pending_kills().await, None);
@@ -68,7 +68,7 @@ async fn what_a_kill_has_done_is_known_when_it_is_answered() {
 }
 
 #[test]
-fn a_card_tells_what_a_person_asks() {
+fn a_session_snapshot_shows_its_backends_and_pins() {
     let registry = Registry::new(1);
     let session = registry.register("rw", address(), NOW);
     session.set_user("app");

@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn sessions_name_what_pins_them() {
+    fn sessions_list_their_pins() {
         let registry = Registry::new(5);
         let client = SocketAddr::from(([127, 0, 0, 1], 9));
         let session = registry.register("rw", client, Moment::from_micros(4_000_000));

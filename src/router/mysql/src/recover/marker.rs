@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_measured_is_marked() {
+    fn only_verified_statement_kinds_are_marked() {
         for (sql, mark) in [
             ("insert into t values (1)", BinlogForm::Rows),
             ("/* hint */ UPDATE t SET v = 1", BinlogForm::Rows),

@@ -174,7 +174,7 @@ fn a_commit_is_only_denied_if_all_its_rows_could_be_found() {
 }
 
 #[test]
-fn what_cannot_be_replayed_is_restarted_by_the_client() {
+fn an_unreplayable_transaction_is_restarted_by_the_client() {
     let mut long = log(&[Some(BinlogForm::Rows)]);
     long.mark_unreplayable(ReplayBlocker::TooLong { bytes_max: 1 });
     for (in_flight, expected) in [
@@ -190,7 +190,7 @@ fn what_cannot_be_replayed_is_restarted_by_the_client() {
 
 /// A lost user lock is always reported, and the command in flight is still resolved.
 #[test]
-fn lost_state_ends_the_session_after_what_was_under_way() {
+fn lost_state_ends_the_session_after_the_command_in_flight() {
     let wrote = log(&[Some(BinlogForm::Rows)]);
     for (in_flight, alone, within) in [
         (InFlight::Idle, "close", "close"),

@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_search_begins_at_what_is_surely_there() {
+    fn a_search_begins_at_a_position_known_to_exist() {
         let position = Position {
             last: 3_000_000_000_007,
             servers: gtids("0-7-2000000000005, 1-9-3, 0-8-3000000000007,0-9-1000000000100"),

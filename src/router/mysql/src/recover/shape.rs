@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_understood_is_said_to_be_so() {
+    fn unrecognized_statements_are_reported_as_such() {
         for (text, why) in [
             ("UPDATE t, u SET t.x = 1", SEVERAL_TABLES),
             ("UPDATE t JOIN u SET t.x = 1", SEVERAL_TABLES),
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn one_column_of_one_new_row_may_be_told() {
+    fn one_returned_column_of_one_new_row_is_recoverable() {
         let returned = |text: &str| returned_column(text.as_bytes()).map(<[u8]>::to_vec);
         let django = "INSERT INTO `app_item` (`name`) VALUES ('x') RETURNING `app_item`.`id`";
         assert_eq!(returned(django).as_deref(), Some(&b"id"[..]));

@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_understood_ends_the_reading() {
+    fn unrecognized_input_ends_parsing() {
         assert_eq!(words("/*!50000 UPDATE */ t"), [Word::Unreadable]);
         assert_eq!(words("/*M!100100 UPDATE */ t"), [Word::Unreadable]);
         assert_eq!(words("a 'b"), [Word::Bare(b"a"), Word::Unreadable]);

@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_of_a_transaction_holds_until_a_server_says_that_it_is_over() {
+    fn transaction_characteristics_hold_until_the_server_ends_the_transaction() {
         let mut journal = Journal::default();
         let said = |journal: &Journal| journal.transaction_characteristics().join("|");
         journal.set_transaction_characteristics(

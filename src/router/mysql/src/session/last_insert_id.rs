@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_call_with_a_value_is_told_from_a_question() {
+    fn a_call_with_a_value_is_distinguished_from_a_read() {
         assert!(sets_value(b"SELECT last_insert_id( 77 )"));
         assert!(!sets_value(b"SELECT LAST_INSERT_ID ( ), 1"));
         assert!(!sets_value(b"SELECT @@last_insert_id") && reads_value(b"SELECT @@last_insert_id"));

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ends_it_first_is_followed_by_anything() {
+    fn a_leading_transaction_end_may_be_followed_by_anything() {
         for text in [
             "COMMIT; INSERT INTO t VALUES (1)",
             "ROLLBACK; SELECT 1",

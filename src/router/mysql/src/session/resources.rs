@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_counted_keeps_the_pin_until_all_are_given_back() {
+    fn untracked_resources_keep_the_pin_until_all_are_released() {
         for unseen in [
             ResourceChange::TakeLock(false),
             ResourceChange::TakeLock(true),
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_known_by_name_and_what_they_do_by_their_text() {
+    fn prepared_texts_are_tracked_by_name_and_their_effects_by_text() {
         let mut held = SessionResources::default();
         held.prepared(b"a", false);
         held.prepared(b"A", true);

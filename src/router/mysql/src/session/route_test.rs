@@ -113,7 +113,7 @@ fn a_read_only_transaction_stays_on_one_replica_with_all_that_is_in_it() {
 }
 
 #[test]
-fn what_set_transaction_announced_happens_where_it_was_said() {
+fn set_transaction_keeps_the_next_transaction_on_the_same_server() {
     let pins = Pins::default();
     let announced = RoutingState {
         has_characteristics: true,
@@ -208,7 +208,7 @@ fn reads_that_may_write_or_lock_go_to_the_primary() {
 }
 
 #[test]
-fn hints_say_where() {
+fn hints_select_the_server() {
     let pins = Pins::default();
     let last = RoutingState {
         last_server_role: ServerRole::Replica,
@@ -231,7 +231,7 @@ fn hints_say_where() {
 }
 
 #[test]
-fn pins_hold_what_depends_on_them() {
+fn pins_hold_the_statements_that_depend_on_them() {
     for (pin, text, expected) in [
         (Pin::LockedTables, "SELECT 1", ServerRole::Primary),
         (Pin::Settings, "SELECT 1", ServerRole::Primary),

@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replay_has_the_closed_ones_and_the_client_does_not() {
+    fn closed_statements_are_available_to_a_replay_but_not_to_the_client() {
         let mut statements = Statements::default();
         let id = statements.reserve();
         statements.insert(id, statement("SELECT 1"));
@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn closed_ones_are_bounded() {
+    fn closed_statements_are_bounded() {
         let mut statements = Statements::default();
         let text = "x".repeat(CLOSED_BYTES_MAX / 2).leak();
         assert!(statements.keep_closed(1, statement(text)));

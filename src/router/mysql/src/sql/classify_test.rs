@@ -210,7 +210,7 @@ fn the_routers_own() {
 }
 
 #[test]
-fn one_call_of_a_lock_function_tells_what_became_of_it() {
+fn a_single_lock_function_call_has_a_known_outcome() {
     let has = |text: &str, fact| verdict(text).facts.has(fact);
     for text in [
         "SELECT GET_LOCK('a', 1)",
@@ -283,7 +283,7 @@ fn facts_are_found_in_any_kind_of_statement() {
 }
 
 #[test]
-fn what_later_reads_depend_on_is_a_fact() {
+fn statements_that_affect_later_reads_are_flagged() {
     let has = |text: &str, fact| verdict(text).facts.has(fact);
     assert!(has("SELECT a FROM t WHERE id IS NULL", Facts::TESTS_IS_NULL));
     assert!(has("SELECT a FROM t WHERE ISNULL(id)", Facts::TESTS_IS_NULL));
@@ -315,7 +315,7 @@ fn hints_come_with_the_verdict() {
 }
 
 #[test]
-fn what_servers_may_read_differently_is_not_a_read() {
+fn a_statement_that_servers_may_parse_differently_is_not_a_read() {
     let gbk = Dialect::default().with_charset(b"gbk");
     let latin = Dialect::default().with_charset(b"latin1");
     assert_eq!(gbk.charset, Charset::MultiByte);
@@ -326,7 +326,7 @@ fn what_servers_may_read_differently_is_not_a_read() {
 }
 
 #[test]
-fn sql_mode_changes_what_is_text() {
+fn sql_mode_changes_string_parsing() {
     let ansi = Dialect::default().with_sql_mode(b"REAL_AS_FLOAT,PIPES_AS_CONCAT,ANSI_QUOTES");
     assert_eq!(classify(b"SELECT \"f\"(1)", ansi).class, Class::ReadPrimary);
     assert_eq!(class("SELECT 'a\\' FOR UPDATE"), "unknown");

@@ -5,7 +5,7 @@ fn hint(comment: &str) -> Hint<'_> {
 }
 
 #[test]
-fn maxscales_words_and_our_own_mean_the_same() {
+fn maxscale_and_quorate_hints_are_equivalent() {
     for (text, to) in [
         (" maxscale route to master", RouteTo::Primary),
         ("MaxScale ROUTE TO slave ", RouteTo::Replica),
@@ -45,7 +45,7 @@ fn parameters_may_follow_each_other() {
 }
 
 #[test]
-fn what_is_not_understood_is_said() {
+fn unrecognized_hints_are_reported() {
     for text in [
         "quorate route to",
         "quorate route master",

@@ -44,7 +44,7 @@ fn a_renamed_table_is_known_by_both_names() {
 }
 
 #[test]
-fn too_many_tables_are_not_told_apart() {
+fn too_many_tables_are_not_distinguished() {
     let mut tables = TemporaryTables::default();
     for number in 0..=TABLES_MAX {
         tables.observe(

@@ -40,7 +40,7 @@ proptest! {
     }
 
     #[test]
-    fn any_soup_of_sql_is_classified_without_panic(parts in prop::collection::vec(prop::sample::select(SOUP.to_vec()), 0..30)) {
+    fn arbitrary_sql_is_classified_without_panic(parts in prop::collection::vec(prop::sample::select(SOUP.to_vec()), 0..30)) {
         let text = parts.concat();
         for dialect in dialects() {
             let verdict = classify(text.as_bytes(), dialect);

@@ -164,7 +164,7 @@ fn each_part_makes_a_statement_of_its_own() {
 }
 
 #[test]
-fn what_depends_on_the_dialect_is_told() {
+fn dialect_dependent_values_are_flagged() {
     let depends = |text: &'static str| {
         set_assignments(text.as_bytes(), Dialect::default()).any(|effect| effect.depends_on_dialect())
     };

@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn offers_only_what_is_handled() {
+    fn only_supported_capabilities_are_offered() {
         let server = Capabilities::from_parts(u32::MAX, u32::MAX);
         let offered = Capabilities::offered(server, true, true);
         for never in [
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn pools_differ_by_what_the_client_asked_for() {
+    fn pools_differ_by_requested_capabilities() {
         let plain = Capabilities::PROTOCOL_41 | Capabilities::DEPRECATE_EOF;
         let found = plain | Capabilities::FOUND_ROWS;
         assert_eq!(

@@ -56,7 +56,7 @@ fn a_broken_entry_ends_the_list() {
 }
 
 #[test]
-fn gtids_are_read_without_mercy() {
+fn gtids_are_parsed_strictly() {
     assert_eq!(
         Gtid::parse(b"3-17-1000000000001"),
         Some(Gtid {

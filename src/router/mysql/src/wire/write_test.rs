@@ -177,7 +177,7 @@ fn types_are_put_into_a_bulk() {
 }
 
 #[test]
-fn greetings_of_10_11_are_offered_without_what_is_not_handled() {
+fn greetings_of_10_11_are_offered_without_unsupported_capabilities() {
     // From a server's greeting, TLS on.
     let server = Capabilities::from_parts(0x81ff_f7fe | 0x0100_0000, 0x1d);
     let offered = Capabilities::offered(server, true, false);

@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_resp() {
+    fn output_is_valid_resp() {
         assert_eq!(
             command(&[b"GET", b"0123456789"]),
             "*2\r\n$3\r\nGET\r\n$10\r\n0123456789\r\n"

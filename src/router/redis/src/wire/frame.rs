@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_says_how_much_is_missing() {
+    fn a_partial_value_reports_the_missing_length() {
         assert_eq!(Framer::default().measure(b"$100\r\nab"), Ok(FrameLength::Missing(100)));
         assert!(Framer::default().measure(b"$600000000\r\n").is_err());
         assert!(Framer::default().measure(b"HTTP/1.1 400\r\n").is_err());

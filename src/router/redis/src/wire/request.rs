@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_request_ends_with_the_servers_words() {
+    fn a_malformed_request_ends_with_the_servers_error_text() {
         for (sent, said) in [
             ("SET a \"b\r\n", "Protocol error: unbalanced quotes in request"),
             ("*x\r\n", "Protocol error: invalid multibulk length"),

@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_used_longest_ago_goes_first() {
+    fn the_least_recently_used_entry_is_evicted_first() {
         let mut index = Index::default();
         let max = 3 * ENTRY_SIZE_MIN;
         for key in ["a", "b", "c"] {

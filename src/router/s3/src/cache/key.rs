@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_invalidates_only_what_it_can_change() {
+    fn a_write_invalidates_only_affected_entries() {
         let keys = [
             "HEAD /b?",
             "GET /b?list-type=2",

@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sleep_makes_older_words_void() {
+    fn a_suspend_invalidates_older_reports() {
         let mut wake = SuspendDetector::new(Moment::from_micros(1_000_000));
         let (moment, instant) = wake.last;
         let second = Duration::from_secs(1);

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copied_router_is_told_from_a_network_that_broke_off() {
+    fn a_copied_router_is_distinguished_from_a_broken_network() {
         let mut rivalry = DuplicateIdDetector::default();
         let at = |seconds| Moment::ZERO.after(Duration::from_secs(seconds));
         for seconds in [0, 20, 40, 60, 80] {

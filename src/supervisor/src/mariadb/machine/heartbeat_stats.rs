@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_steady_agent_is_missed_at_the_floor_and_an_unsteady_one_later() {
+    fn a_steady_agent_times_out_at_the_floor_and_an_unsteady_one_later() {
         let policy = Policy::default();
         assert_eq!(after(&[]), policy.silence_cap, "no rhythm known yet");
         assert_eq!(after(&[100; 64]), policy.silence_floor);
@@ -92,14 +92,14 @@ mod tests {
     }
 
     #[test]
-    fn the_threshold_follows_the_rhythm_both_ways_and_forgets() {
+    fn the_threshold_follows_heartbeat_gaps_both_ways_and_forgets_old_ones() {
         let mut gaps = [100, 100, 100, 700].repeat(16);
         gaps.extend([100; 64]);
         assert_eq!(after(&gaps), Policy::default().silence_floor);
     }
 
     #[test]
-    fn an_outage_is_not_a_rhythm() {
+    fn an_outage_does_not_raise_the_silence_threshold() {
         let mut gaps = [100; 32].to_vec();
         gaps.push(30_000);
         gaps.extend([100; 8]);

@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn many_incidents_are_committed_in_parts_and_the_masters_last() {
+    fn many_incidents_are_committed_in_batches_and_the_masters_last() {
         let (mut leader, mut map) = mapped();
         for nth in 0..=INCIDENTS_PER_UPDATE_MAX {
             sees(&mut leader, &format!("m{nth}"));

@@ -125,7 +125,7 @@ fn a_server_that_found_no_room_is_started_as_soon_as_there_is_some() {
 }
 
 #[test]
-fn a_server_that_met_the_full_disk_while_it_started_is_started_anew() {
+fn a_server_that_hit_a_full_disk_during_startup_is_restarted() {
     let mut rig = Rig::booted();
     rig.hold_start = true;
     rig.died(1, "killed by signal 9");

@@ -32,7 +32,7 @@ fn ask(rig: &mut Rig, seq: u64, release: bool) {
 }
 
 #[test]
-fn one_member_keeps_the_door_open_while_the_supervisors_are_silent() {
+fn one_member_keeps_the_proxy_open_while_the_supervisors_are_silent() {
     let mut rig = Rig::serving(1);
     rig.tick(499);
     assert_eq!(asked(&rig, false), None);
@@ -77,7 +77,7 @@ fn a_promise_of_a_node_outside_the_ack_set_is_worth_nothing() {
 }
 
 #[test]
-fn a_fenced_primary_gives_back_what_it_holds_after_the_door_is_closed() {
+fn a_fenced_primary_releases_its_failsafe_lease_after_the_proxy_closes() {
     let mut rig = Rig::serving(1);
     rig.tick(500);
     rig.log.clear();
@@ -123,7 +123,7 @@ fn a_release_ends_the_wait_and_a_late_question_does_not_begin_it_again() {
 }
 
 #[test]
-fn nothing_is_granted_to_a_stranger_or_under_a_promise_to_another_epoch() {
+fn no_lease_is_granted_to_an_unknown_node_or_under_a_promise_to_another_epoch() {
     let mut rig = Rig::booted();
     rig.follow(1, "m3");
     ask(&mut rig, 1, false);

@@ -41,7 +41,7 @@ fn promotion_drains_arms_admits_replicas_and_writes_the_epoch_row_in_that_order(
 }
 
 #[test]
-fn a_node_that_lacks_what_is_required_is_not_promoted() {
+fn a_node_that_lacks_required_transactions_is_not_promoted() {
     let mut rig = Rig::booted();
     rig.order(2, promote("0-2-9"));
     assert!(matches!(&rig.report.progress, Progress::Stuck { why, .. } if why.contains("0-2-9")));
@@ -125,7 +125,7 @@ fn a_restarted_server_does_not_resume_its_epoch() {
 
 /// Its successor is elected meanwhile, and only then is it known how much of the binlog others have.
 #[test]
-fn a_server_that_led_waits_a_moment_to_be_told_how_much_of_its_binlog_stays() {
+fn a_former_primary_waits_briefly_for_its_binlog_truncation_point() {
     let start = |rig: &Rig| {
         rig.log.iter().rev().find_map(|effect| match effect {
             Effect::Start { boot: 2, binlog } => Some(binlog.clone()),
@@ -220,7 +220,7 @@ fn an_aborted_handover_thaws_and_opens_under_the_new_epoch() {
 }
 
 #[test]
-fn a_freeze_that_does_not_come_is_given_up_and_said() {
+fn a_freeze_that_times_out_is_abandoned_and_reported() {
     let mut rig = Rig::serving(1);
     rig.hold_steps.push("Freeze");
     rig.order(2, freeze());
@@ -250,7 +250,7 @@ fn a_freeze_that_does_not_come_is_given_up_and_said() {
 
 /// If semi-sync is disabled manually, writes must not continue without a second copy until an operator notices.
 #[test]
-fn semi_sync_that_somebody_switched_off_is_switched_on_again() {
+fn manually_disabled_semi_sync_is_enabled_again() {
     let mut rig = Rig::serving(1);
     rig.log.clear();
     rig.facts.semi_sync_primary_on = false;
@@ -265,7 +265,7 @@ fn semi_sync_that_somebody_switched_off_is_switched_on_again() {
 
 /// Otherwise every client write is refused while Quorate's own writes succeed, so no fault is reported.
 #[test]
-fn a_primary_that_somebody_made_read_only_is_unlocked_again() {
+fn a_primary_manually_set_read_only_is_made_writable_again() {
     let mut rig = Rig::serving(1);
     rig.log.clear();
     let facts = |read_only| Event::Facts {
@@ -286,7 +286,7 @@ fn a_primary_that_somebody_made_read_only_is_unlocked_again() {
 }
 
 #[test]
-fn only_the_death_of_a_primary_says_where_its_epoch_ended() {
+fn only_a_dead_primary_reports_the_final_position_of_its_epoch() {
     let mut rig = Rig::serving(1);
     rig.facts.binlog_pos = set("0-1-9");
     rig.died(1, "killed by signal 9");
@@ -302,7 +302,7 @@ fn only_the_death_of_a_primary_says_where_its_epoch_ended() {
 }
 
 #[test]
-fn an_aborted_handover_needs_what_the_new_epoch_requires() {
+fn an_aborted_handover_needs_the_position_required_by_the_new_epoch() {
     let mut rig = Rig::serving(1);
     rig.facts.binlog_pos = set("0-1-77");
     rig.facts.applied = set("0-1-77");
@@ -394,7 +394,7 @@ fn a_commit_that_hangs_alone_is_followed_by_another_row() {
 
 /// Replicas acknowledge what they ignore: the write was confirmed and exists nowhere else.
 #[test]
-fn a_primary_that_logs_for_itself_is_killed_and_says_why() {
+fn a_primary_that_logs_in_the_local_domain_is_killed_with_a_reason() {
     let mut rig = Rig::booted();
     rig.facts.local_position = set("1000000000-1-3");
     rig.event(Event::Facts {

@@ -41,7 +41,7 @@ fn asked(rig: &Rig) -> Vec<Option<RebuildJob>> {
 }
 
 #[test]
-fn the_server_is_dead_before_anybody_works_at_its_directory_and_stays_so() {
+fn the_server_stays_stopped_while_its_directory_is_rebuilt() {
     let mut rig = Rig::booted();
     rig.log.clear();
     rig.order(3, task("op", "m2"));
@@ -76,7 +76,7 @@ fn a_new_directory_is_reported_and_its_server_started_behind_the_gate() {
 }
 
 #[test]
-fn another_order_calls_it_off_and_waits_until_nobody_is_at_the_directory() {
+fn another_order_cancels_a_rebuild_and_waits_until_the_directory_is_unused() {
     let mut rig = Rig::booted();
     rig.order(3, task("op", "m2"));
     rig.log.clear();
@@ -124,7 +124,7 @@ fn another_source_and_a_later_epoch_go_on_with_the_same_rebuild() {
 }
 
 #[test]
-fn what_a_rebuild_waits_for_is_said() {
+fn a_waiting_rebuild_reports_the_reason() {
     let mut rig = Rig::booted();
     rig.order(3, task("op", "m2"));
     let progress = RebuildProgress {

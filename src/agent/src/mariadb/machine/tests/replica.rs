@@ -24,7 +24,7 @@ fn a_replica_applies_what_it_received_before_it_attaches() {
 }
 
 #[test]
-fn revoke_cuts_the_relay_first_then_stops_then_tells() {
+fn revoke_cuts_the_relay_then_stops_then_reports() {
     let mut rig = Rig::booted();
     rig.follow(1, "m2");
     rig.log.clear();
@@ -168,7 +168,7 @@ fn a_replica_that_gets_a_transaction_twice_is_salvaged_once() {
 /// If both replicas' appliers have failed permanently when the primary restarts, one must still acknowledge its epoch
 /// row.
 #[test]
-fn a_replica_that_can_never_apply_what_the_primary_holds_receives_it_again() {
+fn a_replica_that_cannot_apply_its_relay_log_fetches_it_again() {
     let attached = |received: &str| {
         let mut rig = Rig::booted();
         rig.facts.received = set(received);
@@ -193,7 +193,7 @@ fn a_replica_that_can_never_apply_what_the_primary_holds_receives_it_again() {
 
 /// The supervisors announced to rebuild a node with which nothing was wrong.
 #[test]
-fn an_applier_that_somebody_forgot_goes_on_by_itself() {
+fn an_applier_left_stopped_resumes_automatically() {
     let mut rig = Rig::booted();
     rig.follow(1, "m2");
     rig.log.clear();
@@ -217,7 +217,7 @@ fn an_applier_that_somebody_forgot_goes_on_by_itself() {
 /// The primary dies after the applier was stopped manually. This node may have the only copy of the last writes, so the
 /// failover needs it to apply them.
 #[test]
-fn an_applier_that_somebody_stopped_goes_on_when_the_primary_is_gone() {
+fn a_manually_stopped_applier_resumes_when_the_primary_is_gone() {
     let stopped_at = |rig: &mut Rig, received: &str| {
         rig.facts.applier_running = false;
         (rig.facts.applied, rig.facts.received) = (set("0-2-4"), set(received));

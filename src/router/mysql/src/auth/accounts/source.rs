@@ -165,7 +165,7 @@ mod tests {
 
     /// A login waits for the next primary then; it is not sent away.
     #[test]
-    fn a_server_that_dies_while_it_is_asked_says_nothing_lasting() {
+    fn a_server_that_dies_during_the_query_is_a_transient_error() {
         let broken = PacketError::Io(io::ErrorKind::UnexpectedEof.into());
         assert!(!ReadError::from(ServiceError::Query(broken.into())).persistent);
         assert!(ReadError::from(ServiceError::Query(QueryError::TooLarge)).persistent);

@@ -77,7 +77,7 @@ async fn a_client_that_takes_its_time_is_given_up() {
 }
 
 #[tokio::test]
-async fn a_client_is_told_when_the_router_stops_before_it_has_answered() {
+async fn a_client_gets_an_error_when_the_router_stops_before_answering() {
     let (front, _keeper) = context(Duration::from_secs(10));
     let (peer, stopping) = (peer(), CancellationToken::new());
     let (mut client, near) = tokio::io::duplex(4096);

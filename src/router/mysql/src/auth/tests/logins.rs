@@ -46,7 +46,7 @@ async fn stage() -> (Server, Door, Router) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn everybody_gets_in_as_themselves_and_the_others_hear_what_the_server_would_say() {
+async fn valid_users_log_in_as_themselves_and_others_get_the_servers_error() {
     let (server, _door, router) = stage().await;
     for (name, password, account) in [
         ("ann", "ann-secret", "ann@localhost"),
@@ -97,7 +97,7 @@ async fn everybody_gets_in_as_themselves_and_the_others_hear_what_the_server_wou
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn those_whom_a_router_cannot_carry_are_told_what_to_do() {
+async fn unsupported_logins_get_an_error_with_advice() {
     let (server, _door, router) = stage().await;
     let lost = complained(&router.through(&["-ulost", "-plost-secret", "-e", WHO]).await);
     assert!(lost.contains("`credentials_file` has no entry for `lost`"), "{lost}");

@@ -9,7 +9,7 @@ use super::router::Router;
 use super::server::{Server, complained, said};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_with_tls_gets_in_and_one_without_is_told() {
+async fn a_client_with_tls_gets_in_and_one_without_gets_an_error() {
     let server = Server::start().await;
     server
         .run(&[

@@ -73,7 +73,7 @@ fn a_marker_counts_above_the_position_and_once_it_is_committed() {
 }
 
 #[test]
-fn rows_that_could_be_anybodys_are_in_doubt() {
+fn unattributable_rows_are_ambiguous() {
     let doubt = |events: &[Vec<u8>], table: &[u8]| hunt(events).ambiguity_between(10, 100, TargetTable::named(table));
     let inner = annotation(None, "INSERT INTO log VALUES (NEW.v)");
     let hidden = [
@@ -105,7 +105,7 @@ fn rows_that_could_be_anybodys_are_in_doubt() {
 }
 
 #[test]
-fn more_doubts_than_are_remembered_leave_no_proof_beyond_them() {
+fn no_proof_is_given_beyond_the_limit_of_remembered_ambiguities() {
     let bare = |seq| [gtid(seq, 4), table(1, "t"), row(1), commit()];
     let events: Vec<_> = (11..1100).flat_map(bare).collect();
     let hunt = hunt(&events);

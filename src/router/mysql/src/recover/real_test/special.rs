@@ -122,7 +122,7 @@ async fn nothing_is_claimed_that_the_binlog_does_not_prove() {
 
 /// A rebuilt node never had the other domain's transactions, and any other node may have purged them.
 #[tokio::test]
-async fn what_somebody_once_wrote_in_another_domain_need_not_be_there() {
+async fn old_writes_in_another_domain_need_not_be_present() {
     let cluster = TestCluster::start().await;
     let mut session = Session::open(&cluster.primary.socket(), false).await;
     session.run("CREATE DATABASE app").await.unwrap();

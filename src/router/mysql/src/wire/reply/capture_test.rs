@@ -143,7 +143,7 @@ fn outcome(name: &str) -> Outcome {
 }
 
 #[test]
-fn outcomes_say_what_happened() {
+fn outcomes_describe_the_reply() {
     let insert = outcome("insert");
     assert_eq!((insert.affected_rows, insert.last_insert_id, insert.results), (3, 1, 1));
     assert_eq!(insert.gtid.map(|gtid| (gtid.domain, gtid.server)), Some((0, 1)));

@@ -224,7 +224,7 @@ fn an_error_may_come_anywhere() {
 }
 
 #[test]
-fn what_is_not_the_protocol_is_told() {
+fn protocol_violations_are_reported() {
     for (shape, bytes) in [
         (ReplyShape::ResultSets, packets(1, &[b""])),
         (ReplyShape::ResultSets, packets(1, &[b"\xfc\0\0"])),
@@ -259,7 +259,7 @@ fn what_is_not_the_protocol_is_told() {
 }
 
 #[test]
-fn columns_that_a_server_leaves_out_are_told_to_who_lacks_them() {
+fn omitted_column_definitions_are_sent_to_clients_that_lack_them() {
     const ROW: &[u8] = b"\0\0\x017";
     let definitions = packets(0, &[COLUMN]);
     let told = packets(1, &[b"\x01\x01", COLUMN, ROW, END]);

@@ -233,7 +233,7 @@ fn same(one: &Outcome, other: &Outcome) -> bool {
 
 proptest! {
     #[test]
-    fn cut_anywhere_a_reply_comes_out_the_same_and_as_the_reference_says(
+    fn a_reply_split_anywhere_matches_the_reference(
         (protocol, shape, parts) in cases(),
         sizes in vec(1..90_usize, 1..12),
         first in any::<u8>(),

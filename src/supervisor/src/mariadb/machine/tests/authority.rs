@@ -26,7 +26,7 @@ fn a_follower_does_nothing_but_watch() {
 }
 
 #[test]
-fn a_leader_without_a_quorums_word_does_nothing() {
+fn a_leader_without_quorum_confirmation_does_nothing() {
     let mut rig = Rig::following();
     rig.feed(Event::Leadership { leading: true, term: 5 });
     let dead = rig.dead("m1");
@@ -57,7 +57,7 @@ fn a_lease_ends_before_any_successor_may_grant() {
 }
 
 #[test]
-fn nobody_but_the_primary_is_leased_and_not_once_its_term_may_be_over() {
+fn only_the_primary_is_leased_and_not_once_its_term_may_be_over() {
     let mut rig = Rig::leading();
     let replica = rig.healthy("m2");
     assert!(grants(&rig.report(replica)).is_empty());

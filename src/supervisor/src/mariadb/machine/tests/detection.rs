@@ -79,7 +79,7 @@ fn an_unsteady_agent_is_given_more_time() {
 }
 
 #[test]
-fn a_follower_tells_what_it_sees_and_at_once_when_a_link_breaks() {
+fn a_follower_reports_its_view_and_at_once_when_a_link_breaks() {
     let mut rig = Rig::following();
     let views = |effects: &[Effect]| {
         effects
@@ -102,7 +102,7 @@ fn a_follower_tells_what_it_sees_and_at_once_when_a_link_breaks() {
 }
 
 #[test]
-fn a_restarted_follower_says_whom_it_could_have_heard_of_and_did_not() {
+fn a_restarted_follower_lists_nodes_that_never_reported() {
     let mut rig = Rig::restarted();
     let effects = rig.run(Duration::from_secs(3), &["m2", "m3"]);
     let last = effects.iter().rev().find_map(|effect| match effect {
@@ -119,7 +119,7 @@ fn a_restarted_follower_says_whom_it_could_have_heard_of_and_did_not() {
 }
 
 #[test]
-fn a_stranger_is_not_heard() {
+fn a_report_from_an_unknown_node_is_ignored() {
     let mut rig = Rig::leading();
     let mut stranger = rig.healthy("m1");
     stranger.node = "m9".into();
@@ -151,7 +151,7 @@ fn suspicions_are_counted_and_forgotten() {
 }
 
 #[test]
-fn a_supervisor_that_misses_a_living_agent_is_named() {
+fn a_supervisor_that_misses_a_live_agent_is_named() {
     let mut rig = Rig::leading();
     rig.run(Duration::from_secs(6), &["m1", "m2", "m3"]);
     rig.view("s2", Duration::from_secs(6));
@@ -190,7 +190,7 @@ fn the_silence_of_the_last_router_is_remembered() {
 
 /// The primary still serves other routers, so only this finding shows that this router's applications cannot write.
 #[test]
-fn the_door_of_a_silent_primary_counts_while_it_feeds_a_replica() {
+fn the_proxy_of_a_silent_primary_counts_while_it_feeds_a_replica() {
     for (source_silence, told) in [(Some(Duration::ZERO), 1), (None, 0)] {
         let mut rig = Rig::following();
         rig.run_with(Duration::from_secs(10), &["m2", "m3"], |_, report| {
@@ -212,7 +212,7 @@ fn the_door_of_a_silent_primary_counts_while_it_feeds_a_replica() {
 }
 
 #[test]
-fn routers_with_a_full_disk_are_named_for_as_long_as_they_say_so() {
+fn routers_with_a_full_disk_are_named_while_they_report_it() {
     let mut rig = Rig::following();
     for (router, fault) in [("r1", None), ("r2", Some("full")), ("r3", Some("full"))] {
         rig.feed(Event::RouterReport(quorate_model::mariadb::RouterReport {

@@ -161,7 +161,7 @@ fn for_very_many_routers_only_a_new_primary_is_urgent() {
 
 /// Seed 20811 of the simulation: the order that let a replica in was still on its way when its removal was committed.
 #[test]
-fn nobody_leaves_the_ack_set_while_an_order_may_still_let_it_in() {
+fn no_node_leaves_the_ack_set_while_an_order_may_still_let_it_in() {
     let mut rig = Rig::leading();
     let index = rig.state.index;
     let without_m2 = |taken: u64| {

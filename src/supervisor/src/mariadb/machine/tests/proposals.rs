@@ -60,7 +60,7 @@ fn a_declaration_counts_once_most_supervisors_have_it() {
 }
 
 #[test]
-fn nothing_is_proposed_beside_a_proposal_under_way() {
+fn nothing_is_proposed_while_a_proposal_is_pending() {
     let mut rig = Rig::leading();
     let begin = dying(&mut rig);
     let unknown = ProposalOutcome::Unknown("leadership lost?".to_owned());

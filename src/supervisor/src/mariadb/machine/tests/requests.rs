@@ -120,7 +120,7 @@ fn requests_wait_their_turn_and_not_without_end() {
 }
 
 #[test]
-fn a_failover_outranks_what_waits() {
+fn a_failover_outranks_queued_requests() {
     let mut rig = Rig::leading();
     let note = |number: u64| Request::Note {
         what: number.to_string(),
@@ -205,7 +205,7 @@ fn a_rebuild_that_cannot_be_is_denied_with_a_reason() {
 }
 
 #[test]
-fn a_pause_with_an_end_is_ended_in_the_name_of_who_gave_it() {
+fn a_timed_pause_is_ended_in_the_name_of_its_requester() {
     let mut rig = Rig::leading();
     rig.feed(Event::Tick {
         unix: UnixMillis(1_000_000),

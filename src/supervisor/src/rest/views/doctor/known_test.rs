@@ -82,7 +82,7 @@ fn whatever_the_status_shows_is_found() {
 
 /// Clients briefly wait for a connection in a healthy tier too, which must not be a finding.
 #[test]
-fn clients_that_wait_are_told_while_the_epoch_is_not_open() {
+fn clients_that_wait_are_reported_while_the_epoch_is_not_open() {
     let mut status = well();
     status["routers"][0]["held"] = json!(12);
     assert_eq!(findings(status.clone()), []);
@@ -95,7 +95,7 @@ fn clients_that_wait_are_told_while_the_epoch_is_not_open() {
 }
 
 #[test]
-fn an_alarm_is_told_once() {
+fn an_alarm_is_reported_once() {
     let told = new_finding(
         FindingCode::DiskFull,
         SeverityView::Critical,
@@ -109,7 +109,7 @@ fn an_alarm_is_told_once() {
 
 /// A silent primary must not be described as a replica, nor a deferred election as harmless.
 #[test]
-fn what_is_lost_depends_on_the_role_and_the_phase() {
+fn the_reported_loss_depends_on_the_role_and_the_phase() {
     let mut status = well();
     status["nodes"][0]["state"] = json!("silent");
     assert!(
