@@ -1,6 +1,6 @@
 //! Checks which crates may depend on which.
 //!
-//! The table mirrors "The crates" in `docs/architecture.md`. It covers direct dependencies only: normal, build and dev.
+//! `docs/architecture.md` describes the crates. The table covers direct dependencies only: normal, build and dev.
 //! Banned crates are searched for in the whole resolved graph.
 
 use std::collections::BTreeSet;
