@@ -60,7 +60,7 @@ pub(super) async fn after_exit(agent: &Agent, exit: Exit) -> bool {
                 warn!("master {} has exited: {outcome}", own.id);
             }
             AfterExit::Forbidden(blocker) => {
-                warn!("master {} has exited and is not replaced, because {blocker}", own.id)
+                warn!("master {} has exited and is not replaced, because {blocker}", own.id);
             }
             AfterExit::KeepRole { why } => {
                 warn!(

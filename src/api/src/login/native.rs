@@ -92,7 +92,6 @@ mod tests {
 
     const SCRAMBLE: Scramble = *b"NR3HP:qIYa_9=db?Sd{`";
 
-    /// From a session between a client and a server: password `G!der27` in the wild would be typed so.
     const PASSWORD: &[u8] = b"G!ider27";
 
     #[test]

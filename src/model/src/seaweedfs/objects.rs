@@ -212,10 +212,8 @@ pub fn surplus_copy<'a>(
     candidates
         .map(|(server_addr, _)| plan_removal(server_addr))
         .min_by_key(|surplus_copy| {
-            let is_blocked = surplus_copy
-                .transfers
-                .iter()
-                .any(|it| writability(it.server_addr) != Writability::Writable);
+            let mut targets = surplus_copy.transfers.iter().map(|it| it.server_addr);
+            let is_blocked = targets.any(|target| writability(target) != Writability::Writable);
             (
                 is_blocked,
                 writability(surplus_copy.server_addr),

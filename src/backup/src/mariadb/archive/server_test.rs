@@ -173,10 +173,8 @@ async fn targets_resolve_exactly_despite_forged_timestamps_other_domains_and_ove
     let fixture = Fixture::start().await;
     let base = fixture.base(0).await;
     let set = |assignment: &str| format!("SET {assignment};");
-    let first = fixture
-        .run(&[beat(100), insert(1)].concat())
-        .default_domain_gtid()
-        .unwrap();
+    let position = fixture.run(&[beat(100), insert(1)].concat());
+    let first = position.default_domain_gtid().unwrap();
     fixture.run(
         &[
             set("timestamp=2000000000"),
@@ -214,11 +212,8 @@ async fn targets_resolve_exactly_despite_forged_timestamps_other_domains_and_ove
         (1200, 5),
         (1500, 6),
     ] {
-        assert_eq!(
-            fixture.rows(Target::Time(time(ms))).await.unwrap(),
-            Vec::from_iter(1..=count),
-            "{ms} ms"
-        );
+        let rows = fixture.rows(Target::Time(time(ms))).await.unwrap();
+        assert_eq!(rows, Vec::from_iter(1..=count), "{ms} ms");
     }
     assert_eq!(fixture.rows(Target::Gtid(first)).await.unwrap(), [1]);
     assert!(

@@ -52,15 +52,15 @@ impl Session {
             let can_retry_elsewhere =
                 !left_unresponsive && self.read_router().can_retry_elsewhere(&decision, &request.profile);
             let began = self.listener.clock.now();
-            let Some((server_role, wait)) = self.attach(&decision, &request).await? else {
+            let Some((role, wait)) = self.attach(&decision, &request).await? else {
                 return Ok(None);
             };
-            self.read_router().await_primary(server_role, &request).await;
+            self.read_router().await_primary(role, &request).await;
             let had_primary = wait.is_some() && self.listener.fleet.read_index.state().outage.is_none();
             // Read before the command is sent: it is the lower bound of a later binlog search for this write.
             let highest_seen = self.listener.fleet.highest_seen();
-            let ahead = self.outstanding(server_role);
-            match self.exchange(server_role, &request, wait, can_retry_elsewhere).await {
+            let ahead = self.outstanding(role);
+            match self.exchange(role, &request, wait, can_retry_elsewhere).await {
                 Ok(Response::Delivered {
                     outcome,
                     checksum,
@@ -68,12 +68,11 @@ impl Session {
                 }) => {
                     let now = self.listener.clock.now();
                     self.state.running_since = started;
-                    let others = ahead.max(self.outstanding(server_role));
-                    self.read_router()
-                        .record_reply(&request, server_role, &outcome, others, now);
-                    self.record(&request, server_role, &outcome, now.since(began));
-                    self.apply(&request, server_role, &outcome, checksum).await?;
-                    return Ok(Some((server_role, outcome)));
+                    let others = ahead.max(self.outstanding(role));
+                    self.read_router().record_reply(&request, role, &outcome, others, now);
+                    self.record(&request, role, &outcome, now.since(began));
+                    self.apply(&request, role, &outcome, checksum).await?;
+                    return Ok(Some((role, outcome)));
                 }
                 Ok(Response::None) => return Ok(None),
                 Ok(Response::ReplicaBehind) if self.read_router().only_replicas(&request.profile) => {
@@ -88,15 +87,13 @@ impl Session {
                 }
                 Ok(Response::RetryOnPrimary { writes }) => {
                     only_primary = true;
-                    request
-                        .profile
-                        .facts
-                        .add(if writes { Facts::MAY_WRITE } else { Facts::NONE });
+                    let learned = if writes { Facts::MAY_WRITE } else { Facts::NONE };
+                    request.profile.facts.add(learned);
                 }
                 Ok(Response::Killed) => return self.send_killed(Kill::Query).await.map(|()| None),
                 Ok(Response::ReadOnly) => return Box::pin(self.refuse_write()).await.map(|()| None),
                 Ok(Response::TookUserLock(delivered)) => return Err(Box::pin(self.refuse_lock(delivered)).await),
-                Ok(Response::StateRefused(why)) if server_role == ServerRole::Primary || only_primary => {
+                Ok(Response::StateRefused(why)) if role == ServerRole::Primary || only_primary => {
                     let failure = Failure::StateLost { why };
                     self.send_failure(&failure).await?;
                     return Err(SessionEnd::Reported(failure.to_string()));
@@ -105,9 +102,7 @@ impl Session {
                 Err(ExchangeError::Client(error)) => return Err(error.into()),
                 Err(ExchangeError::Server(lost, delivered)) => {
                     left_unresponsive |= matches!(lost, ConnectionLost::Unresponsive);
-                    if Box::pin(self.recover(&request, server_role, (lost, delivered), highest_seen)).await?
-                        == Retry::No
-                    {
+                    if Box::pin(self.recover(&request, role, (lost, delivered), highest_seen)).await? == Retry::No {
                         return Ok(None);
                     }
                 }
