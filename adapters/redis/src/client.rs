@@ -1,4 +1,6 @@
 //! Connections to single nodes.
+//!
+//! `Conflicts` counts the keys that repairs found on two nodes with different values.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;

@@ -95,7 +95,7 @@ struct Requests {
 
 impl fmt::Debug for StalledConnections {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Stalled").finish_non_exhaustive()
+        f.debug_struct("StalledConnections").finish_non_exhaustive()
     }
 }
 

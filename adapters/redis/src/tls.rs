@@ -28,7 +28,8 @@ struct Inner {
     client_identity: Option<(PathBuf, PathBuf)>,
     name: Option<ServerName<'static>>,
     read: Mutex<(Option<SystemTime>, Arc<ClientConfig>)>,
-    /// Shared by all clients with these settings.
+    /// Slow connections whose caller gave up, for the next caller to continue. Shared by all clients with these
+    /// settings.
     stalled: StalledConnections,
 }
 

@@ -1,4 +1,6 @@
 //! Checks the copies of volumes against each other, against the topology, and for damage.
+//!
+//! `Replicas` is a handle for the copies of one volume. A *page* is the state of one batch of objects in every copy.
 
 use futures_util::StreamExt as _;
 use futures_util::future::ready;

@@ -158,6 +158,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let record = record::encode(COMMITTED, &committed)?;
         lock(&self.mirror).committed = committed;
+        // `Lazy`: nothing waits for this write. Losing it in a crash only lengthens the replay.
         self.send(vec![Edit::Put(COMMITTED, record)], Completion::Lazy).await
     }
 

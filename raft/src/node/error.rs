@@ -27,6 +27,7 @@ pub enum StartError {
     },
     /// The identity cannot be used.
     #[error("the identity of this disk cannot be used")]
+    // The identity is a file with this disk's cluster and Raft id.
     Identity(#[from] IdentityError),
     /// The log cannot be used.
     #[error("the Raft log cannot be used")]

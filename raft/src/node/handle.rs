@@ -143,7 +143,7 @@ impl Node {
         self.inner.leader()
     }
 
-    /// The cluster and this node's id in it; none before the group is formed or joined.
+    /// The Raft group and this node's id in it; none before the group is formed or joined.
     #[must_use]
     pub fn identity(&self) -> Option<Arc<Identity>> {
         self.inner.identity()

@@ -25,7 +25,7 @@ struct LastLogged {
 }
 
 impl<K: Eq + Hash> LogLimit<K> {
-    /// Allows one message per source in each interval `interval`.
+    /// Allows one message per source in each `interval`.
     #[must_use]
     pub fn new(interval: Duration) -> Self {
         Self {

@@ -94,6 +94,7 @@ impl Proof {
         let (scramble, response) = (self.scramble.as_slice(), self.response.as_slice());
         match plugin {
             "" | native::PLUGIN => {
+                // Stage 1 is SHA1(password), and stage 2 is the SHA1 of that, which the server stores.
                 let stored = native::parse_stage2(stored)?;
                 let stage1 = native::verify(response.try_into().ok()?, scramble.try_into().ok()?, &stored)?;
                 Some(VerifiedCredential::Native(*stage1))
@@ -115,6 +116,6 @@ impl fmt::Debug for Proof {
 
 impl fmt::Debug for VerifiedCredential {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Proven(…)")
+        f.write_str("VerifiedCredential(…)")
     }
 }

@@ -16,6 +16,10 @@
 //! invariants I1 to I20 are in docs/protocol.md.
 //!
 //! Decisions contain no sentences. They return the types in `explain`, which `text` renders for operators and the log.
+//!
+//! In the diagram, `register` commits each data directory's incarnation, `suspect` detects a failed primary, and
+//! `rejoin` makes the other nodes replicate from the new one. `routers` maintains the set of routers that agents
+//! accept, `source` chooses a rebuild's donor, and `forecast` predicts the outcome of losing the primary now.
 
 mod accepted_loss;
 mod ackset;

@@ -2,6 +2,8 @@
 //!
 //! The driver is the task that applies route tables to the epoch state machine. In a takeover (a restart that keeps the
 //! sockets), the old process is the predecessor and the new one the successor.
+//!
+//! `Registry` lists the MySQL client sessions. `login_fault` is the reason why the servers' accounts cannot be read.
 
 mod engines;
 

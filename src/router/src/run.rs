@@ -54,8 +54,8 @@ impl Router {
     }
 
     /// Like [`Router::bind`], but takes over from a running router with the same state file, if there is one. That
-    /// router
-    /// passes on its listeners and keeps its existing clients. Run the result at once: no process accepts clients until then.
+    /// router passes on its listeners and keeps its existing clients. Run the result at once: no process accepts
+    /// clients until then.
     ///
     /// # Errors
     /// As for `bind`, or if the running router does not hand over. It then continues as before.
@@ -179,6 +179,7 @@ impl Router {
             } = self;
             let offer = open_offer(&config, &sockets);
             let (components, routes, tables) = Components::new(&config, &tls, metrics, workers, inference);
+            // The core's *driver* is the task that applies the supervisors' route tables.
             components.start_core(DriverInit {
                 routes,
                 tables,

@@ -2,6 +2,8 @@
 //!
 //! Each runs on its own thread, in a `Runner`. A vote is a supervisor's confirmation of a repair that another one may
 //! carry out, and a Redis map lists a cluster's nodes and their hash slots.
+//!
+//! A cluster's *controller* decides what to do, and its *driver* observes and changes the servers.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -4,6 +4,9 @@
 //! (`machine`). Rule: there is a quorum if a working leader is known, and a majority of the voters is linked, receives
 //! its log and has a writable disk. The result feeds the status, findings and metrics; the right to act comes from
 //! `Authority`.
+//!
+//! `Authority` tracks the leadership and its latest acknowledgement by a quorum. `Voter` is the trait of the state
+//! machines that exchange reports with the other supervisors.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -10,7 +10,7 @@
 //!
 //! MariaDB's decisions are in [`mariadb::machine`]; those of [`redis`] and [`seaweedfs`] are controllers of the
 //! [`runner`]. None of them does IO; the other modules deliver their events and execute their effects. Start with the
-//! decisions, then read [`run`].
+//! decisions, then read [`run`]. `core` in the diagram is the main event loop.
 
 pub mod config;
 pub mod mariadb;

@@ -1,7 +1,7 @@
 //! Links: the control connections from agents, routers and other supervisors, and those to the other supervisors.
 //!
 //! ```text
-//!   accept ─► TLS ─► greet (version, cluster, name) ─► session ── frames ──► core
+//!   accept ─► TLS ─► greet (version, cluster, name) ─► session ── frames ──► main event loop
 //!                                                        ▲ orders, leases, routes: newest wins
 //! ```
 //!
@@ -66,7 +66,7 @@ pub(crate) struct Outbox {
     pub(crate) leases: watch::Sender<Option<LeaseGrant>>,
 }
 
-/// An event from a link to the core.
+/// An event from a link to the main event loop.
 #[derive(Debug)]
 pub(crate) enum LinkEvent {
     /// A connection was established. It replaces the peer's previous one.

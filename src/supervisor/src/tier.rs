@@ -4,6 +4,10 @@
 //! Rule: the log format is raised once all supervisors have supported it for the rollback window, which a new tier
 //! skips. Invariant: a cluster's record is removed only if a majority has declared its configuration and no declaration
 //! contains the cluster.
+//!
+//! The *log format* is the version of the commands that may be written to the Raft log. Records need at least
+//! `RECORD_FORMAT`; below it, removing one is denied as `NotReplicated`. `Authority` tracks whether this supervisor
+//! leads and was recently acknowledged by a quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,6 +1,8 @@
 //! Exports finished failovers and jobs as traces.
 //!
 //! They are derived afterwards from the replicated state and the status, so a trace spans leader changes and no control loop waits for it.
+//!
+//! The `Directory` lists the tier's MariaDB clusters.
 
 mod committed;
 mod observed;

@@ -91,5 +91,6 @@ async fn block_commits(session: &mut Session, deadline: Deadline) -> Result<Gtid
         operation: "read the frozen position",
         detail: text,
     })?;
+    // Leaves out the local GTID domain, which is not replicated.
     Ok(position.split_local().0)
 }

@@ -1,4 +1,6 @@
 //! Scheduled events that run nowhere.
+//!
+//! A role is *open* if clients can write in it.
 
 use quorate_model::{Finding, FindingCode, Severity};
 

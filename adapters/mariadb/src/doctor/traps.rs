@@ -13,6 +13,7 @@ use crate::own_tables;
 use crate::session::{Deadline, Session, cell};
 
 pub(super) async fn check(session: &mut Session, role: Role, deadline: Deadline) -> Result<Vec<Finding>, SqlError> {
+    // Open: a primary that accepts client writes.
     if !role.is_open() {
         return Ok(Vec::new());
     }

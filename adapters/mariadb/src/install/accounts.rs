@@ -10,14 +10,13 @@ use sha1::{Digest as _, Sha1};
 use crate::secrets::{Account, Password, Secrets};
 use crate::sql::literal;
 
-/// The agent's global privileges. Each is needed by an action of this crate, and the doctor checks them. Below,
-/// "audits" are the doctor's checks, and "a seat" is the extra connection that the server reserves for administrators.
+/// The agent's global privileges. Each is needed by an action of this crate, and the doctor checks them.
 pub(crate) const AGENT_PRIVILEGES: [&str; 14] = [
     "RELOAD",                   // BACKUP STAGE
     "PROCESS",                  // wait states
     "SUPER",                    // the event scheduler
-    "SHOW DATABASES",           // audits
-    "EVENT",                    // audits, and switching events on after a promotion
+    "SHOW DATABASES",           // the doctor's checks
+    "EVENT",                    // the doctor's checks, and switching events on after a promotion
     "SET USER",                 // keeping the definer of such an event; before 11.0 SUPER was enough
     "BINLOG MONITOR",           // binlog positions
     "REPLICA MONITOR",          // SHOW ALL SLAVES STATUS
@@ -25,7 +24,7 @@ pub(crate) const AGENT_PRIVILEGES: [&str; 14] = [
     "BINLOG REPLAY",            // the epoch row's gtid_seq_no and gtid_domain_id; before 11.0 SUPER was enough
     "REPLICATION MASTER ADMIN", // arming semi-sync
     "REPLICATION SLAVE ADMIN",  // attaching and stopping
-    "CONNECTION ADMIN",         // a seat when max_connections is exhausted
+    "CONNECTION ADMIN",         // connecting when max_connections is exhausted
     "READ ONLY ADMIN",          // read_only, and the epoch row before writes open
 ];
 

@@ -11,6 +11,7 @@ pub(super) fn harmless(statement: &Statement) -> bool {
         // These update statistics or rebuild a table with the same rows.
         "ANALYZE" | "OPTIMIZE" | "CHECK" | "FLUSH" => true,
         // REPAIR may drop rows of a damaged table, which is harmless only for a temporary one.
+        // `session_bound` means that the statement used session state, usually a temporary table.
         "REPAIR" => statement.session_bound,
         // The server itself logs a TRUNCATE at the first use of a MEMORY table after a restart. A client's TRUNCATE is
         // not harmless.

@@ -1,4 +1,4 @@
-//! The record of the enabled events, in `quorate.schedule`.
+//! The record of the enabled scheduler events (`CREATE EVENT`), in the table `quorate.schedule`.
 
 use std::time::Duration;
 
@@ -46,6 +46,7 @@ pub async fn record_events(session: &mut Session, last: Option<Record>, limit: D
     let answer = session
         .row(OPERATION, "SELECT @@gtid_binlog_pos", deadline.left())
         .await?;
+    // `split_local().0` is the position without the local domain.
     let position: GtidSet = cell::<String>(&answer, 0)
         .unwrap_or_default()
         .parse::<GtidSet>()

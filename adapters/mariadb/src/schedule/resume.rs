@@ -1,4 +1,7 @@
 //! Enables the scheduled events on a new primary.
+//!
+//! Which events were enabled is read from the table `quorate.schedule` (`record`), and from the binlog after the
+//! position stored there.
 
 use std::path::Path;
 use std::time::Duration;

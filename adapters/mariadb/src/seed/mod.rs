@@ -1,4 +1,7 @@
 //! Turns a copy of another server's data directory into the seed of a new cluster.
+//!
+//! An `Adoption` holds the parameters for starting a server on the copy. Quorate's *own tables* are those in the schema
+//! `quorate`.
 
 mod accounts;
 mod source;

@@ -1,6 +1,8 @@
 //! Reads and writes ACL users, and the versions that agents publish for them.
 //!
 //! Names and rules are arbitrary bytes. They are held as strings with one character per byte.
+//!
+//! A `Peer` is a connection to one Redis node.
 
 use std::collections::BTreeMap;
 

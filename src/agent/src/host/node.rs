@@ -1,5 +1,8 @@
 //! The control plane of a Redis or SeaweedFS agent: it sends reports, receives orders, and serves health and metrics.
 //! The server keeps running without it.
+//!
+//! An order here is the supervisors' latest instruction, which the agent stores on disk and ranks by its Raft log
+//! index. A *renewal* is a new certificate that a supervisor sends over the link.
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};

@@ -2,6 +2,9 @@
 //!
 //! A *boot* is one run of the server process, a *step* one SQL operation on it, and `facts` the state read from it.
 //! `AdmissionGate` decides which connections the proxy accepts, and `Donor` sends copies of the data for rebuilds.
+//!
+//! `context.snapshot` passes the machine's state to the background tasks, and `stream` is the status of the replication
+//! stream from the primary.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -112,6 +112,7 @@ impl<'a> Merge<'a> {
     }
 
     fn sizes(&mut self, sizes: &Sizes, memory_mib: Option<u64>) -> Tuning {
+        // The defaults are small enough for three servers on a laptop.
         let default = Tuning::lab();
         let narrow = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
         let mib = |bytes: u64| narrow(bytes.div_ceil(MIB));

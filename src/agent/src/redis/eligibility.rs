@@ -1,5 +1,7 @@
 //! Bars the agent's own replica from Redis's elections while the order excludes it, because it is in maintenance mode
 //! or may lack acknowledged writes. A restart clears that setting on the server, and the supervisors may be down.
+//!
+//! The *order* is the cluster's committed policy, which the supervisors send to all its agents.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -22,6 +24,7 @@ pub(super) async fn enforce(agent: &Agent) -> Infallible {
     let (mut bar, mut master, mut is_failing) = (ElectionBar::default(), None, false);
     let client = client.polling();
     let mut cached_peer: Option<(String, Peer)> = None;
+    // Only an agent with supervisors has a state directory.
     while agent.node.state_dir().is_some() {
         sleep(POLL_EVERY).await;
         let (previous_position, previous_peer) = (master.take(), cached_peer.take());

@@ -2,7 +2,8 @@
 //! and needs no quorum.
 //!
 //! A master that exits and is not replaced is marked as *ahead* of its replicas, in a file, until it runs again.
-//! Replicas *drain* by reading the rest of the stream that the dead master sent.
+//! Replicas *drain* by reading the rest of the stream that the dead master sent. To *fall back* is to promote the
+//! replica that was eligible at the crash, after the master failed to restart from its AOF.
 
 use std::convert::Infallible;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! The main loop of a Redis agent: waits until a start is safe, then runs one server process after another.
+//!
+//! Among the tasks beside the server, `recovery` saves writes that only a crashed master's AOF has, `eligibility` bars
+//! an excluded replica from elections, and `bootstrap` keeps a new, empty server from wiping replicas.
 
 use std::cell::RefCell;
 use std::convert::Infallible;

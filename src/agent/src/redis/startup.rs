@@ -39,6 +39,7 @@ pub(super) async fn wait(agent: &Agent) -> Result<bool, ServeError> {
     let Some((own, mut others)) = data_dir.membership().filter(|(own, _)| owns_slots(own)) else {
         return Ok(false);
     };
+    // If an earlier restart from the AOF failed, promote the replica that was eligible at the crash.
     recovery.fall_back(&own.id, &others).await;
     let has_replicas = data_dir
         .nodes()

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 /// The addresses of all such peers.
 pub(super) type Blocklist = watch::Receiver<BTreeSet<SocketAddr>>;
 
-/// The entries of a [`Blocklist`] that one monitor owns.
+/// The entries of a [`Blocklist`] that one monitor, a task that polls peers, owns.
 #[derive(Debug)]
 pub(super) struct Blocker {
     list: watch::Sender<BTreeSet<SocketAddr>>,

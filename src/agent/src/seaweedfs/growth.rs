@@ -1,7 +1,8 @@
 //! Limits how many volumes a master creates when a bucket has no writable one.
 //!
-//! SeaweedFS creates up to seven. That can happen after each failure, because repaired volumes are fenced, and a volume
-//! keeps its slots permanently. One is enough: the supervisors add those needed to survive the loss of a server.
+//! SeaweedFS creates up to seven. That can happen after each failure, because volumes under repair take no writes,
+//! and a volume keeps its slots permanently. One is enough: the supervisors add those needed to survive the loss of a
+//! server.
 
 use std::fs;
 

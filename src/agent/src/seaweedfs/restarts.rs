@@ -1,4 +1,7 @@
 //! Waits for a reason to restart the server that the order allows.
+//!
+//! The *order* is the supervisors' instruction to the cluster's agents. It can forbid automatic restarts, as during a
+//! pause.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

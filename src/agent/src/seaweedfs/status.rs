@@ -1,4 +1,6 @@
 //! The status that a SeaweedFS agent reports to supervisors, health probes and Prometheus.
+//!
+//! An *order* is the cluster's committed policy, which the supervisors send to its agents.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -33,6 +35,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Tracks the address and state of one server process.
 pub(super) async fn probe(node: &Node<AgentReport>, command: CommandLine<'_>, pid: Option<u32>) -> Infallible {
     let (ports, mut detector) = (command.ports(), FreezeDetector::new(pid));
+    // Monitored: the agent has supervisors or a metrics port, so its status has a reader.
     let Some(&(http, grpc)) = ports.first().filter(|_| node.is_monitored()) else {
         return pending().await;
     };

@@ -1,4 +1,6 @@
 //! The subset of the MySQL protocol that the store proxy needs.
+//!
+//! The *store proxy* is the agent's loopback proxy between a filer and the MySQL database that holds its metadata.
 
 use std::io;
 

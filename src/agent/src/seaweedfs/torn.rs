@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_fs::{length_without_zeros, truncate_saving_tail};
 
+// A file is synchronous if it has the attribute of `chattr +S`: each write returns only once it is on disk.
 use super::synchronous;
 
 /// Key, offset and size. Builds for large disks have longer entries, which match no needle here.

@@ -9,7 +9,7 @@ use super::ClientError;
 /// The longest buffered line. A longer one cannot be a valid event and is dropped.
 const LINE_MAX: usize = 64 * 1024;
 
-/// A stream of committed decisions.
+/// A stream of the events that the supervisors have committed to Raft.
 #[derive(Debug)]
 pub struct EventStream {
     response: reqwest::Response,

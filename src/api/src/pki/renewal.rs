@@ -1,4 +1,6 @@
 //! Reissues the certificates in an authority's directory before they expire.
+//!
+//! A *pair* is a certificate file and its key file. A certificate's *holder* is the role and name that it identifies.
 
 use std::fs;
 
@@ -60,7 +62,7 @@ impl Authority {
         Ok(renewals)
     }
 
-    /// The pairs beside the root.
+    /// The certificates in the authority's directory that have a key file, sorted by holder.
     fn newest(&self) -> Result<Vec<Certificate>, PkiError> {
         let failed = |source| PkiError::File {
             path: self.dir.clone(),

@@ -2,6 +2,8 @@
 //!
 //! It is kept only in memory, because the files may be read-only. After a restart, peers accept the old certificate
 //! until it is renewed again.
+//!
+//! A certificate is *due* for renewal once two thirds of its lifetime have passed.
 
 use std::sync::{Arc, PoisonError};
 

@@ -72,7 +72,7 @@ impl SessionTicketCache {
 impl fmt::Debug for SessionTicketCache {
     /// Without the secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Purse").finish_non_exhaustive()
+        f.debug_struct("SessionTicketCache").finish_non_exhaustive()
     }
 }
 

@@ -4,6 +4,9 @@
 //! ours. A certificate that is expired or not yet valid is logged but accepted. Between known peers a wrong date is not
 //! an attack, and an unattended site must not stop because of one, or because a power failure reset a clock
 //! (docs/decisions/mutual-tls.md).
+//!
+//! An automatically renewed certificate carries the serial number of its *original* in `renews`. Revoking the original
+//! revokes it too.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;

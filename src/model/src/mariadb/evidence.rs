@@ -29,7 +29,7 @@ impl Evidence {
         }
     }
 
-    /// The code, in whichever log format it was written.
+    /// The code, in whichever format version of the Raft log it was written.
     #[must_use]
     pub fn code(&self) -> Option<EvidenceCode> {
         self.code.or_else(|| legacy::evidence_code(&self.fact))

@@ -1,8 +1,10 @@
 //! The kinds of evidence that the planner reads back.
+//!
+//! *Evidence* is an observation that is committed with the decision that rests on it.
 
 use serde::{Deserialize, Serialize};
 
-/// Evidence that later decisions look up in the epoch history. A new variant needs a new log format.
+/// Evidence that later decisions look up in the epoch history. A new variant needs a new Raft log format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum EvidenceCode {

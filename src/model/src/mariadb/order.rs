@@ -75,7 +75,7 @@ pub enum Task {
     Serve {
         /// The replicas whose acknowledgements count.
         ack_set: BTreeSet<NodeId>,
-        /// Which routers are admitted.
+        /// The routers whose connections the agent's proxy accepts.
         routers: Admission,
     },
     /// Replace the data directory with a copy from `source`. Sent only to a node that is outside the ack set and on

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Incarnation, NodeId, OperationId, UnixMillis};
 
-/// A committed rebuild. It ends when a new data directory is registered for the node.
+/// A committed rebuild. It ends when the incarnation of the node's new data directory is committed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rebuild {
     /// Its id. The agent continues a copy only under the same id.

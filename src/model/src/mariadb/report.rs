@@ -58,7 +58,7 @@ pub struct AgentReport {
     pub pristine: bool,
     /// Time since the last byte from the primary, or since the received position moved; none if no stream is open.
     pub source_silence: Option<Duration>,
-    /// The write probes.
+    /// The results of the agent's test writes to the disk and the server.
     pub probes: ProbeFacts,
     /// The source of the lease under which clients are served.
     pub lease: LeaseKind,
@@ -170,7 +170,7 @@ pub struct ServerFacts {
     /// `rpl_semi_sync_master_enabled` and its status ON.
     #[serde(rename = "semi_sync_armed")]
     pub semi_sync_primary_on: bool,
-    /// `Rpl_semi_sync_master_no_tx`: commits acknowledged by no replica. Any rise is an incident.
+    /// `Rpl_semi_sync_master_no_tx`: commits acknowledged by no replica. A failover could lose them.
     pub unprotected_commits: u64,
     /// `Rpl_semi_sync_master_wait_sessions`.
     pub waiting_commits: u64,

@@ -1,4 +1,6 @@
 //! The replicated state of a MariaDB cluster.
+//!
+//! *Evidence* is the observed facts that justified a decision, recorded with its epoch.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -59,7 +59,7 @@ pub struct Takeover {
 pub enum TakeoverCause {
     /// The master's process exited.
     Exited,
-    /// The master was frozen.
+    /// The master's process was stopped by a signal or a debugger.
     Frozen,
     /// The master failed to restart from its AOF.
     RestartFailed,

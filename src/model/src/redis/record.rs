@@ -149,7 +149,8 @@ impl Record<Redis> {
         }
     }
 
-    /// The policy of a running `fix` job. Such a job permits failovers despite a pause or `repair: manual`.
+    /// The policy of a running `fix` job, which makes every possible repair. Such a job permits failovers despite a
+    /// pause or `repair: manual`.
     #[must_use]
     pub fn running_fix_policy(&self) -> Option<Policy> {
         self.active_jobs().find_map(|job| match job.task {

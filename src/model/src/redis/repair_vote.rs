@@ -1,5 +1,7 @@
 //! The repair votes that supervisors exchange about a Redis Cluster, so that no repair rests on one supervisor's
 //! observation.
+//!
+//! A repair's *grace period* is how long it must have been proposed before a supervisor votes for it.
 
 use super::{HealthReport, RedisFinding, Step};
 use crate::Moment;

@@ -1,4 +1,7 @@
 //! The filers' replication settings, and changes to them.
+//!
+//! The *policy file*, `storage-policy.json` in the filers, has the replication policies that operators have set. A
+//! `Placement` is a SeaweedFS replication setting, such as `001`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -27,7 +27,7 @@ pub struct DefaultPolicy {
 }
 
 impl DefaultPolicy {
-    /// The policy in a cluster with this `base_replication` replication.
+    /// The policy in a cluster whose configured replication is `base_replication`.
     #[must_use]
     pub fn resolve(&self, base_replication: Placement) -> Option<Policy> {
         let copies = self

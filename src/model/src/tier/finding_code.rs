@@ -6,7 +6,9 @@
 //! as down. `quiet`: does not answer. `cut`: not replicating. `unattended`: runs without an agent. `twice`: a duplicate
 //! identity. `asleep`: waits for MariaDB's retry after a full disk. `stranger`: an unexpected semi-sync client.
 //! `own_altered`: Quorate's own table was altered. `room`: spare capacity. `names`: the filers' metadata store.
-//! `unsettled`: copies disagree on their replication.
+//! `unsettled`: copies disagree on their replication. `numbers.foreign`: GTID sequence numbers from another cluster's
+//! binlog. `sizes.laboratory`: small default sizes on a large machine. `away`: not reporting. `unconfirmed`: has not
+//! confirmed the current epoch. `held_back`: a deferred action. `endless`: without an expiry.
 
 use std::cmp::Ordering;
 use std::fmt;

@@ -1,4 +1,7 @@
 //! Derives backup findings from the job history and the worker's report.
+//!
+//! The *archive* is the continuous copy of a MariaDB cluster's binlog, which is replayed on top of a full *base*
+//! backup. A problem is only a notice until it has lasted for its `grace`.
 
 use std::time::Duration;
 

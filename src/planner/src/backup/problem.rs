@@ -42,6 +42,7 @@ pub(super) enum Fault<'a> {
         age_ms: u64,
         interval_s: u32,
     },
+    // The *archive* is the continuously saved binlog; a restore applies it to a *base*, a full backup.
     ArchiveWithoutBase(&'a ClusterBackups),
     ArchiveBehind {
         cluster: &'a ClusterBackups,

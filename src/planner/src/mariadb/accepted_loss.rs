@@ -64,6 +64,7 @@ fn position<'a>(view: &ClusterView<'a>, node: &'a NodeId) -> Result<&'a GtidSet,
         return member_position(view, node);
     }
     let report = view.report(node).ok_or(UnknownPosition::NeverReported(node))?;
+    // Registered: the report comes from the data directory whose incarnation is committed for this node.
     if !view.is_registered(report) {
         return Err(UnknownPosition::DirectoryLost(node));
     }

@@ -119,6 +119,7 @@ pub(crate) fn adjust(view: &ClusterView<'_>, draft: &mut Draft) {
     }
     if view.state.ack_set.is_empty() {
         if view.state.phase == Phase::Open {
+            // Protection means that commits wait for an acknowledgement.
             protection::restore(view, primary, draft);
         }
         return;
@@ -258,6 +259,7 @@ fn fault<'a>(view: &ClusterView<'a>, node: &'a NodeId) -> Option<RemovalCause<'a
     if let Some(local_change) = local_change.filter(|_| !is_only_acknowledger(view, node)) {
         return Some(RemovalCause::LocalChange(local_change));
     }
+    // Outdated: its server is older than the primary's, and another replica can acknowledge.
     if let Some(why) = outdated(view, node) {
         return Some(RemovalCause::Outdated(why));
     }

@@ -3,6 +3,9 @@
 //! Rule: a candidate is abandoned if it has failed, or if it is slow and another node is ready. [`super::elect`]
 //! likewise waits for a ready node. The role therefore never alternates between slow nodes, and a fault that all nodes
 //! share is retried in place.
+//!
+//! A data directory is *registered* once its incarnation is committed in Raft as its node's. A *voter* here is another
+//! supervisor that confirms the candidate's silence.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! The planner's explanations, as types: each variant is one case, and carries the facts about it.
 //!
 //! They borrow from the planner's inputs. Text fields are messages of agents, servers or operators, which are only
-//! passed on. `text` has the wording of each case, in a file of the same name.
+//! passed on. The module `text` has the wording of each case, in a file named like the one that defines the case.
 
 mod ackset;
 mod action;

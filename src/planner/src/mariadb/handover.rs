@@ -2,6 +2,9 @@
 //! that no router can reach.
 //!
 //! Each needs a target that passes the switchover precheck, and none begins during a pause (I19 in docs/protocol.md).
+//!
+//! A replica is *outdated* if it must not replicate from the primary: its server is older, and another replica can
+//! acknowledge.
 
 use std::iter::once;
 use std::time::Duration;

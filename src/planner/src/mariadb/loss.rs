@@ -35,6 +35,7 @@ pub fn loss_precheck(state: &State, observed: &Observations, now: Moment, node: 
     if let Some(primary) = state.primary.as_ref().filter(|primary| is_serving(primary)) {
         return Err(Refusal::PrimaryHasAllWrites(primary).into());
     }
+    // A node is *lost* if it is silent or down, has another data directory than the committed one, or does not vouch.
     if !is_lost(&view, node) {
         return Err(Refusal::NodeNotLost(node).into());
     }

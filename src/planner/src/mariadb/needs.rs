@@ -3,6 +3,9 @@
 //! Inputs: each node's report and persistent fault. Rule: divergence is conclusive. A replication error that means
 //! different data or history counts after a few retries; one about connections, locks or space never counts; any other
 //! counts after ten minutes. Repeated rebuilds of one node back off. Until then, the plan shows the deadline.
+//!
+//! A data directory is *registered* once its incarnation is committed in Raft. A node is *outdated* if its server
+//! version is older than the primary's, and *stuck* if its agent cannot carry out the order.
 
 use std::time::Duration;
 

@@ -3,6 +3,10 @@
 //! Rule: the epoch opens once the epoch row is acknowledged, an ack set member has it, and reads from the old primary
 //! are fenced. Invariants: clients are served only after the ack set is proven to work (I15 in docs/protocol.md), and
 //! with a strict read fence none still reads from the old primary (I9).
+//!
+//! Routers are *admitted by name* if Raft lists the ones that agents accept. A router *confirms* an epoch by reporting
+//! that it has closed all connections of earlier ones. A `Bounded` read fence does not wait, so readers of the old
+//! primary (`deposed`) may see data up to one lease old.
 
 use std::time::Duration;
 

@@ -2,6 +2,9 @@
 //!
 //! Rule: the primary is writable only in an open epoch. A replica is readable if it follows the primary with little lag
 //! or, while there is no working primary, has applied its relay log. Nodes in maintenance serve no replica reads.
+//!
+//! `standby` lists the replicas that serve no reads, and `deposed` is the previous primary. A node `is_registered` if
+//! it reports its committed incarnation, and has a `stall` if its disk has failed or its server hangs.
 
 use quorate_model::mariadb::{Admission, Endpoint, IoThread, Phase, Progress, ProxyState, RouteTable};
 use quorate_model::{Cause, NodeId};
@@ -25,6 +28,8 @@ pub(crate) fn table(view: &ClusterView<'_>) -> RouteTable {
         let primary = view.state.primary.as_ref().filter(|_| view.state.phase == phase);
         primary.and_then(endpoint)
     };
+    // If any router may connect, no failover waits for each to report that it has closed its older connections. A
+    // router may then leave that confirmation to its next regular report.
     let lazy_confirmation = view.state.routers == Admission::Any;
     let lost = is_failover_deferred(view);
     let (readers, mut standby): (Vec<_>, Vec<_>) = view.non_primaries().partition(|node| {

@@ -1,6 +1,8 @@
 //! Starting a cluster from an adopted data directory, the seed.
 //!
 //! The seed is copied to every empty node before the first epoch, so the first write is already protected.
+//!
+//! A data directory is *registered* if its incarnation is the one committed in Raft for its node.
 
 use std::collections::BTreeMap;
 

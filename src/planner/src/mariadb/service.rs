@@ -1,6 +1,9 @@
 //! Determines whether writes are blocked, and chooses the cause and the remedy.
 //!
 //! The result is shown to operators and used by the prechecks of their requests. No automatic action depends on it.
+//!
+//! A data directory is *registered* once its incarnation is committed in Raft as its node's. A *stall* is a hung
+//! server, or a disk that is full, failing or hung.
 
 use std::time::Duration;
 

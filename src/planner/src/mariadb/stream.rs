@@ -1,4 +1,7 @@
 //! Whether replicas receive from the primary, and so can acknowledge.
+//!
+//! A node is *stuck* if its agent cannot execute its order. `source_silence` is `None` if no replication stream is
+//! open.
 
 use std::time::Duration;
 

@@ -4,6 +4,9 @@
 //! counts at once. A reset link needs confirmation by the replicas or another supervisor. Silence needs a second
 //! supervisor, and also the replicas, stuck commits or all routers. Lost replication and a failed disk count too.
 //! Overload does not: the primary stays while replicas receive and a router may write.
+//!
+//! A *stream* is a replica's replication connection to the primary. A node's *registered* data directory is the one
+//! whose incarnation is committed in Raft.
 
 use std::time::Duration;
 

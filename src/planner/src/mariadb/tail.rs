@@ -4,6 +4,9 @@
 //! replicas received; without them it could not be elected while the replicas still apply them. It drops the
 //! transactions that no replica received, which would be errant. If its binlog is the only remaining copy, it keeps
 //! everything.
+//!
+//! A data directory is *registered* once its incarnation is committed in Raft as its node's. `HISTORY_DOMAIN` is the
+//! GTID domain of replicated writes.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! Derives each node's role and condition, for status output and dashboards.
+//!
+//! A node's *facts* are the last polled state of its running server. A *stall* is a failed disk or a hung server. A
+//! replica is *outdated* if its server is older than the primary's and another replica can acknowledge.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -2,6 +2,9 @@
 //!
 //! An agent's *silence* is the time since its last report. A *stream* is a replica's replication connection to the
 //! primary.
+//!
+//! A data directory is *registered* once its incarnation is committed in Raft for its node. A voter's *view* is its
+//! periodic report of its health and its connectivity to the agents.
 
 use std::time::Duration;
 

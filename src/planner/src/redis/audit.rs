@@ -2,6 +2,9 @@
 //!
 //! Inputs: only the committed record and the nodes' own replies. It shares no rule with the planner, so a defect there
 //! is refused here. Invariant: no automatic step breaks a rule listed in `Violation`.
+//!
+//! A `View` is one node's report on itself and on the other nodes. A `fix` job (`quorate redis fix`) permits failovers
+//! despite a pause or `repair: manual`.
 
 use quorate_model::cluster::Record;
 use quorate_model::redis::{NodeId, Observations, Policy, Redis, Step, View};

@@ -3,6 +3,9 @@
 //! Rule: running members that have lost contact meet again, empty servers replace lost nodes, stale node IDs are
 //! forgotten, and idle masters become replicas of masters that have none. Invariant: a node that owns slots or is the
 //! target of an open migration is never forgotten here.
+//!
+//! A `View` is what one node reported in a poll. `own_line` is its entry in its own `CLUSTER NODES`, and `peer_reports`
+//! are its entries in those of the other reachable nodes. `declared` is the number of configured servers.
 
 use quorate_model::redis::{NodeId, Role, Shard, Step, View};
 

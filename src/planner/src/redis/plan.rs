@@ -3,6 +3,9 @@
 //! Inputs: the committed record, a health report, and the other supervisors' votes. Rule: a repair is deferred, in this
 //! order, by `repair: manual` or a pause, by its grace period, by missing votes, and by a missing approval. Invariant:
 //! a step that loses data runs only after it is committed in the record.
+//!
+//! A *grace period* here is how long a finding must persist before it is repaired. A supervisor *votes* for a repair by
+//! proposing the same steps from its own poll. An *approval* is the commit of a step that loses data.
 
 use std::collections::BTreeSet;
 

@@ -111,6 +111,7 @@ pub(super) enum NodeProblem {
         address: String,
     },
     StaleId(NodeId),
+    /// A dead node that owns no slots and is not the target of a migration.
     DownAndSurplus(NamedNode),
     Down(NamedNode),
     DiskFilling {

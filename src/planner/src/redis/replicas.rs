@@ -2,6 +2,8 @@
 //!
 //! Rule: a replica that uses an outdated address is pointed at its master again. A master without a replica gets a
 //! spare one, but only from a shard that keeps another replica in sync.
+//!
+//! A *view* is one node's `INFO` and `CLUSTER NODES`; `peer_reports` are the other nodes' lines about a node.
 
 use quorate_model::redis::{NodeId, Observation, Shard, Step, View};
 

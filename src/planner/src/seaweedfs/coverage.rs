@@ -4,6 +4,8 @@
 //! slots for one on the others. The masters take up to 20 s to create a volume while they still list a hung server, so
 //! it is created in advance ([`plan_growth`]), or else without the masters ([`allocations`]). Invariant: neither takes the
 //! slots that are reserved for repairs.
+//!
+//! A `Placement` is a SeaweedFS replication setting, and `rules` gives the one for new data in each collection.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,7 +97,7 @@ pub fn plan_growth(topology: &Topology, policies: &Policies) -> Option<GrowReque
 /// buckets that seem empty, because the masters learn of the first objects only after some seconds.
 ///
 /// `topology` includes the unresponsive servers for as long as the filer rules count them. `reserved` slots stay free
-/// for repairs.
+/// for repairs. `fenced_volumes` may refuse writes, because their servers may have cached a stale list of the copies.
 pub(super) fn allocations(
     topology: &Topology,
     policies: &Policies,

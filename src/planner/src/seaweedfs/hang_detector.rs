@@ -7,6 +7,9 @@
 //! well.
 //!
 //! Invariant: this supervisor's own pings are never enough to fence a server or to count it as lost.
+//!
+//! The masters assign no writes to a *fenced* volume. `stale` holds the volumes for which servers may still have cached
+//! the former locations of the copies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

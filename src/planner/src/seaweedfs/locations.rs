@@ -57,7 +57,7 @@ impl StaleLocations {
         self.until.insert(volume, now.after(LOCATION_CACHE_TTL));
     }
 
-    /// Restores a committed fence. The cap bounds the effect of another supervisor's clock.
+    /// Restores a volume's remaining stale time from Raft. The cap bounds the effect of another supervisor's clock.
     pub(super) fn restore(&mut self, volume: VolumeId, left: Duration, now: Moment) {
         let until = self.until.get_or_insert_with(volume, || now);
         *until = now.after(left.min(LOCATION_CACHE_TTL)).max(*until);

@@ -1,4 +1,8 @@
 //! Validation and forecasts of operators' requests, shared by the REST API and the direct commands.
+//!
+//! A *policy* sets how many copies the volumes of a bucket or directory have. Its *rule* is the replication code
+//! (`Placement`, such as `010`) that the filers give to new data. A *forecast* is the predicted effect of a policy
+//! edit.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,7 @@
 //! The reasons for refusing an operator's request, and the warnings that accompany an accepted one.
+//!
+//! A *policy* sets the target and minimum number of copies for a bucket or directory. To *drain* a volume server is to
+//! move its copies to other servers.
 
 use quorate_model::seaweedfs::{FailureDomain, Placement, VolumeId};
 

@@ -1,5 +1,7 @@
 //! The parts of the router that all protocols share: configuration, the epoch state machine, connection tracking,
 //! holding, limits and links.
+//!
+//! `handover` passes the listening sockets to a new router process; it is unrelated to a primary's handover.
 
 pub mod balance;
 pub mod client_tls;

@@ -1,7 +1,6 @@
 //! Links to all supervisors, which deliver route tables and carry the router's reports.
 //!
-//! All links are treated equally. The router does not know the leader; the tables' issue order decides which one
-//! applies.
+//! All links are treated equally. The router does not know the leader; the table that was issued last applies.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -292,7 +291,7 @@ async fn receive(
     }
 }
 
-/// Sends the latest report whenever it is replaced. The state machine repeats it, so it also serves as the heartbeat.
+/// Sends the latest report whenever it is replaced. The router repeats it, so it also serves as the heartbeat.
 async fn send(
     mut to: WriteHalf<&mut TlsStream<TcpStream>>,
     reports: &mut watch::Receiver<Option<RouterReport>>,

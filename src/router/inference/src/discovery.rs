@@ -26,7 +26,7 @@ use crate::upstream::Upstream;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// CoreDNS's replicas cache an answer for 30 s by default, and meanwhile disagree.
 const STALE_FOR: Duration = Duration::from_secs(30);
-/// The addresses of one name.
+/// The maximum number of addresses used for one name.
 const ADDRESSES_MAX: usize = 256;
 
 /// The addresses of one name.

@@ -5,6 +5,8 @@
 //! buffered too, so the client sees only one attempt.
 //!
 //! A syncer *drains* its pod before it replaces a model: first of sequences and streams, then of all calls.
+//!
+//! A pod that is *ejected* gets no more calls. `Affinity` is the pod that a client connection prefers.
 
 use std::io;
 use std::net::SocketAddr;

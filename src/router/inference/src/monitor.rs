@@ -2,6 +2,9 @@
 //!
 //! The poll of the syncer (`RoutePoll`) carries this router's call counts, and confirms that it has drained the pod if
 //! the syncer requested that.
+//!
+//! A pod's *catalog* lists its loaded models, each with a `Policy` for retrying, routing and caching its calls. An
+//! upstream is *ejected* when the router has closed all its connections.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,4 +1,7 @@
 //! The state that the inference router's tasks share. `InferenceSide` is the `inference` section of the configuration.
+//!
+//! A *call* is one client request. `Affinity` ties a client connection to a pod, and is *bound* once the client has
+//! registered shared memory there. `Policy` has a model's routing rules, such as whether a call may run twice.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

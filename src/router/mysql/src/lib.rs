@@ -10,6 +10,7 @@ pub mod auth;
 pub(crate) mod backend;
 pub(crate) mod exchange;
 pub mod fleet;
+// Probes which other nodes this router can reach while the primary is unreachable.
 pub mod reach;
 pub(crate) mod recover;
 pub(crate) mod refusal;
@@ -18,6 +19,7 @@ pub(crate) mod session;
 pub mod split;
 pub(crate) mod sql;
 pub(crate) mod stats;
+// Detects that this router lost the supervisors during a failover.
 pub mod stranded;
 pub mod tunnel;
 pub(crate) mod wire;

@@ -31,7 +31,7 @@ struct Source {
 
 impl std::fmt::Debug for NodeCredentials {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Access")
+        f.debug_struct("NodeCredentials")
             .field("client", &self.client)
             .finish_non_exhaustive()
     }

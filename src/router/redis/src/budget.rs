@@ -1,7 +1,8 @@
 //! Limits on the bytes buffered for one client and for all of them.
 //!
-//! Each buffer holds a [`MemoryCharge`] on its client's [`MemoryAccount`]. Charges are rounded down, so small requests and replies write to no shared
-//! counter. Server connections are shared and cannot wait for one client; a client beyond a limit is evicted instead.
+//! Each buffer holds a [`MemoryCharge`] on its client's [`MemoryAccount`]. Charges are rounded down, so small
+//! requests and replies write to no shared counter. Server connections are shared and cannot wait for one client; a
+//! client beyond a limit is evicted instead.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicUsize;

@@ -2,7 +2,7 @@
 //!
 //! The topology is polled once a second. A redirection, a lost connection or a long silence requests an immediate poll,
 //! and the caller may wait for it. A late reply is forwarded only if a poll that began after the reply names the same
-//! master.
+//! master. A reply is *late* if it follows a long silence on its connection.
 
 mod migrations;
 mod watcher;

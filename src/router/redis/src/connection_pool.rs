@@ -5,6 +5,9 @@
 //! it. If there is no owner or the slot is torn, park the request and retry after each topology poll until its
 //! deadline. A *cache request*, one on the `redis.cache` listener, gets a fallback reply such as a miss instead.
 //! Invariant: requests for one slot that are routed by the same map keep their order.
+//!
+//! A `DurabilityRule` other than `Off` means that the request's listener replies to writes only after they are
+//! replicated. A node is *silent* if a reply from it is overdue or a connection to it recently failed.
 
 #![expect(
     clippy::result_large_err,

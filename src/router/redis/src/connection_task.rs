@@ -1,4 +1,7 @@
 //! The socket and reply queue of a `BackendConnection`, owned by its task.
+//!
+//! The *heartbeat* is the task's 100 ms timer. A master is *confirmed* by a new poll of the topology, which a second
+//! node must corroborate if one can be expected to answer.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -61,6 +61,7 @@ impl ReplyMerger {
     /// Stores one partial reply. The last one triggers the merged reply.
     pub(crate) fn deliver(&self, part: usize, reply: Reply<'_>) {
         let mut parts = self.parts.lock().unwrap_or_else(PoisonError::into_inner);
+        // An eviction means that the client must be disconnected for its memory use.
         if parts.charge.account().eviction().is_some() {
             parts.received.clear();
             return parts.charge.set(0);

@@ -30,6 +30,7 @@ pub(super) struct RejectedRequests(BTreeMap<usize, Vec<(RoutedRequest, Bytes)>>)
 
 impl RejectedRequests {
     /// As [`ConnectionPool::handle_reply`], unless the request was refused or comes behind one that was.
+    /// `replaced` means that the slot map no longer lists `responder` as a master.
     pub(super) fn handle_reply(
         &mut self,
         pool: &Arc<ConnectionPool>,
@@ -39,6 +40,7 @@ impl RejectedRequests {
         replaced: bool,
     ) {
         let refused = lacks_replicas(reply.bytes());
+        // `awaits_importer`: an `ASK` names a master whose replication barrier is not available yet.
         let must_wait = routed.must_wait(reply.bytes()) || pool.awaits_importer(&routed, reply.bytes());
         if !refused && !must_wait && self.0.is_empty() {
             return pool.handle_reply(routed, reply, responder, replaced);

@@ -53,7 +53,8 @@ impl Inner {
 /// A master that has executed writes of this client.
 #[derive(Debug)]
 struct Writer {
-    /// The node as it was at the first write. If its epoch has changed since, it may have been a replica meanwhile and
+    /// The node as it was at the first write. If its config epoch has changed since, it may have been a replica
+    /// meanwhile and
     /// lost writes.
     node: Arc<Node>,
     wait_status: WaitStatus,
@@ -168,6 +169,7 @@ impl ReplyQueue {
     /// Delivers the reply to the request `number`. Does nothing if that request is already answered.
     pub(crate) fn deliver(&self, number: u64, reply: Reply<'_>) {
         let mut inner = self.lock();
+        // An eviction means that the client must be disconnected for its memory use.
         if inner.charge.account().eviction().is_some() {
             return;
         }

@@ -2,6 +2,8 @@
 //!
 //! Rule: the object store (SeaweedFS) gets every request. A cached body is used if the store confirms that it is
 //! current, or if no gateway gives a usable response in time.
+//!
+//! A cached body is *trusted* if it was verified, or if it cannot be verified and a repair would evict it.
 
 use std::sync::Arc;
 use std::time::Duration;

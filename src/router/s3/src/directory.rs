@@ -3,7 +3,7 @@
 //! | Request | Gateway | Router |
 //! |---|---|---|
 //! | write `a` after `a/b` | an internal error, which would be retried for minutes | 409 |
-//! | write `a/b` after `a` | turns `a` into a directory | 409, unless `a` is an empty marker |
+//! | write `a/b` after `a` | turns `a` into a directory | 409, unless `a` is an empty object |
 //! | read the directory `a` | an empty object | 404 |
 
 use std::collections::BTreeMap;

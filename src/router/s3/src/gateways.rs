@@ -242,8 +242,8 @@ impl Gateways {
         self.all.iter().all(|gateway| gateway.is_failing_reads())
     }
 
-    /// Whether any paired gateway is old enough that lookups of new names can keep it from switching to a working
-    /// filer.
+    /// Whether any gateway with a known first filer is old enough that lookups of new names can keep it from switching
+    /// to a working filer.
     pub(super) fn may_avoid_filers(&self) -> bool {
         let is_old = |gateway: &Gateway| gateway.known().is_some_and(|it| !it.is_at_least(NOT_FOUND_FIXED_IN));
         self.filers.was_reached() && self.all.iter().any(|it| it.first_filer.is_some() && is_old(it))

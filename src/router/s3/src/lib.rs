@@ -9,7 +9,8 @@
 //!
 //! With `s3.cache`, some buckets' objects are also cached locally ([`cache`]).
 //!
-//! Start with [`hedged_request`], which has the retry rules and explains why an abandoned upload that is executed late does no harm.
+//! Start with `race`, which has the retry rules and explains why an abandoned upload that is executed late does no
+//! harm. A *sink* verifies a download against its `ETag` and writes it to the cache.
 //! The router holds no keys: signatures stay valid because nothing that they cover is changed.
 
 mod absence;

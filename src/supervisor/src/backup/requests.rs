@@ -1,4 +1,6 @@
 //! Checks an operator's job against the tier's state. `NewTier` is the restore of all clusters into a new deployment.
+//!
+//! An `Order` is the instruction to the backup worker: the tier's clusters and the jobs to run.
 
 use quorate_model::backup::{Backup, Order, Routine, Scope, Task};
 use quorate_model::cluster::EngineKind;

@@ -23,6 +23,7 @@ pub(super) struct Findings {
 
 impl Findings {
     pub(super) fn update(&mut self, cx: &Context<'_>, report: Option<&Report>) {
+        // `is_replicated`: the backups' record is in the Raft log, not only in this supervisor's memory.
         let problems = if cx.is_replicated {
             findings(cx.record, report, active(cx).is_some(), cx.unix)
         } else {

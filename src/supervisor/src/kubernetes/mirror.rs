@@ -1,5 +1,8 @@
 //! Publishes the leader's state to Kubernetes: role labels, events and the readiness of routers. Failover never waits
 //! for it.
+//!
+//! `Directory` lists the MariaDB clusters by id, and `Engines` has the handles of the Redis, SeaweedFS and backup
+//! controllers. A router is *silent* if it has not reported to this supervisor within `RouterReport::AGE_MAX`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -222,7 +225,7 @@ impl KubernetesPublisher {
         Ok(())
     }
 
-    /// Publishes new entries of a cluster's journal, its list of committed decisions. The journal buffers them while
+    /// Publishes new entries of `journal`, a cluster's log of committed events. That log buffers them while
     /// the API server is unavailable.
     async fn publish(
         &self,

@@ -146,6 +146,7 @@ async fn run_link(
     }
 }
 
+/// A view without a cluster id has only this supervisor's own health, and is sent as `Tier`.
 fn view_frame(view: VoterView) -> ToSupervisor {
     if view.cluster.as_str().is_empty() {
         ToSupervisor::Tier(view)

@@ -1,4 +1,6 @@
 //! The listener for links.
+//!
+//! The *core* is the supervisor's main event loop, which runs on `core_runtime`.
 
 use std::io;
 use std::sync::Arc;

@@ -170,6 +170,7 @@ fn is_from(peer: &PeerName, frame: &ToSupervisor) -> bool {
         ToSupervisor::SeaweedfsAgent(report) => (Role::Seaweedfs, report.node.as_str()),
         ToSupervisor::Backup(report) => (Role::Backup, report.worker.as_str()),
         ToSupervisor::Declarations(declarations) => (Role::Supervisor, declarations.voter.as_str()),
+        // Both report another supervisor's health; `Voter` adds its connectivity to a MariaDB cluster's agents.
         ToSupervisor::Voter(view) | ToSupervisor::Tier(view) => (Role::Supervisor, view.voter.as_str()),
     };
     role == peer.role && name == peer.name

@@ -5,6 +5,9 @@
 //! the set of lagging replicas and produces this supervisor's vote; the leader then starts the repairs that nothing
 //! holds back. Invariant: the latest poll is reassessed whenever the record or the leadership changes, so that no step
 //! is planned under an outdated record.
+//!
+//! `journal` commits the map and the events. An *incident* here is one problem with the steps that repaired it, and a
+//! *fix* is an operator's job that makes every possible repair.
 
 mod history;
 mod jobs;
@@ -123,6 +126,7 @@ impl Controller for RedisController {
                 generation,
             }) => self.observe(cx, observations, generation),
             Input::Observed(DriverReport::Migrated { done, left }) => self.jobs.progress(done, left),
+            // The record is now kept in Raft. `local` is the one that this supervisor had in memory until then.
             Input::Replicated { local } => self.unrecorded.extend(local.state.lagging.iter().cloned()),
             Input::RecordChanged | Input::LeadershipChanged => {
                 cx.agents.keys().for_each(|agent| self.order(cx, agent));

@@ -1,4 +1,7 @@
 //! The IO of one Redis Cluster: polls its nodes and dispatches the controller's actions.
+//!
+//! A node's *view* includes its list of the cluster's nodes. *Probes* are test writes and checks of the servers'
+//! settings, which run separately from the polls. `eligibility` lists the replicas that must not be promoted.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;

@@ -80,6 +80,7 @@ impl ApiError {
             Denied::UnknownNode { node } => Self::unknown("node", node.as_str()),
             Denied::Unknown { what, name } => Self::unknown(what, &name),
             Denied::Invalid { why, hint } => Self::new(ErrorCode::Invalid, why, hint),
+            // The committed log format cannot store this operation in Raft yet.
             Denied::NotReplicated => Self::new(
                 ErrorCode::FormatPending,
                 "this operation needs log format 3, which the supervisors do not write yet",

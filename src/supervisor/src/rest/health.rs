@@ -21,6 +21,8 @@ pub(super) async fn healthz() -> &'static str {
 #[utoipa::path(get, path = "/readyz", tag = "health", responses(
     (status = 200, body = str), (status = 503, body = quorate_api::rest::ErrorBody)))]
 pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, ApiError> {
+    // `tier()` is the state machine for decisions that belong to no cluster. `may_act` requires that a quorum has
+    // recently acknowledged this leader.
     let ready = api
         .inspect_all(|controllers, now| !controllers.tier().leads() || controllers.tier().may_act(now))
         .await?;

@@ -1,4 +1,7 @@
 //! The read-only endpoints.
+//!
+//! A `machine` is the state machine that controls one MariaDB cluster. A *restricted* caller has a token that is
+//! limited to some clusters.
 
 use std::sync::Arc;
 

@@ -1,4 +1,6 @@
 //! Operations on Redis Clusters. Each is planned against the live cluster and then runs as a job.
+//!
+//! A *runner* is the supervisor's task that manages one cluster and its jobs.
 
 use std::sync::Arc;
 
@@ -96,6 +98,7 @@ async fn rollback(
     State(api): State<Arc<Api>>,
     Body(body): Body<RedisRollbackRequest>,
 ) -> OperationAnswer {
+    // `offline` continues even if migrated keys read as missing until they are back.
     if body.offline && !body.dry_run {
         caller.require(AccessRole::Admin)?;
     }

@@ -29,6 +29,7 @@ pub(super) type OperationAnswer = Result<(StatusCode, Json<OperationReply>), Api
 /// A committed request, or the plan of a dry run.
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
+    /// The engine's answer: the log index, job and plan, as far as the request has them.
     pub(super) accepted: Accepted,
     /// The epoch afterwards; zero for engines other than MariaDB.
     pub(super) epoch: Epoch,

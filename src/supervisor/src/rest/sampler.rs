@@ -1,4 +1,6 @@
 //! The task that fills the [`History`](super::history::History).
+//!
+//! A *machine* is the state machine that supervises one MariaDB cluster. `vitals` are a cluster's availability and lag.
 
 use std::collections::BTreeMap;
 

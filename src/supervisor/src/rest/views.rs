@@ -1,4 +1,8 @@
 //! Converts model types to the API's response types.
+//!
+//! `Group` is a snapshot of the supervisors' Raft group, and a `Voter` is a state machine that exchanges health reports
+//! with the other supervisors. A node's data directory is *registered* once its incarnation is committed in Raft. A
+//! router is *admitted* once the supervisors allow it to connect through the agents.
 
 use std::time::Duration;
 
@@ -229,7 +233,7 @@ fn forecast(forecast: &Forecast, group: &Group) -> ForecastView {
         };
     }
     if let Some(why) = group.no_quorum_reason() {
-        // Full disks alone only make it uncertain.
+        // If only the supervisors' full disks put the quorum in doubt, a failover is uncertain, not impossible.
         let has_other_reason = group.only_disks_in_doubt && forecast.successor.is_none();
         return ForecastView {
             note: if has_other_reason {

@@ -58,6 +58,7 @@ impl<C: Controller> State<C> {
     fn context(&self, now: Moment) -> Context<'_, C> {
         let (commits, settings) = (&self.commits, &self.authority.settings);
         let leads = self.authority.may_act(now);
+        // `is_replicated`: the record is kept in Raft, and is no longer local.
         let committed = if commits.is_replicated { commits.record.index } else { 0 };
         Context {
             name: commits.name.as_str(),

@@ -1,4 +1,7 @@
 //! One cluster's record, and the queue of changes to it.
+//!
+//! `is_replicated` means that the record is kept in the Raft log; otherwise it is in this supervisor's memory, and
+//! changes apply at once. `Tier` is the whole state in Raft, and a *key* identifies one proposed command.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The IO side of a controller.
+//! The IO side of a controller, which is the state machine that makes the decisions for one cluster.
 
 use std::convert::Infallible;
 use std::time::Duration;

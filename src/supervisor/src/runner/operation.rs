@@ -1,4 +1,6 @@
 //! Plans operators' requests.
+//!
+//! A `Controller` makes the decisions for one cluster, without IO.
 
 use std::time::Duration;
 

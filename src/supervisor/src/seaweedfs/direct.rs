@@ -3,6 +3,9 @@
 //!
 //! A `Tail` check compares the ends of a copy's data and index files. A `Forecast` is the predicted effect of a policy
 //! edit.
+//!
+//! The *audit* checks planned repairs against the safety rules. `AntiEntropyState` tracks which copies are known to
+//! have the same objects.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};

@@ -1,5 +1,8 @@
 //! Runs the controller's actions. Each change to a server starts only after the leadership is confirmed, and is
 //! cancelled when the leadership ends.
+//!
+//! The *controller* makes the decisions without IO, and the *driver* does the IO for it. `Allocate` creates volumes
+//! directly on volume servers, whereas `Grow` asks the masters to create one.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;

@@ -1,4 +1,7 @@
 //! Stores which volumes exist, and keeps the masters supplied with unused ids and spare volumes.
+//!
+//! `view.listed` is the topology that the master reports. `view.usable` omits hung servers, and marks damage and full
+//! disks. `fences` has the time until which each volume whose copies moved takes no writes.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;

@@ -4,6 +4,10 @@
 //! Rule: a job only changes which steps are planned and permitted, so any leader can continue it from the record. It
 //! fails after two minutes without progress. Invariant: a scrub's checkpoint advances only once the corruption found so
 //! far is committed.
+//!
+//! In a view, `listed` is the topology as the masters report it, and `usable` omits hung servers. A step is
+//! *unconfirmed* until a survey shows its result. A volume is *unverified* if an earlier leader found a corrupt copy in
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

@@ -28,6 +28,7 @@ pub(super) struct EventRecorder {
 
 impl EventRecorder {
     pub(super) fn resume(&mut self, cx: &Context<'_>) {
+        // `is_replicated` means that the cluster's record is in the Raft log, and not only in memory.
         if cx.is_replicated {
             self.ongoing.resume(&cx.record.state.incidents);
         }
@@ -70,6 +71,7 @@ impl EventRecorder {
     ) {
         let found = findings.iter().map(|it| (it.code.clone(), it.problem.as_str()));
         let changes = self.ongoing.record(&found.collect(), is_complete, cx.now);
+        // `term` is set only on the leader.
         if cx.term.is_none() {
             return;
         }

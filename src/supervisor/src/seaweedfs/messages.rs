@@ -1,4 +1,7 @@
 //! The messages between the controller, its driver (which does the IO) and the API.
+//!
+//! A server is *listed* if it is in the leading master's lists, and *known* if the supervisor remembers it. The *admin
+//! lock* is the one that `lock` takes in `weed shell`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -144,7 +147,7 @@ pub struct ChangeReport {
     pub failed: Option<String>,
 }
 
-/// The state that a supervisor also keeps on its own disk, for the time before the record is replicated and for a
+/// The state that a supervisor also keeps on its own disk, for the time before the record is kept in Raft and for a
 /// downgrade.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LocalState {

@@ -1,4 +1,6 @@
 //! Polls the cluster. Each kind of poll has its own loop, so a call that hangs delays no other.
+//!
+//! A server is *listed* if it is in the leading master's lists, and *known* if the supervisor remembers it.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,8 @@
 //! Plans operators' requests. A dry run returns the same plan without the commit. A drain moves all volumes off a
 //! server.
+//!
+//! A *policy* sets how many copies a bucket's volumes have. `usable` is the surveyed topology without hung servers, and
+//! with damage and full disks marked.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! The servers of all roles for the status, including dead ones.
+//!
+//! `listed` is the topology as the leading master reports it, and `usable` omits its hung servers. A survey is
+//! *partial* while running servers have not registered with that master yet.
 
 use std::collections::{BTreeMap, BTreeSet};
 

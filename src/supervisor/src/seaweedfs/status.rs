@@ -2,6 +2,9 @@
 //!
 //! A `TroubleView` is the API's form of a finding, and `vitals` are the values for the graphs. A finding code that ends
 //! in `Unheard` means that those servers do not respond.
+//!
+//! *Frontends* are the masters, filers and gateways. The `listed` topology is the masters'; the `usable` one omits hung
+//! servers. `FilersNames` concerns the filers' metadata store.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

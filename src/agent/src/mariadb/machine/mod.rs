@@ -6,8 +6,8 @@
 //!
 //! Each module has one set of rules. The invariants are defined in docs/protocol.md.
 //!
-//! - `orders`: refuses an epoch below the promise, or an index below the highest seen in the epoch. The promise is on disk
-//!   before an order is executed (I2, I16).
+//! - `orders`: refuses an epoch below the promise, or a Raft index below the highest seen in the epoch. The promise is
+//!   on disk before an order is executed (I2, I16).
 //! - `boot`: starts the server behind the boot gate, salvages first, and kills it (I11).
 //! - `replica`: revocation and replication. A server that was primary in this boot is never demoted by SQL; it is killed and
 //!   restarted behind the gate (I12, I13).
@@ -118,8 +118,10 @@ pub struct Machine {
     /// The MEMORY tables that lack rows.
     memory_rows_missing: Option<Finding>,
     unknown_semi_sync_clients: UnknownSemiSyncClients,
+    /// The server settings that must be the same on every node, by name.
     shared_settings: BTreeMap<String, String>,
     data_bytes: u64,
+    /// The size of quarantined data directories that may be deleted when a rebuild needs the space.
     reclaimable_bytes: u64,
     version: Option<ServerVersion>,
     /// The deadline for the handover during a planned stop.

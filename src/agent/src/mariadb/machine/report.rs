@@ -2,6 +2,8 @@
 //!
 //! `facts` is the state last read from the server, and `boot` numbers its runs. A *step* is one SQL operation on it. A
 //! `Detached` server receives from no primary, and an `attached` one has started replicating.
+//!
+//! `durable` is the agent's state on disk, and `probes` are its test writes to the disk and the server.
 
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Intervals and limits. Longer ones cost time, never safety, except the lease's: it must not be longer than the
+/// Intervals and limits. Longer ones cost time, never safety, except `failsafe_ttl`: it must not be longer than the
 /// policy's `lease_ttl`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {

@@ -16,7 +16,8 @@ const COM_CHANGE_USER: u8 = 0x11;
 const MAX_PACKET_LEN: usize = 0xff_ffff;
 /// Size of a packet's header.
 const HEADER: usize = 4;
-/// A command up to this size is buffered, so that it can be refused without closing the connection. Half of the relay's buffer.
+/// A command up to this size is buffered, so that it can be refused without closing the connection. Half of the
+/// proxy's copy buffer.
 const BUFFERED_MAX: usize = 32 * 1024;
 /// Size of the capability flags at the start of the login packet.
 const CAPABILITIES: usize = 4;

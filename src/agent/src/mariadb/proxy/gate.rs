@@ -221,9 +221,9 @@ impl AdmissionGate {
         Ok(permit)
     }
 
-    /// Like [`AdmissionGate::admit`], but waits up to `max_wait` for the proxy to open. Replicas connect while the primary is
-    /// still being promoted, and routers may learn of an epoch before its primary does. Waiting means that their
-    /// handshakes are already done when the proxy opens.
+    /// Like [`AdmissionGate::admit`], but waits up to `max_wait` for the proxy to open. Replicas connect while the
+    /// primary is still being promoted, and routers may learn of an epoch before its primary does. Waiting means that
+    /// their handshakes are already done when the proxy opens.
     pub(super) async fn admit_within(
         self: &Arc<Self>,
         kind: ConnectionKind,
@@ -385,6 +385,7 @@ fn admits(proxy: &ProxyPolicy, kind: &ConnectionKind) -> Result<(), (RefusalCode
                 router: Some(router), ..
             },
         ) => {
+            // `admitted` has the routers that the supervisors allow to connect: a list of names, or any router.
             if proxy.admitted.admits(router) {
                 Ok(())
             } else {

@@ -1,4 +1,6 @@
 //! Inspects each client command as it streams to the server, and refuses those that disable replication.
+//!
+//! An *unlogged* command turns `sql_log_bin` off or selects the local GTID domain.
 
 use super::reader::packet;
 use crate::mariadb::durability::{CommitEffect, REFUSAL, Scanner};
@@ -26,7 +28,7 @@ pub(super) struct SentCommand {
     pub(super) unlogged: bool,
 }
 
-/// The command in transit, and the complete ones that the relay has not taken yet.
+/// The command in transit, and the complete ones that the proxy has not taken from `sent` yet.
 #[derive(Debug)]
 pub(super) struct Requests {
     scanner: Scanner,

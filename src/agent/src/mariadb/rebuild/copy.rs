@@ -55,6 +55,7 @@ pub(super) async fn copy(
         node: job.source.clone(),
         address: job.source_address.clone(),
     };
+    // `Backup` requests a copy of the donor's data, whatever its role and epoch.
     let purpose = Purpose::Backup {
         node: dial_context.node.clone(),
     };

@@ -5,6 +5,8 @@
 //! marked as deletable only if it is known to have no unique transactions.
 //!
 //! The *donor* is the node whose data is copied. *Lost* transactions are those that only the old directory has.
+//! `Adoption` here is the trial start that sets the copy's GTID position, not the import of an existing server. `state`
+//! is the donor's binlog state, as a GTID set.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -36,7 +38,7 @@ use crate::mariadb::machine::{self, Event, RebuildJob};
 use crate::mariadb::server::ServerContext;
 use quorate_api::chain;
 
-/// The initial delay between attempts, and below it the maximum.
+/// The initial and the maximum delay between attempts.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
 /// How often progress is reported.

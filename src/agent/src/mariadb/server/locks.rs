@@ -1,4 +1,6 @@
 //! Reports the session whose lock blocks commits, and kills sessions whose locks block the applier during a failover.
+//!
+//! Both conditions are read from `context.snapshot`, which is updated with each report of the agent's state machine.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,6 +2,8 @@
 //!
 //! An *observation* is one read of the server's state, a *step* is an SQL operation that the state machine requests,
 //! and a *probe* is a test write.
+//!
+//! `Durability` keeps clients from seeing OK for a write that no replica has, where semi-sync does not ensure that.
 
 mod applier_lag;
 mod binlog;

@@ -3,6 +3,8 @@
 //! Rule: a restarted replica applies in `IDEMPOTENT` mode until it has caught up and copied the rows from the primary.
 //! A server that is promoted before that empties the tables on all nodes. If anything but the agent enables that mode
 //! on a replica, the data is marked as diverged.
+//!
+//! `context.snapshot` is in-memory state that the agent's tasks share.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -122,6 +122,7 @@ impl Worker {
     async fn prepare_applier(&mut self) {
         let context = self.context.clone();
         if let Ok(session) = self.session().await {
+            // `refill` restores the rows of MEMORY tables, which a restart loses.
             refill::begin(&context, session).await;
             if let Err(error) = clear_before_start(session, QUERY_TIMEOUT).await {
                 tracing::warn!(error = %chain(&error), "a filter may leave out what the primary does");

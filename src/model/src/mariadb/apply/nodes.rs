@@ -1,4 +1,6 @@
 //! Nodes: their declaration, maintenance mode, data directories and rebuilds.
+//!
+//! To *register* a node is to record the incarnation of its data directory and its `server_id`.
 
 use crate::mariadb::state::NodeRecord;
 use crate::mariadb::{ClusterSpec, EventKind, PLANNER, Pause, Phase, Rebuild, State};
@@ -39,6 +41,7 @@ impl State {
             self.maintenance.remove(node);
             return Ok((EventKind::MaintenanceEnded, format!("{node} left maintenance: {why}")));
         }
+        // `Pause` only records who requested the maintenance, why and when. The cluster is not paused.
         let request = Pause {
             by: command.by.clone(),
             why: why.to_owned(),

@@ -17,6 +17,7 @@ pub(crate) enum RemovalCause<'a> {
     DirectoryReplaced,
     Undeclared,
     LocalChange(&'a str),
+    // Its server is older than the primary's.
     Outdated(VersionConflict<'a>),
     Stuck(Stall<'a>),
     CannotVouch,
@@ -31,6 +32,7 @@ pub(crate) enum JoinWait<'a> {
     RebuildEnd,
     WritableDisk(Stall<'a>),
     ServerResponse(Stall<'a>),
+    // The incarnation of its data directory must be committed to Raft.
     Registration(&'a NodeId),
     Stream(&'a NodeId),
     SteadyStream(&'a NodeId),

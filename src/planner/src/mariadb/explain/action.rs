@@ -1,4 +1,7 @@
 //! The actions that a plan can defer.
+//!
+//! `Registration` commits a data directory's incarnation to Raft. `RouterRemoval` drops absent routers from those that
+//! agents accept; its `Admission` is what remains. A *silent* node or router sends no reports.
 
 use std::time::Duration;
 

@@ -23,6 +23,8 @@ pub(crate) enum Blocker<'a> {
     PrimaryNotServing(&'a NodeId, NodeNote<'a>),
     PrimaryStuck(&'a NodeId, Stall<'a>),
     PrimaryWaitsAfterFullDisk(&'a NodeId, &'a Finding),
+    // Only this replica receives the binlog, and its acknowledgements are not accepted because it was about to leave
+    // the ack set.
     OnlyReceiverDisconnected(&'a NodeId),
     CommitsStuck(Duration, &'a NodeId),
     AllReplicasMissing {

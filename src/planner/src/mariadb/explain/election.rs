@@ -1,4 +1,8 @@
 //! Why an epoch cannot begin, or a node cannot be elected.
+//!
+//! A data directory is *registered* once its incarnation is committed in Raft. A *member* is a node of the ack set.
+//! `min_position` is what a candidate must have received to hold every acknowledged write. *Consent* is an operator's
+//! acceptance that a lost node's writes are given up.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! The observations and causes that are recorded in the Raft log.
+//!
+//! A *stream* is a replica's replication connection. A router *confirms* an epoch by reporting that it has no
+//! connection of an earlier one left.
 
 use std::time::Duration;
 

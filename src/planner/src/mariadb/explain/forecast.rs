@@ -1,4 +1,8 @@
 //! The expected outcome of a failover.
+//!
+//! An *acknowledger* is a replica that would acknowledge the successor's commits, and a *member* is a node in the ack
+//! set. To *open* is to begin serving clients as the primary. A *safety proof* shows that a candidate has every
+//! acknowledged write.
 
 use std::time::Duration;
 

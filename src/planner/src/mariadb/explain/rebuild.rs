@@ -1,4 +1,7 @@
 //! Why a node is rebuilt, and what a rebuild waits for.
+//!
+//! A data directory is *registered* if its incarnation is the one committed in Raft for its node. A *foreign seed* is
+//! data that was adopted after the cluster started.
 
 use std::time::Duration;
 

@@ -19,11 +19,13 @@ pub(crate) enum Refusal<'a> {
     TargetInMaintenance(&'a NodeId),
     TargetHasPriorityZero(&'a NodeId),
     TargetIneligible(IneligibleTarget<'a>),
+    // The finding names a lock that blocks the target's applier.
     TargetLocked(IneligibleTarget<'a>, &'a Finding),
     NoTarget(Vec<IneligibleTarget<'a>>),
     PrimaryNotServing(&'a NodeId),
     PrimarySilent(&'a NodeId, Duration),
     NodeNotDeclared(&'a NodeId),
+    // The format version of the supervisors' Raft log does not support the request.
     LogFormatTooOld(u32),
     AlreadyInMaintenance(&'a NodeId),
     NotInMaintenance(&'a NodeId),
@@ -44,6 +46,7 @@ pub(crate) enum Refusal<'a> {
     CannotOpenAlone(NoStandaloneSource<'a>),
     NoWorkingPrimary(NoStandaloneSource<'a>),
     RebuildOfPrimary(&'a NodeId),
+    // Without the node to rebuild, no replica could acknowledge commits.
     LastAcknowledger(RebuildWait<'a>),
     NodeAbsent(&'a NodeId, Duration),
     NoSource(Vec<IneligibleSource<'a>>),

@@ -1,4 +1,7 @@
 //! The text of the types in `explain::election`.
+//!
+//! A data directory is *registered* once its incarnation is committed in Raft. A *member* is a node of the ack set.
+//! `min_position` is what a candidate must have received to hold every acknowledged write.
 
 use std::fmt::{self, Display, Formatter};
 

@@ -1,4 +1,7 @@
 //! The text of the types in `explain::evidence`.
+//!
+//! A *stream* is a replica's replication connection. A *bounded* read fence does not wait for the old primary's
+//! readers.
 
 use std::fmt::{self, Display, Formatter};
 

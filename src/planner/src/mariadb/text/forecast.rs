@@ -1,4 +1,7 @@
 //! The text of the types in `explain::forecast`.
+//!
+//! A *forecast* is the expected outcome of losing the primary's machine now. An *acknowledger* is a replica that would
+//! send the next primary its semi-sync acknowledgements, and a *member* belongs to the ack set.
 
 use std::fmt::{self, Display, Formatter};
 

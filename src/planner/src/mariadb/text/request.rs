@@ -1,4 +1,6 @@
 //! The text of the types in `explain::request`.
+//!
+//! A data directory is *registered* if its incarnation is the one committed for its node.
 
 use std::fmt::{self, Display, Formatter};
 

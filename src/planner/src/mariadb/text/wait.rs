@@ -1,4 +1,7 @@
 //! The text of the types in `explain::wait`.
+//!
+//! A router is *admitted* while agents accept its connections. A *safety proof* shows that an election loses no
+//! acknowledged write.
 
 use std::fmt::{self, Display, Formatter};
 

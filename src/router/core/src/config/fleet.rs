@@ -1,4 +1,4 @@
-//! Settings of the splitting listener: read routing and connection pooling.
+//! Settings of the read/write splitting port (`rw`): read routing and connection pooling.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
 //! Gets a server connection for a session: a pooled one that matches its account, or a new one.
+//!
+//! An ended epoch *drains* as its connections close; an `epoch_guard` counts a connection until it is dropped.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};

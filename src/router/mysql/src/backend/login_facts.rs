@@ -9,7 +9,7 @@ use super::pooled::Backend;
 use crate::session::defaults::SessionDefaults;
 use crate::wire::checksum::Checksum;
 
-/// The position in the router's GTID domain; negative if a role is enabled.
+/// The binlog's sequence number in GTID domain 0, the replicated one; negative if a role is enabled.
 const POSITION: &str = "CONCAT(IF(CURRENT_ROLE() IS NULL,'','-'),SUBSTRING_INDEX(SUBSTRING_INDEX(SUBSTRING_INDEX(\
                         CONCAT(',',@@GLOBAL.gtid_binlog_pos),',0-',-1),',',1),'-',-1))";
 /// `ER_MUST_CHANGE_PASSWORD`.

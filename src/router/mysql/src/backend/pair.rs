@@ -1,4 +1,7 @@
 //! The connections of one session: at most one to the primary and one to a replica.
+//!
+//! The *registry entry* (`SessionInfo`) is the status that other sessions can see, for example to run `KILL`. *Logged
+//! statements* are those of the open transaction that the router keeps for a replay.
 
 use std::future::pending;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! A connection through a node's agent, with its slot in the pool.
+//!
+//! An epoch is *drained* once all of its connections are closed. `Role` is whether the session has enabled a SQL role.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,4 +1,6 @@
 //! Why an exchange or a session ends early.
+//!
+//! An *exchange* is one command from a client to one server, and its reply.
 
 use std::io;
 

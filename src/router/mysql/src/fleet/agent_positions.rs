@@ -1,4 +1,6 @@
 //! Position requests to one node's agent. Sessions that arrived before a request was sent share its reply.
+//!
+//! A *position* is a GTID sequence number: the last one that a primary has committed or a replica has received.
 
 use std::fmt;
 use std::time::Duration;
@@ -84,6 +86,7 @@ impl State {
         };
         match router_identity.positions(endpoint, epoch, access).await {
             Ok(Admitted::ToAgent(stream)) => self.stream = Some(stream),
+            // An older agent treats the request as a client's, and connects it to MariaDB.
             Ok(Admitted::ToServer(_)) => self.unsupported = true,
             Err(error) => tracing::debug!(node = %endpoint.node, %error, "cannot connect for a position request"),
         }

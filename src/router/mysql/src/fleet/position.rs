@@ -1,4 +1,6 @@
 //! The monitor's queries, and the parsing of their results. No I/O.
+//!
+//! The *heartbeat* is a row to which the primary's agent periodically writes its epoch and clock.
 
 use std::sync::LazyLock;
 

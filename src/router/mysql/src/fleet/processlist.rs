@@ -1,4 +1,4 @@
-//! One process list and one space of ids for all servers. Pure.
+//! One process list and one space of ids for all servers. No I/O.
 //!
 //! | ids | name |
 //! |---|---|

@@ -6,6 +6,8 @@
 //! committed if its marker is in that epoch and on a replica. It is not committed if the binlog has neither its marker
 //! nor an ambiguous event group, one that could contain the write without the marker. Invariant: `Committed` implies
 //! durable, and `NotCommitted` implies that the write can never commit.
+//!
+//! Each epoch has its own block of GTID sequence numbers. A *tally* counts the rows that a statement has in the binlog.
 
 use std::io;
 

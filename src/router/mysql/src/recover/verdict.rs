@@ -25,7 +25,7 @@ pub(crate) enum LookupKind {
 pub(crate) struct OutcomeQuery {
     /// The key from which the session's marker is derived.
     pub(crate) key: Key,
-    /// The highest sequence number that the router had seen, from any session, when it sent the statement.
+    /// The highest GTID sequence number that the router had seen, from any session, when it sent the statement.
     pub(crate) after: u64,
     /// The kind of write.
     pub(crate) kind: LookupKind,

@@ -71,7 +71,7 @@ pub(crate) struct RoutingHints {
     pub(crate) max_lag: Option<Duration>,
     /// The causal level.
     pub(crate) causal: Option<Causal>,
-    /// A sequence number that the read must see.
+    /// A GTID sequence number that the read must see.
     pub(crate) causal_position: Option<u64>,
 }
 
@@ -102,6 +102,7 @@ pub(crate) struct StatementProfile {
     pub(crate) effect: Effect,
     /// How it appears in the binlog when it has a marker.
     pub(crate) binlog_form: BinlogForm,
+    // Flags for its effects and dependencies other than tables.
     pub(crate) facts: Facts,
     /// See [`Classification::accesses_data`].
     pub(crate) reads_data: bool,
@@ -111,7 +112,7 @@ pub(crate) struct StatementProfile {
     pub(crate) read_only: bool,
     /// Its handling inside a read-only transaction on a replica.
     pub(crate) in_read_only_transaction: InReadOnlyTransaction,
-    /// `KILL` by the router's ids.
+    /// A `KILL`, which names a connection by the id that the router gave it.
     pub(crate) is_kill: bool,
     /// The connection-scoped resource that it acquires or releases.
     pub(crate) resource_change: ResourceChange,

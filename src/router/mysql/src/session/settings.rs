@@ -1,4 +1,8 @@
-//! The part of an [`StateUpdate`] that records settings in the journal, from the server's report and from the statement's text.
+//! The part of a [`StateUpdate`] that records settings in the journal, from the server's report and from the
+//! statement's text.
+//!
+//! A `Constant` variable keeps its value until it is set again. A *volatile* one, such as `timestamp` or `insert_id`,
+//! changes by itself. The *causal position* is the sequence number that the session's causal reads wait for.
 
 use super::backend_state::{READ_ONLY, ROLE_KEY, Role};
 use super::journal::{changes_results, set_variable};

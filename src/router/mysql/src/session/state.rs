@@ -1,4 +1,7 @@
 //! The session state that persists between commands.
+//!
+//! *Resources* belong to one server connection, such as user locks and open handlers. *Conditions* are the warnings and
+//! errors of the previous statement.
 
 use std::sync::Arc;
 
@@ -61,7 +64,7 @@ pub(crate) struct SessionState {
     pub(crate) last_replica_switch: Option<Moment>,
     /// Where a cursor is open, or long data waits for its execution.
     pub(crate) cursor_server_role: Option<ServerRole>,
-    /// Prepended to every write that can be found in the binlog by it.
+    /// Prepended to writes, so that they can be found in the binlog.
     pub(crate) marker: Marker,
     /// Proves that a marker is this session's.
     pub(crate) marker_key: Key,

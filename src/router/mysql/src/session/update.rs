@@ -1,4 +1,7 @@
 //! Applies a complete reply to the session's state.
+//!
+//! `Role` is whether the connection has enabled a SQL role, and `ServerRole` whether its server is the primary. `Facts`
+//! are flags that the router derives from a statement's text.
 
 use super::backend_state::{BackendState, Role};
 use super::diagnostics::Diagnostics;

@@ -1,4 +1,7 @@
 //! Enforces a read's consistency level. The decisions are in `session/consistency.rs`; see docs/decisions/read-consistency.md.
+//!
+//! To *attach* a server is to give the session a connection to it. `grace` is how long a read waits for a failover to
+//! finish, and a *standby* is a node that serves no reads.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -164,8 +167,8 @@ impl ReadRouter<'_> {
         (Arc::ptr_eq(newest, &attached) || self.attach_replica(newest, view.epoch).await).then_some(received)
     }
 
-    /// Before a snapshot read on the primary: waits until it has committed what the session saw on a replica. Writes need no wait,
-    /// because they block on the row locks of a pending commit.
+    /// Before a snapshot read on the primary: waits until it has committed what the session saw on a replica. Writes
+    /// need no wait, because they block on the row locks of a pending commit.
     pub(super) async fn await_primary(self, server_role: ServerRole, request: &Request) {
         let (ServerRole::Primary, Some(since)) = (server_role, self.state.read_history.ahead_of_primary) else {
             return;
@@ -195,7 +198,8 @@ impl ReadRouter<'_> {
         self.state.read_history.ahead_of_primary = None;
     }
 
-    /// After a reply, records what the session has seen and how long the statement took beside `others`.
+    /// After a reply, records what the session has seen and how long the statement took. `others` counts the
+    /// statements that ran on the server at the same time.
     pub(super) fn record_reply(
         self,
         request: &Request,

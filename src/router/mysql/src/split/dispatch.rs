@@ -3,6 +3,9 @@
 //! Each of at most `ATTEMPTS_MAX` attempts routes the request, attaches a server and runs the exchange. A read that a
 //! replica cannot serve normally moves to the primary. After a lost connection, `Session::recover` decides whether to
 //! retry.
+//!
+//! A request's `profile` has its routing requirements, and `facts` is a bit set of its effects. An *exchange* sends one
+//! command and relays its reply. A `wait` is the GTID sequence number that a replica must apply before the read runs.
 
 use std::time::Duration;
 

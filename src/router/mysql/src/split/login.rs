@@ -1,4 +1,7 @@
 //! Initialises a session's state at login, COM_CHANGE_USER and COM_RESET_CONNECTION.
+//!
+//! A *privilege version* identifies the grants with which a connection logged in: their hash, and a GTID sequence
+//! number at or before which they last changed.
 
 use std::sync::Arc;
 

@@ -7,6 +7,9 @@
 //!                     release                                 exchange ─► update ─► follow_up
 //! ```
 //! This module only coordinates. State and decisions are in `session/`, connections in `backend/`, and the protocol in `exchange/`.
+//!
+//! `local` has the statements that the router answers itself, and `follow_up` the router's own query after a reply.
+//! *Hidden writes* are those that a statement's text does not show, such as a stored function's behind a view.
 
 mod attach;
 mod commands;

@@ -31,7 +31,7 @@ pub(super) async fn look_up(
 ) -> Result<NextStep, SessionEnd> {
     let (listener, epoch) = (session.listener.clone(), outcome_query.epoch);
     let mut lookup = pin!(async { after_verdict(resolution, listener.resolver.resolve(outcome_query).await) });
-    // A pinned session ends here and needs no other server.
+    // A session with an essential pin, whose state it cannot continue without, ends here and needs no other server.
     let mut hold_guard = session
         .state
         .pins

@@ -1,4 +1,7 @@
 //! The prepared statement commands. The client sees the router's statement ids; each server has its own.
+//!
+//! A statement's *profile* is its routing requirements and effects, and its *placement* is the servers on which it may
+//! run. Its *server state* is an open cursor or long data.
 
 use bytes::Bytes;
 

@@ -71,6 +71,7 @@ pub(super) async fn replay<S: Stream>(
     state.transaction = Some(log);
     result?;
     closed.into_iter().for_each(|id| connection.state.close_statement(id));
+    // `LAST_INSERT_ID()` was known only to the lost server. After the replay, the new server has it.
     if state.last_insert_id.freshness == Freshness::Lost {
         state.last_insert_id.freshness = Freshness::OnServer;
     }
@@ -99,6 +100,7 @@ impl<S: Stream> Replay<'_, S> {
             };
             log.verify(index, checksum).map_err(ReplayError::Failed)?;
         }
+        // `TRACKING` sets the `session_track_*` variables that the router needs, which the client may have changed.
         if statements
             .iter()
             .any(|it| mentions_tracking(logged_text(self.state, &it.command)))

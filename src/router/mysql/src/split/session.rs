@@ -1,4 +1,6 @@
 //! A session's main loop: it waits for a command, runs it, and watches the connections in between.
+//!
+//! The *registry* lists all client sessions, for `KILL` and `SHOW QUORATE SESSIONS`; `info` is this session's entry.
 
 use std::pin::Pin;
 use std::sync::Arc;

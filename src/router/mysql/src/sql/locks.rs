@@ -1,4 +1,6 @@
 //! Classifies statements about user locks, handlers and XA transactions whose effect is evident from their text.
+//!
+//! `Scan` collects a statement's `Facts`: flags for the effects and dependencies that its text shows.
 
 use super::decision::{Decision, UNKNOWN};
 use super::lex::{Dialect, Kind, Lexer};

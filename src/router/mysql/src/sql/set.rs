@@ -1,4 +1,7 @@
 //! Parses a `SET` statement into its assignments.
+//!
+//! `@quorate_token` is a GTID from `SHOW QUORATE TOKEN`, with which a client makes its reads see another session's
+//! write.
 
 mod journal;
 pub(crate) mod values;

@@ -60,7 +60,7 @@ impl ClientOutput {
 
     /// Fills `out` with the output after the first `written` bytes, and returns the number of slices filled.
     ///
-    /// `buffer` is the caller's buffer, as `advance` left it.
+    /// `buffer` is the caller's buffer, as the reply parser left it.
     pub(crate) fn slices<'a>(&'a self, buffer: &'a [u8], written: usize, out: &mut [IoSlice<'a>]) -> usize {
         let mut skip = written;
         let mut filled = 0_usize;

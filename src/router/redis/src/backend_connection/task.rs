@@ -115,6 +115,7 @@ impl BackendConnection {
         loop {
             match pause {
                 Interruption::Ended(why) => return why,
+                // An importer is a new master that is getting its first slots.
                 Interruption::ConfirmRole if self.purpose.role == Role::Importer => {
                     if !pool.cluster.may_import(&self.node).await {
                         return ConnectionLoss::Replaced;

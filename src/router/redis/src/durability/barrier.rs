@@ -17,7 +17,7 @@ use crate::wire::compose::error;
 
 const REPLACED: &str = "it was lost or replaced before a replica confirmed it";
 
-/// The masters that admit replicated writes, by address.
+/// The barriers of the masters that accept writes whose replies wait for replication, by address.
 pub(crate) type ReplicationBarriers = BTreeMap<String, Arc<ReplicationBarrier>>;
 
 /// The withheld replies of one master under one replication ID. Each client's limit on unanswered requests and

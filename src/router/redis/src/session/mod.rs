@@ -223,6 +223,7 @@ impl Session {
             }
             Some(deadlines) => {
                 deadlines.wait = redis_config.cache_wait();
+                // The timeout of conditional writes and invalidations, whose success is never simulated.
                 deadlines.strict_wait = redis_config.wait().max(deadlines.wait);
                 (cache, redis_config.cache_replica_reads)
             }

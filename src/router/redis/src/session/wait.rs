@@ -68,6 +68,7 @@ impl Session {
         let writers = self.replies.writers();
         let counts = writers.iter().map(|(node, wait_status)| async move {
             match wait_status {
+                // `Never`: the master was replaced, so its writes can never be confirmed.
                 WaitStatus::Never => Err(ConnectionLoss::Replaced),
                 WaitStatus::Unconfirmed | WaitStatus::Confirmed => self.count_replicas(node, wanted).await,
             }
@@ -153,6 +154,7 @@ impl Session {
                 || (left.is_zero() && (readings > IMMEDIATE_READINGS || waited > BLOCK_ON_MASTER_AFTER))
             {
                 if replicas > 0 && waited > CONFIRM_AFTER {
+                    // Checks with a new topology poll that the node is still a master.
                     self.confirm(node).await?;
                 }
                 if !is_blocked {

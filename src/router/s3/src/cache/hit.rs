@@ -1,4 +1,7 @@
 //! Answers a request from cached entries.
+//!
+//! An entry is *trusted* if its body is verified, or if it cannot be verified but a repair in its bucket would evict
+//! it. An `Extent` is a byte range together with the size of the whole object.
 
 use std::fs::File;
 use std::io;

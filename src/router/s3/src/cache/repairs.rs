@@ -2,6 +2,8 @@
 //!
 //! A repair changes the bucket's marker file in the filers. Each entry records the marker that was current before it was read, so a
 //! router also notices repairs that happened while it was down.
+//!
+//! Content is *unverified* if it has not been checked against its `ETag`.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -86,6 +86,7 @@ impl Machine {
     pub(super) fn preview_maintenance(&self, now: Moment, node: &NodeId, on: bool) -> Result<Vec<String>, Denied> {
         self.must_be_declared(node)?;
         if !self.state.supports_maintenance() {
+            // `NotReplicated`: the Raft log does not use the format that this operation needs yet.
             return Err(Denied::NotReplicated);
         }
         quorate_planner::maintenance_precheck(&self.state, &self.observed, now, node, on).map_err(precheck_denial)

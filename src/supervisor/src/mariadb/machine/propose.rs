@@ -51,6 +51,8 @@ impl Machine {
         if urgent.is_none() && (self.propose_queued(now, effects) || self.end_pause(now, effects)) {
             return;
         }
+        // A *readmission* is a log entry that lets a member acknowledge again after its removal from the ack set was
+        // cancelled: the ack set in the primary's order may grow only with a new log index.
         if let Some(change) = changes.first().filter(|change| self.is_due(change)) {
             self.propose(now, PLANNER, change.clone(), None, effects);
         } else if let Some(change) = self.readmission(&plan.orders) {

@@ -1,5 +1,8 @@
 //! Commits a cluster's map (its nodes, slots and recent repairs), and the events for its takeovers, repairs and
 //! outages. No repair waits for these commits.
+//!
+//! An `Incident` here is one repair or observed takeover. `cx.is_replicated` means that the cluster's record is in the
+//! Raft log, and not only in this supervisor's memory.
 
 use std::time::Duration;
 

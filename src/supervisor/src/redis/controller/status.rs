@@ -1,5 +1,7 @@
 //! A Redis Cluster as the API shows it. A `TroubleView` is the API's form of a finding, and a `VitalsView` has the
 //! values for the graphs.
+//!
+//! The *map* is the cluster topology that is committed in Raft. An `Incident` here is a past repair or takeover.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

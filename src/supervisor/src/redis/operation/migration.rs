@@ -1,4 +1,7 @@
 //! Migrates slots while clients are served. It plans again after each round, because masters may fail meanwhile.
+//!
+//! A `Session` is one operation's access to the cluster. Its `host` receives the progress messages, and its `seeds` are
+//! the addresses at which a poll starts.
 
 use quorate_api::chain;
 use quorate_model::redis::{HealthReport, Observations, Policy, SlotMigration};

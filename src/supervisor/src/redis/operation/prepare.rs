@@ -256,6 +256,7 @@ impl Snapshot<'_> {
 
     async fn remove(&self, request: &RedisRemoveRequest) -> Result<Preview, OperationError> {
         let node = self.node(&request.node).await?;
+        // To vacate a master is to migrate all its slots to other masters.
         if !needs_vacating(&self.observations, &node) {
             let steps = planner::plan_removal(&self.observations, &node).map_err(OperationError::refused)?;
             let warning = last_replica_warning(&self.report, &node);

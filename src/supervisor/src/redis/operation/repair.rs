@@ -76,6 +76,8 @@ pub async fn repair(session: &mut Session<'_>, policy: Policy) -> Result<(Health
 }
 
 fn is_repaired_here(session: &Session<'_>, finding: &RedisFinding) -> bool {
+    // `supervision` is set when this runs as a supervisor's job instead of in the CLI. Failovers are then left to the
+    // controller, the supervisor's automatic repair loop.
     let is_left_to_controller = session.supervision.is_some() && finding.steps().iter().any(Step::is_failover);
     !finding.steps().is_empty() && !is_left_to_controller
 }

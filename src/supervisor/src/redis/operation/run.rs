@@ -1,4 +1,8 @@
 //! Brings a cluster to the state that a task describes.
+//!
+//! A *task* is the goal of an operator's job, and the `Session` is that operation's access to the cluster. The
+//! *migration lock* lets only one slot migration run at a time. In an *offline* rollback, migrated keys read as missing
+//! until they are back.
 
 use quorate_api::chain;
 use quorate_model::redis::{HealthReport, NodeId, Observations, Policy, SlotMigration, Step, Task};

@@ -1,5 +1,8 @@
 //! Assembles the findings of `quorate doctor` from the agents' reports, the supervisors' health and the status. The
 //! `known` module derives those that follow from the status.
+//!
+//! A `machine` is a cluster's or the tier's state machine, and `Group` is the state of the supervisors' Raft group. The
+//! *forecast* is the expected outcome if the primary's host were lost now.
 
 use std::cmp::Reverse;
 

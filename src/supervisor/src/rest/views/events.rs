@@ -85,7 +85,7 @@ fn merge(journals: &[Journal<'_>], after: Option<u64>, limit: usize) -> EventPag
 }
 
 fn event(entry: &EventLogEntry, cluster: Option<&ClusterRef>) -> EventView {
-    // The log stores an event of the tier with its first MariaDB cluster.
+    // Inference events belong to no cluster, but the log stores them with the first MariaDB cluster.
     let cluster = cluster.filter(|_| entry.by != crate::inference::AUTHOR);
     EventView {
         index: entry.index,

@@ -1,4 +1,6 @@
 //! Assembles the status of all engines and of the supervisors.
+//!
+//! A *machine* is the state machine that supervises one MariaDB cluster, and `Group` a snapshot of the Raft group.
 
 use quorate_api::rest::{ClusterSummary, Overview, RouterStatus, StatusView};
 use quorate_model::Moment;

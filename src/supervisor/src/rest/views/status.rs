@@ -2,6 +2,9 @@
 //!
 //! An alarm is a one-line description of a critical problem, and the forecast is what would happen if the primary
 //! failed now.
+//!
+//! A router *confirms* an epoch by reporting that it has closed all connections of earlier ones. `Group` is this
+//! supervisor's view of the Raft group; it `is_behind` if the agents' reports prove that its log lacks decisions.
 
 use std::cmp::Reverse;
 

@@ -1,4 +1,4 @@
-//! Decodes a binlog stream into events, rows and groups. No I/O.
+//! Decodes a binlog stream into events, rows and event groups (transactions). No I/O.
 #![cfg_attr(
     not(test),
     deny(

@@ -1,5 +1,7 @@
 //! Classifies a whole `SET` statement. `SET STATEMENT … FOR` contains a statement, so this module and
 //! [`crate::sql::classify`] call each other.
+//!
+//! `Facts` are flags for a statement's effects and dependencies; `Scan` collects them.
 
 use super::{Target, set_assignments};
 use crate::sql::classify::statement;
@@ -32,6 +34,7 @@ pub(in crate::sql) fn classify<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -
         match assignment.target {
             Target::Variable(name) if is_any(name, &BINLOGGING) => scan.facts.add(Facts::CHANGES_BINLOGGING),
             Target::Variable(name) if is(name, "AUTOCOMMIT") => scan.facts.add(Facts::SETS_AUTOCOMMIT),
+            // The causal targets are the router's own variables, `@quorate_causal_reads` and `@quorate_token`.
             Target::User(_) | Target::CausalReads | Target::CausalPosition => {
                 scan.facts.add(Facts::SETS_USER_VARIABLES);
             }

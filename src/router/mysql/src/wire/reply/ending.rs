@@ -1,4 +1,6 @@
 //! Parses the OK and ERR packets that end a result, and rewrites them for the client.
+//!
+//! An *internal* reply answers a command of the router itself, and is not forwarded.
 
 use super::super::capabilities::TrackingLevel;
 use super::super::ok::{EOF, EofPacket, ErrPacket, OkPacket, Status};
