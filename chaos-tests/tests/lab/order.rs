@@ -76,7 +76,8 @@ fn promises_are_flushed(trace: &str) {
     let calls = trace
         .lines()
         .filter(|line| line.contains("/quorate-agent.json>") && !line.contains(" resumed>"));
-    let calls: Vec<&str> = calls.collect();
+    // The agent reads the first copy of its state before it writes the second.
+    let calls: Vec<&str> = calls.filter(|line| !line.contains(" read(")).collect();
     assert!(!calls.is_empty(), "no promise was seen");
     for pair in calls.chunks(2) {
         let in_order = pair[0].contains("pwrite64(") && pair.get(1).is_some_and(|next| next.contains("fdatasync("));
