@@ -18,10 +18,7 @@ pub(super) const CASES: &[Case] = &[
         "a_lost_reply_leaves_the_session_as_it_would_be",
         a_lost_reply_leaves_the_session_as_it_would_be,
     ),
-    (
-        "abandoned_writes_are_not_executed",
-        abandoned_writes_are_not_executed,
-    ),
+    ("abandoned_writes_are_not_executed", abandoned_writes_are_not_executed),
     (
         "a_setting_that_writes_is_carried_out_once",
         a_setting_that_writes_is_carried_out_once,

@@ -12,10 +12,7 @@ use crate::world::{RECOVERY, USER, World};
 
 pub(super) const CASES: &[Case] = &[
     ("kill_reaches_the_right_session", kill_reaches_the_right_session),
-    (
-        "kill_evaluates_its_expression",
-        kill_evaluates_its_expression,
-    ),
+    ("kill_evaluates_its_expression", kill_evaluates_its_expression),
     (
         "kill_of_a_missing_or_foreign_session",
         kill_of_a_missing_or_foreign_session,
