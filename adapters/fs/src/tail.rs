@@ -30,7 +30,8 @@ pub fn length_without_zeros(file: &File) -> io::Result<u64> {
     Ok(0)
 }
 
-/// Truncates a file to `length`, after saving the rest as `torn/NAME.LENGTH.RANDOM` in `home`. Returns that copy.
+/// Truncates a file to `length`, after saving the rest as `torn/NAME.LENGTH.RANDOM` in the directory `home`. Returns
+/// that copy.
 ///
 /// # Errors
 /// The copy or the truncation fails. The file is not truncated without a copy.

@@ -116,7 +116,7 @@ impl Replicas<'_> {
         Ok(copies.remove(server_addr).unwrap_or_default())
     }
 
-    /// Counts the objects that a copy without files still serves, and that no index has.
+    /// Counts the objects that a mounted copy still serves after losing its files, and that no index has.
     pub(crate) async fn served_only_at(&self, server_addr: &str, holders: &[String]) -> Result<usize, Error> {
         let (mut count, mut next) = (0, Some(ObjectId::MAX));
         while let Some(highest) = next {

@@ -7,6 +7,8 @@
 //!
 //! A *quarantined* copy is unmounted, but its files stay on the server. An *unlinked* copy is still mounted, but has
 //! lost its files.
+//!
+//! `Replicas` is a handle for the copies of one volume. A `revision` is a copy's compaction revision.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
 //! Keeps the entries with the highest ids from a stream of any length. A large index is read once for each such window.
+//!
+//! The *index* is a volume's `.idx` file, whose entries locate or delete objects.
 
 use quorate_model::seaweedfs::ObjectId;
 

@@ -15,6 +15,7 @@ use crate::machine::Raft;
 pub(super) async fn publish(inner: Arc<Inner>, raft: Raft, changes: watch::Sender<Leadership>) {
     let mut metrics = raft.metrics();
     // Losing contact with the leader changes no metric, so it has to be polled.
+    // The `profile` is the preset of heartbeat and election timeouts.
     let poll_interval = inner.config.profile.election_max();
     loop {
         let now = read(&inner, &raft);

@@ -235,6 +235,7 @@ impl Components {
         }
         let probing = probe_alternatives(self.router_identity.clone(), self.route.clone(), alternatives);
         self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(probing));
+        // Probes the agents' proxies for a later epoch, in case this router lost the supervisors during a failover.
         let watching = watch_proxies(self.router_identity.clone(), self.route.clone());
         self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(watching));
     }
@@ -313,6 +314,7 @@ impl Components {
         }
         let splitter = self.start_split(files);
         let connection_limit = Arc::new(ConnectionLimit::default());
+        // `Balance` counts the open connections and recent failures of each node.
         let balance = Arc::new(Balance::default());
         for (port, socket) in sockets {
             let listener = self.listener(port.name(), socket, &connection_limit);

@@ -3,6 +3,9 @@
 //! Limits, reads, pooling, the supervisors' addresses and `redis` (except its listeners) take effect immediately. The
 //! other settings define the router's identity or resources that it has opened, and take effect at the next start. A
 //! start that takes over from the running process loses no connection.
+//!
+//! `enrolment` has the supervisors sign the router's certificate. `service` is the router's own MariaDB account, and
+//! `server` has the settings for its connections to servers.
 
 use std::sync::Arc;
 

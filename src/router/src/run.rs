@@ -190,6 +190,7 @@ impl Router {
                 build,
             });
             if config.mariadb {
+                // The *monitor* watches the MariaDB servers of each route table.
                 components.start_monitor();
                 components.start_mysql(files, sockets.mysql.into_iter());
             }

@@ -1,4 +1,6 @@
 //! Tracks the certificates that peers present on their links, for renewal, findings and metrics.
+//!
+//! A certificate's *holder* is the role and name that it identifies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};

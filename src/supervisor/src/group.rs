@@ -7,6 +7,9 @@
 //!
 //! `Authority` tracks the leadership and its latest acknowledgement by a quorum. `Voter` is the trait of the state
 //! machines that exchange reports with the other supervisors.
+//!
+//! A failover is blocked as `Uncommitted` if followers answer heartbeats but a proposal has not committed for seconds,
+//! and as `Unlinked` if too few supervisors have a link to the leader to confirm a node failure.
 
 use std::sync::Arc;
 use std::time::Duration;

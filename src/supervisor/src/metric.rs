@@ -2,6 +2,8 @@
 //!
 //! A `machine` is a cluster's or the tier's state machine, and `Group` is the state of the supervisors' Raft group. A
 //! data directory is *registered* once its incarnation is committed in Raft.
+//!
+//! `is_behind` means that the agents' reports prove that this supervisor's Raft log lacks decisions.
 
 use std::collections::BTreeSet;
 use std::sync::OnceLock;

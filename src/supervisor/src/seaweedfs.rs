@@ -8,6 +8,9 @@
 //! ```
 //! Only `observer`, `executor`, `checks`, `lock` and `local` do IO. `direct` runs the same operations without a quorum.
 //! `journal` records events, and `frontends` tracks the health of masters, filers and gateways.
+//!
+//! `members` tracks the volume servers, `inventory` the volumes, and `policies` how many copies each bucket gets.
+//! `checks` verifies copies, `lock` holds SeaweedFS's admin lock, and `local` keeps state files on this supervisor.
 
 mod active_jobs;
 mod checks;

@@ -1,5 +1,5 @@
 //! Checks for accounts that can write despite `read_only` or bypass replication, for accounts that any client of the
-//! proxy could use without a password, and for broken replication and router accounts.
+//! agent's proxy could use without a password, and for broken replication and router accounts.
 
 use quorate_model::mariadb::LOCAL_DOMAIN;
 use quorate_model::{Finding, FindingCode, Severity};
@@ -89,7 +89,7 @@ pub(super) async fn check(
     Ok(findings)
 }
 
-/// Checks the replication account. If it is broken, existing streams continue but none can reconnect.
+/// Checks the replication account. If it is broken, connected replicas continue but none can reconnect.
 fn check_replication(found: Option<&Privileges>, expected: &Account) -> Option<Finding> {
     let (name, bit) = REPLICATION;
     let what = match found {

@@ -20,10 +20,10 @@ pub(crate) const AGENT_PRIVILEGES: [&str; 14] = [
     "SET USER",                 // keeping the definer of such an event; before 11.0 SUPER was enough
     "BINLOG MONITOR",           // binlog positions
     "REPLICA MONITOR",          // SHOW ALL SLAVES STATUS
-    "BINLOG ADMIN",             // the local probe's sql_log_bin=0
+    "BINLOG ADMIN",             // sql_log_bin=0 in the agent's sessions
     "BINLOG REPLAY",            // the epoch row's gtid_seq_no and gtid_domain_id; before 11.0 SUPER was enough
     "REPLICATION MASTER ADMIN", // arming semi-sync
-    "REPLICATION SLAVE ADMIN",  // attaching and stopping
+    "REPLICATION SLAVE ADMIN",  // starting and stopping replication
     "CONNECTION ADMIN",         // connecting when max_connections is exhausted
     "READ ONLY ADMIN",          // read_only, and the epoch row before writes open
 ];

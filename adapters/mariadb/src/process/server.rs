@@ -36,7 +36,7 @@ impl Server {
     }
 
     /// Runs the server once with `--tc-heuristic-recover=ROLLBACK`, which rolls back prepared transactions and exits.
-    /// Used for copies, which have no binlog to resolve them with.
+    /// Used for data directories copied by a rebuild or a backup, which have no binlog to resolve them with.
     ///
     /// # Errors
     /// As [`Server::start`], or if `limit` expires.

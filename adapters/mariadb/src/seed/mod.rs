@@ -2,6 +2,8 @@
 //!
 //! An `Adoption` holds the parameters for starting a server on the copy. Quorate's *own tables* are those in the schema
 //! `quorate`.
+//!
+//! `quorate.schedule` lists the enabled scheduler events as of a binlog position.
 
 mod accounts;
 mod source;

@@ -1,4 +1,6 @@
 //! From `volume_server.proto`.
+//!
+//! An *object* is a needle, and `revision` is a volume's compaction revision.
 
 use prost::Message;
 

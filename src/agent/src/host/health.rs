@@ -3,6 +3,8 @@
 //!
 //! `AdmissionGate` counts the connections on the proxy port, and `Donor` sends copies of the data for rebuilds. `facts`
 //! is the state last read from the server.
+//!
+//! A node is *fenced* for an epoch if it serves no client and has no primary role of a lower epoch.
 
 use std::sync::Arc;
 

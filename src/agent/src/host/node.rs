@@ -3,6 +3,8 @@
 //!
 //! An order here is the supervisors' latest instruction, which the agent stores on disk and ranks by its Raft log
 //! index. A *renewal* is a new certificate that a supervisor sends over the link.
+//!
+//! A *probe* is the agent's periodic check of whether its server responds.
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};

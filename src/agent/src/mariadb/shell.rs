@@ -157,6 +157,7 @@ impl EffectExecutor {
         false
     }
 
+    // A probe is a small write: to a file to test the disk, or to a replicated row to test or release commits.
     fn probe(&mut self, probe: Probe) {
         if probe == Probe::Disk {
             // If the queue is full, an earlier probe is still pending, and its result also serves for this one.

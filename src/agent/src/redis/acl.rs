@@ -3,6 +3,9 @@
 //!
 //! A user's *version* is the time of its last change, in milliseconds. Each agent publishes its versions in the name of
 //! a client connection, where the other agents read them.
+//!
+//! A `Peer` is a connection to one server, also the agent's own. `keep_local` keeps the changes of a server outside any
+//! cluster from overriding the users of a cluster that it joins.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

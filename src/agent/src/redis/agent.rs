@@ -1,4 +1,7 @@
 //! The settings and state that all tasks of a Redis agent share.
+//!
+//! The *order* here is the supervisors' latest settings for the agents: the policy, any pause, and the nodes that may
+//! not be promoted.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -78,6 +81,7 @@ impl Agent {
             }
             Err(error) => format!("failed: {step}: {}", chain(&error)),
         };
+        // Conflicts are keys that had different values on two masters.
         match self.client.take_conflicts() {
             Some(conflicts) => format!("{outcome}; warning: {conflicts}"),
             None => outcome,

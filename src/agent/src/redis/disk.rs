@@ -1,5 +1,8 @@
 //! Monitors the server's disk and reports to the supervisors when it is filling. Before it is full, a master makes a
 //! *handover*: a planned failover to a replica.
+//!
+//! A `Peer` is a connection to one server. An agent's *presence* is the state that it publishes in the names of its
+//! connections.
 
 use std::convert::Infallible;
 use std::time::Duration;

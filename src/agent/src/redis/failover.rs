@@ -4,6 +4,8 @@
 //! A master that exits and is not replaced is marked as *ahead* of its replicas, in a file, until it runs again.
 //! Replicas *drain* by reading the rest of the stream that the dead master sent. To *fall back* is to promote the
 //! replica that was eligible at the crash, after the master failed to restart from its AOF.
+//!
+//! A *blocker* is what forbids an automatic promotion: a pause or `repair: manual`.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -68,6 +70,7 @@ pub(super) async fn after_exit(agent: &Agent, exit: Exit) -> bool {
                     "master {} has exited and is not replaced ({why}). Start it again with its data",
                     own.id
                 );
+                // `Saved` is a shutdown with all data on disk.
                 if let Err(error) = data_dir.mark_ahead(exit == Exit::Saved) {
                     warn!("cannot record that for the next start: {error}");
                 }

@@ -101,6 +101,7 @@ pub(super) async fn record_aof_end(client: &Client, data_dir: &DataDir) -> Infal
         let is_off = async { client.peer(&data_dir.address).await?.is_aof_off().await };
         let is_not_logging = is_superseded || is_off.await.unwrap_or(false);
         let to_record = if is_not_logging {
+            // The lowest end that the next rewrite can leave, so that the current AOF counts as truncated.
             end.map(AofEnd::rewritten)
         } else {
             previous_end
@@ -140,6 +141,7 @@ pub(super) async fn quarantine_aof(client: &Client, data_dir: &DataDir, program:
         return;
     };
     addresses.push(data_dir.address.clone());
+    // The data is expendable if the server would fully resynchronize from a serving master.
     if !is_expendable(&own, &client.poll(&addresses).await) {
         return tracing::warn!(
             "the AOF is damaged, and no master is known to have its data. Start the shard's other nodes. If only a replica has \

@@ -72,6 +72,7 @@ impl<'a> Recovery<'a> {
                 let pause = if position.is_some() { POLL_EVERY } else { SLOW_POLL };
                 if let Some(position) = position
                     && let Some(end) = blocking_io(self.data_dir, |data_dir| {
+                        // An AOF is *superseded* if it predates the last full synchronization.
                         data_dir.aof_end().filter(|_| !data_dir.is_aof_superseded())
                     })
                     .await

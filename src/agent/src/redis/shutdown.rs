@@ -1,4 +1,6 @@
 //! The planned stop of a Redis server. A master first makes a *handover*: a planned failover to a replica.
+//!
+//! `rules` are the inputs of the agent's decisions: the supervisors' order, the observed offsets and the time.
 
 use std::process::ExitStatus;
 use std::time::Duration;

@@ -3,6 +3,8 @@
 //!
 //! A *member* is a volume server or filer that the masters list. The *blocklist* has the addresses whose connections
 //! the agent closes.
+//!
+//! A *probe* connects to a member's gRPC port and closes its own half; a running server reacts, a hung one does not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;

@@ -2,6 +2,8 @@
 //!
 //! The *order* is the supervisors' instruction to the cluster's agents. It can forbid automatic restarts, as during a
 //! pause.
+//!
+//! A gateway is *stuck* if it keeps using a lost filer although its own filer works.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

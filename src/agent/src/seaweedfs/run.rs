@@ -72,6 +72,7 @@ pub fn serve(
 
 async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Result<ExitStatus, ServeError> {
     let (command, peer_timeout) = (CommandLine(&options.command), options.peer_timeout);
+    // The *members*: the volume servers and filers that the masters list.
     let listed = watch::Sender::new(BTreeSet::new());
     let gateway = gateway::Monitor {
         client: client.clone(),

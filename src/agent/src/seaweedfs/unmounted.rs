@@ -1,6 +1,8 @@
 //! A volume server's agent deletes the files of copies that have been unmounted for a day, once it has verified the mounted ones.
 //!
 //! The server deletes only mounted volumes, and mounting a stale copy would expose it to clients.
+//!
+//! Nothing is deleted while there is an `automation_blocker`: a pause, `repair: manual` or maintenance mode.
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};

@@ -4,6 +4,8 @@
 //! until it is renewed again.
 //!
 //! A certificate is *due* for renewal once two thirds of its lifetime have passed.
+//!
+//! The `material` is the loaded key, certificates and TLS session state.
 
 use std::sync::{Arc, PoisonError};
 

@@ -21,7 +21,7 @@ pub struct Order {
     pub lineage: String,
     /// The settings.
     pub spec: Spec,
-    /// The MariaDB clusters by name, including excluded ones.
+    /// The MariaDB clusters by name, including those that are backed up only on request.
     pub mariadb: BTreeMap<String, MariadbSource>,
     /// The Redis clusters.
     pub redis: BTreeMap<String, RedisSource>,

@@ -18,8 +18,8 @@ pub struct Order {
     pub epoch: Epoch,
     /// Raft log index of the state that it was derived from.
     pub index: u64,
-    /// For a primary: commits do not wait for an acknowledgement, because the committed ack set is empty and degrading
-    /// is allowed.
+    /// For a primary: commits do not wait for an acknowledgement, because the committed ack set is empty and the policy
+    /// permits that.
     #[serde(default)]
     pub unprotected: bool,
     /// For a crashed primary: the position up to which it keeps its binlog at restart. Everything later is truncated.

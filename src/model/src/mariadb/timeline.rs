@@ -3,6 +3,8 @@
 //! Each election ends the previous term at the new primary's position and starts a term after it. A GTID in the history
 //! domain is errant unless a term covers it. Positions of nodes without errant GTIDs can be compared by sequence
 //! number.
+//!
+//! The *history domain* is the GTID domain in which primaries write.
 
 use serde::{Deserialize, Serialize};
 

@@ -2,6 +2,9 @@
 //!
 //! The *policy file*, `storage-policy.json` in the filers, has the replication policies that operators have set. A
 //! `Placement` is a SeaweedFS replication setting, such as `001`.
+//!
+//! The *default policy* applies to data without a policy of its own. A directory with a policy gets a collection whose
+//! name encodes its path, which `path_of` decodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

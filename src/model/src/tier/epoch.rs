@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 #[serde(transparent)]
 pub struct Epoch(pub u64);
 
-/// The size of each epoch's block of sequence numbers. The digits before the last twelve are the epoch.
+/// The size of each epoch's block of GTID sequence numbers. The digits before the last twelve are the epoch.
 pub(crate) const SEQ_STRIDE: u64 = 1_000_000_000_000;
 
 impl Epoch {

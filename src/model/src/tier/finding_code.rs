@@ -9,6 +9,10 @@
 //! `unsettled`: copies disagree on their replication. `numbers.foreign`: GTID sequence numbers from another cluster's
 //! binlog. `sizes.laboratory`: small default sizes on a large machine. `away`: not reporting. `unconfirmed`: has not
 //! confirmed the current epoch. `held_back`: a deferred action. `endless`: without an expiry.
+//!
+//! `cluster.two`: the configured addresses lead to two clusters. `denies`: rejects Quorate's login. `master.refuses`:
+//! rejects writes. `filers.rules`: the bucket policies cannot be read. `encoded`: has both copies and erasure-coded
+//! shards. `config.orphaned`: a recorded cluster is no longer configured.
 
 use std::cmp::Ordering;
 use std::fmt;

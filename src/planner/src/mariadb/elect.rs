@@ -6,7 +6,8 @@
 //! docs/protocol.md).
 //!
 //! A data directory is *registered* once its incarnation is committed in Raft. `deposed` is the previous primary. The
-//! *recovered* primary is one that restarted during a pause.
+//! *recovered* primary is one that restarted during a pause. A report is *fresh* if its agent was heard from recently.
+//! A node's *facts* are the last polled state of its server, and it is *delayed* if it has a `MASTER_DELAY`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -6,6 +6,9 @@
 //!
 //! A node's *facts* are the last polled state of its running server. A data directory is *registered* if its
 //! incarnation is the one committed for its node. A report is *fresh* while its agent does not count as silent.
+//!
+//! An *obstacle* is a condition that a node must meet before it could open. A *safety proof* gives positions that a
+//! candidate must have received in order to have every acknowledged write.
 
 use std::time::Duration;
 

@@ -5,6 +5,10 @@
 //!
 //! A replica is *outdated* if it must not replicate from the primary: its server is older, and another replica can
 //! acknowledge.
+//!
+//! The *precheck* tests whether a switchover could begin now, and returns its target. `operation` is what began the
+//! current epoch, and `Evidence` is an observation that is committed with a decision. Agents accept connections only
+//! from *admitted* routers.
 
 use std::iter::once;
 use std::time::Duration;

@@ -4,7 +4,8 @@
 //! already safe, so no failover proof depends on it.
 //!
 //! A node has a `stall` if its disk has failed or its server hangs. It `wants_handover` once its agent has received
-//! SIGTERM. `deposed` is the previous primary.
+//! SIGTERM. `deposed` is the previous primary. A report is *fresh* if its agent was heard from recently, and
+//! `server_facts` is the last polled state of a running server.
 
 use std::time::Duration;
 

@@ -6,6 +6,9 @@
 //!
 //! A data directory is *registered* once its incarnation is committed in Raft. A node is *outdated* if its server
 //! version is older than the primary's, and *stuck* if its agent cannot carry out the order.
+//!
+//! A report is *fresh* unless its agent has gone silent. `facts` is the state that an agent has read from its server.
+//! The *grace period* is how long a fault must last before it counts.
 
 use std::time::Duration;
 

@@ -7,6 +7,8 @@
 //! Routers are *admitted by name* if Raft lists the ones that agents accept. A router *confirms* an epoch by reporting
 //! that it has closed all connections of earlier ones. A `Bounded` read fence does not wait, so readers of the old
 //! primary (`deposed`) may see data up to one lease old.
+//!
+//! A node's *facts* are the last polled state of its running server.
 
 use std::time::Duration;
 

@@ -7,6 +7,8 @@
 //! `register` commits each node's data directory and `server_id`. The *admitted* routers are those whose connections
 //! the agents accept. `deposed` is the previous primary until the new epoch opens, and `held_back` lists deferred
 //! actions.
+//!
+//! The `forecast` is the expected outcome if the primary's machine were lost now.
 
 use std::collections::BTreeMap;
 

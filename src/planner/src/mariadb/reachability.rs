@@ -5,6 +5,8 @@
 //! candidates that are already safe, and inform operators. No safety proof depends on them.
 //!
 //! `Admission` is the committed set of routers that may connect to the agents: a list of names, or any router.
+//!
+//! An epoch's *evidence* lists the observations that were committed to justify it.
 
 use std::time::Duration;
 

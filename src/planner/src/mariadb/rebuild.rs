@@ -11,6 +11,8 @@
 //! A directory is *registered* once its incarnation is committed for its node. A *safety proof* shows that a candidate
 //! for primary has every acknowledged write. A *foreign* seed is adopted data outside the timeline, and a *standalone*
 //! candidate would become primary without a replica. A report is *fresh* while its agent does not count as silent.
+//!
+//! The *source* is the donor. A node is *declared lost* when an operator accepts losing the writes that only it had.
 
 use std::time::Duration;
 

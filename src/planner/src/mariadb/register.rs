@@ -2,6 +2,9 @@
 //!
 //! To *register* is to commit the directory's incarnation and the `server_id` to Raft. A *safety proof* shows, from
 //! other nodes' positions, that a candidate for primary has every acknowledged write.
+//!
+//! The *deposed* primary is the previous one, until the current epoch opens. A report is *fresh* while its agent is not
+//! considered silent.
 
 use quorate_model::mariadb::AgentReport;
 use quorate_model::{Change, NodeId};

@@ -1,5 +1,8 @@
 //! Orders the other nodes to replicate from the elected primary. Unfenced nodes pass the boot gate first, and diverged
 //! ones stay behind it.
+//!
+//! `Task::Revoke` also serves for nodes outside the ack set: it stops a replica's replication, and restarts a former
+//! primary behind the boot gate. `facts` is the state that an agent has read from its server.
 
 use quorate_model::mariadb::Task;
 

@@ -6,6 +6,8 @@
 //!
 //! A data directory is *registered* once its incarnation is committed in Raft as its node's. `deposed` is the previous
 //! primary. A rebuild is *optional* if an operator requested it without `--accept-loss`.
+//!
+//! A report is *fresh* unless its agent has gone silent. `facts` is the state that an agent has read from its server.
 
 use quorate_model::NodeId;
 use quorate_model::mariadb::{AgentReport, GtidSet, PLANNER, Phase, Rebuild, RebuildStep, ServerFacts};

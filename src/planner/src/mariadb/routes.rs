@@ -5,6 +5,9 @@
 //!
 //! `standby` lists the replicas that serve no reads, and `deposed` is the previous primary. A node `is_registered` if
 //! it reports its committed incarnation, and has a `stall` if its disk has failed or its server hangs.
+//!
+//! `door` is the address of a node's proxy port. A report is *fresh* while its agent does not count as silent, and its
+//! *facts* are the state read from the server.
 
 use quorate_model::mariadb::{Admission, Endpoint, IoThread, Phase, Progress, ProxyState, RouteTable};
 use quorate_model::{Cause, NodeId};

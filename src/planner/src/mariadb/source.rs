@@ -1,10 +1,12 @@
 //! Chooses the source of a rebuild.
 //!
-//! Rule: a source must be healthy, on the cluster's history and of the same major version. The least important replica
+//! Rule: a source must be healthy, without errant GTIDs and of the same major version. The least important replica
 //! is preferred to the primary, and a node in maintenance comes last.
 //!
 //! A data directory is *registered* if its incarnation is the one committed in Raft for its node. The *forecast* names
 //! the node that would succeed the primary if it failed now.
+//!
+//! A node's *facts* are the last polled state of its running server.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
 //! Whether replicas receive from the primary, and so can acknowledge.
 //!
 //! A node is *stuck* if its agent cannot execute its order. `source_silence` is `None` if no replication stream is
-//! open.
+//! open. A report is *fresh* if its agent was heard from recently, and `server_facts` is the last polled state of a
+//! running server.
 
 use std::time::Duration;
 
@@ -51,7 +52,7 @@ pub(crate) fn replication_setup_error<'a>(view: &ClusterView<'a>, node: &NodeId)
     }
 }
 
-/// Whether no other member can acknowledge. A node with a local change or an older version then does so until one can:
+/// Whether no other member can acknowledge. If so, even a node with a local change or an older version acknowledges:
 /// it stores received transactions safely, and without it all writes would wait.
 pub(crate) fn is_only_acknowledger(view: &ClusterView<'_>, node: &NodeId) -> bool {
     // `replica_patience` is how long a replica may be unavailable before it leaves the ack set.

@@ -7,6 +7,9 @@
 //!
 //! A *stream* is a replica's replication connection to the primary. A node's *registered* data directory is the one
 //! whose incarnation is committed in Raft.
+//!
+//! A report is *fresh* while its agent does not count as silent. Its `server_facts` are the last polled state of the
+//! server, and its `probes` the results of the agent's test writes to the disk and the server.
 
 use std::time::Duration;
 

@@ -6,6 +6,9 @@
 //!
 //! `deposed` is the old primary. A report is *fresh* unless its agent has gone silent, and *registered* if it comes
 //! from the data directory that is committed for its node. `facts` are the server's reported positions and settings.
+//!
+//! A *stall* is a failed disk or a hang that keeps a running server from working. An *obstacle* is a condition that
+//! would keep a node from opening as soon as it is elected.
 
 use std::time::Duration;
 

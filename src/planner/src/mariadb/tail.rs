@@ -7,6 +7,9 @@
 //!
 //! A data directory is *registered* once its incarnation is committed in Raft as its node's. `HISTORY_DOMAIN` is the
 //! GTID domain of replicated writes.
+//!
+//! A *term* is the range of sequence numbers that one primary may write; it is *open* until the next election sets its
+//! end. The `Revoked` proof consists of the positions of all ack set members after they were revoked.
 
 use std::time::Duration;
 

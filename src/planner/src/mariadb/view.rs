@@ -5,6 +5,8 @@
 //!
 //! A data directory is *registered* once its incarnation is committed in Raft for its node. A voter's *view* is its
 //! periodic report of its health and its connectivity to the agents.
+//!
+//! A report's `probes` are the results of the agent's test writes to the disk and the server.
 
 use std::time::Duration;
 

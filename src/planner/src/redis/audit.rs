@@ -5,6 +5,9 @@
 //!
 //! A `View` is one node's report on itself and on the other nodes. A `fix` job (`quorate redis fix`) permits failovers
 //! despite a pause or `repair: manual`.
+//!
+//! A replica is `excluded` if the record lists it as lagging or in maintenance mode. `approved` has the steps that were
+//! committed as permitted to lose data.
 
 use quorate_model::cluster::Record;
 use quorate_model::redis::{NodeId, Observations, Policy, Redis, Step, View};

@@ -253,6 +253,7 @@ fn lagging_replica<'a>(cluster: &ClusterView<'a>, master: &NodeId) -> Option<&'a
     let follows = |id: &&NodeId| cluster.majority_reports(id, |line| line.master() == Some(master));
     let replicas: Vec<&NodeId> = cluster.known_nodes().filter(follows).collect();
     let replication_of = |id: &NodeId| cluster.views.get(id).map(|view| &view.replication);
+    // A *stalled* replica has stopped acknowledging, although its link is reported as up.
     let is_stalled = |id: &NodeId| cluster.views.get(id).is_some_and(|view| cluster.is_stalled(view));
     let lags = |id: &&&NodeId| match replication_of(id) {
         Some(replication_of) => (replication_of.down_ms.is_some() && !replication_of.syncing) || is_stalled(id),

@@ -6,6 +6,9 @@
 //!
 //! A `View` is what one node reported in a poll. `own_line` is its entry in its own `CLUSTER NODES`, and `peer_reports`
 //! are its entries in those of the other reachable nodes. `declared` is the number of configured servers.
+//!
+//! A node is *dead* if it is down according to the other nodes' reports, or has lost its address, and is not merely
+//! unreachable from here.
 
 use quorate_model::redis::{NodeId, Role, Shard, Step, View};
 

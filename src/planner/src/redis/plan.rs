@@ -6,6 +6,8 @@
 //!
 //! A *grace period* here is how long a finding must persist before it is repaired. A supervisor *votes* for a repair by
 //! proposing the same steps from its own poll. An *approval* is the commit of a step that loses data.
+//!
+//! A *fix* is an operator's job that makes every possible repair, and permits failovers despite a pause.
 
 use std::collections::BTreeSet;
 

@@ -67,6 +67,7 @@ fn check_target(input: &PlanInput<'_>, id: VolumeId, target: &str, bytes: u64) -
     let restrictions = input.restrictions;
     let is_restricted = restrictions.maintenance.contains(target) || restrictions.draining.contains(target);
     require(server.free > 0 && !is_restricted, Violation::UnavailableTarget)?;
+    // Below `reserve` bytes of free space, a server makes all its volumes read-only.
     let disk = input.disks.get(target);
     require(
         disk.is_none_or(|disk| disk.free.checked_sub(bytes) >= Some(disk.reserve)),

@@ -1,4 +1,7 @@
 //! Splits changes of the leader's volume inventory into commits that are too small to delay a failover.
+//!
+//! The *inventory* records where each volume was last seen. A *fence* is the time until which a volume whose copies
+//! moved takes no writes.
 
 use std::collections::BTreeSet;
 

@@ -3,6 +3,9 @@
 //! Inputs: the agent's probes of the masters, volume servers and filers. Rule: a silent master is abandoned once
 //! another leads, and another member after three missed probes. Invariant: at most half of the members of one kind
 //! count as hung.
+//!
+//! A *member* is one of those servers. The probe of a volume server or filer connects to its gRPC port and closes the
+//! sending half; it is missed if the process does not react in time.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -74,6 +74,8 @@ pub fn effective_policies(
     };
     policies.default = file.default.unwrap_or(implicit).resolve(config.base_replication);
     policies.base_replication = config.base_replication;
+    // Exempt collections are outside the default policy. The placeholder collection has only an empty volume with a
+    // high id, which keeps the masters from reusing volume ids.
     policies.exempt.insert(PLACEHOLDER_COLLECTION.to_owned());
     for rule in overrides(config, &policies)
         .into_iter()
@@ -172,7 +174,8 @@ pub fn policy_gaps(policies: &Policies, config: &FilerConfig) -> Vec<Finding> {
         let configured = config.base_replication;
         findings.push(PolicyProblem::NoDefault { configured }.into());
     }
-    // Gateways assign these writes by the request's URL, which matches only the rule for `/`.
+    // For UploadPartCopy and SSE-C CopyObject, gateways choose the replication by the request's URL, which matches only
+    // the rule for `/`.
     let fixed = config.base_replication.copies();
     let (copies, minimum) = policies.default.map_or((fixed, fixed), |it| (it.copies, it.minimum));
     let differing = policies

@@ -6,6 +6,9 @@
 //!
 //! A *policy* gives a bucket a target and a minimum number of copies, and a `Placement` is a SeaweedFS replication
 //! setting, such as `010`. An `Irregular` volume has a problem other than its number of copies, such as a duplicate id.
+//!
+//! A collection `inherits` if the default policy applies to it. `base_replication` is SeaweedFS's configured
+//! replication.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

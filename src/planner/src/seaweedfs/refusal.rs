@@ -2,6 +2,8 @@
 //!
 //! A *policy* sets the target and minimum number of copies for a bucket or directory. To *drain* a volume server is to
 //! move its copies to other servers.
+//!
+//! A server's *shards* are its parts of erasure-coded volumes.
 
 use quorate_model::seaweedfs::{FailureDomain, Placement, VolumeId};
 

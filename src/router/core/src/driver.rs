@@ -24,7 +24,8 @@ use crate::state_file::StateFile;
 
 /// Pause after a failure to write the state file.
 const DISK_PAUSE: Duration = Duration::from_secs(1);
-/// How often the disk is probed. Tables are rare, and a full disk must be noticed before a failover needs it.
+/// How often the disk is probed by writing a temporary file. Tables are rare, and a full disk must be noticed before a
+/// failover needs it.
 const PROBE_EVERY: Duration = Duration::from_secs(5);
 
 /// The machine and everything that its effects act on.

@@ -13,6 +13,8 @@
 //! Invariant: once an epoch is confirmed, no connection of a lower epoch is left, and none will be opened, even after a
 //! restart. The confirmation therefore waits until the last old connection has closed and the table is on disk. Serving
 //! under the new epoch waits for neither.
+//!
+//! The *registry* tracks the router's server connections by epoch. The *driver* is the task that executes the effects.
 
 use std::time::Duration;
 

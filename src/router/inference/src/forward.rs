@@ -7,6 +7,9 @@
 //! A syncer *drains* its pod before it replaces a model: first of sequences and streams, then of all calls.
 //!
 //! A pod that is *ejected* gets no more calls. `Affinity` is the pod that a client connection prefers.
+//!
+//! `budget` limits the memory of all buffered bodies. A `CachedFailure` is a success without outputs, which is how
+//! Triton's response cache replays a failure. A `DeadWorker` response reports that a model instance's process has died.
 
 use std::io;
 use std::net::SocketAddr;

@@ -5,6 +5,9 @@
 //!
 //! A pod's *catalog* lists its loaded models, each with a `Policy` for retrying, routing and caching its calls. An
 //! upstream is *ejected* when the router has closed all its connections.
+//!
+//! A *probe* requests Triton's readiness. `silent_ticks` counts the timer ticks since a pod's last response of any
+//! kind. A `Refusing` pod accepts no new connections, but may still finish its calls.
 
 use std::io;
 use std::net::SocketAddr;

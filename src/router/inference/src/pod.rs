@@ -2,6 +2,9 @@
 //!
 //! The pod's syncer may request a *drain* before it replaces a model: first of sequences and streams, then of all
 //! calls. A *dead worker* is a model instance whose process has died, and a *suspect* is a model that recently had one.
+//!
+//! The `Catalog` lists the models that the Triton has loaded, each with the `Policy` for routing and retrying its
+//! calls.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

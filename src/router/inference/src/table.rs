@@ -6,6 +6,9 @@
 //!
 //! *Penalties* are reasons to prefer another pod, such as not being ready. A pod is *restoring* a model while its
 //! syncer loads or repairs it, and is *retired* once DNS no longer lists it.
+//!
+//! An `Opaque` call is an inference whose parameters could not be read, so it may belong to a sequence. A pod's
+//! *suspects* are the models for which it has reported a dead worker process.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

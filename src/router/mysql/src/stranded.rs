@@ -2,6 +2,9 @@
 //!
 //! Such a router has a table without a primary and would never dial again, so no component could tell that it still
 //! runs. It therefore probes the proxies that it knows, to learn whether they have moved to a later epoch.
+//!
+//! The *table* is the route table, and the *proxies* are the agents' ports in front of the servers. A *probe* connects
+//! to one for writing in the table's epoch, to see whether it accepts that epoch.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -7,6 +7,8 @@
 //!                  └──────────┘ proxy refuses, epoch ends, table changes
 //! ```
 //! Attempts are retried only before relaying begins, when none of the client's MySQL bytes have been read.
+//!
+//! The *table* is the route table. `service` is the configuration section for the router's own MariaDB account.
 
 use std::future::pending;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

@@ -11,6 +11,9 @@
 //! and a replaced master's late replies are not forwarded.
 //!
 //! The settings are one entry of the configuration's `redis` section, a `RedisSide`.
+//!
+//! A shutdown cancels three tokens in order: `stopping` requests the sessions to finish, `stopped` closes them, and
+//! `stop` ends the background tasks.
 
 mod access;
 mod access_reload;

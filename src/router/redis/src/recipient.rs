@@ -1,4 +1,7 @@
 //! Delivers a reply to the client, merged reply or probe that awaits it.
+//!
+//! A *merged reply* combines the replies to a command that was sent to several nodes. `number` is the request's
+//! position in its client's reply queue.
 
 use std::sync::Arc;
 

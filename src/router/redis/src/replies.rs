@@ -1,6 +1,8 @@
 //! A client's reply queue. It returns replies in request order, whichever server answers first.
 //!
 //! It also sizes the client's *request window*: the number of requests that may be unanswered at a time.
+//!
+//! A `MemoryCharge` counts a buffer's bytes against the client's memory limit, its `MemoryAccount`.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -54,8 +56,7 @@ impl Inner {
 #[derive(Debug)]
 struct Writer {
     /// The node as it was at the first write. If its config epoch has changed since, it may have been a replica
-    /// meanwhile and
-    /// lost writes.
+    /// meanwhile and lost writes.
     node: Arc<Node>,
     wait_status: WaitStatus,
 }

@@ -52,6 +52,7 @@ impl HedgedRequest<'_> {
             && self.request_info.reads_latest()
             && Box::pin(self.gateways.filers.are_older_versions_hidden(self.request_info)).await
         {
+            // The object has older versions, but gateways report it as missing because an upload failed halfway.
             return Outcome::VersionsHidden;
         }
         outcome

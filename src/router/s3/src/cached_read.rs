@@ -4,6 +4,9 @@
 //! current, or if no gateway gives a usable response in time.
 //!
 //! A cached body is *trusted* if it was verified, or if it cannot be verified and a repair would evict it.
+//!
+//! To *verify* a body is to check it against its `ETag`. A `PendingRead` tracks a read in flight, whose response is not
+//! cached if a write or a repair may have overtaken it.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,6 +4,8 @@
 //! ranked by whether their version and clock are known (for writes), earlier attempts of this request, recent failures,
 //! and requests in flight. Invariant: uploads get a time condition (`If-Unmodified-Since`, which makes a late attempt
 //! fail) only if all known gateways enforce it and their clocks agree within `SPREAD_MAX`.
+//!
+//! A gateway's *first filer* is the first in its list of filers, from which it takes its object locks.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -100,6 +100,7 @@ impl Hazard {
 impl S3 {
     /// The error to return instead of forwarding the request, if it could destroy data.
     pub(super) async fn refusal(&self, request_info: &RequestInfo, body: Option<&[u8]>) -> Option<Response<Payload>> {
+        // Before the release `PREFIX_OBJECTS`, an object's key cannot also be a directory that contains other keys.
         if !self.gateways.are_at_least(directory::PREFIX_OBJECTS)
             && self
                 .known_directories

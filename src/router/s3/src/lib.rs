@@ -129,6 +129,7 @@ impl S3 {
         );
         gateways.watch(tasks, stop);
         if let Some(cache) = &cache {
+            // Evicts unverified objects when a damaged volume copy of their bucket is repaired.
             let following = cache.clone().follow_repairs(gateways.filers.clone());
             tasks.spawn(stop.clone().run_until_cancelled_owned(following));
         }
@@ -236,8 +237,10 @@ impl S3 {
         response
     }
 
-    /// A client that times out closes its connection and retries, while the gateway continues. So the first attempt is followed to
-    /// its end in a task of its own, and the retry waits for it.
+    /// Completes or aborts a multipart upload, one request at a time.
+    ///
+    /// A client that times out closes its connection and retries, while the gateway continues. So the first attempt is
+    /// followed to its end in a task of its own, and the retry waits for it.
     async fn complete_exclusively(
         self: &Arc<Self>,
         completion: completion::Completion,

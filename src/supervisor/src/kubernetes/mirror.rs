@@ -60,7 +60,7 @@ pub(crate) struct KubernetesPublisher {
 struct PublishedState {
     /// Labels that were written since the pods were listed.
     roles: BTreeMap<String, &'static str>,
-    /// Log index of the last decision that was published.
+    /// Log index of the last event that was published.
     published: Option<u64>,
     /// Routers that were marked unready and have not reported since. If their kubelet marks them ready again, that is
     /// left alone.

@@ -1,5 +1,8 @@
 //! Computes the labels, readiness changes and events to publish to Kubernetes. It does no I/O. The events come from a
 //! cluster's journal, its list of committed decisions.
+//!
+//! Two kinds of entries yield no event: `RoutersAdmitted`, a change of the routers that agents accept, and
+//! `FormatRaised`, a change of the Raft log's format.
 
 use std::collections::BTreeMap;
 

@@ -8,6 +8,9 @@
 //!
 //! `journal` commits the map and the events. An *incident* here is one problem with the steps that repaired it, and a
 //! *fix* is an operator's job that makes every possible repair.
+//!
+//! A *lossy* fix is `fix --policy cache`, which gives up the data of lost shards. *Probed* shards get test writes.
+//! *Routine* events are the frequent and minor ones.
 
 mod history;
 mod jobs;

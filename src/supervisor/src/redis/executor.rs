@@ -1,4 +1,7 @@
 //! Executes automatic repairs. A quorum confirms the leadership before each step.
+//!
+//! A finding `is_uninterruptible` if it is about a torn slot: after an interruption, nothing would show which side has
+//! the newer keys.
 
 use std::collections::BTreeSet;
 

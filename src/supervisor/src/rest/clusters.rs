@@ -47,7 +47,8 @@ impl Api {
         }
     }
 
-    /// As [`Api::select`], but the bare name of a MariaDB cluster includes Redis and SeaweedFS, as in earlier releases.
+    /// As [`Api::select`], but a MariaDB cluster's name without the `ENGINE/` prefix also selects all clusters of
+    /// the other engines, for compatibility.
     pub(super) fn scope(&self, caller: &impl ClusterAccess, wanted: Option<&str>) -> Result<Vec<ClusterRef>, ApiError> {
         let mut found = self.select(caller, wanted)?;
         if wanted.is_some_and(|wanted| !wanted.contains('/')) && found.iter().any(ClusterRef::is_mariadb) {

@@ -1,4 +1,7 @@
 //! The result of a request in any engine, and the two response bodies that are made from it.
+//!
+//! In a preview, `backlog` counts the transactions that the successor has not applied, and `lost` those that are known
+//! to be lost with a node that is declared lost.
 
 use std::collections::BTreeMap;
 

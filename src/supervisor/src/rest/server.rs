@@ -1,4 +1,6 @@
 //! The API's listener, middleware and limits.
+//!
+//! `page` serves the web UI, and `sampler` records the history of the clusters' availability and lag.
 
 use std::net::TcpListener;
 use std::sync::Arc;

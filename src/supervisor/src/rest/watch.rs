@@ -63,6 +63,7 @@ pub(super) async fn events(
 pub(super) fn sources(api: &Api, caller: &Viewer, query: &EventQuery) -> Result<EventSources, ApiError> {
     Ok(EventSources {
         clusters: api.select(caller, query.cluster.as_deref())?,
+        // Whether to include the events that belong to no cluster.
         tier: query.cluster.is_none() && caller.clusters.is_none(),
     })
 }

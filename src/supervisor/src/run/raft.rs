@@ -125,6 +125,7 @@ fn settings(config: &Config) -> quorate_raft::Config {
         listen: config.listen.raft,
         peers: peers.collect(),
         tls_server_name: Role::Supervisor.dns_suffix().to_owned(),
+        // The preset of heartbeat and election timeouts.
         profile: config.raft_profile.into(),
         snapshot_every: SNAPSHOT_EVERY,
         max_command_version: quorate_raft::COMMAND_VERSION,

@@ -14,6 +14,7 @@ pub(super) enum Purpose {
     Repair(VolumeId),
     /// Update the filers' settings.
     Configure,
+    /// Set or clear the read-only marks of volumes at the leading master.
     Fence,
     /// Create volumes without the masters.
     Allocate,
@@ -23,6 +24,7 @@ pub(super) enum Purpose {
     SkipIds,
     /// Compare the ends of copies' data and index files.
     CheckTails,
+    /// Verify the checksums of copies' objects.
     CheckObjects,
     /// Search for objects with missing chunks.
     FindBroken,

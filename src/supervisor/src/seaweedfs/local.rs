@@ -1,4 +1,6 @@
 //! The supervisor's local state files for a cluster, in the format of earlier releases.
+//!
+//! They hold the highest volume id, the known volume servers, and the servers on which each volume was last seen.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};

@@ -2,6 +2,9 @@
 //!
 //! A server is *listed* if it is in the leading master's lists, and *known* if the supervisor remembers it. The *admin
 //! lock* is the one that `lock` takes in `weed shell`.
+//!
+//! The *policy lock* is a second lock of the same kind, which guards the filers' storage settings. A *step* is one
+//! repair operation on one volume.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -3,6 +3,8 @@
 //!
 //! A *policy* sets how many copies a bucket's volumes have. `usable` is the surveyed topology without hung servers, and
 //! with damage and full disks marked.
+//!
+//! `PolicySync` writes the policies to the filers and has their settings. A task with `scrub_from` begins with a scrub.
 
 use std::time::Duration;
 

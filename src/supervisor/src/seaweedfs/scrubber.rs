@@ -6,6 +6,9 @@
 //! `listed` is the topology as the master reports it, and `usable` the same without hung servers. It is *partial* while
 //! running servers have not registered with the master. A start is *unclean* if acknowledged writes may not have
 //! reached the disk before it.
+//!
+//! An object check is *urgent* if another copy of its volume, possibly the only intact one, was quarantined. `Effects`
+//! starts background actions, at most one for each `Purpose`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

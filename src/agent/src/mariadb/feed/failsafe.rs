@@ -58,6 +58,7 @@ impl FailsafeResponder {
         let Ok(primary) = dial(&self.dial_context, target, purpose).await else {
             return;
         };
+        // Resolves if the primary's certificate is revoked.
         let revoked = self.dial_context.tls.server_revoked(&primary);
         let (mut from, mut to) = tokio::io::split(primary);
         let requests = async {

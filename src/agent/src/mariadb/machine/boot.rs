@@ -8,6 +8,9 @@
 //!
 //! A *boot* is one numbered run of the server process, and a *step* one SQL operation on it. An *observation* (`facts`)
 //! is the state read from it. One position *covers* another if it includes all of its transactions.
+//!
+//! `probes` tracks the test writes to the disk and through the commit path. A `Detached` server receives nothing, and
+//! `Attach` starts its replication. A primary is *protected* while its commits wait for an acknowledgement.
 
 use std::time::Duration;
 
@@ -293,6 +296,7 @@ impl Machine {
             (Step::StopReceiving, StepResult::Done(_)) => self.set_role(Role::Detached),
             (Step::Attach { .. }, StepResult::Done(_)) => self.attached(),
             (Step::ArmSemiSync, StepResult::Done(facts)) => {
+                // This finding says why the agent itself ended the server's last term as primary.
                 self.self_fence_finding = None;
                 self.edit_primary(|primary| {
                     primary.semi_sync_armed = true;

@@ -61,7 +61,7 @@ pub enum Event {
     },
     /// The size and free space of the disk that holds the data and binlogs.
     DiskSpace(DiskSpace),
-    /// The result of [`Probe::DiskStatus`].
+    /// The result of [`Probe::Disk`], a small synced write beside the data directory.
     DiskProbed(DiskStatus),
     /// The disk has free space again, but a server thread is still sleeping in its disk-full wait.
     StillWaitingForSpace {
@@ -130,7 +130,7 @@ pub enum Event {
     },
     /// A planned stop was requested (SIGTERM). A second request skips the wait for a handover.
     Terminate,
-    /// Time passed. Needed at [`super::Machine::wake`]; harmless at any other time.
+    /// Time passed. Needed at [`super::Machine::next_wake_time`]; harmless at any other time.
     Tick,
 }
 

@@ -19,6 +19,8 @@
 //!
 //! A *boot* is one run of the server process, and a *step* one SQL operation on it. An *observation* (`facts`) is the
 //! state read from it. To *drain* is to apply the whole relay log.
+//!
+//! The *final binlog* is the position at which the binlog of an exited server ends.
 
 mod boot;
 mod durable;

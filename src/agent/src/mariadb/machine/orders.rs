@@ -60,6 +60,7 @@ impl Machine {
             && !pending.cancelled
             && matches!(
                 pending.step,
+                // `Attach` starts replication from the primary.
                 Step::DrainRelayLog { .. } | Step::Attach { .. } | Step::Freeze { .. }
             )
         {

@@ -8,6 +8,8 @@
 //! The *admission policy* selects the connections that the proxy accepts. A replica is *attached* once its replication
 //! has started, and `Detached` while it receives from no primary. An *observation* (`facts`) is the state read from the
 //! server.
+//!
+//! An order's task `Follow` makes the server a replica of a source, and `Serve` lets it serve clients as the primary.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

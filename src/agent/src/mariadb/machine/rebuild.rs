@@ -6,6 +6,9 @@
 //! directory.
 //!
 //! `boot` numbers the runs of the server process. `Installing` is the stage that verifies the copy and installs it.
+//!
+//! `final_binlog` is the end of a dead primary's binlog. Until `keep_position_deadline`, a former primary waits for an
+//! order that states how much of its binlog to keep.
 
 use std::time::Duration;
 

@@ -5,6 +5,8 @@
 //! `Detached`. The server then *attaches* (starts replicating from the new source) once its relay log is applied, or
 //! while its applier is still running. Each such SQL operation is a *step*. Invariants: received transactions are
 //! discarded only if the source has them (I12 in docs/protocol.md), and a primary is never demoted by SQL (I13).
+//!
+//! `probes` tracks the agent's periodic test writes, which reveal a full or hung disk.
 
 use std::time::Duration;
 

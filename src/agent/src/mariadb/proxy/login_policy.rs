@@ -98,7 +98,7 @@ impl Denied {
         }
     }
 
-    /// For a command that disables replication. `sequence` is the number of its last packet.
+    /// For a command that would keep writes from the replicas. `sequence` is the number of its last packet.
     pub(super) fn unlogged(sequence: u8) -> Self {
         Self {
             sequence: sequence.wrapping_add(1),

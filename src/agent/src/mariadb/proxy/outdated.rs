@@ -4,6 +4,8 @@
 //! These routers cannot report the fault, and their link to the supervisors looks like that of later ones. At the proxy port they
 //! differ: they log in with the routers' account without declaring the kind of login. Without a `service` account they check no
 //! passwords and keep working, so they are not reported.
+//!
+//! `service` is the router's setting for its own account at the servers.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -238,6 +238,7 @@ impl RebuildWorker {
         let divergence = self.context.connector.local_log().divergence().await;
         let mark = divergence.ok().flatten().as_deref().and_then(DataMark::decode);
         let is_unlogged = mark == Some(DataMark::UnloggedCommits) || self.context.durability.unlogged.occurred();
+        // The binlog was truncated, and the storage engine has not been checked against it.
         let was_truncated = mark == Some(DataMark::UnverifiedTruncation);
         let lost = match found {
             Ok(Ok(lost)) => Some(lost),

@@ -92,6 +92,7 @@ impl Lifecycle {
         let _end_of_boot = tasks.clone().drop_guard();
         match ready {
             Some(Ok(mut session)) => {
+                // The binlog was truncated for this start. Check that InnoDB had committed nothing beyond that point.
                 if let Some(truncation) = truncation {
                     start::verify_truncation(&self.context, truncation).await;
                 }

@@ -4,6 +4,8 @@
 //! and a *probe* is a test write.
 //!
 //! `Durability` keeps clients from seeing OK for a write that no replica has, where semi-sync does not ensure that.
+//!
+//! The *heartbeat* is a row to which the primary's agent periodically writes the time; its age on a replica is the lag.
 
 mod applier_lag;
 mod binlog;

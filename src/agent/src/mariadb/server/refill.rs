@@ -5,6 +5,9 @@
 //! on a replica, the data is marked as diverged.
 //!
 //! `context.snapshot` is in-memory state that the agent's tasks share.
+//!
+//! `local_log` tracks the server's transactions in the local GTID domain, and holds the mark that its data has
+//! diverged.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -137,6 +137,8 @@ impl Worker {
         }
     }
 
+    // `local` is the source's position in the local GTID domain. Received transactions up to `discardable` may be
+    // dropped unapplied, because the source has them.
     async fn attach(&mut self, local: GtidSet, discardable: GtidSet) -> Result<(), ActError> {
         let source = Source {
             local,

@@ -12,6 +12,9 @@
 //!
 //! `has_all_data` means that the files have keys and are not known to have lost synced writes. `is_complete` means that
 //! the master saved its data when it last exited and kept its role, so no replica can have more.
+//!
+//! *Exclusions* mark the ineligible replicas in the observations. `Exit::Saved` is a shutdown with all data on disk,
+//! and `Exit::Unsaved` one without an AOF or a new snapshot.
 
 use quorate_model::UnixMillis;
 use quorate_model::agent::AutomationBlocker;

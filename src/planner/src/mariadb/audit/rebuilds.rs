@@ -3,6 +3,9 @@
 //!
 //! A data directory is *registered* if its incarnation is the one committed for its node. A node's *facts* are the last
 //! polled state of its running server.
+//!
+//! A rebuild is *automatic* if its requester is `PLANNER`. `deposed` is the previous primary, until the current epoch
+//! opens.
 
 use std::time::Duration;
 

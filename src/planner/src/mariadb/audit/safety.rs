@@ -6,6 +6,8 @@
 //! A data directory is *registered* if its incarnation is the one committed for its node. `deposed` is the previous
 //! primary, `operation` is what began the current epoch, and *facts* are the last polled state of a running server.
 //! `Progress::Stuck` means that an agent cannot carry out its order.
+//!
+//! A *term* is the timeline's entry for one primary. `in_pause` means that the epoch began during a pause.
 
 use quorate_model::mariadb::{AgentReport, GtidSet, Progress, ProxyState, ServerFacts, ServerState};
 use quorate_model::{Cause, Change, NodeId};

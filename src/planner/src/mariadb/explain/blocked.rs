@@ -1,4 +1,7 @@
 //! Why writes are blocked.
+//!
+//! A node is *silent* while its agent does not report. A `Stall` is a failed disk or a hung server, and a *member* is a
+//! replica in the ack set. `LogBehind` and `LogEmpty` refer to this supervisor's Raft log.
 
 use std::time::Duration;
 

@@ -3,6 +3,8 @@
 //! A data directory is *registered* once its incarnation is committed in Raft. A *member* is a node of the ack set.
 //! `min_position` is what a candidate must have received to hold every acknowledged write. *Consent* is an operator's
 //! acceptance that a lost node's writes are given up.
+//!
+//! *Forming* is the phase before the first epoch. A node is *silent* while its agent does not report.
 
 use std::time::Duration;
 

@@ -2,6 +2,9 @@
 //!
 //! A *stream* is a replica's replication connection. A router *confirms* an epoch by reporting that it has no
 //! connection of an earlier one left.
+//!
+//! `BoundedReadFence` means that the policy does not wait for readers of the old primary. The `bound` of an aborted
+//! switchover is the position with which the old primary stays primary.
 
 use std::time::Duration;
 

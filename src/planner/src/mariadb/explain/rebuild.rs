@@ -2,6 +2,9 @@
 //!
 //! A data directory is *registered* if its incarnation is the one committed in Raft for its node. A *foreign seed* is
 //! data that was adopted after the cluster started.
+//!
+//! `SeedHolder` waits for a node that has the seed, and `AnotherMember` for another healthy ack set member.
+//! `ManualPolicy` is the setting `rebuild: manual`.
 
 use std::time::Duration;
 

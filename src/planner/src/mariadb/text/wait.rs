@@ -2,6 +2,8 @@
 //!
 //! A router is *admitted* while agents accept its connections. A *safety proof* shows that an election loses no
 //! acknowledged write.
+//!
+//! A node is *declared* if the cluster's declaration lists it. A *member* is a replica in the ack set.
 
 use std::fmt::{self, Display, Formatter};
 

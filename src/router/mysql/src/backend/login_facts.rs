@@ -1,4 +1,7 @@
 //! Reads the settings that a server fixes at login: privileges, connection limit and variable values.
+//!
+//! A `Backend` is a connection to a server, logged in as a session's user. Its `defaults` are its variable values after
+//! a login or reset.
 
 use std::sync::Arc;
 

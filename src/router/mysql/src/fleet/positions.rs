@@ -4,6 +4,8 @@
 //! been replaced. A node that returns, perhaps restored from an older backup, is a new `Server` with no known position.
 //! Results from older connections update the old `Server`, which is no longer consulted. Invariant: a `Server`'s
 //! position never decreases.
+//!
+//! A *position* is a GTID sequence number. `Liveness` tells a killed connection from a failed server.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! Reads a binlog over a connection up to its current end, without registering as a replica.
+//!
+//! The stream comes from the server, or from its agent, which filters it for the statements that a `Search` names.
 
 use std::io;
 

@@ -13,7 +13,7 @@ pub(crate) trait Primary: Send + Sync + 'static {
     /// A logged-in connection with `DEPRECATE_EOF` and without multi-statements.
     type Stream: AsyncRead + AsyncWrite + Send + Unpin;
 
-    /// Waits until a primary is open, and returns its epoch.
+    /// Waits until a primary serves clients, and returns its epoch.
     fn wait_until_open(&self) -> impl Future<Output = Epoch> + Send;
 
     /// Opens a connection to the current primary with the service account.
@@ -39,7 +39,7 @@ pub(crate) enum Binlog<S> {
 /// The limits of an outcome lookup.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Limits {
-    /// How long an outcome query may wait for its verdict.
+    /// How long an outcome query, which asks whether one interrupted write committed, may wait for its verdict.
     pub(crate) timeout: Duration,
     /// Most bytes of binlog that are read for one batch of outcome queries.
     pub(crate) scan_bytes_max: u64,

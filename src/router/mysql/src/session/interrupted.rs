@@ -5,6 +5,9 @@
 //!
 //! A *profile* is a statement's routing requirements and effects. A pin is *essential* if the session cannot continue
 //! without its state. A *binlog form* is how a statement appears in the binlog.
+//!
+//! `Reattach` restores the session's state on a new server. `Repeat` also sends the command again, and `RepeatOutside`
+//! does so outside the transaction that the command ended.
 
 use super::needs::Effect;
 use super::request::{ClientCommand, Request};
@@ -112,6 +115,7 @@ fn in_flight(command: &ClientCommand<'_>) -> InFlight {
         _ => match binlog_form(request) {
             Some(form) if profile.is_marked() => InFlight::Write {
                 binlog_form: form,
+                // `Load(true)` is a `LOAD DATA` whose file the client sends.
                 repeatable: fully_buffered && profile.effect != Effect::Load(true),
             },
             _ => InFlight::Other,

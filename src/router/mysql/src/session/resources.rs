@@ -3,6 +3,8 @@
 //!
 //! Only a successful statement that provably acquires or releases one resource is counted. If a statement may have
 //! acquired one invisibly, the count is unreliable and the pin stays.
+//!
+//! A statement's *profile* has its kind (`Effect`) and flags for what its text shows (`Facts`).
 
 use super::needs::{Effect, StatementProfile};
 use super::pins::Pin;
@@ -74,6 +76,7 @@ impl SessionResources {
     /// Records a successful statement and the first value of its result. Returns the pin that ends, if any.
     pub(crate) fn apply_change(&mut self, change: ResourceChange, value: Option<i64>) -> Option<Pin> {
         match change {
+            // With `true` the statement takes one lock if its result is 1; with `false` it may take any number.
             ResourceChange::TakeLock(true) if value.is_some() => {
                 self.locks = self.locks.saturating_add(u32::from(value == Some(1)));
                 return (self.locks == 0 && !self.locks_unsure).then_some(Pin::UserLock);

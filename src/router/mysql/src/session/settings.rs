@@ -99,6 +99,7 @@ impl StateUpdate<'_> {
     /// Servers report what `SET STATEMENT` sets, but not its end. In a multi-statement that can hide a lasting change, so the session
     /// is pinned.
     fn sets_for_one_statement(&mut self) -> bool {
+        // The `profile` has the statement's routing requirements and effects.
         let profile = &self.command.request.profile;
         let in_multi_statement = profile.effect == Effect::Unknown && self.command.mentions(b"STATEMENT");
         if in_multi_statement {

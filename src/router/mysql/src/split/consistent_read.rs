@@ -2,6 +2,9 @@
 //!
 //! To *attach* a server is to give the session a connection to it. `grace` is how long a read waits for a failover to
 //! finish, and a *standby* is a node that serves no reads.
+//!
+//! A statement's `profile` is its routing requirements and its effects on the session. A `sequence` is a GTID sequence
+//! number, and an `outage` is a period in which the read index cannot be queried.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,6 +2,8 @@
 //!
 //! A `SELECT` from a view can call a stored function that writes, and its text does not show that. A server refuses to prepare such a
 //! statement in a read-only transaction, so the new primary can decide without executing anything.
+//!
+//! A *probe* is such a `PREPARE` of one of the transaction's statements, which the router keeps in a log for replay.
 
 use std::collections::BTreeSet;
 

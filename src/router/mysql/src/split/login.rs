@@ -2,6 +2,9 @@
 //!
 //! A *privilege version* identifies the grants with which a connection logged in: their hash, and a GTID sequence
 //! number at or before which they last changed.
+//!
+//! The *registry* is the router's list of client sessions. `causal_position` is the GTID sequence number that the
+//! session's reads must see.
 
 use std::sync::Arc;
 

@@ -2,6 +2,9 @@
 //!
 //! A statement's *profile* is its routing requirements and effects, and its *placement* is the servers on which it may
 //! run. Its *server state* is an open cursor or long data.
+//!
+//! A *streamed* command is too long to buffer, and is forwarded as it arrives. `retain_closed` keeps a closed statement
+//! until its transaction ends, for a replay.
 
 use bytes::Bytes;
 

@@ -1,6 +1,8 @@
 //! A session's main loop: it waits for a command, runs it, and watches the connections in between.
 //!
 //! The *registry* lists all client sessions, for `KILL` and `SHOW QUORATE SESSIONS`; `info` is this session's entry.
+//!
+//! `state.checksum` is a reusable hasher for replies, with which a replayed transaction is compared to the original.
 
 use std::pin::Pin;
 use std::sync::Arc;

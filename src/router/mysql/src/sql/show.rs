@@ -2,6 +2,8 @@
 //!
 //! A `Decision` is a statement's class and the reason for it. `Scan` holds the statement's effects and dependencies
 //! (`facts`), and the first reason why it must run on the primary (`primary`).
+//!
+//! `SHOW QUORATE …` is answered by the router itself (`local`); its `TOKEN` is the session's causal read position.
 
 use super::decision::{Decision, UNKNOWN, local};
 use super::lex::{Kind, Lexer};

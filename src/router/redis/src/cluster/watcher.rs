@@ -81,6 +81,7 @@ impl Watcher {
 
     /// Polls until `stop`.
     pub(crate) async fn run(mut self, stop: CancellationToken) {
+        // Polls are numbered. `wanted` is the last one requested, and `done` the last one completed.
         let mut wanted = self.cluster.wanted.subscribe();
         let polling = async {
             loop {

@@ -11,6 +11,9 @@
 //!
 //! The *request window* limits how many requests may be unanswered at a time; its `room` is the number that may still be
 //! sent.
+//!
+//! `map` is the slot map, and an *account* tracks one client's buffer memory. A *TTL probe* is a `TTL` sent before a
+//! cache write, so that an existing persistent key does not get the default TTL.
 
 mod acl;
 mod backlog;

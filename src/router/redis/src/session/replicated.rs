@@ -1,4 +1,7 @@
 //! `durability: replicated` for writes on a dedicated connection: blocking commands and watched transactions.
+//!
+//! A *replication monitor* is the task that polls one master's replicas. `UNCERTAIN` is the router's error for a write
+//! that no replica has confirmed, and that a failover may therefore lose.
 
 use std::sync::Arc;
 

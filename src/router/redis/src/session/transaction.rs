@@ -5,6 +5,8 @@
 //! changed, and the client retries as it would after any conflict.
 //!
 //! A `LocalCommand` is one that the router handles itself. A *poll* is the router's query of the cluster's topology.
+//!
+//! `probe_ttls` finds the keys that already exist without a TTL, which must not get the default one.
 
 use bytes::{Bytes, BytesMut};
 use quorate_model::Moment;

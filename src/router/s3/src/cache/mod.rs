@@ -6,6 +6,9 @@
 //! answers alone.
 //!
 //! A *record* here is a `CacheEntry`: the metadata of one cached response, kept in a JSON file beside its body.
+//!
+//! A *repair* is that of a damaged copy in the store; it changes the bucket's *marker* file in the filers. Content is
+//! *unverified* if it has not been checked against its `ETag`.
 
 mod fill;
 mod hit;

@@ -1,4 +1,7 @@
 //! A cached response, stored as one file for its header and one for its body.
+//!
+//! A *repair* is that of a damaged copy of a SeaweedFS volume, from which a cached body may have been read. An `Extent`
+//! is a byte range together with the size of the whole object.
 
 use std::time::Duration;
 

@@ -12,6 +12,8 @@
 //! gateways' clocks are unusable, or after `CONDITION_FAILURES_MAX` failures of it; such an upload is not hedged.
 //!
 //! A condition that names the previous second is *backdated*. An attempt is *open* until it is known to have ended.
+//!
+//! `may_avoid_filers` is true if a gateway is of a version that counts a name that is not found as its filer's failure.
 
 use std::time::Duration;
 

@@ -85,6 +85,7 @@ impl Core {
         };
         // An acknowledgement from before a suspend is older than Raft's clock shows, so it is ignored.
         if let Some(age) = age.filter(|age| *age < awake) {
+            // While a new tier is *bootstrapping*, its clusters must not commit yet.
             if self.controllers.tier().is_bootstrapping(Clock.now()) {
                 return self.feed_tier(Event::QuorumAcked { age });
             }
@@ -160,6 +161,7 @@ impl Core {
     /// links, so there are none to compare.
     fn next_if_isolated(&mut self) -> Option<(u64, String)> {
         let now = Clock.now();
+        // `Unlinked`: too few supervisors have a link to this leader to confirm a node's failure.
         let is_isolated =
             |it: &Machine| it.connected_agents(now) == 0 && it.failover_blocker(now) == Some(FailoverBlocker::Unlinked);
         let is_unlinked = self.controllers.tier().failover_blocker(now) == Some(FailoverBlocker::Unlinked);

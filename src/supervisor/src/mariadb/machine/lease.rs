@@ -6,6 +6,8 @@
 //!
 //! `authority` holds this supervisor's term as leader and the time of the last quorum acknowledgement. `violations` are
 //! the invariants that the audit found broken in the current plan.
+//!
+//! `published` is the route table that was last sent to the routers.
 
 use std::time::Duration;
 

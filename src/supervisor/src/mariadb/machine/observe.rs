@@ -4,6 +4,8 @@
 //!
 //! A router *confirms* an epoch once it has closed all connections of lower ones. `Admission` states which routers the
 //! primary's proxy accepts.
+//!
+//! `decide` plans and acts if this supervisor leads, and `grant` answers the primary's report with a lease.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

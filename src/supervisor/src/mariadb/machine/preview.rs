@@ -1,4 +1,6 @@
 //! Dry runs of operator requests, which are also the checks before a request is proposed.
+//!
+//! To declare a node *lost* is to give it up permanently while there is no primary, with any writes that only it had.
 
 use std::time::Duration;
 
@@ -98,7 +100,8 @@ impl Machine {
         bytes.filter(|bytes| *bytes > 0)
     }
 
-    /// Refuses a removal while agents still report: they would keep serving or replicating without supervision.
+    /// Refuses the cluster's removal while agents still report: they would keep serving or replicating without
+    /// supervision.
     pub(super) fn must_have_no_agents(&self, now: Moment) -> Result<(), Denied> {
         let nodes = self.observed.agents.keys();
         let is_reporting = |node: &&NodeId| {
@@ -116,8 +119,8 @@ impl Machine {
         })
     }
 
-    /// Refuses a removal while routers have clients. Silent agents may only be partitioned from the supervisors, and
-    /// still be serving.
+    /// Refuses the cluster's removal while routers have clients. Silent agents may only be partitioned from the
+    /// supervisors, and still be serving.
     pub(super) fn must_be_unused(&self, now: Moment) -> Result<(), Denied> {
         let mut routers = self.observed.routers.iter();
         let used =

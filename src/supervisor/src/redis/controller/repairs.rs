@@ -136,7 +136,7 @@ impl Repairs {
             }
             return;
         }
-        // The scan marks slots, so only a failover may run beside it.
+        // The scan marks the slots of stranded keys for the next poll, so only a failover may run beside it.
         ready.retain(|it| self.running_scan.is_none() || it.steps().iter().any(is_urgent));
         if ready.iter().any(promotes) {
             ready.retain(promotes);

@@ -2,6 +2,9 @@
 //! values for the graphs.
 //!
 //! The *map* is the cluster topology that is committed in Raft. An `Incident` here is a past repair or takeover.
+//!
+//! `Cx` is the context that the controller is called with: the time, the cluster's record and the agents' reports. The
+//! *grace period* is how long a finding must persist before it is repaired.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

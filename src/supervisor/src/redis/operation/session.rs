@@ -167,6 +167,7 @@ impl<'a> Session<'a> {
     }
 
     pub(super) fn report_conflicts(&self) {
+        // A *conflict* is a key for which a repair found different values on two masters.
         if let Some(conflicts) = self.client.take_conflicts() {
             self.host.warn(format!("warning: {conflicts}"));
         }
