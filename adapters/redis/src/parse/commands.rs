@@ -17,7 +17,7 @@ pub(crate) fn commands(reply: &Value) -> Result<BTreeMap<Vec<u8>, Command>, Pars
     commands
         .filter(|commands| commands.get(b"get".as_slice()).is_some_and(|get| !get.keys.is_empty()))
         .ok_or_else(|| ParseError {
-            what: "where keys are; Redis 7.0 or later says so".to_owned(),
+            what: "key specifications (Redis 7.0 or later)".to_owned(),
             of: "COMMAND",
         })
 }

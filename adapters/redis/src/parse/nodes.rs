@@ -55,13 +55,13 @@ pub(crate) fn rewrite_as_replica(text: &str, new_master: &NodeId) -> Option<Stri
             master.clone_into(of);
         }
         if is_new_master {
-            let open = |word: &&&str| !word.starts_with('[');
+            let is_slot_range = |word: &&&str| !word.starts_with('[');
             head.extend(
                 words
                     .iter()
                     .skip(FIXED_FIELDS)
                     .chain(slots)
-                    .filter(open)
+                    .filter(is_slot_range)
                     .map(|word| (*word).to_owned()),
             );
         }

@@ -330,6 +330,7 @@ impl ConnectionPool {
                 (&routed.destination, &routed.recipient)
                 && !map.has_process(node)
             {
+                // The server has restarted or left, so its SCAN cursor is void. The client gets one that scans the shard again.
                 let restart = shard.restart();
                 routed.answer(Reply::Small(&restart));
             } else {

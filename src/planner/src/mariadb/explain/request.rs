@@ -52,6 +52,7 @@ pub(crate) enum Refusal<'a> {
     RebuildOfPrimary(&'a NodeId),
     // Without the node to rebuild, no replica could acknowledge commits.
     LastAcknowledger(RebuildWait<'a>),
+    // The node to rebuild has sent no recent report for its current data directory.
     NodeAbsent(&'a NodeId, Duration),
     NoSource(Vec<IneligibleSource<'a>>),
     NoSpace {

@@ -140,6 +140,7 @@ impl Reply {
     pub(crate) fn new(shape: ReplyShape, protocol: ClientProtocol, status: Status) -> Self {
         let state = match shape {
             ReplyShape::None => State::Done,
+            // `Exchange` is the authentication that follows COM_CHANGE_USER.
             ReplyShape::Simple | ReplyShape::ResultSets | ReplyShape::Exchange => State::Head,
             ReplyShape::Prepare => State::PrepareHead,
             ReplyShape::Fetch | ReplyShape::FieldList => State::Rows,
