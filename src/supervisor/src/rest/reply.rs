@@ -1,5 +1,8 @@
 //! The result of a request in any engine, and the two response bodies that are made from it.
 //!
+//! `ActionReply` has MariaDB's epoch and plans, and its `operation` is the request's key in the events. `OperationReply` has
+//! the job that the request started, if any. A route keeps the body that it was released with.
+//!
 //! In a preview, `backlog` counts the transactions that the successor has not applied, and `lost` those that are known
 //! to be lost with a node that is declared lost.
 

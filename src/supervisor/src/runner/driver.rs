@@ -14,7 +14,8 @@ pub(crate) trait Driver<C: Controller>: Send + 'static {
     /// How long a cancelled action may continue before it is dropped. At shutdown the supervisor waits five seconds at most.
     const CANCEL_TIMEOUT: Duration = Duration::from_secs(4);
 
-    /// Observes until dropped. `poll` has the controller's latest [`Effect::Poll`](super::Effect::Poll).
+    /// Observes until dropped. `poll` says what to observe next: it has the controller's latest
+    /// [`Effect::Poll`](super::Effect::Poll).
     async fn observe(&self, poll: watch::Receiver<C::Poll>, observations: mpsc::Sender<C::Observation>) -> Infallible;
 
     /// Runs an action. After cancellation it must stop at a safe point and release its locks.

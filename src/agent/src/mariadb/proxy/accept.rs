@@ -216,6 +216,7 @@ impl Listener {
             }
             Purpose::Failsafe { node } => self.failsafe(tls, node, epoch).await,
             Purpose::Backup { node } => self.backup(tls, &node).await,
+            // The backup worker, which copies data and binlogs.
             Purpose::Archive { .. } => {
                 welcome(&mut tls, self.gate.epoch()).await?;
                 Box::pin(archive::serve(&self.gate, &self.donor, &self.context, tls, epoch)).await
