@@ -157,7 +157,7 @@ async fn a_supervisor_whose_log_is_behind_reports_an_unknown_state() {
 
     nemesis::thaw_supervisor(lab, other).unwrap();
     let both = ["--api", &late_api, "--api", &other_api, "status"];
-    lab.must_say(&both, "writes go on meanwhile", RECOVERY).unwrap();
+    lab.must_say(&both, "writes continue meanwhile", RECOVERY).unwrap();
     nemesis::thaw_supervisor(lab, leader).unwrap();
     lab.wait_healthy(RECOVERY).unwrap();
 }
