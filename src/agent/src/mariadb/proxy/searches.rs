@@ -1,4 +1,7 @@
 //! Searches the binlog for statements whose replies a router lost. A router receives only its own statements.
+//!
+//! A *key* is the secret from which a statement's marker is derived. Only the router that sent the statement knows it,
+//! and statements whose keys the search lacks are redacted.
 
 use std::collections::HashMap;
 use std::io;
