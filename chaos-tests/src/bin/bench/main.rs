@@ -12,7 +12,7 @@ use quorate_chaos::lab::Lab;
 #[derive(Debug, Parser)]
 struct Arguments {
     /// Measure only these.
-    #[arg(long, value_enum)]
+    #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Part>,
     /// Rounds of SIGKILL; freezes and switchovers do a third.
     #[arg(long, default_value_t = 30)]
