@@ -49,7 +49,7 @@ setup: ## Install what is missing: compiler, MariaDB, Redis and SeaweedFS
 	@scripts/setup.sh
 
 demo: setup ## Start all three engines, kill a server of each under load, and count lost writes (ONCE=1 ARGS=--verbose)
-	@[ -x "$(DEMO)" ] || echo "demo: first build, about 15 minutes on two cores; later runs take seconds"
+	@[ -x "$(DEMO)" ] || echo "demo: first build, about 20 minutes on two cores; later runs take seconds"
 	@$(CARGO) build --locked $(AS_TESTED)
 	@"$(DEMO)" lab demo $(if $(ONCE),--once) $(ARGS)
 
@@ -57,7 +57,7 @@ demo-platform: ## Push and roll out a pretrained model on two Tritons, then kill
 	@scripts/setup.sh --triton
 	@scripts/install-triton.sh --onnx
 	@"$(HOME)/.cache/quorate-triton/bin/python" -B scripts/demo-model/prepare.py "$(DEMO_MODELS)" $(if $(MODEL),"$$MODEL")
-	@[ -x "$(DEMO)" ] || echo "demo: first build, about 15 minutes on two cores; later runs take seconds"
+	@[ -x "$(DEMO)" ] || echo "demo: first build, about 20 minutes on two cores; later runs take seconds"
 	@$(CARGO) build --locked $(AS_TESTED)
 	@"$(DEMO)" lab demo --model "$(DEMO_MODELS)/first" --model "$(DEMO_MODELS)/second" \
 		--broken-model "$(DEMO_MODELS)/broken" $(if $(ONCE),--once) $(ARGS)
