@@ -31,7 +31,7 @@ async fn a_wait_that_is_too_long_ends_with_the_reason() {
     supervisor.report(|report| report.index == 11).await;
     let (_, text) = refusal(&mut connect(router.rw).await).await;
     assert!(
-        text.contains("m1 is the primary of epoch 4, but agent") && text.contains("Nobody"),
+        text.contains("m1 is the primary of epoch 4, but agent") && text.contains("NoClients"),
         "{text}"
     );
 }
