@@ -7,12 +7,10 @@ name=$1
 dir=$STATE/$name
 hostname "$name"
 
-# The site's idle processes wake up often enough to saturate two cores. They all inherit these settings, which group their timers
-# within 30 ms and stop a wake-up from preempting another process.
-if [ "$SHAPE" = site ]; then
-  chrt --batch --pid 0 $$
-  echo 30000000 > /proc/$$/timerslack_ns
-fi
+# The idle servers of three engines wake up often enough to saturate two cores. They all inherit these settings, which group their
+# timers within 30 ms and stop a wake-up from preempting another process.
+chrt --batch --pid 0 $$
+echo 30000000 > /proc/$$/timerslack_ns
 
 # A sysfs and cgroup tree of its own: the machine sees its cgroups as the root, so kubelet and runc need no special settings.
 mount --make-rprivate /
