@@ -16,6 +16,7 @@ pub(crate) const CASES: &[Case] = &[
     ("a_master_dies_under_load", dies),
     ("a_master_dies_amid_increments", increments),
     ("a_frozen_master_wakes_up_replaced", frozen),
+    ("a_host_with_two_masters_freezes", majority_frozen),
     ("a_frozen_server_is_replaced_by_its_parent", stopped),
     ("a_master_comes_back_on_an_empty_disk", disk),
     ("a_replica_wakes_up_at_a_master_without_a_disk", asleep),
@@ -78,6 +79,26 @@ fn frozen(world: &World) -> Result<()> {
     for load in loads {
         load?.check(world)?;
     }
+    world.whole()
+}
+
+/// After the node timeout, the third master would refuse all commands for at least another five seconds.
+///
+/// Scenario: A host with two of three Redis masters freezes while its kernel still accepts connections. No client sees an error.
+fn majority_frozen(world: &World) -> Result<()> {
+    let load = Load::start(world, Writes::Set, 4)?;
+    sleep(MEANWHILE);
+    let masters = [world.master("a")?, world.master("b")?];
+    ensure!(masters[0].id != masters[1].id, "both keys are in one shard");
+    let hanging = World::hang(&masters);
+    let mut others = world.servers()?;
+    others.retain(|server| masters.iter().all(|master| master.id != server.id));
+    world.until("two new masters", || {
+        Ok(["a", "b"].iter().all(|key| World::master_among(&others, key).is_ok()))
+    })?;
+    sleep(MEANWHILE);
+    drop(hanging);
+    load.check(world)?;
     world.whole()
 }
 

@@ -130,6 +130,17 @@ fn lag_from_the_rollback_window_is_imported() {
     check(&world, is_shard_lost(&world));
 }
 
+#[test]
+fn two_masters_on_a_frozen_host_are_replaced_without_waiting_for_the_node_timeout() {
+    let mut world = without_elections(None);
+    world.inject(MASTER, Fault::FreezeMachine);
+    world.inject(MASTER + 1, Fault::FreezeMachine);
+    within(&mut world, 6, |world| {
+        owners(world) == [REPLICA] && world.cluster.model().claimants(2) == [REPLICA + 1]
+    });
+    recovers(&mut world);
+}
+
 fn crash_during_pause(sabotage: Option<Sabotage>) -> Run {
     let mut world = without_elections(sabotage);
     let request = world.tier.submit(Operation::Pause { duration: None });

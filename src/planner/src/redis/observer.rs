@@ -15,7 +15,7 @@ use quorate_model::redis::{Members, NodeId, Observations, Policy, Replication, R
 
 use super::offsets::{Offsets, reachable_views};
 use super::recovery::RestartGrace;
-use super::stalls::Stalls;
+use super::stalls::{Stalls, mark_frozen_hosts};
 
 /// A replica is recorded as lagging at half the lag that forbids its promotion, which leaves time for a poll and a commit.
 const LAG_THRESHOLD: Duration = Duration::from_millis(super::candidate::STALE_MAX_MS / 2);
@@ -37,9 +37,17 @@ pub struct PollHistory {
 }
 
 impl PollHistory {
-    /// Records a poll, and annotates it with information from earlier polls.
-    pub fn observe(&mut self, observations: &mut Observations, policy: Policy, now: Moment) {
+    /// Records a poll, and annotates it with information from earlier polls. `silent_agents` are the nodes whose agent
+    /// has an open link but has stopped reporting.
+    pub fn observe(
+        &mut self,
+        observations: &mut Observations,
+        silent_agents: &BTreeSet<NodeId>,
+        policy: Policy,
+        now: Moment,
+    ) {
         self.stalls.correct(observations, now);
+        mark_frozen_hosts(observations, silent_agents);
         self.offsets.compare(observations, now);
         if policy == Policy::Store {
             self.restarts.apply(observations, now);

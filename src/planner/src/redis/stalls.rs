@@ -1,13 +1,16 @@
 //! Distinguishes a stalled server from a machine that is down.
 //!
 //! The kernel accepts connections for a busy server until the listen queue is full. After that it drops them, which
-//! looks like a machine without power.
+//! looks like a machine without power. It also accepts them when every process on the machine is frozen, which looks
+//! like a busy server.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_model::Moment;
-use quorate_model::redis::{Observation, Observations};
+use quorate_model::redis::{NodeId, Observation, Observations};
+
+use super::recovery::replicas_of;
 
 /// A machine counts as running for this long after its kernel accepted a connection.
 const RUNNING_FOR: Duration = Duration::from_secs(3);
@@ -28,6 +31,18 @@ impl Stalls {
                 }
                 _ => drop(self.0.remove(address)),
             }
+        }
+    }
+}
+
+/// Reclassifies an unresponsive master as unreachable if its agent is silent too, since a long command does not stop
+/// the agent. Replicas stay unresponsive: one that wakes may have writes that the others lack.
+pub(super) fn mark_frozen_hosts(observations: &mut Observations, silent_agents: &BTreeSet<NodeId>) {
+    for master in silent_agents {
+        let address = replicas_of(master, observations).find_map(|replica| replica.nodes.get(master)?.address.clone());
+        if let Some(observation @ Observation::Unresponsive) = address.and_then(|it| observations.get_mut(&it)) {
+            let why = "neither the server nor its agent responds".to_owned();
+            *observation = Observation::Unreachable { why };
         }
     }
 }

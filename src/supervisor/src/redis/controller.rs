@@ -34,7 +34,7 @@ use self::journal::{EventRecorder, may_add_routine_event, report_outage};
 use self::repairs::Repairs;
 use self::status::{Availability, status};
 use super::{Action, DriverReport, Outcome, Poll, Request};
-use crate::runner::{ActionId, Context, Controller, Denied, Effect, Input, Prepared};
+use crate::runner::{ActionId, Context, Controller, Denied, Effect, Input, Prepared, SILENT_AFTER};
 
 type Cx<'a> = Context<'a, RedisController>;
 
@@ -106,6 +106,14 @@ impl Effects {
 
 fn committed_map(cx: &Cx<'_>) -> Option<Arc<Map>> {
     cx.tier.redis_map(&cx.name.into())
+}
+
+/// The nodes whose agent has an open link but has stopped reporting. A closed link does not count, since an agent can
+/// lose it while its host runs.
+fn silent_agents(cx: &Cx<'_>) -> BTreeSet<NodeId> {
+    let linked = cx.agents.values().filter(|agent| agent.connected);
+    let silent = linked.filter(|agent| cx.now.since(agent.at) >= SILENT_AFTER);
+    silent.filter_map(|agent| agent.report.id.clone()).collect()
 }
 
 impl Controller for RedisController {
@@ -197,7 +205,8 @@ impl Controller for RedisController {
 
 impl RedisController {
     fn observe(&mut self, cx: &Cx<'_>, mut observations: Observations, generation: u64) {
-        self.polls.observe(&mut observations, cx.record.policy(), cx.now);
+        self.polls
+            .observe(&mut observations, &silent_agents(cx), cx.record.policy(), cx.now);
         let health = self.assess(cx, &mut observations);
         let map = committed_map(cx);
         let members = (health.members.clone())
