@@ -5,8 +5,13 @@ use std::error::Error;
 
 use tokio_util::sync::CancellationToken;
 
+fn main() -> Result<(), Box<dyn Error>> {
+    quorate_agent::act_as_init_if_pid_1()?;
+    run()
+}
+
 #[tokio::main(worker_threads = 2)]
-async fn main() -> Result<(), Box<dyn Error>> {
+async fn run() -> Result<(), Box<dyn Error>> {
     tracing_subscriber::fmt()
         .with_env_filter(tracing_subscriber::EnvFilter::from_default_env())
         .with_writer(std::io::stderr)

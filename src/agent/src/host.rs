@@ -4,6 +4,7 @@ pub(crate) mod durable_store;
 pub(crate) mod endpoints;
 pub(crate) mod error;
 pub(crate) mod health;
+pub(crate) mod init;
 pub(crate) mod node;
 pub(crate) mod options;
 pub(crate) mod orders;

@@ -25,6 +25,7 @@ pub mod seaweedfs;
 
 pub use error::{DurableStoreError, Error};
 pub use host::error::ServeError;
+pub use host::init::act_as_init_if_pid_1;
 pub use host::options::{LinkOptions, NodeOptions};
 pub use mariadb::adopt::{AdoptError, Adopted, adopt_datadir, adopt_scratch_datadir};
 pub use mariadb::config::{Config, Door, Metrics, Rebuild, Relay, Server, Sizes, Supervisor, Timing};

@@ -1,10 +1,9 @@
-//! Signal handling, and reaping of orphans when the agent is PID 1 of a container.
+//! Signal handling.
 
 use std::io;
 use std::sync::Arc;
 
 use quorate_api::tls::Tls;
-use rustix::process::{WaitId, WaitIdOptions, getpid, waitid};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -17,7 +16,6 @@ pub(crate) struct Signals {
     terminate: Signal,
     interrupt: Signal,
     hang_up: Signal,
-    child: Signal,
 }
 
 impl Signals {
@@ -26,7 +24,6 @@ impl Signals {
             terminate: signal(SignalKind::terminate())?,
             interrupt: signal(SignalKind::interrupt())?,
             hang_up: signal(SignalKind::hangup())?,
-            child: signal(SignalKind::child())?,
         })
     }
 
@@ -60,12 +57,6 @@ impl Signals {
                     reload(&tls);
                     continue;
                 }
-                _ = self.child.recv() => {
-                    if getpid().is_init() {
-                        reap_orphans();
-                    }
-                    continue;
-                }
             }
             stop_requested = true;
             tracing::info!("asked to stop");
@@ -83,9 +74,4 @@ fn reload(tls: &Tls) {
             tracing::error!(error = %chain(&error), "cannot reload the certificates; the old ones stay in use");
         }
     }
-}
-
-/// Reaps orphaned processes. This may also reap the server; the thread that waits for it tolerates that.
-fn reap_orphans() {
-    while let Ok(Some(_)) = waitid(WaitId::All, WaitIdOptions::EXITED | WaitIdOptions::NOHANG) {}
 }

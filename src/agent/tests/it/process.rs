@@ -43,13 +43,21 @@ impl Process {
         file
     }
 
-    /// As the first process of a process namespace of its own, like in a container. Needs root.
-    fn start_as_init(cluster: &Cluster, config: &Config) -> Self {
+    /// As the first process of a process namespace of its own, like in a container. Needs root. Its warnings go to
+    /// `NODE.log`. It runs on one CPU without preemption, so that a child has exited before the agent waits for it.
+    pub(crate) fn start_as_init(cluster: &Cluster, config: &Config) -> Self {
         let file = Self::write(cluster, config);
-        let unshare = Command::new("unshare")
-            .args(["--pid", "--fork", "--kill-child", "--mount-proc"])
+        let log = std::fs::File::create(cluster.home.path().join(format!("{}.log", config.node))).unwrap();
+        let status = std::fs::read_to_string("/proc/self/status").unwrap();
+        let (_, cpus) = status.split_once("Cpus_allowed_list:\t").unwrap();
+        let cpu = cpus.split([',', '-', '\n']).next().unwrap();
+        let unshare = Command::new("taskset")
+            .args(["--cpu-list", cpu, "chrt", "--batch", "0"])
+            .args(["unshare", "--pid", "--fork", "--kill-child", "--mount-proc"])
             .arg(Self::program())
             .arg(file)
+            .env("RUST_LOG", "warn")
+            .stderr(log)
             .spawn();
         Self(unshare.unwrap())
     }
@@ -212,6 +220,9 @@ async fn as_the_first_process_of_a_container_it_collects_orphans_and_stops_in_or
         }
     }
     assert!(!zombies.contains("(sleep)"), "{zombies}");
+    // PID 1 would take the exit status of the agent's own children.
+    let (_, server) = zombies.split_once("(mariadbd) ").unwrap();
+    assert_ne!(server.split(' ').nth(1), Some("1"), "{zombies}");
     signal_to(init, Signal::TERM);
     let ended = tokio::task::spawn_blocking(move || unshare.0.wait().unwrap());
     assert!(

@@ -9,6 +9,7 @@ use std::time::Duration;
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, OptsBuilder};
 use quorate_model::mariadb::{AgentReport, GtidSet, RebuildStep, ServerState, Task};
+use quorate_testkit::require_root;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -344,4 +345,25 @@ async fn a_recipient_killed_at_any_moment_has_one_data_directory_and_goes_on() {
     quarantine(&cluster, "m3");
     assert!(!config.server.home.join("rebuild").exists());
     drop(agent);
+}
+
+/// Scenario: A node is rebuilt while it and its donor each run in a container, with `quorate` as PID 1.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn agents_in_containers_get_the_exit_status_of_their_tools() {
+    require_root("create a PID namespace").unwrap();
+    let mut cluster = Cluster::gated(&[]).await;
+    let mut agents = Vec::new();
+    for (node, server_id) in [("m1", 1), ("m2", 2)] {
+        let config = cluster.config(node, server_id);
+        cluster.adopt(config.clone());
+        agents.push(Process::start_as_init(&cluster, &config));
+        seen(&cluster, node, "vouches", |report| report.vouch.then_some(())).await;
+    }
+    order(&cluster, "m2", 1, "op", "m1").await;
+    rebuilt(&cluster, "m2", "op").await;
+    // A failed attempt is repeated, so only the logs show it.
+    for log in ["m1.log", "m2.log"] {
+        let log = fs::read_to_string(cluster.home.path().join(log)).unwrap();
+        assert!(!log.contains("cannot run"), "{log}");
+    }
 }

@@ -45,6 +45,7 @@ pub(super) fn supervise(console: Console, options: &RoleOptions, build: BuildInf
 }
 
 pub(super) fn agent(console: Console, options: &RoleOptions, build: BuildInfo) -> anyhow::Result<Exit> {
+    quorate_agent::act_as_init_if_pid_1().context("running the agent as a child of PID 1")?;
     serve(console, options, "agent", WORKERS, |config, shutdown| {
         quorate_agent::run_with_build(config, build, shutdown)
     })
