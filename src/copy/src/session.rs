@@ -20,6 +20,8 @@ pub const PACKET_MAX_BYTES: usize = 1 << 30;
 const ER_NO_SUCH_THREAD: u16 = 1094;
 
 /// Accepts every value that a table can hold, and returns it without conversion.
+///
+/// The previous `sql_mode` applies to this statement, and under `EMPTY_STRING_IS_NULL` it can have no empty literal.
 const SETTINGS: &str = "SET NAMES utf8mb4 COLLATE utf8mb4_general_ci, character_set_results=binary, time_zone='+00:00', \
     sql_mode='NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION', timestamp=DEFAULT, autocommit=1, completion_type=0, \
     foreign_key_checks=0, check_constraint_checks=0, innodb_strict_mode=0, lc_time_names=0, sql_quote_show_create=1, \
@@ -28,7 +30,7 @@ const SETTINGS: &str = "SET NAMES utf8mb4 COLLATE utf8mb4_general_ci, character_
     /*M!100500 , sql_if_exists=0, max_statement_time=0, idle_transaction_timeout=0, idle_readonly_transaction_timeout=0, \
     system_versioning_alter_history=KEEP */ \
     /*M!101100 , system_versioning_insert_history=1, explicit_defaults_for_timestamp=1 */ \
-    /*M!110200 , character_set_collations='' */";
+    /*M!110200 , character_set_collations=SPACE(0) */";
 
 /// A connection.
 #[derive(Debug)]
