@@ -21,6 +21,7 @@ const SIGNAL_CODE_BASE: i32 = 128;
 /// The child cannot be started or waited for.
 #[expect(
     clippy::exit,
+    clippy::disallowed_methods,
     reason = "the child has printed its own error, and only its code is left to pass on"
 )]
 pub fn act_as_init_if_pid_1() -> io::Result<()> {
