@@ -9,6 +9,7 @@ mod connections;
 mod data;
 pub(crate) mod definers;
 mod events;
+mod generated;
 mod privileges;
 mod sequences;
 mod tables;

@@ -21,7 +21,7 @@ const SYSTEM_SCHEMAS: [&str; 4] = ["mysql", "sys", "performance_schema", "quorat
 const ENGINE_OFFSET: usize = 3;
 const MEMORY: u8 = 6;
 /// The magic number of a table's `.frm` file.
-const FRM_MAGIC: [u8; 2] = [0xfe, 0x01];
+pub(super) const FRM_MAGIC: [u8; 2] = [0xfe, 0x01];
 /// How many tables a finding names.
 const NAMED_MAX: usize = 5;
 
@@ -35,6 +35,7 @@ pub(super) async fn check(session: &mut Session, deadline: Deadline) -> Result<V
         detail: error.to_string(),
     };
     let sequences = super::sequences::check(session, datadir.clone(), deadline).await?;
+    let generated = super::generated::check(session, datadir.clone(), deadline).await?;
     let tables = tokio::task::spawn_blocking(move || Tables::find(&datadir))
         .await
         .map_err(|error| failed(io::Error::other(error)))?
@@ -42,6 +43,7 @@ pub(super) async fn check(session: &mut Session, deadline: Deadline) -> Result<V
     let mut findings = tables.findings();
     findings.extend(keyless(session, deadline).await?);
     findings.extend(sequences);
+    findings.extend(generated);
     Ok(findings)
 }
 

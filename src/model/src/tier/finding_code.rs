@@ -240,6 +240,7 @@ finding_codes! {
     TableNoKey = "table.no_key",
     TableNonTransactional = "table.non_transactional",
     TableOwnAltered = "table.own_altered",
+    TableRecomputed = "table.recomputed",
     TableUnloggedSequence = "table.unlogged_sequence",
     TransactionPrepared = "transaction.prepared",
     VersionOutdated = "version.outdated",

@@ -1,0 +1,139 @@
+//! Stored generated columns that depend on the time zone. From MariaDB 11.2, a replica computes them again in its default zone.
+//!
+//! Like [`super::tables`], this reads definitions from their files and opens no table.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use quorate_model::{Finding, FindingCode, Severity};
+
+use super::tables::{FRM_MAGIC, abbreviated_list};
+use crate::error::SqlError;
+use crate::session::{Deadline, Session, cell};
+
+const OPERATION: &str = "check for recomputed columns";
+const FIRST_AFFECTED_VERSION: [u32; 2] = [11, 2];
+
+// The layout of a `.frm` file since MariaDB 10.2.
+const HEADER_BYTES: usize = 64;
+const FORM_BYTES: usize = 288;
+const FIELD_BYTES: usize = 17;
+const FIELD_TYPE_OFFSET: usize = 13;
+const EXPRESSIONS_HEADER_BYTES: usize = 16;
+const NAME_SEPARATOR: u8 = 0xff;
+const TIMESTAMP_TYPES: [u8; 2] = [7, 17];
+/// Kinds of expression. The others are defaults and checks.
+const VIRTUAL: u8 = 0;
+const STORED: u8 = 1;
+
+pub(super) async fn check(
+    session: &mut Session,
+    datadir: PathBuf,
+    deadline: Deadline,
+) -> Result<Option<Finding>, SqlError> {
+    let row = session.row(OPERATION, "SELECT @@version", deadline.left()).await?;
+    let version = cell::<String>(&row, 0).unwrap_or_default();
+    let numbers = version.split('.').map_while(|number| number.parse::<u32>().ok());
+    if numbers.lt(FIRST_AFFECTED_VERSION) {
+        return Ok(None);
+    }
+    let tables = tokio::task::spawn_blocking(move || affected(&datadir))
+        .await
+        .unwrap_or_default();
+    Ok((!tables.is_empty()).then(|| Finding {
+        code: FindingCode::TableRecomputed,
+        severity: Severity::Warning,
+        problem: format!(
+            "a stored generated column depends on the time zone: {}",
+            abbreviated_list(&tables)
+        ),
+        lost_guarantee:
+            "values written outside the default time zone differ on replicas, and change at a failover or restore"
+                .to_owned(),
+        remedy:
+            "on the primary: ALTER TABLE ... MODIFY it into an ordinary column, or keep all writers in the default zone"
+                .to_owned(),
+    }))
+}
+
+/// An unreadable file was just dropped.
+fn affected(datadir: &Path) -> Vec<String> {
+    let entries = |directory: PathBuf| {
+        fs::read_dir(directory)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path())
+    };
+    let mut tables = Vec::new();
+    for file in entries(datadir.to_owned()).flat_map(entries) {
+        let relative = file.strip_prefix(datadir).ok().and_then(Path::to_str);
+        if let Some(table) = relative.and_then(|name| name.strip_suffix(".frm"))
+            && has_zone_dependent_column(&fs::read(&file).unwrap_or_default()) == Some(true)
+        {
+            tables.push(table.replace('/', "."));
+        }
+    }
+    tables.sort_unstable();
+    tables
+}
+
+/// `None` for a view, and for a table without expressions.
+fn has_zone_dependent_column(frm: &[u8]) -> Option<bool> {
+    let (columns, mut expressions) = sections(frm)?;
+    let mut sources = vec![b"unix_timestamp(".to_vec(), b"from_unixtime(".to_vec()];
+    sources.extend(columns.iter().filter(|it| it.is_timestamp).map(|it| it.quoted.clone()));
+    while let Some(([kind, .., name_bytes], rest)) = expressions.split_first_chunk::<6>() {
+        let (text, rest) = rest
+            .get(usize::from(*name_bytes)..)?
+            .split_at_checked(short(expressions, 3)?)?;
+        if [VIRTUAL, STORED].contains(kind) {
+            let column = columns.get(short(expressions, 1)?)?;
+            let is_used = |source: &Vec<u8>| text.windows(source.len()).any(|window| window == source);
+            if column.is_timestamp || sources.iter().any(is_used) {
+                if *kind == STORED {
+                    return Some(true);
+                }
+                sources.push(column.quoted.clone());
+            }
+        }
+        expressions = rest;
+    }
+    Some(false)
+}
+
+struct Column {
+    /// As expressions spell it.
+    quoted: Vec<u8>,
+    is_timestamp: bool,
+}
+
+/// The columns, and the list of expressions.
+fn sections(frm: &[u8]) -> Option<(Vec<Column>, &[u8])> {
+    if !frm.starts_with(&FRM_MAGIC) {
+        return None;
+    }
+    let position = u32::from_le_bytes(*frm.get(HEADER_BYTES + short(frm, 4)?..)?.first_chunk()?);
+    let form = frm.get(usize::try_from(position).ok()?..)?;
+    let [count, screens, names, labels, comments, expressions] =
+        [258, 260, 268, 274, 284, 286].map(|at| short(form, at));
+    let (fields, rest) = form
+        .get(FORM_BYTES + screens?..)?
+        .split_at_checked(count? * FIELD_BYTES)?;
+    let (names, rest) = rest.split_at_checked(names?)?;
+    let expressions = rest
+        .get(labels? + comments?..)?
+        .get(EXPRESSIONS_HEADER_BYTES..expressions?)?;
+    let names = names.split(|byte| *byte == NAME_SEPARATOR).skip(1);
+    let columns = names.zip(fields.chunks_exact(FIELD_BYTES)).map(|(name, field)| Column {
+        quoted: format!("`{}`", String::from_utf8_lossy(name).replace('`', "``")).into_bytes(),
+        is_timestamp: field
+            .get(FIELD_TYPE_OFFSET)
+            .is_some_and(|it| TIMESTAMP_TYPES.contains(it)),
+    });
+    Some((columns.collect(), expressions))
+}
+
+fn short(bytes: &[u8], offset: usize) -> Option<usize> {
+    Some(u16::from_le_bytes(*bytes.get(offset..)?.first_chunk()?).into())
+}
