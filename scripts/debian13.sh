@@ -27,7 +27,7 @@ readonly TESTS=(
   outages::a_privilege_that_all_nodes_lack_is_back_after_a_restart_and_blocks_no_failover
 )
 # The backup, restore and adoption tests that need no other engine.
-readonly BACKUP_TESTS=(adopt_live:: archive:: datadir:: overwrite:: revert:: schemas::some scenarios:: tables:: --skip all_three_engines)
+readonly BACKUP_TESTS=(adopt_live:: archive:: datadir:: overwrite:: revert:: schemas::some scenarios:: tables:: zones:: --skip all_three_engines)
 
 say() { printf 'debian13: %s\n' "$*" >&2; }
 die() {

@@ -15,3 +15,4 @@ mod scenarios;
 mod schemas;
 mod site;
 mod tables;
+mod zones;

@@ -14,6 +14,7 @@ use serde_json::Value;
 use self::generator::{Schema, generate};
 use crate::harness::{failed, set_options, sql, succeeded};
 use crate::site::{Background, CUTOVER, Site};
+use crate::zones::recomputes;
 
 const DATABASES: [(&str, &str); 4] = [
     ("d0", "utf8mb4_general_ci"),
@@ -158,6 +159,12 @@ fn restore(site: &Site, database: &str) -> BTreeSet<String> {
     {
         assert!(is_refused && !change.contains("definition"), "{change}");
         let names = Vec::from_iter(change.split('`'));
+        if change.contains("may have other values") {
+            assert!(recomputes(&site.lab), "{change}");
+            // What adoption has accepted was written in the default zone, so it must be unchanged.
+            except.extend(names[3].starts_with('r').then(|| format!("{}\t{}", names[3], names[5])));
+            continue;
+        }
         refused.insert(names[3].to_owned());
         if change.contains("the index on") {
             continue;

@@ -1,7 +1,8 @@
 //! Chooses the time zone in which a table is loaded.
 //!
 //! A generated column cannot be inserted. The server computes it, and `DATE(timestamp)` depends on the session's zone. The zone of
-//! the original writers is not recorded, so candidates are tested against the stored values.
+//! the original writers is not recorded, so candidates are tested against the stored values. If the target's replicas compute the
+//! column again, the default zone is the only candidate.
 
 use quorate_sql::quote::{identifier, literal};
 
@@ -32,6 +33,14 @@ impl Loading {
         let stored = Vec::from_iter(table.columns.iter().filter(|column| column.storage == Storage::Stored));
         let mut best = None::<Self>;
         let (indexes, mut default_result) = (virtual_indexes(origin, table).await?, None);
+        let recomputed = table.recomputed_columns(target);
+        let differs = |column: String| {
+            if recomputed.contains(&column) {
+                Refusal::OtherZone { column }
+            } else {
+                Refusal::GeneratedValues { column }
+            }
+        };
         for (name, zone) in candidates(table, origin, target).await? {
             let mut refusals = Vec::new();
             for (column, index) in &indexes {
@@ -49,9 +58,7 @@ impl Loading {
             }
             for column in &stored {
                 if !is_reproduced(origin, table, column, &name).await? {
-                    refusals.push(Refusal::GeneratedValues {
-                        column: column.name.clone(),
-                    });
+                    refusals.push(differs(column.name.clone()));
                 }
             }
             let is_exact = refusals.is_empty();
@@ -62,7 +69,14 @@ impl Loading {
                 break;
             }
         }
-        let mut best = best.unwrap_or_default();
+        let mut best = match best {
+            Some(best) => best,
+            // The origin does not know the only candidate.
+            None => Self {
+                zone: Some(zone::default(target).await?),
+                refusals: recomputed.iter().cloned().map(differs).collect(),
+            },
+        };
         best.refusals
             .extend(table.transaction_ids().map(|column| Refusal::TransactionHistory {
                 column: column.name.clone(),
@@ -72,6 +86,16 @@ impl Loading {
 }
 
 impl Table {
+    /// The quoted names of the stored generated columns whose values can change when `server` applies a binlog.
+    #[must_use]
+    pub fn recomputed_columns(&self, server: &Session) -> Vec<String> {
+        zone_dependent(self)
+            .into_iter()
+            .filter(|column| column.storage == Storage::Stored && server.recomputes_stored_columns())
+            .map(|column| column.name.clone())
+            .collect()
+    }
+
     /// The quoted name and the definition of each index on a virtual column that can depend on the session's time zone.
     #[must_use]
     pub fn zone_dependent_indexes(&self) -> Vec<[String; 2]> {
@@ -106,8 +130,12 @@ async fn candidates(
     if !depends_on_zone(table) {
         return Ok(vec![(zone::offset(0), None)]);
     }
-    let mut candidates = Vec::new();
-    for name in [zone::default(target).await?, "SYSTEM".to_owned()] {
+    let (default, mut candidates) = (zone::default(target).await?, Vec::new());
+    if !table.recomputed_columns(target).is_empty() {
+        let there = zone::translate(target, origin, &default).await?;
+        return Ok(Vec::from_iter(there.map(|there| (there, Some(default)))));
+    }
+    for name in [default, "SYSTEM".to_owned()] {
         candidates.extend(
             zone::translate(target, origin, &name)
                 .await?
@@ -123,18 +151,26 @@ async fn candidates(
 }
 
 fn depends_on_zone(table: &Table) -> bool {
+    !zone_dependent(table).is_empty()
+}
+
+/// The generated columns that can depend on the zone. One can use another only if that comes before it.
+fn zone_dependent(table: &Table) -> Vec<&Column> {
     let timestamps = Vec::from_iter(table.columns.iter().filter(|column| column.data_type == "timestamp"));
-    let generated = table
-        .columns
-        .iter()
-        .filter(|column| matches!(column.storage, Storage::Stored | Storage::Virtual));
-    generated
-        .flat_map(|column| syntax::tokens(&column.definition))
-        .any(|(token, ..)| {
-            token.is("UNIX_TIMESTAMP")
-                || token.is("FROM_UNIXTIME")
-                || timestamps.iter().any(|column| column.name.as_bytes() == token.text)
-        })
+    let mut found = Vec::<&Column>::new();
+    for column in &table.columns {
+        let is_dependent = matches!(column.storage, Storage::Stored | Storage::Virtual)
+            && syntax::tokens(&column.definition).any(|(token, ..)| {
+                token.is("UNIX_TIMESTAMP")
+                    || token.is("FROM_UNIXTIME")
+                    || timestamps
+                        .iter()
+                        .chain(&found)
+                        .any(|used| used.name.as_bytes() == token.text)
+            });
+        found.extend(is_dependent.then_some(column));
+    }
+    found
 }
 
 /// The indexed virtual columns that can depend on the zone, with their indexes.

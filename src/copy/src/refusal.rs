@@ -10,6 +10,16 @@ pub enum Refusal {
         /// The column.
         column: String,
     },
+    /// A stored generated column that was not written in the default time zone, in which the target's replicas compute it.
+    OtherZone {
+        /// The column.
+        column: String,
+    },
+    /// A stored generated column that a replica or a replay has computed again. The original values are unknown.
+    Recomputed {
+        /// The column.
+        column: String,
+    },
     /// An index on a virtual column that was filled in another time zone than the default.
     VirtualIndex {
         /// The column.
@@ -34,8 +44,12 @@ impl Refusal {
     #[must_use]
     pub fn column(&self) -> Option<&str> {
         match self {
-            Self::GeneratedValues { column } | Self::TransactionHistory { column } => Some(column),
-            Self::VirtualIndex { .. } | Self::Definition { .. } | Self::SystemTimeZone => None,
+            Self::GeneratedValues { column } | Self::OtherZone { column } | Self::TransactionHistory { column } => {
+                Some(column)
+            }
+            Self::Recomputed { .. } | Self::VirtualIndex { .. } | Self::Definition { .. } | Self::SystemTimeZone => {
+                None
+            }
         }
     }
 
@@ -43,7 +57,7 @@ impl Refusal {
     #[must_use]
     pub const fn remedy(&self) -> &'static str {
         match self {
-            Self::GeneratedValues { .. } => {
+            Self::GeneratedValues { .. } | Self::OtherZone { .. } | Self::Recomputed { .. } => {
                 "keep the values by making it an ordinary column with ALTER TABLE ... MODIFY"
             }
             Self::VirtualIndex { .. } => {
@@ -69,6 +83,15 @@ impl fmt::Display for Refusal {
                     "the generated column {column} gets other values, because no single time zone reproduces the stored ones"
                 )
             }
+            Self::OtherZone { column } => write!(
+                f,
+                "the generated column {column} gets other values, because replicas of MariaDB 11.2 and later compute it in the default time zone"
+            ),
+            Self::Recomputed { column } => write!(
+                f,
+                "the generated column {column} may have other values in rows that were written outside the default time zone, because \
+                 MariaDB 11.2 and later compute it again from the binlog"
+            ),
             Self::TransactionHistory { column } => write!(
                 f,
                 "column {column} gets new transaction IDs, and the history is omitted"

@@ -45,6 +45,12 @@ pub struct Session {
 }
 
 impl Session {
+    /// Whether the server computes stored generated columns again, in its default time zone, when it applies a binlog.
+    #[must_use]
+    pub fn recomputes_stored_columns(&self) -> bool {
+        self.version >= [11, 2, 0]
+    }
+
     /// Connects to MariaDB 10.5 or later.
     pub async fn open(options: OptsBuilder, label: String) -> Result<Self> {
         let options = options

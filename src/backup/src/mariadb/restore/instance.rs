@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use mysql_async::Row;
-use quorate_copy::{LONG, Session, database_options, filer_schemas, text};
+use quorate_copy::{LONG, Refusal, Session, Table, database_options, filer_schemas, text};
 use quorate_seaweedfs::store;
 use quorate_sql::quote::{identifier, literal, qualified};
 
@@ -70,10 +70,26 @@ async fn create_directory(source: &Source<'_>, directory: &Path, progress: &Prog
             session.run(format!("DROP DATABASE {}", identifier(&schema))).await?;
         }
     }
+    note_recomputed_columns(session, &mut outcome).await?;
     outcome.tables = stored_tables(session).await?.len() as u64;
     progress.step("stopping the scratch server");
     scratch.persist(&directory).await?;
     Ok(outcome)
+}
+
+async fn note_recomputed_columns(session: &mut Session, outcome: &mut Outcome) -> Result<()> {
+    if !session.recomputes_stored_columns() {
+        return Ok(());
+    }
+    let sql = "SELECT DISTINCT BINARY table_schema, BINARY table_name FROM information_schema.columns \
+        WHERE extra LIKE 'STORED%' AND generation_expression NOT LIKE 'ROW %'";
+    for (schema, name) in session.all_within::<(String, String)>(LONG, sql).await? {
+        let table = Table::read(session, &schema, [name, String::new(), String::new()]).await?;
+        for column in table.recomputed_columns(session) {
+            outcome.note(format!("{}: {}", table.quoted(), Refusal::Recomputed { column }));
+        }
+    }
+    Ok(())
 }
 
 /// Old metadata would list objects whose chunks are gone. The objects are restored by PUT instead.
