@@ -23,6 +23,10 @@ pub(crate) const CASES: &[Case] = &[
         taken_back,
     ),
     ("no_gateway_forgets_that_a_bucket_keeps_versions", versions_stay),
+    (
+        "versioning_is_confirmed_only_when_every_gateway_has_it",
+        versioning_everywhere,
+    ),
 ];
 
 pub(crate) const ALONE: &[Alone] = &[("the_last_filer_and_the_last_gateway_are_reported", last_ones)];
@@ -165,6 +169,29 @@ fn versions_stay(world: &World) -> Result<()> {
             world.run(until(name, async || version(&gateway, "object").await.map(|_| true)))?;
         }
     }
+    world.run(until("no trouble", async || Ok(world.troubles()?.is_empty())))
+}
+
+/// Regression: a gateway that could not reach a filer missed the setting, and later overwrote objects.
+///
+/// Scenario: All filers die and one stays down. Once versioning is enabled through the router, every gateway reports it.
+fn versioning_everywhere(world: &World) -> Result<()> {
+    const BUCKET: &str = "confirmed";
+    let (client, gateways) = (world.through_router(BUCKET)?, world.at_gateways(BUCKET)?);
+    let mut down = keep_down(&world.servers()?.filers)?;
+    world.run(async {
+        sleep(OUTAGE).await;
+        drop(down.remove(0));
+        until("a bucket", async || Ok(is_made(client.create_bucket().await?))).await?;
+        until("versioning", async || client.keep_versions().await.map(|()| true)).await?;
+        for gateway in &gateways {
+            let (status, text) = gateway.query("", ("versioning", "")).await?;
+            ensure!(text.contains("Enabled"), "{status} {text}");
+        }
+        Ok(())
+    })?;
+    drop(down);
+    whole(world)?;
     world.run(until("no trouble", async || Ok(world.troubles()?.is_empty())))
 }
 

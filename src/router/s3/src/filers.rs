@@ -30,6 +30,10 @@ const REACH_EVERY: Duration = Duration::from_secs(1);
 const UNREACHED_AFTER: u32 = 30;
 /// A gateway does not change to a filer that has failed within this time (`resetTimeout` in SeaweedFS's `filer_client.go`).
 const FAILED_FILER_TIMEOUT: Duration = Duration::from_secs(30);
+/// After a filer has started or stopped, the others and the gateways reconnect within this time, and replay recent events.
+const SETTLING: Duration = Duration::from_secs(10);
+/// A filer that takes longer to answer counts as stopped.
+const PRESENCE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of an object's JSON entry, in bytes. It lists up to ten thousand parts.
 const ENTRY_MAX: usize = 16 << 20;
 /// Timeout for checking an object's versions. The upload's other attempts wait meanwhile.
@@ -51,6 +55,8 @@ pub(super) struct Filers {
     was_reached: AtomicBool,
     /// The time, in microseconds, until which gateways may still avoid a filer that works again.
     avoided_until: AtomicU64,
+    /// The time, in microseconds, until which gateways may still receive old events.
+    unsettled_until: AtomicU64,
 }
 
 impl Filers {
@@ -59,6 +65,7 @@ impl Filers {
             all,
             was_reached: AtomicBool::new(false),
             avoided_until: AtomicU64::new(0),
+            unsettled_until: AtomicU64::new(0),
         }
     }
 
@@ -74,6 +81,36 @@ impl Filers {
                 );
             }
             sleep(REACH_EVERY).await;
+        }
+    }
+
+    /// Notes whenever a filer begins or ceases to answer.
+    pub(super) async fn watch_presence(self: Arc<Self>, filer: Arc<Connections>) {
+        let mut was_present = true;
+        loop {
+            let answer = timeout(
+                PRESENCE_TIMEOUT,
+                filer.send_empty(Method::GET, Uri::from_static(HEALTH_PATH)),
+            )
+            .await;
+            let is_present = answer.is_ok_and(|response| response.is_ok());
+            if is_present != was_present {
+                let until = Clock.now().after(SETTLING).as_micros();
+                self.unsettled_until.fetch_max(until, Ordering::Relaxed);
+            }
+            was_present = is_present;
+            sleep(REACH_EVERY).await;
+        }
+    }
+
+    /// Waits until no filer has started or stopped recently. The caller sets the timeout.
+    pub(super) async fn settled(&self) {
+        while let Some(left @ 1..) = self
+            .unsettled_until
+            .load(Ordering::Relaxed)
+            .checked_sub(Clock.now().as_micros())
+        {
+            sleep(Duration::from_micros(left)).await;
         }
     }
 

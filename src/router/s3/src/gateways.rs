@@ -162,6 +162,10 @@ impl Gateways {
             stop.clone()
                 .run_until_cancelled_owned(self.filers.clone().poll_until_reached()),
         );
+        for filer in &self.filers.all {
+            let watching = self.filers.clone().watch_presence(filer.clone());
+            tasks.spawn(stop.clone().run_until_cancelled_owned(watching));
+        }
         for gateway in &self.all {
             let watching = gateway.clone().watch();
             tasks.spawn(stop.clone().run_until_cancelled_owned(watching));

@@ -307,6 +307,13 @@ impl S3 {
         {
             return refusal;
         }
+        if settings::protects_versions(&request_info)
+            && tokio::time::timeout(self.wait, self.gateways.filers.settled())
+                .await
+                .is_err()
+        {
+            return self.unconfirmed_setting();
+        }
         let outcome = self
             .hedged_request(&request_info, upload.as_ref(), &[], self.wait)
             .run_and_recheck_not_found()
@@ -315,14 +322,32 @@ impl S3 {
             return bad_digest();
         }
         if let Outcome::Response(response) = &outcome {
-            if request_info.kind == Kind::OtherWrite && response.status().is_success() {
-                Box::pin(settings::propagate(&self.gateways, &request_info, upload.as_ref())).await;
+            if request_info.kind == Kind::OtherWrite
+                && response.status().is_success()
+                && !Box::pin(settings::propagate(
+                    &self.gateways,
+                    &request_info,
+                    upload.as_ref(),
+                    self.wait,
+                ))
+                .await
+            {
+                return self.unconfirmed_setting();
             }
             if let (Some(cache), Some(upload)) = (&self.cache, &upload) {
                 cache.invalidate(&request_info, upload.in_memory(), response.status());
             }
         }
         self.respond(&request_info, outcome)
+    }
+
+    fn unconfirmed_setting(&self) -> Response<Payload> {
+        self.metrics.failed.increment(1);
+        error(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "ServiceUnavailable",
+            settings::UNCONFIRMED,
+        )
     }
 
     fn respond(&self, request_info: &Arc<RequestInfo>, outcome: Outcome) -> Response<Payload> {

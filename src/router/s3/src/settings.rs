@@ -7,22 +7,30 @@
 //!
 //! A gateway may also receive an older event afterwards, such as the bucket's creation, and then lose the setting. So
 //! every filer is made to announce the bucket's current state, which is then its last event for that bucket.
+//!
+//! A gateway that misses versioning even for a moment destroys data. Such a request therefore waits until no filer has
+//! come or gone recently, because old events arrive then, and succeeds only when every live gateway has accepted it.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use http::Method;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::connections::Connections;
-use super::gateways::Gateways;
+use super::gateways::{Gateway, Gateways};
 use super::payload::empty;
 use super::request::RequestInfo;
 use super::upload::Upload;
 
 /// Timeout for a gateway's or filer's response. A gateway that is down loads all settings when it restarts.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
+/// The pause before a request that protects versions is repeated at a gateway.
+const REPEAT_AFTER: Duration = Duration::from_millis(500);
+
+pub(super) const UNCONFIRMED: &str = "a filer has just started or stopped, or a gateway cannot reach one, so versioning may not be in \
+                                      force at every gateway. Repeat the request";
 
 /// Whether a request changes a setting of a bucket, such as `PUT /bucket?versioning`.
 fn is_bucket_setting(request_info: &RequestInfo) -> bool {
@@ -35,14 +43,32 @@ fn is_bucket_setting(request_info: &RequestInfo) -> bool {
     changes && !bucket.is_empty() && key.is_empty() && named
 }
 
+/// Whether a request changes a bucket's versioning or Object Lock.
+pub(super) fn protects_versions(request_info: &RequestInfo) -> bool {
+    is_bucket_setting(request_info)
+        && ["versioning", "object-lock"]
+            .iter()
+            .any(|name| request_info.parameter(name).is_some())
+}
+
 /// Propagates a request that a gateway has accepted, if it created a bucket or changed its settings.
-pub(super) async fn propagate(gateways: &Gateways, request_info: &RequestInfo, upload: Option<&Upload>) {
+///
+/// Returns false if it [protects versions](protects_versions), and a live gateway did not accept it within `wait`.
+pub(super) async fn propagate(
+    gateways: &Gateways,
+    request_info: &RequestInfo,
+    upload: Option<&Upload>,
+    wait: Duration,
+) -> bool {
     let (bucket, key) = request_info.names();
-    if is_bucket_setting(request_info) {
-        send_to_all_gateways(gateways, request_info, upload).await;
-    } else if request_info.head.method != Method::PUT || bucket.is_empty() || !key.is_empty() {
-        return;
-    }
+    let is_confirmed = if is_bucket_setting(request_info) {
+        timeout(wait, send_to_all_gateways(gateways, request_info, upload)).await == Ok(true)
+            || !protects_versions(request_info)
+    } else if request_info.head.method == Method::PUT && !bucket.is_empty() && key.is_empty() {
+        true
+    } else {
+        return true;
+    };
     let announced = gateways.filers.all.iter().map(|filer| async move {
         if timeout(PROPAGATION_TIMEOUT, announce(filer, bucket)).await != Ok(Some(())) {
             tracing::warn!(
@@ -53,6 +79,7 @@ pub(super) async fn propagate(gateways: &Gateways, request_info: &RequestInfo, u
         }
     });
     join_all(announced).await;
+    is_confirmed
 }
 
 /// Makes the filer announce the bucket by setting no tags, which rewrites its entry unchanged. Repeating the request at
@@ -63,24 +90,34 @@ async fn announce(filer: &Arc<Connections>, bucket: &str) -> Option<()> {
     response.status().is_success().then_some(())
 }
 
-async fn send_to_all_gateways(gateways: &Gateways, request_info: &RequestInfo, upload: Option<&Upload>) {
+/// Returns false if the body cannot be sent again.
+async fn send_to_all_gateways(gateways: &Gateways, request_info: &RequestInfo, upload: Option<&Upload>) -> bool {
     if let Some(upload) = upload
         && !upload.is_replayable().await
     {
-        return;
+        return false;
     }
     let sent = gateways.all().iter().map(|gateway| async move {
-        let request = request_info.request(upload.map_or_else(empty, Upload::body), |_| {});
-        let response = timeout(PROPAGATION_TIMEOUT, gateway.send(true, request)).await;
-        if !matches!(&response, Ok(Ok(response)) if response.status().is_success()) {
-            tracing::warn!(
-                gateway = gateway.address(),
-                path = request_info.head.uri.path(),
-                "a gateway did not accept a bucket setting; it loads it at its next start"
-            );
+        while !is_accepted(gateway, request_info, upload).await {
+            if !(protects_versions(request_info) && gateway.is_alive().await) {
+                tracing::warn!(
+                    gateway = gateway.address(),
+                    path = request_info.head.uri.path(),
+                    "a gateway did not accept a bucket setting; it loads it at its next start"
+                );
+                break;
+            }
+            sleep(REPEAT_AFTER).await;
         }
     });
     join_all(sent).await;
+    true
+}
+
+async fn is_accepted(gateway: &Gateway, request_info: &RequestInfo, upload: Option<&Upload>) -> bool {
+    let request = request_info.request(upload.map_or_else(empty, Upload::body), |_| {});
+    let response = timeout(PROPAGATION_TIMEOUT, gateway.send(true, request)).await;
+    matches!(response, Ok(Ok(response)) if response.status().is_success())
 }
 
 #[cfg(test)]
