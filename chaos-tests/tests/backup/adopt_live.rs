@@ -261,9 +261,15 @@ fn a_cutover_that_was_undone_by_hand_is_not_reported_as_done() {
 #[test]
 fn a_source_in_another_time_zone_keeps_its_times() {
     let site = Site::up_with(Some("KST-9"), false);
+    // MariaDB 11 refuses the stored form; see `zones`.
+    let storage = if crate::zones::recomputes(&site.lab) {
+        "VIRTUAL"
+    } else {
+        "STORED"
+    };
     let create = |name: &str| {
         format!(
-            "USE shop; CREATE TABLE {name} (at TIMESTAMP DEFAULT '2026-03-01 01:00:00', day DATE AS (DATE(at)) STORED, \
+            "USE shop; CREATE TABLE {name} (at TIMESTAMP DEFAULT '2026-03-01 01:00:00', day DATE AS (DATE(at)) {storage}, \
              vote ENUM('👍', '👎') COLLATE utf8mb4_bin DEFAULT '👎') PARTITION BY RANGE (UNIX_TIMESTAMP(at)) \
              (PARTITION p VALUES LESS THAN (UNIX_TIMESTAMP('2026-04-01 00:00:00'))); INSERT INTO {name} () VALUES (); \
              CREATE EVENT {name} ON SCHEDULE AT '2037-01-01 09:00:00' DO DO 1"

@@ -70,15 +70,22 @@ fn clear_obstacles(site: &Site) -> BTreeSet<String> {
             }
             continue;
         }
-        let (indexes, obstacles): (Vec<_>, Vec<_>) = obstacles.into_iter().partition(|it| it.contains("the index on"));
+        // MariaDB 11 refuses these whatever their rows hold, so they say nothing about the copy.
+        let unconditional = |table: &String| {
+            let mut own = obstacles.iter().filter(|it| it.contains(&format!("`{table}`")));
+            own.all(|it| it.contains("may have other values")) && recomputes(&site.lab)
+        };
+        let mut remedied = BTreeSet::new();
+        let (indexes, columns): (Vec<&str>, Vec<_>) = obstacles.iter().partition(|it| it.contains("the index on"));
         for names in indexes.iter().map(|it| Vec::from_iter(it.split('`'))) {
             site.source(&format!(
                 "{LENIENT} ALTER TABLE {}.{} DROP INDEX {}",
                 names[1], names[3], names[5]
             ));
-            refused.insert(names[3].to_owned());
+            remedied.insert(names[3].to_owned());
         }
-        refused.extend(make_ordinary(site, &obstacles));
+        remedied.extend(make_ordinary(site, &columns));
+        refused.extend(remedied.into_iter().filter(|table| !unconditional(table)));
     }
 }
 
@@ -161,8 +168,9 @@ fn restore(site: &Site, database: &str) -> BTreeSet<String> {
         let names = Vec::from_iter(change.split('`'));
         if change.contains("may have other values") {
             assert!(recomputes(&site.lab), "{change}");
-            // What adoption has accepted was written in the default zone, so it must be unchanged.
-            except.extend(names[3].starts_with('r').then(|| format!("{}\t{}", names[3], names[5])));
+            // Adoption has removed all such columns, so only a table that was created again can have one.
+            assert!(names[3].starts_with('r'), "{change}");
+            except.extend((!change.contains("the index on")).then(|| format!("{}\t{}", names[3], names[5])));
             continue;
         }
         refused.insert(names[3].to_owned());

@@ -19,11 +19,16 @@ pub(crate) fn recomputes(lab: &Lab) -> bool {
 fn an_adopted_value_is_the_same_on_the_replicas() {
     let site = Site::up();
     site.source(VISITS);
+    site.source("CREATE TABLE shop.indexed (at TIMESTAMP PRIMARY KEY, v INT AS (HOUR(at)) VIRTUAL, KEY (v))");
     if recomputes(&site.lab) {
-        let reasons = ["the generated column `h`", "default time zone", "ordinary column"];
+        let reasons = [
+            "the generated column `h`",
+            "ordinary column",
+            "the index on the virtual column `v`",
+        ];
         site.refuses(&["--from", &site.address, "--dry-run"], &reasons);
         site.refuses(&["--from", &site.address], &reasons);
-        site.source("ALTER TABLE shop.visits MODIFY h INT");
+        site.source("ALTER TABLE shop.visits MODIFY h INT; ALTER TABLE shop.indexed DROP INDEX v");
     }
     succeeded(
         &site

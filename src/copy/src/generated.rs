@@ -1,8 +1,9 @@
 //! Chooses the time zone in which a table is loaded.
 //!
 //! A generated column cannot be inserted. The server computes it, and `DATE(timestamp)` depends on the session's zone. The zone of
-//! the original writers is not recorded, so candidates are tested against the stored values. If the target's replicas compute the
-//! column again, the default zone is the only candidate.
+//! the original writers is not recorded, so candidates are tested against the stored values.
+//!
+//! From MariaDB 11.2, the applier computes such columns again, in the zone of the last DDL that it ran. No zone is safe then.
 
 use quorate_sql::quote::{identifier, literal};
 
@@ -33,14 +34,6 @@ impl Loading {
         let stored = Vec::from_iter(table.columns.iter().filter(|column| column.storage == Storage::Stored));
         let mut best = None::<Self>;
         let (indexes, mut default_result) = (virtual_indexes(origin, table).await?, None);
-        let recomputed = table.recomputed_columns(target);
-        let differs = |column: String| {
-            if recomputed.contains(&column) {
-                Refusal::OtherZone { column }
-            } else {
-                Refusal::GeneratedValues { column }
-            }
-        };
         for (name, zone) in candidates(table, origin, target).await? {
             let mut refusals = Vec::new();
             for (column, index) in &indexes {
@@ -58,7 +51,9 @@ impl Loading {
             }
             for column in &stored {
                 if !is_reproduced(origin, table, column, &name).await? {
-                    refusals.push(differs(column.name.clone()));
+                    refusals.push(Refusal::GeneratedValues {
+                        column: column.name.clone(),
+                    });
                 }
             }
             let is_exact = refusals.is_empty();
@@ -69,14 +64,19 @@ impl Loading {
                 break;
             }
         }
-        let mut best = match best {
-            Some(best) => best,
-            // The origin does not know the only candidate.
-            None => Self {
-                zone: Some(zone::default(target).await?),
-                refusals: recomputed.iter().cloned().map(differs).collect(),
-            },
-        };
+        let mut best = best.unwrap_or_default();
+        for column in table.recomputed_columns(target) {
+            if best.refusals.iter().all(|it| it.column() != Some(&column)) {
+                best.refusals.push(Refusal::Recomputed { column });
+            }
+        }
+        for Column { name, .. } in zone_dependent(table) {
+            let is_indexed = indexes.iter().any(|(column, _)| identifier(column) == *name);
+            let is_refused = best.refusals.contains(&Refusal::VirtualIndex { column: name.clone() });
+            if target.recomputes_columns() && is_indexed && !is_refused {
+                best.refusals.push(Refusal::RecomputedIndex { column: name.clone() });
+            }
+        }
         best.refusals
             .extend(table.transaction_ids().map(|column| Refusal::TransactionHistory {
                 column: column.name.clone(),
@@ -91,7 +91,7 @@ impl Table {
     pub fn recomputed_columns(&self, server: &Session) -> Vec<String> {
         zone_dependent(self)
             .into_iter()
-            .filter(|column| column.storage == Storage::Stored && server.recomputes_stored_columns())
+            .filter(|column| column.storage == Storage::Stored && server.recomputes_columns())
             .map(|column| column.name.clone())
             .collect()
     }
@@ -130,12 +130,8 @@ async fn candidates(
     if !depends_on_zone(table) {
         return Ok(vec![(zone::offset(0), None)]);
     }
-    let (default, mut candidates) = (zone::default(target).await?, Vec::new());
-    if !table.recomputed_columns(target).is_empty() {
-        let there = zone::translate(target, origin, &default).await?;
-        return Ok(Vec::from_iter(there.map(|there| (there, Some(default)))));
-    }
-    for name in [default, "SYSTEM".to_owned()] {
+    let mut candidates = Vec::new();
+    for name in [zone::default(target).await?, "SYSTEM".to_owned()] {
         candidates.extend(
             zone::translate(target, origin, &name)
                 .await?

@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+const RECOMPUTED: &str = "may have other values on replicas and after a binlog replay, where MariaDB 11.2 and later compute it \
+                          again in an unpredictable time zone";
+
 /// Something that would read differently after a copy. Names are quoted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Refusal {
@@ -10,13 +13,13 @@ pub enum Refusal {
         /// The column.
         column: String,
     },
-    /// A stored generated column that was not written in the default time zone, in which the target's replicas compute it.
-    OtherZone {
+    /// A stored generated column that the target's replicas compute again, in a time zone that cannot be predicted.
+    Recomputed {
         /// The column.
         column: String,
     },
-    /// A stored generated column that a replica or a replay has computed again. The original values are unknown.
-    Recomputed {
+    /// The same for an indexed virtual column.
+    RecomputedIndex {
         /// The column.
         column: String,
     },
@@ -44,12 +47,12 @@ impl Refusal {
     #[must_use]
     pub fn column(&self) -> Option<&str> {
         match self {
-            Self::GeneratedValues { column } | Self::OtherZone { column } | Self::TransactionHistory { column } => {
-                Some(column)
-            }
-            Self::Recomputed { .. } | Self::VirtualIndex { .. } | Self::Definition { .. } | Self::SystemTimeZone => {
-                None
-            }
+            Self::GeneratedValues { column } | Self::TransactionHistory { column } => Some(column),
+            Self::Recomputed { .. }
+            | Self::RecomputedIndex { .. }
+            | Self::VirtualIndex { .. }
+            | Self::Definition { .. }
+            | Self::SystemTimeZone => None,
         }
     }
 
@@ -57,7 +60,8 @@ impl Refusal {
     #[must_use]
     pub const fn remedy(&self) -> &'static str {
         match self {
-            Self::GeneratedValues { .. } | Self::OtherZone { .. } | Self::Recomputed { .. } => {
+            Self::RecomputedIndex { .. } => "drop that index",
+            Self::GeneratedValues { .. } | Self::Recomputed { .. } => {
                 "keep the values by making it an ordinary column with ALTER TABLE ... MODIFY"
             }
             Self::VirtualIndex { .. } => {
@@ -83,15 +87,8 @@ impl fmt::Display for Refusal {
                     "the generated column {column} gets other values, because no single time zone reproduces the stored ones"
                 )
             }
-            Self::OtherZone { column } => write!(
-                f,
-                "the generated column {column} gets other values, because replicas of MariaDB 11.2 and later compute it in the default time zone"
-            ),
-            Self::Recomputed { column } => write!(
-                f,
-                "the generated column {column} may have other values in rows that were written outside the default time zone, because \
-                 MariaDB 11.2 and later compute it again from the binlog"
-            ),
+            Self::Recomputed { column } => write!(f, "the generated column {column} {RECOMPUTED}"),
+            Self::RecomputedIndex { column } => write!(f, "the index on the virtual column {column} {RECOMPUTED}"),
             Self::TransactionHistory { column } => write!(
                 f,
                 "column {column} gets new transaction IDs, and the history is omitted"

@@ -45,9 +45,9 @@ pub struct Session {
 }
 
 impl Session {
-    /// Whether the server computes stored generated columns again, in its default time zone, when it applies a binlog.
+    /// Whether the server computes generated columns again when it applies a binlog.
     #[must_use]
-    pub fn recomputes_stored_columns(&self) -> bool {
+    pub fn recomputes_columns(&self) -> bool {
         self.version >= [11, 2, 0]
     }
 

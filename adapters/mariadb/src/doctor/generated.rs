@@ -1,4 +1,5 @@
-//! Stored generated columns that depend on the time zone. From MariaDB 11.2, a replica computes them again in its default zone.
+//! Stored generated columns that depend on the time zone. From MariaDB 11.2, a replica computes them again, in the zone of the
+//! last DDL that it ran.
 //!
 //! Like [`super::tables`], this reads definitions from their files and opens no table.
 
@@ -47,12 +48,8 @@ pub(super) async fn check(
             "a stored generated column depends on the time zone: {}",
             abbreviated_list(&tables)
         ),
-        lost_guarantee:
-            "values written outside the default time zone differ on replicas, and change at a failover or restore"
-                .to_owned(),
-        remedy:
-            "on the primary: ALTER TABLE ... MODIFY it into an ordinary column, or keep all writers in the default zone"
-                .to_owned(),
+        lost_guarantee: "its values can differ on replicas, and then change at a failover or restore".to_owned(),
+        remedy: "on the primary: ALTER TABLE ... MODIFY it into an ordinary column".to_owned(),
     }))
 }
 

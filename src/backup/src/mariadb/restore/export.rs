@@ -104,7 +104,6 @@ impl Export {
                 ));
                 Loading::default()
             };
-            refuse_recomputed(&table, session, &mut loading.refusals);
             loading
                 .refusals
                 .extend((table.is_temporal() && shifted.contains(&name)).then_some(Refusal::SystemTimeZone));
@@ -119,15 +118,6 @@ impl Export {
 
     pub(super) fn has_table(&self, name: &str) -> bool {
         self.tables.iter().any(|it| it.table.name == name)
-    }
-}
-
-/// The base backup can be a replica's, so this does not depend on what was replayed.
-fn refuse_recomputed(table: &Table, scratch: &Session, refusals: &mut Vec<Refusal>) {
-    for column in table.recomputed_columns(scratch) {
-        if refusals.iter().all(|it| it.column() != Some(&column)) {
-            refusals.push(Refusal::Recomputed { column });
-        }
     }
 }
 

@@ -78,7 +78,7 @@ async fn create_directory(source: &Source<'_>, directory: &Path, progress: &Prog
 }
 
 async fn note_recomputed_columns(session: &mut Session, outcome: &mut Outcome) -> Result<()> {
-    if !session.recomputes_stored_columns() {
+    if !session.recomputes_columns() {
         return Ok(());
     }
     let sql = "SELECT DISTINCT BINARY table_schema, BINARY table_name FROM information_schema.columns \
