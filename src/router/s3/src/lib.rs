@@ -307,7 +307,12 @@ impl S3 {
         {
             return refusal;
         }
-        if settings::protects_versions(&request_info)
+        self.forward(&request_info, upload.as_ref()).await
+    }
+
+    /// Sends an accepted request to the gateways, and applies its effects on bucket settings and the cache.
+    async fn forward(&self, request_info: &Arc<RequestInfo>, upload: Option<&Upload>) -> Response<Payload> {
+        if settings::protects_versions(request_info)
             && tokio::time::timeout(self.wait, self.gateways.filers.settled())
                 .await
                 .is_err()
@@ -315,30 +320,24 @@ impl S3 {
             return self.unconfirmed_setting();
         }
         let outcome = self
-            .hedged_request(&request_info, upload.as_ref(), &[], self.wait)
+            .hedged_request(request_info, upload, &[], self.wait)
             .run_and_recheck_not_found()
             .await;
-        if upload.as_ref().is_some_and(Upload::is_corrupt) {
+        if upload.is_some_and(Upload::is_corrupt) {
             return bad_digest();
         }
         if let Outcome::Response(response) = &outcome {
             if request_info.kind == Kind::OtherWrite
                 && response.status().is_success()
-                && !Box::pin(settings::propagate(
-                    &self.gateways,
-                    &request_info,
-                    upload.as_ref(),
-                    self.wait,
-                ))
-                .await
+                && !Box::pin(settings::propagate(&self.gateways, request_info, upload, self.wait)).await
             {
                 return self.unconfirmed_setting();
             }
-            if let (Some(cache), Some(upload)) = (&self.cache, &upload) {
-                cache.invalidate(&request_info, upload.in_memory(), response.status());
+            if let (Some(cache), Some(upload)) = (&self.cache, upload) {
+                cache.invalidate(request_info, upload.in_memory(), response.status());
             }
         }
-        self.respond(&request_info, outcome)
+        self.respond(request_info, outcome)
     }
 
     fn unconfirmed_setting(&self) -> Response<Payload> {
