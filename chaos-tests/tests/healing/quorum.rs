@@ -181,7 +181,14 @@ fn blocked_reshard(cluster: &Cluster, slots: &str) -> Result<String> {
         &format!("--json redis reshard {slots} --to {target} --no-wait"),
     )?)?;
     until("an open slot", || {
-        Ok(own_line(source)?.contains("->-") && source.info("blocked_clients")? != "0")
+        let is_blocked = source.info("blocked_clients")? != "0";
+        let is_open = own_line(source)?.contains("->-");
+        // Valkey replicates `CLUSTER SETSLOT`, so the pause blocks that too. This lets it through.
+        if is_blocked && !is_open {
+            source.ask("CLIENT UNPAUSE")?;
+            source.ask("CLIENT PAUSE 600000 WRITE")?;
+        }
+        Ok(is_blocked && is_open)
     })?;
     Ok(reply["job"]["id"].to_string())
 }

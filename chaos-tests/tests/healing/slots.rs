@@ -366,6 +366,8 @@ fn a_long_move_holds_up_no_takeover() -> Result<()> {
     let (from, to) = (&cluster.servers[0], &cluster.servers[1]);
     let fill = "for\tn=1,500000\tdo\tredis.call('SET',KEYS[1]..n,1)\tend";
     from.ask(&format!("EVAL {fill} 1 {TAG}many"))?;
+    // Valkey refuses `CLUSTER SETSLOT` while a replica lags.
+    until("the replica", || Ok(keys(&cluster.servers[3])? == keys(from)?))?;
     set_slot(to, "IMPORTING", from)?;
     set_slot(from, "MIGRATING", to)?;
     move_half(from, to)?;

@@ -180,6 +180,10 @@ fn a_master_that_has_lost_its_name_gets_it_back() -> Result<()> {
     fs::write(&file, theirs.lines().map(own).collect::<String>())?;
     cluster.servers[0].start()?;
     cluster.servers[3].start()?;
+    // Valkey marks a node as failed when another id answers at its address, and clears that after two node timeouts.
+    for server in &cluster.servers {
+        server.ask("CONFIG SET cluster-node-timeout 5000")?;
+    }
     cluster.heals()
 }
 
