@@ -1,6 +1,6 @@
 //! Power cuts that lose the page cache, under writes to all three engines.
 //!
-//! A round's seed decides the hosts, the [activity](activity::Activity) that the cut interrupts, and its moment. Even seeds cut all
+//! A round's seed decides the hosts, the activity that the cut interrupts, and its moment. Even seeds cut all
 //! hosts. Odd seeds cut one, which stays off until all writes have resumed. The tier must recover unaided, with every acknowledged write.
 
 mod activity;
