@@ -3,11 +3,11 @@
 //!
 //! Like [`super::tables`], this reads definitions from their files and opens no table.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use quorate_model::{Finding, FindingCode, Severity};
 
+use super::definitions;
 use super::tables::{FRM_MAGIC, abbreviated_list};
 use crate::error::SqlError;
 use crate::session::{Deadline, Session, cell};
@@ -53,24 +53,11 @@ pub(super) async fn check(
     }))
 }
 
-/// An unreadable file was just dropped.
 fn affected(datadir: &Path) -> Vec<String> {
-    let entries = |directory: PathBuf| {
-        fs::read_dir(directory)
-            .into_iter()
-            .flatten()
-            .flatten()
-            .map(|entry| entry.path())
-    };
-    let mut tables = Vec::new();
-    for file in entries(datadir.to_owned()).flat_map(entries) {
-        let relative = file.strip_prefix(datadir).ok().and_then(Path::to_str);
-        if let Some(table) = relative.and_then(|name| name.strip_suffix(".frm"))
-            && has_zone_dependent_column(&fs::read(&file).unwrap_or_default()) == Some(true)
-        {
-            tables.push(table.replace('/', "."));
-        }
-    }
+    let mut tables: Vec<String> = definitions::tables_with(datadir, ".frm")
+        .filter(|table| has_zone_dependent_column(&definitions::read(datadir, table)) == Some(true))
+        .map(|table| table.replace('/', "."))
+        .collect();
     tables.sort_unstable();
     tables
 }

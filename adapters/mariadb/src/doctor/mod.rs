@@ -8,6 +8,7 @@ mod config_drift;
 mod connections;
 mod data;
 pub(crate) mod definers;
+mod definitions;
 mod events;
 mod generated;
 mod privileges;

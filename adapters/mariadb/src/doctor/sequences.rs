@@ -4,11 +4,11 @@
 //! Like [`super::tables`], this reads definitions from their files and opens no table.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use quorate_model::{Finding, FindingCode, Severity};
 
+use super::definitions;
 use super::tables::abbreviated_list;
 use crate::error::SqlError;
 use crate::session::{Deadline, Session, cell};
@@ -45,22 +45,11 @@ pub(super) async fn check(
     }))
 }
 
-/// The tables that have a trigger or are among `tables`, and take a default from a sequence. An unreadable file was
-/// just dropped.
+/// The tables that have a trigger or are among `tables`, and take a default from a sequence.
 fn affected(datadir: &Path, mut tables: BTreeSet<String>) -> Vec<String> {
-    let entries = |directory: PathBuf| {
-        fs::read_dir(directory)
-            .into_iter()
-            .flatten()
-            .flatten()
-            .map(|entry| entry.path())
-    };
-    for file in entries(datadir.to_owned()).flat_map(entries) {
-        let relative = file.strip_prefix(datadir).ok().and_then(Path::to_str);
-        tables.extend(relative.and_then(|name| name.strip_suffix(".TRG")).map(str::to_owned));
-    }
+    tables.extend(definitions::tables_with(datadir, ".TRG"));
     tables.retain(|table| {
-        let definition = fs::read(datadir.join(format!("{table}.frm"))).unwrap_or_default();
+        let definition = definitions::read(datadir, table);
         definition.windows(NEXT_VALUE.len()).any(|window| window == NEXT_VALUE)
     });
     tables.iter().map(|table| table.replace('/', ".")).collect()
