@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures_util::future::try_join_all;
+use mysql_async::prelude::Queryable as _;
 use quorate_chaos::lab::Server;
 use quorate_chaos::s3::Client;
 use quorate_chaos::seaweedfs::{shell, version_is};
@@ -27,6 +28,7 @@ pub(crate) const CASES: &[Case] = &[
         "versioning_is_confirmed_only_when_every_gateway_has_it",
         versioning_everywhere,
     ),
+    ("creating_a_bucket_again_keeps_its_versioning", created_again),
 ];
 
 pub(crate) const ALONE: &[Alone] = &[("the_last_filer_and_the_last_gateway_are_reported", last_ones)];
@@ -193,6 +195,50 @@ fn versioning_everywhere(world: &World) -> Result<()> {
     drop(down);
     whole(world)?;
     world.run(until("no trouble", async || Ok(world.troubles()?.is_empty())))
+}
+
+/// Regression: the gateway took the bucket for missing, and replaced its entry.
+///
+/// Scenario: An application creates its bucket again while the filers cannot read it. The bucket keeps its versioning.
+fn created_again(world: &World) -> Result<()> {
+    let (status, versioning) = create_while_unreadable(world, "again", &world.through_router("again")?)?;
+    ensure!(
+        status == StatusCode::CONFLICT && versioning.contains("Enabled"),
+        "{status}, then {versioning}"
+    );
+    // Otherwise this test proves nothing.
+    if version_is("4.18")? {
+        let (status, versioning) = create_while_unreadable(world, "reset", &world.at_gateways("reset")?[0])?;
+        ensure!(
+            status.is_success() && !versioning.contains("Enabled"),
+            "no gateway resets a bucket any more: {status}, then {versioning}"
+        );
+    }
+    Ok(())
+}
+
+/// Creates a versioned bucket, then again with `client`. Returns that status, and the versioning afterwards.
+fn create_while_unreadable(world: &World, bucket: &str, client: &Client) -> Result<(StatusCode, String)> {
+    const SELECT: &str = "SELECT meta FROM filemeta WHERE directory = '/buckets' AND name = ?";
+    const REPLACE: &str = "UPDATE filemeta SET meta = ? WHERE directory = '/buckets' AND name = ? AND meta = ?";
+    let router = world.through_router(bucket)?;
+    world.run(async {
+        until("a bucket", async || Ok(is_made(router.create_bucket().await?))).await?;
+        router.keep_versions().await?;
+        let mut database = world.filer_store().await?;
+        let intact: Vec<u8> = database.exec_first(SELECT, (bucket,)).await?.context("no entry")?;
+        // Lookups of this entry fail while writes succeed, as at the end of a database failover.
+        let unreadable = [intact.as_slice(), &[0xff]].concat();
+        database.exec_drop(REPLACE, (&unreadable, bucket, &intact)).await?;
+        ensure!(database.affected_rows() == 1, "the entry is still readable");
+        let recover = async {
+            sleep(OUTAGE).await;
+            database.exec_drop(REPLACE, (&intact, bucket, &unreadable)).await
+        };
+        let (status, recovered) = tokio::join!(client.create_bucket(), recover);
+        recovered?;
+        Ok((status?, client.query("", ("versioning", "")).await?.1))
+    })
 }
 
 async fn version(client: &Client, key: &str) -> Result<String> {

@@ -116,23 +116,37 @@ impl S3 {
         if let Some(reason) = crate::keys::refusal_reason(request_info, body) {
             return Some(error(StatusCode::NOT_IMPLEMENTED, "NotImplemented", reason));
         }
+        if let Some(response) = self.existing_bucket(request_info).await {
+            return Some(response);
+        }
         let hazard = Hazard::of(request_info).filter(|it| !self.gateways.are_at_least(it.fixed_in()))?;
-        let lookup = async {
+        let target = match self.await_filers(|| target(&self.gateways.filers, request_info)).await {
+            Ok(target) => target,
+            Err(response) => return Some(response),
+        };
+        let refusal = || error(StatusCode::NOT_IMPLEMENTED, "NotImplemented", &hazard.message(target));
+        (!hazard.is_harmless(target)).then(refusal)
+    }
+
+    /// Repeats a lookup until a filer answers it. The error is the response for the client.
+    pub(super) async fn await_filers<T, F: Future<Output = Option<T>>>(
+        &self,
+        lookup: impl Fn() -> F,
+    ) -> Result<T, Response<Payload>> {
+        let repeated = async move {
             loop {
-                if let Some(target) = target(&self.gateways.filers, request_info).await {
-                    return target;
+                if let Some(found) = lookup().await {
+                    return found;
                 }
                 sleep(RETRY_INTERVAL).await;
             }
         };
-        let Ok(target) = timeout(self.wait, Box::pin(lookup)).await else {
+        timeout(self.wait, Box::pin(repeated)).await.map_err(|_| {
             self.metrics.failed.increment(1);
             let text = "no filer reported the bucket's versioning state within s3.wait_ms, and this request can destroy data in some \
                         states. Check s3.filers (see s3.allow_unsafe_requests)";
-            return Some(error(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", text));
-        };
-        let refusal = || error(StatusCode::NOT_IMPLEMENTED, "NotImplemented", &hazard.message(target));
-        (!hazard.is_harmless(target)).then(refusal)
+            error(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", text)
+        })
     }
 }
 

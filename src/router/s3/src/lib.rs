@@ -25,6 +25,7 @@ mod directory;
 mod drain;
 mod error_response;
 mod etag;
+mod existing_bucket;
 mod filers;
 mod gateways;
 mod hazard;

@@ -96,6 +96,12 @@ impl RequestInfo {
         !self.names().1.is_empty() && !self.has_subresource()
     }
 
+    /// Whether it is a `CreateBucket`.
+    pub(super) fn creates_bucket(&self) -> bool {
+        let (bucket, key) = self.names();
+        self.head.method == Method::PUT && !bucket.is_empty() && key.is_empty() && !self.has_subresource()
+    }
+
     /// Whether it replaces a whole object.
     pub(super) const fn overwrites(&self) -> bool {
         matches!(self.kind, Kind::Put | Kind::Copy)

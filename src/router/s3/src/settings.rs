@@ -35,16 +35,16 @@ pub(super) const UNCONFIRMED: &str = "a filer has just started or stopped, or a 
 /// Whether a request changes a setting of a bucket, such as `PUT /bucket?versioning`.
 fn is_bucket_setting(request_info: &RequestInfo) -> bool {
     let (bucket, key) = request_info.names();
-    let query = request_info.head.uri.query().unwrap_or_default();
-    let named = query
-        .split('&')
-        .any(|pair| !pair.is_empty() && !pair.starts_with("x-id="));
     let changes = matches!(request_info.head.method, Method::PUT | Method::DELETE);
-    changes && !bucket.is_empty() && key.is_empty() && named
+    changes && !bucket.is_empty() && key.is_empty() && request_info.has_subresource()
 }
 
-/// Whether a request changes a bucket's versioning or Object Lock.
+/// Whether a request changes a bucket's versioning or Object Lock, or creates a bucket with them.
 pub(super) fn protects_versions(request_info: &RequestInfo) -> bool {
+    if request_info.creates_bucket() {
+        let header = request_info.head.headers.get("x-amz-bucket-object-lock-enabled");
+        return header.is_some_and(|it| it.as_bytes().eq_ignore_ascii_case(b"true"));
+    }
     is_bucket_setting(request_info)
         && ["versioning", "object-lock"]
             .iter()
@@ -60,11 +60,11 @@ pub(super) async fn propagate(
     upload: Option<&Upload>,
     wait: Duration,
 ) -> bool {
-    let (bucket, key) = request_info.names();
+    let (bucket, _) = request_info.names();
     let is_confirmed = if is_bucket_setting(request_info) {
         timeout(wait, send_to_all_gateways(gateways, request_info, upload)).await == Ok(true)
             || !protects_versions(request_info)
-    } else if request_info.head.method == Method::PUT && !bucket.is_empty() && key.is_empty() {
+    } else if request_info.creates_bucket() {
         true
     } else {
         return true;
@@ -127,6 +127,15 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_new_bucket_protects_versions_only_with_object_lock() {
+        for (value, expected) in [("true", true), ("True", true), ("false", false)] {
+            let request = Request::put("/b").header("x-amz-bucket-object-lock-enabled", value);
+            let request_info = RequestInfo::new(request.body(()).unwrap().into_parts().0);
+            assert_eq!(protects_versions(&request_info), expected, "{value}");
+        }
+    }
+
+    #[test]
     fn settings_are_distinguished_from_buckets_and_objects() {
         for (method, path, expected) in [
             ("PUT", "/b?versioning", true),
@@ -134,6 +143,7 @@ mod tests {
             ("DELETE", "/b?policy", true),
             ("PUT", "/b", false),
             ("PUT", "/b?x-id=CreateBucket", false),
+            ("PUT", "/b?X-Amz-Expires=60&X-Amz-Signature=1", false),
             ("GET", "/b?versioning", false),
             ("POST", "/b?delete", false),
             ("PUT", "/b/k?tagging", false),
