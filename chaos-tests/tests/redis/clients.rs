@@ -1,6 +1,8 @@
 //! What applications do.
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
+use quorate_chaos::lab::binary;
+use quorate_chaos::standalone::{Masters, Router};
 use redis::Value;
 
 use crate::Case;
@@ -39,8 +41,11 @@ fn greetings(world: &World) -> Result<()> {
 }
 
 /// Scenario: A model server keeps tensors of up to 8 MB in Redis, and gets back every byte.
-fn tensors(world: &World) -> Result<()> {
-    let mut wire = Wire::open(&world.cache()?)?;
+fn tensors(_: &World) -> Result<()> {
+    let masters = Masters::start(1, &[])?;
+    // A busy server needs more than the default wait to prepare the largest reply, which would then be a miss.
+    let router = Router::start(&binary()?, &masters.addresses, |side| side.cache_wait_ms = 600_000)?;
+    let mut wire = Wire::open(&router.cache)?;
     wire.must("PING cache", &text("cache"))?;
     wire.must("HGETALL nothing", &Value::Array(Vec::new()))?;
     for size in [1, 1000, 70_000, 8 * 1024 * 1024] {
@@ -51,16 +56,11 @@ fn tensors(world: &World) -> Result<()> {
             // Every byte there is, line ends included.
             insert.push((0..size).map(|nth: usize| (nth % 251) as u8).collect());
         }
-        let mut found = Vec::new();
-        // While it is slow, a cache may drop writes and report misses.
-        world.until("the tensor", || {
-            wire.send(std::slice::from_ref(&insert))?;
-            ensure!(wire.next()? == Value::Okay);
-            if let Value::Array(fields) = wire.ask(&format!("HGETALL tensor{size}"))? {
-                found = fields;
-            }
-            Ok(!found.is_empty())
-        })?;
+        wire.send(std::slice::from_ref(&insert))?;
+        ensure!(wire.next()? == Value::Okay);
+        let Value::Array(found) = wire.ask(&format!("HGETALL tensor{size}"))? else {
+            bail!("fields of {size} bytes did not come back as an array");
+        };
         let sent: Vec<Value> = insert.drain(2..).map(Value::BulkString).collect();
         // Fields have no order.
         let pairs = |fields: &[Value]| {
