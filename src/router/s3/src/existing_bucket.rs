@@ -11,8 +11,8 @@ use super::error_response::error;
 use super::payload::Payload;
 use super::request::RequestInfo;
 
-/// The only attribute of a new bucket.
-const OWNER: &str = "s3-identity-id";
+/// The attributes of a new bucket. SeaweedFS 4.18 writes only the first.
+const OWNER: [&str; 2] = ["s3-identity-id", "Seaweed-X-Amz-Owner"];
 
 impl S3 {
     /// The response to return instead of forwarding the request, if it would create such a bucket again.
@@ -34,7 +34,8 @@ impl S3 {
 fn has_settings(bucket: &Value) -> bool {
     let attributes = bucket.get("Extended").and_then(Value::as_object);
     let content = bucket.get("Content").and_then(Value::as_str);
-    attributes.is_some_and(|it| it.keys().any(|name| name != OWNER)) || content.is_some_and(|it| !it.is_empty())
+    attributes.is_some_and(|it| it.keys().any(|name| !OWNER.contains(&name.as_str())))
+        || content.is_some_and(|it| !it.is_empty())
 }
 
 #[cfg(test)]
@@ -49,8 +50,12 @@ mod tests {
         for (bucket, expected) in [
             (Value::Null, false),
             (json!({"Extended": null, "Content": null}), false),
-            (json!({"Extended": {OWNER: "YQ=="}, "Content": ""}), false),
-            (json!({"Extended": {OWNER: "YQ==", VERSIONING: "YQ=="}}), true),
+            (json!({"Extended": {"s3-identity-id": "YQ=="}, "Content": ""}), false),
+            (json!({"Extended": {"Seaweed-X-Amz-Owner": "YQ=="}}), false),
+            (
+                json!({"Extended": {"s3-identity-id": "YQ==", VERSIONING: "YQ=="}}),
+                true,
+            ),
             (json!({"Content": "YQ=="}), true),
         ] {
             assert_eq!(has_settings(&bucket), expected, "{bucket}");
