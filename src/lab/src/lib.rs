@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Everything else (`status`, `down`, `kill`, `freeze`, the demo, tests) reads `lab.json`. A process is signalled only
-//! if its command line shows that it belongs to this lab ([`process`]).
+//! if its command line shows that it belongs to this lab (`process`).
 
 mod accounts;
 mod addresses;

@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::outcome::Outcome;
 
 pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
-    let mut command = context.cargo(&["doc", "--locked", "--no-deps", "--workspace"]);
+    let mut command = context.cargo(&["doc", "--locked", "--no-deps", "--workspace", "--keep-going"]);
     // With the examples, dependencies have the features that clippy has checked them with.
     command.args(["--lib", "--bins", "--examples"]);
     command.env("RUSTDOCFLAGS", "-D warnings");

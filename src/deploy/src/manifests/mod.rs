@@ -10,7 +10,7 @@
 //!                         ─► secrets_job  with `secrets: cluster`, generates the secrets there (secret_storage)
 //! ```
 //!
-//! Start reading at [`Values`]; [`folder`] writes the files.
+//! Start reading at `Values`; `folder` writes the files.
 
 pub(crate) mod addons;
 mod adoption;

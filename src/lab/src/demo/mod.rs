@@ -1,9 +1,9 @@
 //! `lab demo`: kills a primary under load and checks that no acknowledged write is lost.
 //!
-//! [`writers`] write through the router as any application would and record each outcome; [`account`] reads all rows
-//! back from the new primary and compares. If Redis is installed, one of its masters is killed too ([`redis`]), and if
-//! SeaweedFS is, one of its volume servers ([`seaweedfs`]). With `--model`, the demo shows the inference [`platform`]
-//! instead. The output fits one [`screen`] and ends with the [`summary`]; `--verbose` or a failure adds the details.
+//! `writers` write through the router as any application would and record each outcome; `account` reads all rows
+//! back from the new primary and compares. If Redis is installed, one of its masters is killed too (`redis`), and if
+//! SeaweedFS is, one of its volume servers (`seaweedfs`). With `--model`, the demo shows the inference `platform`
+//! instead. The output fits one `screen` and ends with the `summary`; `--verbose` or a failure adds the details.
 
 mod account;
 mod bucket;

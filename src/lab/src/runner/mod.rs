@@ -1,6 +1,6 @@
 //! The runner: keeps the lab's processes running, as a kubelet would, and records their pids in `lab.json`.
 //!
-//! One task per process starts it, waits for its exit and restarts it ([`slot`]); the loop here owns `lab.json`. The
+//! One task per process starts it, waits for its exit and restarts it (`slot`); the loop here owns `lab.json`. The
 //! runner stops all processes and exits on SIGTERM or, if it was started attached, when its stdin closes. If it is
 //! killed, the kernel kills its children (parent death signal), and `lab down` finds any that remain.
 

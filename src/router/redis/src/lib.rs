@@ -6,7 +6,7 @@
 //!                         cluster: polls the nodes, immediately on request
 //! ```
 //!
-//! Start with [`session`], then `ConnectionPool`. `connection_pool/outcome.rs` and `BackendConnection` implement the
+//! Start with `session`, then `ConnectionPool`. `connection_pool/outcome.rs` and `BackendConnection` implement the
 //! guarantees for a lost master: a command that was not sent, or is idempotent, is retried; any other gets `-UNCERTAIN`;
 //! and a replaced master's late replies are not forwarded.
 //!

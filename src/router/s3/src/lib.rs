@@ -7,7 +7,7 @@
 //!     sent more than once
 //! ```
 //!
-//! With `s3.cache`, some buckets' objects are also cached locally ([`cache`]).
+//! With `s3.cache`, some buckets' objects are also cached locally (`cache`).
 //!
 //! Start with `race`, which has the retry rules and explains why an abandoned upload that is executed late does no
 //! harm. A *sink* verifies a download against its `ETag` and writes it to the cache.

@@ -1,6 +1,6 @@
 //! The router's view of each server: applied position, lag, latency and load.
 //!
-//! A [`Server`] represents a node from when it enters the route table until it leaves, or until its process may have
+//! A `Server` represents a node from when it enters the route table until it leaves, or until its process may have
 //! been replaced. A node that returns, perhaps restored from an older backup, is a new `Server` with no known position.
 //! Results from older connections update the old `Server`, which is no longer consulted. Invariant: a `Server`'s
 //! position never decreases.
@@ -113,7 +113,7 @@ impl Fleet {
         })
     }
 
-    /// Signals after each new [`Fleet::view`] of a route table, and when a replica's lag becomes known. Wait for a
+    /// Signals after each new `Fleet::view` of a route table, and when a replica's lag becomes known. Wait for a
     /// server on this rather than on the route snapshot, which changes before the view does.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
@@ -124,7 +124,7 @@ impl Fleet {
         self.view.load()
     }
 
-    /// Applies a route table. Only one task may call this; a concurrent [`Fleet::invalidate`] is harmless.
+    /// Applies a route table. Only one task may call this; a concurrent `Fleet::invalidate` is harmless.
     pub fn apply_route_table(&self, table: &RouteTable) {
         let endpoints = table.writable.iter().chain(&table.elected).chain(&table.readable);
         let nodes: BTreeSet<&NodeId> = endpoints.chain(&table.standby).map(|it| &it.node).collect();
