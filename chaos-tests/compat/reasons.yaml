@@ -88,3 +88,7 @@
   lines:
     - '^[-+].*(test_oldpw|test_nopw|(?i:com_select)|secure_auth|now\(\)|2010-10-10)'
     - '^[-+](Warnings:|Variable_name\tValue|change_user|[01])$'
+- because: >-
+    A reset takes the server's current global values. The router reads them with one query, which counts in `Com_select`.
+  files: [reset_connection]
+  lines: ['^-Com_select\t0$', '^\+Com_select\t1$']
