@@ -219,6 +219,12 @@ spec:
         - mountPath: /usr/local/etc/seaweedfs
           name: tls
           readOnly: true
+      dnsConfig:
+        options:
+        - name: timeout
+          value: "1"
+        - name: attempts
+          value: "10"
       enableServiceLinks: false
       initContainers:
       - args:
@@ -422,6 +428,12 @@ spec:
         - mountPath: /usr/local/etc/seaweedfs
           name: tls
           readOnly: true
+      dnsConfig:
+        options:
+        - name: timeout
+          value: "1"
+        - name: attempts
+          value: "10"
       enableServiceLinks: false
       initContainers:
       - args:
@@ -803,6 +815,12 @@ spec:
           name: s3-hosts
           readOnly: true
           subPath: hosts
+      dnsConfig:
+        options:
+        - name: timeout
+          value: "1"
+        - name: attempts
+          value: "10"
       enableServiceLinks: false
       initContainers:
       - args:

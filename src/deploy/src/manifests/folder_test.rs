@@ -138,6 +138,21 @@ fn a_seaweedfs_keeps_its_names_in_the_first_database_and_every_router_serves_it(
     assert!(accounts.contains(&"quorate/seaweedfs".to_owned()), "{accounts:?}");
 }
 
+/// Regression: uploads stalled for over 30 s after the loss of a node that had one of two DNS pods.
+#[test]
+fn seaweedfs_servers_repeat_a_lost_dns_query_every_second() {
+    let home = tempfile::tempdir().unwrap();
+    fs::write(home.path().join(FILE), "seaweedfs: {}\n").unwrap();
+    write(home.path()).unwrap();
+    let text = fs::read_to_string(home.path().join("seaweedfs.yaml")).unwrap();
+    let objects: Vec<Value> = serde_saphyr::from_multiple(&text).unwrap();
+    let sets = objects.iter().filter(|it| it["kind"] == "StatefulSet");
+    let options = Vec::from_iter(sets.map(|it| &it["spec"]["template"]["spec"]["dnsConfig"]["options"]));
+    // Kubernetes rejects numbers here.
+    let expected = serde_json::json!([{"name": "timeout", "value": "1"}, {"name": "attempts", "value": "10"}]);
+    assert_eq!(options, [&expected; 3]);
+}
+
 /// Every pod could delete a bucket's volumes at a master.
 #[test]
 fn of_a_seaweedfs_only_gateways_and_filers_are_open_to_other_pods() {

@@ -328,6 +328,12 @@ fn command(values: &Values, config: &Seaweedfs, kind: Kind, extra_flags: Vec<Str
     command
 }
 
+/// The servers resolve each other's names for every new connection. After a node is lost, the DNS Service sends queries to its pod
+/// there until Kubernetes notices. Each attempt picks a pod anew, and the default of two attempts of 5 s often misses with both.
+fn dns_config() -> Value {
+    json!({"options": [{"name": "timeout", "value": "1"}, {"name": "attempts", "value": "10"}]})
+}
+
 fn pod(values: &Values, config: &Seaweedfs, kind: Kind, extra_flags: Vec<String>) -> Value {
     let memory = format!("{}Mi", config.memory_mib);
     let mut mounts = vec![
@@ -351,6 +357,7 @@ fn pod(values: &Values, config: &Seaweedfs, kind: Kind, extra_flags: Vec<String>
     let mut pod = json!({
         "automountServiceAccountToken": false,
         "terminationGracePeriodSeconds": 30,
+        "dnsConfig": dns_config(),
         "securityContext": pod_security(USER),
         "initContainers": [program_container(values)],
         "containers": [{
