@@ -66,12 +66,12 @@ def start(folder, all_engines=False, slowdown=1):
     flowing()
 
 
-def entries(engine, nodes=NODES, since=0):
+def entries(engine, nodes=NODES, since=0, moment="begun"):
     found = []
     for node in nodes:
         # The last line may be half written.
         for line in reversed((STATE / node / "srv/ledger" / engine).read_text().split("\n")[:-1]):
-            if (entry := json.loads(line))["begun"] < since:
+            if (entry := json.loads(line))[moment] < since:
                 break
             found.append(entry)
     return found
@@ -105,7 +105,9 @@ def account(since=0, spared=NODES, may_fail=()):
         lost = set(keys) - present(engine, keys)
         stale = [it for it in everywhere if it.get("read", it["key"]) != it["key"]]
         errors = [it for it in watched if "error" in it]
-        waits = f", {len(errors)} errors, longest wait {max(it['ended'] - it['begun'] for it in watched):.2f} s" if watched else ""
+        # A request that was already running at `since` is often the one that waits longest.
+        times = [it["ended"] - it["begun"] for it in entries(engine, spared, since, "ended")]
+        waits = f", {len(errors)} errors, longest wait {max(times):.2f} s" if times else ""
         say(f"{engine}: {len(keys)} acknowledged, {len(lost)} lost, {len(stale)} stale{waits}")
         assert keys and not lost and not stale, (sorted(lost)[:5], stale[:5])
         assert engine in may_fail or not errors, errors[:5]
