@@ -2,9 +2,12 @@
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use quorate_chaos::s3::Client;
+use quorate_chaos::seaweedfs::version_is;
 use quorate_router::S3Verify;
 use reqwest::Method;
 
@@ -17,7 +20,7 @@ pub(crate) const CASES: &[Case] = &[
     ("corrupt_multipart_content_is_evicted_by_the_repair", unverifiable),
 ];
 
-/// Volume servers check smaller chunks before they send them.
+/// Volume servers of 4.18 check only smaller chunks before they send them. Those of 4.53 check all.
 const SIZE: usize = 1_200_000;
 
 /// Flips a bit in one of the copies of an object, in place.
@@ -30,6 +33,19 @@ async fn corrupt(world: &World, key: &str, object: &[u8]) -> Result<()> {
         .write(true)
         .open(path)?
         .write_all_at(&[object[0] ^ 1], at as u64)?)
+}
+
+fn clear(cache: &Path) -> Result<()> {
+    Ok(fs::read_dir(cache)?.try_for_each(|file| fs::remove_file(file?.path()))?)
+}
+
+/// Where volume servers check every chunk, no download fails or differs, whichever copy the gateway tries first.
+async fn always_intact(client: &Client, cache: &Path, key: &str, object: &[u8]) -> Result<()> {
+    for _ in 0..30 {
+        clear(cache)?;
+        ensure!(client.get(key).await? == object, "wrong bytes with status 200");
+    }
+    Ok(())
 }
 
 /// Runs `work` while holding the masters' admin lock, which every repair needs.
@@ -61,15 +77,18 @@ async fn without_repairs(world: &World, work: impl Future<Output = Result<()>>) 
 fn verified(world: &World) -> Result<()> {
     let (dir, object) = (tempfile::tempdir()?, content(11, SIZE));
     let (router, cached) = world.caching_router(dir.path(), |_| {})?;
-    let clear = || fs::read_dir(dir.path())?.try_for_each(|file| fs::remove_file(file?.path()));
     let (_router, uncached) = world.own_router("plain", |side| side.verify = S3Verify::All)?;
     world.run(cached.put("flipped", object.clone()))?;
     let reads = Box::pin(async {
         corrupt(world, "flipped", &object).await?;
+        if !version_is("4.18")? {
+            always_intact(&cached, dir.path(), "flipped", &object).await?;
+            return cached.ask(Method::DELETE, "flipped").await.map(drop);
+        }
         // Gateways choose a copy at random.
         let mut last = None;
         until("a read of the corrupt copy", async || {
-            clear()?;
+            clear(dir.path())?;
             last = cached.get("flipped").await.ok();
             Ok(last.as_ref() != Some(&object))
         })
@@ -80,7 +99,7 @@ fn verified(world: &World) -> Result<()> {
 
         let range = |range| Reply::to(cached.request(Method::GET, "flipped").header("range", range));
         until("corrupt ranges", async || {
-            clear()?;
+            clear(dir.path())?;
             range("bytes=1000-").await?;
             Ok(range("bytes=0-999").await.is_err())
         })
@@ -108,11 +127,15 @@ fn unverifiable(world: &World) -> Result<()> {
     world.run(async {
         client.put_multipart("flipped-parts", object.clone()).await?;
         corrupt(world, "flipped-parts", &object).await?;
-        until("a read of the corrupt copy", async || {
-            files()?.try_for_each(|file| fs::remove_file(file?.path()))?;
-            Ok(client.get("flipped-parts").await? != object)
-        })
-        .await?;
+        if version_is("4.18")? {
+            until("a read of the corrupt copy", async || {
+                clear(dir.path())?;
+                Ok(client.get("flipped-parts").await? != object)
+            })
+            .await?;
+        } else {
+            always_intact(&client, dir.path(), "flipped-parts", &object).await?;
+        }
         let verified = client.get("first").await?;
         // The supervisors may hold the lock, or repair it first.
         until("the eviction", async || {

@@ -3,7 +3,6 @@
 use std::process::Stdio;
 
 use anyhow::Context as _;
-use quorate_chaos::seaweedfs::version_is;
 use quorate_chaos::signals::send_signal;
 use quorate_model::seaweedfs::Step;
 use quorate_seaweedfs::Error;

@@ -8,8 +8,10 @@ use super::*;
 /// What a death during a write leaves of a data file.
 type Tear = fn(&mut Vec<u8>);
 
-/// The process died between data and index.
-const LONGER: Tear = |data| data.extend([7; 4096]);
+/// The process died while it wrote an object. 4.18 loads such a copy read-only, and 4.53 cuts the end off.
+const PARTIAL: Tear = |data| data.extend([7; 4096]);
+/// The power went after the file had grown, and before its content or the index had reached the disk.
+const LONGER: Tear = |data| data.extend([0; 4096]);
 /// The power went, and the index had reached the disk but the data had not.
 const SHORTER: Tear = |data| data.truncate(data.len() - 4096);
 const ZEROS: Tear = |data| data.iter_mut().rev().take(2 * SMALL).for_each(|byte| *byte = 0);
@@ -245,20 +247,41 @@ fn a_quarantined_copy_is_used_again() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: A quarantined torn copy of a SeaweedFS volume has the last intact version of an object: the object is
-/// saved before the copy is overwritten.
-#[test]
-fn a_new_copy_does_not_overwrite_the_last_sound_object() -> Result<()> {
+/// Repairs a volume onto the server of a torn, quarantined copy that alone has object 1 intact.
+fn repair_onto_a_torn_copy(tear: Tear) -> Result<(Store, u32, [usize; 2])> {
     let (mut store, volume, [a, b, c]) = with_a_copy_aside()?;
     let file = store.servers[b].file(volume, "dat");
     let mut data = fs::read(&file)?;
-    LONGER(&mut data);
+    tear(&mut data);
     fs::write(file, data)?;
     flip(&store, volume, a, CONTENT)?;
     store.kill(c)?;
     let said = store.storage("repair")?;
     store.settles(volume, &[a, b])?;
-    ensure!(store.has(volume, &[1, 2, 3, 4], &[a, b])?, "{said}");
+    ensure!(store.has(volume, &[1, 2, 3, 4], &[b])?, "{said}");
+    Ok((store, volume, [a, b]))
+}
+
+/// Scenario: A quarantined torn copy of a SeaweedFS volume has the last intact version of an object: the object is
+/// saved before the copy is overwritten.
+#[test]
+fn a_new_copy_does_not_overwrite_the_last_sound_object() -> Result<()> {
+    let (store, volume, [a, _]) = repair_onto_a_torn_copy(LONGER)?;
+    ensure!(store.has(volume, &[1, 2, 3, 4], &[a])?);
+    Ok(())
+}
+
+/// On 4.53 the copy is intact once it is mounted, so it is used again, and a scrub repairs its source.
+///
+/// Scenario: A quarantined copy of a SeaweedFS volume ends in a partial write, and has the last intact version of an
+/// object: the object stays readable.
+#[test]
+fn the_last_sound_object_outlasts_a_partial_write() -> Result<()> {
+    let (store, volume, [a, _]) = repair_onto_a_torn_copy(PARTIAL)?;
+    if !version_is("4.18")? {
+        store.storage("repair --scrub")?;
+    }
+    ensure!(store.has(volume, &[1, 2, 3, 4], &[a])?);
     Ok(())
 }
 

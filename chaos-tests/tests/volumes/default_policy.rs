@@ -206,7 +206,10 @@ fn a_lifecycle_rule_follows_the_buckets_policy() -> Result<()> {
     let rules = s3
         .store
         .shell("fs.configure -locationPrefix /buckets/old/pinned/ -replication 002 -apply")?;
-    ensure!(rules.contains("7d"), "the TTL is gone: {rules}");
+    // 4.18 stores the expiry among the filer's rules, and 4.53 only with the bucket.
+    ensure!(rules.contains("7d") == version_is("4.18")?, "{rules}");
+    let lifecycle = String::from_utf8(s3.call(Method::GET, "old?lifecycle", Vec::new())?)?;
+    ensure!(lifecycle.contains("<Days>7</Days>"), "the expiry is gone: {lifecycle}");
     s3.store.told("policy.overridden")?;
     ensure!(
         s3.store

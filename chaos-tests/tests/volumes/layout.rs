@@ -118,20 +118,24 @@ fn a_change_of_replication_is_finished() -> Result<()> {
 /// reported, and nothing is changed.
 #[test]
 fn volumes_that_share_a_number_are_left_alone() -> Result<()> {
-    let (mut store, volume, [a, _, c]) = with_a_volume()?;
+    let (mut store, volume, [a, b, c]) = with_a_volume()?;
     store.kill(c)?;
     for extension in ["dat", "idx", "vif"] {
         let foreign = store.servers[c].dir.join(format!("other_{volume}.{extension}"));
         fs::copy(store.servers[a].file(volume, extension), foreign)?;
     }
+    store.put(volume, &[5], SMALL, &[a, b])?;
     store.start(c)?;
-    store.put(volume, &[4], SMALL, &[c])?;
+    // A master of 4.53 marks all copies read-only.
+    if version_is("4.18")? {
+        store.put(volume, &[4], SMALL, &[c])?;
+    }
     let said = store.storage("repair")?;
     ensure!(
         said.contains("volumes.duplicate") && store.holders(volume)?.len() == 3,
         "{said}"
     );
-    ensure!(!store.has(volume, &[4], &[a])?);
+    ensure!(!store.has(volume, &[4], &[a])? && !store.has(volume, &[5], &[c])?);
     Ok(())
 }
 
@@ -140,7 +144,9 @@ fn volumes_that_share_a_number_are_left_alone() -> Result<()> {
 #[test]
 fn shards_are_not_touched_and_their_risk_is_reported() -> Result<()> {
     let (mut store, volume, [a, ..]) = with_a_volume::<3>()?;
-    store.shell(&format!("ec.encode -volumeId {volume} -collection b -force"))?;
+    // 4.53 would refuse, because the masters' default replication allows one shard in each rack.
+    let anywhere = "-collection b -shardReplicaPlacement 000";
+    store.shell(&format!("ec.encode -volumeId {volume} {anywhere} -force"))?;
     // The script spreads only the shards that the masters know by then, which may be none.
     until("14 shards on several servers", || {
         let servers = store.topology()?.servers;
@@ -150,7 +156,7 @@ fn shards_are_not_touched_and_their_risk_is_reported() -> Result<()> {
             .map(|bits| bits.count_ones())
             .collect();
         if counts == [14] {
-            store.shell("ec.balance -collection b -apply")?;
+            store.shell(&format!("ec.balance {anywhere} -apply"))?;
         }
         Ok(counts.iter().sum::<u32>() == 14 && !counts.contains(&14))
     })?;

@@ -34,7 +34,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use quorate_chaos::lab::binary;
-use quorate_chaos::seaweedfs::{Layout, Store};
+use quorate_chaos::seaweedfs::{Layout, Store, version_is};
 use quorate_chaos::setup::set_up_test;
 use quorate_chaos::wait::{stays, until};
 use serde_json::json;

@@ -24,6 +24,10 @@ fn a_master_that_has_forgotten_its_ids_skips_them() -> Result<()> {
         Ok(store.run(store.client().highest_id())? > volume)
     })?;
     until("the placeholder to go", || Ok(store.topology()?.volumes().is_empty()))?;
+    // A master of 4.53 notices the loss itself, and waits for the operator.
+    if !version_is("4.18")? {
+        store.shell("volume.growth.resume")?;
+    }
     let (next, _) = store.volume::<4>("010")?;
     ensure!(next > volume, "{next} was given out again");
     Ok(())
