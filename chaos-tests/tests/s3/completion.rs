@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use quorate_api::clock::Clock;
 use quorate_chaos::s3::Client;
-use quorate_chaos::seaweedfs::shell;
+use quorate_chaos::seaweedfs::{shell, version_is};
 use quorate_chaos::wait::{self, stays};
 use quorate_model::UnixMillis;
 use serde_json::Value;
@@ -21,6 +21,7 @@ pub(crate) const CASES: &[Case] = &[
     ),
     ("an_upload_in_parts_that_is_aborted_too_late_keeps_its_data", aborted),
     ("a_version_that_is_completed_twice_keeps_its_data", versioned),
+    ("a_part_that_is_sent_twice_is_listed_once", listed_once),
     ("old_uploads_and_change_logs_are_purged_but_no_object", purged),
 ];
 
@@ -43,7 +44,16 @@ fn completed_twice(world: &World) -> Result<()> {
 /// Scenario: A gateway has made an object of its parts and has not learned of it; the client aborts the upload: the object stays whole.
 fn aborted(world: &World) -> Result<()> {
     let upload = Unfinished::make(world, "plain", "aborted/object")?;
-    world.run(upload.client.abort_parts(upload.key, &upload.id))?;
+    let aborted = world.run(async { Ok(upload.client.abort_parts(upload.key, &upload.id).await) })?;
+    if version_is("4.18")? {
+        aborted?;
+    } else {
+        // Like AWS, 4.53 answers `NoSuchUpload` for an upload that is complete.
+        let status = aborted
+            .err()
+            .and_then(|it| it.downcast_ref::<reqwest::Error>()?.status());
+        ensure!(status == Some(reqwest::StatusCode::NOT_FOUND), "{status:?}");
+    }
     upload.stays_whole(world, "/buckets/plain/aborted/object")
 }
 
@@ -69,6 +79,21 @@ fn versioned(world: &World) -> Result<()> {
     upload.stays_whole(world, &format!("{folder}/{}", versions[0]))?;
     shell("s3.bucket.delete -name completed")?;
     whole(world)
+}
+
+/// Scenario: A part of a multipart upload reaches the gateways twice, as after a retry: `ListParts` shows it once.
+fn listed_once(world: &World) -> Result<()> {
+    let (client, key) = (world.plain()?, "listed/object");
+    world.run(async {
+        let id = client.begin_parts(key).await?;
+        for number in [1, 1, 2] {
+            client.put_part(key, &id, number, vec![7; PART]).await?;
+        }
+        let (_, list) = client.query(key, ("uploadId", &id)).await?;
+        let counts = [1, 2].map(|number| list.matches(&format!("<PartNumber>{number}<")).count());
+        ensure!(counts == [1, 1] && list.ends_with("</ListPartsResult>"), "{list}");
+        client.abort_parts(key, &id).await
+    })
 }
 
 /// Scenario: One multipart upload is abandoned. Another left its parts behind, and its object was renamed. Once they are old, both

@@ -32,6 +32,7 @@ mod hazard;
 mod keys;
 mod late;
 pub mod metrics;
+mod parts;
 mod payload;
 mod peek;
 mod race;
@@ -227,6 +228,10 @@ impl S3 {
                 "NoSuchKey",
                 "the key is a prefix of other keys, not an object",
             );
+        }
+        if response.status() == StatusCode::OK && parts::is_listed_by(&request_info) {
+            let listed = tokio::time::timeout(self.wait, Box::pin(parts::list_once(response))).await;
+            response = listed.ok().flatten().unwrap_or_else(|| self.unavailable(&request_info));
         }
         if closes {
             // botocore would take this response's status line for that of the next response on the connection, and
