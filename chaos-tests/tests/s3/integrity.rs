@@ -126,16 +126,18 @@ fn unverifiable(world: &World) -> Result<()> {
     let files = || fs::read_dir(dir.path());
     world.run(async {
         client.put_multipart("flipped-parts", object.clone()).await?;
-        corrupt(world, "flipped-parts", &object).await?;
-        if version_is("4.18")? {
+        let reads = Box::pin(async {
+            corrupt(world, "flipped-parts", &object).await?;
+            if !version_is("4.18")? {
+                return always_intact(&client, dir.path(), "flipped-parts", &object).await;
+            }
             until("a read of the corrupt copy", async || {
                 clear(dir.path())?;
                 Ok(client.get("flipped-parts").await? != object)
             })
-            .await?;
-        } else {
-            always_intact(&client, dir.path(), "flipped-parts", &object).await?;
-        }
+            .await
+        });
+        without_repairs(world, reads).await?;
         let verified = client.get("first").await?;
         // The supervisors may hold the lock, or repair it first.
         until("the eviction", async || {
