@@ -81,7 +81,8 @@ fn versioned(world: &World) -> Result<()> {
     whole(world)
 }
 
-/// Scenario: A part of a multipart upload reaches the gateways twice, as after a retry: `ListParts` shows it once.
+/// Scenario: A part of a multipart upload reaches the gateways twice, as after a retry: `ListParts` shows it once, and not again on
+/// the next page.
 fn listed_once(world: &World) -> Result<()> {
     let (client, key) = (world.plain()?, "listed/object");
     world.run(async {
@@ -90,8 +91,19 @@ fn listed_once(world: &World) -> Result<()> {
             client.put_part(key, &id, number, vec![7; PART]).await?;
         }
         let (_, list) = client.query(key, ("uploadId", &id)).await?;
-        let counts = [1, 2].map(|number| list.matches(&format!("<PartNumber>{number}<")).count());
-        ensure!(counts == [1, 1] && list.ends_with("</ListPartsResult>"), "{list}");
+        let counts = |list: &str| [1, 2].map(|number| list.matches(&format!("<PartNumber>{number}<")).count());
+        ensure!(
+            counts(&list) == [1, 1] && list.ends_with("</ListPartsResult>"),
+            "{list}"
+        );
+        let query = [("part-number-marker", "1"), ("uploadId", &id)];
+        let page = client
+            .call(reqwest::Method::GET, key, &query, &[])?
+            .send()
+            .await?
+            .text()
+            .await?;
+        ensure!(counts(&page) == [0, 1], "{page}");
         client.abort_parts(key, &id).await
     })
 }

@@ -230,7 +230,8 @@ impl S3 {
             );
         }
         if response.status() == StatusCode::OK && parts::is_listed_by(&request_info) {
-            let listed = tokio::time::timeout(self.wait, Box::pin(parts::list_once(response))).await;
+            let listing = Box::pin(parts::list_once(&request_info, response));
+            let listed = tokio::time::timeout(self.wait, listing).await;
             response = listed.ok().flatten().unwrap_or_else(|| self.unavailable(&request_info));
         }
         if closes {

@@ -1,7 +1,8 @@
 //! Removes duplicates from `ListParts` responses.
 //!
 //! SeaweedFS stores and lists every upload of a part, so a part that the router has retried or hedged would appear
-//! twice. A client that completes the upload from that list would name it twice too.
+//! twice. Version 4.18 also begins each page with the last part of the previous one. A client that completes the upload
+//! from that list would name the part twice too.
 
 use std::collections::HashSet;
 
@@ -14,6 +15,7 @@ use super::request::RequestInfo;
 
 /// An upload has up to 10,000 parts, and each takes about 200 bytes.
 const LIST_BYTES_MAX: usize = 16 << 20;
+const START: &str = "<Part>";
 const END: &str = "</Part>";
 
 /// Whether the request is a `ListParts`.
@@ -22,26 +24,34 @@ pub(super) fn is_listed_by(request_info: &RequestInfo) -> bool {
 }
 
 /// The response with each part listed once. `None` if its body cannot be read.
-pub(super) async fn list_once(response: Response<Payload>) -> Option<Response<Payload>> {
+pub(super) async fn list_once(request_info: &RequestInfo, response: Response<Payload>) -> Option<Response<Payload>> {
+    let marker = request_info
+        .parameter("part-number-marker")
+        .and_then(|it| it.parse().ok());
     let (mut head, body) = response.into_parts();
     let mut body = Limited::new(body, LIST_BYTES_MAX).collect().await.ok()?.to_bytes();
     if let Ok(xml) = str::from_utf8(&body) {
-        body = without_duplicates(xml).into();
+        body = without_duplicates(xml, marker).into();
     }
     head.headers.insert(CONTENT_LENGTH, body.len().into());
     Some(Response::from_parts(head, full(body)))
 }
 
-/// Drops a part only if an earlier one has the same number and `ETag`. The list cannot show which of two different
-/// uploads is newer, because its times are whole seconds.
-fn without_duplicates(xml: &str) -> String {
+/// Drops the part that `marker` names, and each part with the same number and `ETag` as an earlier one.
+///
+/// The list cannot show which of two different uploads is newer, because its times are whole seconds. Parts below the
+/// marker stay, because SeaweedFS lists part 10000 before part 1000.
+fn without_duplicates(xml: &str, marker: Option<u32>) -> String {
+    let (before, parts) = xml.split_at(xml.find(START).unwrap_or(0));
     let mut seen = HashSet::new();
     let is_new = |piece: &&str| match (element(piece, "PartNumber"), element(piece, "ETag")) {
+        (Some(number), _) if marker.is_some_and(|it| number.parse() == Ok(it)) => false,
         (Some(number), Some(etag)) => seen.insert((number.to_owned(), etag.to_owned())),
         _ => true,
     };
-    // The first piece also has the elements before the parts, and is always new.
-    xml.split_inclusive(END).filter(is_new).collect()
+    std::iter::once(before)
+        .chain(parts.split_inclusive(END).filter(is_new))
+        .collect()
 }
 
 fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
@@ -65,7 +75,16 @@ mod tests {
     fn only_identical_uploads_of_a_part_are_merged() {
         let listed = list(&[(1, "a"), (1, "b"), (1, "a"), (2, "a"), (3, "c"), (3, "c")]);
         let expected = list(&[(1, "a"), (1, "b"), (2, "a"), (3, "c")]);
-        assert_eq!(without_duplicates(&listed), expected);
-        assert_eq!(without_duplicates(&list(&[])), list(&[]));
+        assert_eq!(without_duplicates(&listed, None), expected);
+        assert_eq!(without_duplicates(&list(&[]), None), list(&[]));
+    }
+
+    #[test]
+    fn a_page_does_not_repeat_the_part_of_its_marker() {
+        let page = list(&[(2, "a"), (2, "b"), (3, "c")]);
+        assert_eq!(without_duplicates(&page, Some(2)), list(&[(3, "c")]));
+        assert_eq!(without_duplicates(&list(&[(3, "c")]), Some(3)), list(&[]));
+        let page = list(&[(10_000, "a"), (1000, "b")]);
+        assert_eq!(without_duplicates(&page, Some(10_000)), list(&[(1000, "b")]));
     }
 }
