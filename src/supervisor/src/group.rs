@@ -135,9 +135,9 @@ impl Group {
             _ => report.and_then(|report| report.value.failover_blocker),
         };
         // Raft reports a node as leader before a majority has stored an entry of its term, and until it learns of a
-        // higher term.
-        let is_unproven = is_raft_leader && !machine.leads();
-        let lacks_followers = is_unproven || machine.quorum_silence(now).is_some_and(|it| it >= SILENT_AFTER);
+        // higher term. The clusters of a new tier get their first acknowledgement only after the log format is committed.
+        let silence = machine.quorum_silence(now);
+        let lacks_followers = silence.map_or(is_raft_leader, |it| it >= SILENT_AFTER);
         let has_leader = self.leaderless < SILENT_AFTER && !lacks_followers && self.blocker.is_none();
         let has_leader_and_majority = has_leader && voters.reachable * 2 > voters.all;
         self.view.quorum =

@@ -180,6 +180,9 @@ fn the_title_of_leader_makes_no_quorum_before_it_is_proven() {
     elected.view.members[1].role = MemberRole::Follower;
     assert!(!elected.clone().with_reachability(&machine, START).0.view.quorum);
     machine.handle(START, Event::Leadership { leading: true, term: 1 });
+    // It refuses requests until its first acknowledgement.
+    assert!(!elected.clone().with_reachability(&machine, START).0.view.quorum);
+    machine.handle(START, Event::QuorumAcked { age: Duration::ZERO });
     assert!(elected.with_reachability(&machine, START).0.view.quorum);
 }
 
