@@ -87,7 +87,7 @@ pub(super) async fn policy(console: Console, global: &Global, mut options: Polic
     if body.dry_run {
         return show_forecast(console, &effect).map(|()| Exit::Ok);
     }
-    show(console, &read(&options.target, false).await?, body.default)
+    show(console, &read(&options.target, Vec::new()).await?, body.default)
 }
 
 /// Lists the committed policies. Without a quorum or a replicated record, it reads the filers.
@@ -101,18 +101,14 @@ async fn list(console: Console, global: &Global, mut options: PolicyOptions) -> 
         Err(error) => Some(Err(error)),
     };
     match options.target.complete(global, options.api.cluster.as_deref()) {
-        Ok(()) => {
-            read(
-                &options.target,
-                reported.iter().flatten().flatten().any(|it| it.is_default),
-            )
-            .await
-        }
+        Ok(()) => read(&options.target, reported.and_then(Result::ok).unwrap_or_default()).await,
         Err(no_master) => reported.ok_or(no_master)?,
     }
 }
 
-async fn read(target: &Target, by_default: bool) -> anyhow::Result<Vec<PolicyView>> {
+/// Reads the policies from the filers. If their file is missing, the policies that the supervisors have `reported` still
+/// apply, and they will restore it.
+async fn read(target: &Target, reported: Vec<PolicyView>) -> anyhow::Result<Vec<PolicyView>> {
     let client = target.client();
     let topology = client
         .poll_topology()
@@ -125,6 +121,10 @@ async fn read(target: &Target, by_default: bool) -> anyhow::Result<Vec<PolicyVie
     if let Some(why) = config.file_error {
         return Err(failure(DirectError::PolicyFile(why)));
     }
+    if config.file.is_none() && reported.iter().any(|it| !it.is_default) {
+        return Ok(reported);
+    }
+    let by_default = reported.iter().any(|it| it.is_default);
     let policies = effective_policies(
         &config.file.clone().unwrap_or_default(),
         by_default,
