@@ -88,13 +88,15 @@ fn frozen(world: &World) -> Result<()> {
 fn majority_frozen(world: &World) -> Result<()> {
     let load = Load::start(world, Writes::Set, 4)?;
     sleep(MEANWHILE);
-    let masters = [world.master("a")?, world.master("b")?];
+    let other = key_of_another_master(world, "a")?;
+    let keys = ["a", &other];
+    let masters = [world.master(keys[0])?, world.master(keys[1])?];
     ensure!(masters[0].id != masters[1].id, "both keys are in one shard");
     let hanging = World::hang(&masters);
     let mut others = world.servers()?;
     others.retain(|server| masters.iter().all(|master| master.id != server.id));
     world.until("two new masters", || {
-        Ok(["a", "b"].iter().all(|key| World::master_among(&others, key).is_ok()))
+        Ok(keys.iter().all(|key| World::master_among(&others, key).is_ok()))
     })?;
     sleep(MEANWHILE);
     drop(hanging);
@@ -199,12 +201,15 @@ fn asleep(world: &World) -> Result<()> {
 
 /// A master that does not have the key.
 pub(crate) fn another(world: &World, key: &str) -> Result<Server> {
+    world.master(&key_of_another_master(world, key)?)
+}
+
+fn key_of_another_master(world: &World, key: &str) -> Result<String> {
     let master = world.master(key)?;
     // Which keys share a master depends on the slots that were moved before.
-    let others = (0..100).map(|key| world.master(&key.to_string()));
-    others
-        .filter_map(Result::ok)
-        .find(|other| other.id != master.id)
+    (0..100)
+        .map(|key| key.to_string())
+        .find(|key| world.master(key).is_ok_and(|other| other.id != master.id))
         .context("one master has every key")
 }
 
