@@ -274,6 +274,30 @@ async fn a_primary_that_refuses_all_connections_is_replaced() {
     alone.lab.wait_healthy(RECOVERY).unwrap();
 }
 
+/// The server then looks hung to its agent, and healthy to its replicas.
+///
+/// Scenario: The primary has no file descriptor left, and its agent loses the connection on which it polls the server.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_primary_that_refuses_its_agents_polling_connection_is_replaced() {
+    let alone = Alone::up(&[]);
+    let before = alone.lab.wait_healthy(RECOVERY).unwrap();
+    let primary = before.primary.as_deref().unwrap();
+    let mut admin = alone.past_the_door(primary).await;
+    let log = "SET GLOBAL log_output = 'TABLE', general_log = ON; DO SLEEP(3); SET GLOBAL general_log = OFF";
+    admin.query_drop(log).await.unwrap();
+    let polls = "SELECT thread_id FROM mysql.general_log WHERE argument LIKE 'SELECT @@server_id AS server_id%' \
+                 GROUP BY thread_id ORDER BY COUNT(*) DESC";
+    let polling: u64 = admin.query_first(polls).await.unwrap().unwrap();
+    nemesis::take_file_descriptors(&alone.lab, primary).unwrap();
+    admin.query_drop(format!("KILL {polling}")).await.unwrap();
+    alone
+        .lab
+        .wait("another primary", RECOVERY, open_again(&before))
+        .unwrap();
+    write(&alone, "CREATE DATABASE IF NOT EXISTS app").await;
+    alone.lab.wait_healthy(RECOVERY).unwrap();
+}
+
 /// Scenario: An administrator lowers `max_connections` on the primary below its current number of connections.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_limit_that_blocks_all_connections_is_lifted() {

@@ -202,7 +202,8 @@ impl StateSnapshot {
         *self.responded_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Clock.now());
     }
 
-    /// Whether an observation on an existing session succeeded within this time.
+    /// Whether an observation, a write probe or a heartbeat read succeeded within this time. Each has its own session,
+    /// and a server that accepts no logins does not replace one that is lost.
     fn responded_within(&self, within: Duration) -> bool {
         let responded_at = *self.responded_at.lock().unwrap_or_else(PoisonError::into_inner);
         responded_at.is_some_and(|at| Clock.now().since(at) < within)

@@ -89,6 +89,7 @@ pub(super) async fn lag(context: Arc<ServerContext>) {
         };
         match newest_heartbeat(&mut active_session, HUNG_QUERY_TIMEOUT).await {
             Ok(found) => {
+                context.snapshot.record_response();
                 let age = found.map(|(_, heartbeat_ms)| Clock.unix().0.saturating_sub(heartbeat_ms));
                 context.snapshot.set_lag(age.map(Duration::from_millis));
                 session = Some(active_session);

@@ -43,7 +43,7 @@ async fn write(context: &Arc<ServerContext>, mut jobs: mpsc::Receiver<(Probe, Ta
             Some((of, writer)) if of == probe => writer,
             Some(_) | None => WriteProbe::new(context.connector.clone(), target),
         };
-        let ok = finish(&mut current, probe).await;
+        let ok = finish(context, &mut current, probe).await;
         writer = Some((probe, current));
         if context.events.send(Event::ProbeDone { probe, ok }).await.is_err() {
             return;
@@ -53,14 +53,17 @@ async fn write(context: &Arc<ServerContext>, mut jobs: mpsc::Receiver<(Probe, Ta
 
 /// Writes one nudge. It has no timeout, and ends at the latest when the server dies.
 async fn nudge(context: Arc<ServerContext>, probe: Probe, target: Target) {
-    let ok = finish(&mut WriteProbe::new(context.connector.clone(), target), probe).await;
+    let ok = finish(&context, &mut WriteProbe::new(context.connector.clone(), target), probe).await;
     let _stopping = context.events.send(Event::ProbeDone { probe, ok }).await;
 }
 
-async fn finish(writer: &mut WriteProbe, probe: Probe) -> bool {
+async fn finish(context: &ServerContext, writer: &mut WriteProbe, probe: Probe) -> bool {
     loop {
         match writer.beat(Clock.unix().0, POLL_TIMEOUT).await {
-            ProbeResult::Written => return true,
+            ProbeResult::Written => {
+                context.snapshot.record_response();
+                return true;
+            }
             ProbeResult::Hanging => {}
             ProbeResult::Failed(error) => {
                 tracing::debug!(%error, ?probe, "the probe failed");
