@@ -106,7 +106,7 @@ spec:
         - route
         - --config=/etc/quorate-backup/backup.mariadb.yaml
         - --log-format=json
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         name: router-mariadb
         ports:
         - containerPort: 9105
@@ -195,7 +195,7 @@ spec:
       - args:
         - copy-to
         - /opt/quorate
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         name: program
         resources:
           limits:

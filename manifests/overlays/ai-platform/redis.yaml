@@ -216,7 +216,7 @@ spec:
       - args:
         - copy-to
         - /opt/quorate
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         name: program
         resources:
           limits:
@@ -319,7 +319,7 @@ spec:
         - redis-3.redis-nodes.quorate.svc.cluster.local:6379
         - redis-4.redis-nodes.quorate.svc.cluster.local:6379
         - redis-5.redis-nodes.quorate.svc.cluster.local:6379
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         name: create
         resources:
           limits:

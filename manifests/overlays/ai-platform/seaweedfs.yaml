@@ -230,7 +230,7 @@ spec:
       - args:
         - copy-to
         - /opt/quorate
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         name: program
         resources:
           limits:
@@ -439,7 +439,7 @@ spec:
       - args:
         - copy-to
         - /opt/quorate
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         name: program
         resources:
           limits:
@@ -535,7 +535,7 @@ spec:
         - /etc/quorate/router.yaml
         - --log-format
         - json
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         lifecycle:
           postStart:
             exec:
@@ -826,7 +826,7 @@ spec:
       - args:
         - copy-to
         - /opt/quorate
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         name: program
         resources:
           limits:

@@ -229,7 +229,7 @@ spec:
           value: http://quorate-jaeger.quorate.svc:4318
         - name: OTEL_SERVICE_NAME
           value: quorate-supervisor
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         livenessProbe:
           failureThreshold: 6
           httpGet:
@@ -458,7 +458,7 @@ spec:
         env:
         - name: ANSWERS
           value: sha256-15cdee0b
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         name: secrets
         resources:
           limits:
@@ -526,7 +526,7 @@ spec:
             env:
             - name: ANSWERS
               value: sha256-15cdee0b
-            image: localhost/quorate:0.3.0
+            image: localhost/quorate:0.4.0
             name: secrets
             resources:
               limits:

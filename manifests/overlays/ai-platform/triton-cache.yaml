@@ -217,7 +217,7 @@ spec:
       - args:
         - copy-to
         - /opt/quorate
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         name: program
         resources:
           limits:
@@ -320,7 +320,7 @@ spec:
         - triton-cache-3.triton-cache-nodes.quorate.svc.cluster.local:6379
         - triton-cache-4.triton-cache-nodes.quorate.svc.cluster.local:6379
         - triton-cache-5.triton-cache-nodes.quorate.svc.cluster.local:6379
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         name: create
         resources:
           limits:

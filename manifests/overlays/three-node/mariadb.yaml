@@ -157,7 +157,7 @@ spec:
       - args:
         - copy-to
         - /opt/quorate
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         name: program
         resources:
           limits:
@@ -294,7 +294,7 @@ spec:
         - /etc/quorate/router.yaml
         - --log-format
         - json
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         lifecycle:
           preStop:
             exec:

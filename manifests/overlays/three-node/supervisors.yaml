@@ -214,7 +214,7 @@ spec:
           value: /etc/quorate/secrets/ca.crt
         - name: QUORATE_TOKEN_FILE
           value: /etc/quorate/secrets/token
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         livenessProbe:
           failureThreshold: 6
           httpGet:
@@ -393,7 +393,7 @@ spec:
         env:
         - name: ANSWERS
           value: sha256-97a7837f
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         name: secrets
         resources:
           limits:
@@ -461,7 +461,7 @@ spec:
             env:
             - name: ANSWERS
               value: sha256-97a7837f
-            image: localhost/quorate:0.3.0
+            image: localhost/quorate:0.4.0
             name: secrets
             resources:
               limits:

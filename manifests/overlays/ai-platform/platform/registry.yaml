@@ -151,7 +151,7 @@ spec:
         - /etc/quorate/router.yaml
         - --log-format
         - json
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         lifecycle:
           postStart:
             exec:
@@ -220,7 +220,7 @@ spec:
           value: http://127.0.0.1:7020
         - name: QUORATE_TOKEN_FILE
           value: /etc/quorate/secrets/token
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         lifecycle:
           preStop:
             exec:

@@ -207,7 +207,7 @@ spec:
         - /etc/quorate/router.yaml
         - --log-format
         - json
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         lifecycle:
           postStart:
             exec:
@@ -383,7 +383,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         livenessProbe:
           failureThreshold: 6
           httpGet:
@@ -619,7 +619,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.labels['quorate.io/serving']
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         lifecycle:
           postStart:
             exec:

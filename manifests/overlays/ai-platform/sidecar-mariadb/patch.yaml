@@ -15,7 +15,7 @@ spec:
         - /etc/quorate/router.yaml
         - --log-format
         - json
-        image: localhost/quorate:0.3.0
+        image: localhost/quorate:0.4.0
         lifecycle:
           postStart:
             exec:
