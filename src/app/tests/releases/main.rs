@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 /// The releases, oldest first.
-const RELEASES: [&str; 3] = ["c280cad", "419b4bb8", "a4689aa4"];
+const RELEASES: [&str; 4] = ["c280cad", "419b4bb8", "a4689aa4", "5cbeefc5"];
 
 const BINARY: &str = env!("CARGO_BIN_EXE_quorate");
 

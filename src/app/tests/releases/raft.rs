@@ -168,8 +168,17 @@ async fn log_format_2_opens_whole() {
 
 #[tokio::test]
 async fn log_format_3_opens_whole() {
-    let tier = opens_whole("a4689aa4", 3).await;
-    assert_redis_map(&tier, "a4689aa4");
+    assert_format_3("a4689aa4").await;
+}
+
+#[tokio::test]
+async fn the_log_of_0_3_opens_whole() {
+    assert_format_3("5cbeefc5").await;
+}
+
+async fn assert_format_3(commit: &str) {
+    let tier = opens_whole(commit, 3).await;
+    assert_redis_map(&tier, commit);
     let state = json!(tier.seaweedfs_records.values().next().unwrap().state);
     let expected = json!({
         "_data_logs": {"copies": 2, "minimum": 1, "apart": "servers"},
