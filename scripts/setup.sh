@@ -135,6 +135,7 @@ missing_packages() { # missing_packages [--dev|--bench|--compat]
     have mvn || printf 'maven\n'
     # For power cuts.
     have xfs_io || printf 'xfsprogs\n'
+    have mkfs.btrfs || printf 'btrfs-progs\n'
     have mkfs.ext4 || printf 'e2fsprogs\n'
     have strace || printf 'strace\n'
     have curl || printf 'curl\n'

@@ -11,6 +11,8 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use rustix::fs::{major, minor};
 
+use crate::program;
+
 /// The image is sparse.
 const IMAGE_BYTES: u64 = 32 << 30;
 /// Set once the process has its own mount namespace.
@@ -23,13 +25,15 @@ pub enum FileSystem {
     Ext4,
     /// Keeps the old length.
     Xfs,
+    /// Keeps the old length. New files do not inherit the synchronous attribute.
+    Btrfs,
 }
 
 /// A mounted image, and the directories that live on it.
 #[derive(Debug)]
 pub struct Disk {
-    image: PathBuf,
-    mount: PathBuf,
+    pub(crate) image: PathBuf,
+    pub(crate) mount: PathBuf,
     directories: Vec<PathBuf>,
 }
 
@@ -40,7 +44,7 @@ pub fn enter_mount_namespace() -> Result<()> {
     }
     ensure!(
         rustix::process::geteuid().is_root(),
-        "power cuts need root, to mount loop devices"
+        "this test needs root, to mount loop devices"
     );
     let mut command = Command::new("unshare");
     command
@@ -52,16 +56,11 @@ pub fn enter_mount_namespace() -> Result<()> {
 impl Disk {
     /// Formats `MOUNT.img`, and mounts it at the new directory `mount`.
     pub fn create(mount: &Path, file_system: FileSystem) -> Result<Self> {
-        ensure!(std::env::var_os(UNSHARED).is_some(), "call enter_mount_namespace first");
-        fs::create_dir(mount)?;
-        let mount = fs::canonicalize(mount)?;
-        let image = mount.with_extension("img");
-        File::create_new(&image)?.set_len(IMAGE_BYTES)?;
-        let mkfs = match file_system {
-            FileSystem::Ext4 => "mkfs.ext4",
-            FileSystem::Xfs => "mkfs.xfs",
-        };
-        run(Command::new(mkfs).arg("-q").arg(&image))?;
+        let (mount, image) = format(mount, file_system, IMAGE_BYTES)?;
+        Self::attach(image, mount)
+    }
+
+    pub(crate) fn attach(image: PathBuf, mount: PathBuf) -> Result<Self> {
         let disk = Self {
             image,
             mount,
@@ -126,8 +125,24 @@ impl Drop for Disk {
     }
 }
 
+/// Creates the directory `mount` and the formatted image `MOUNT.img`, and returns their absolute paths.
+pub(crate) fn format(mount: &Path, file_system: FileSystem, bytes: u64) -> Result<(PathBuf, PathBuf)> {
+    ensure!(std::env::var_os(UNSHARED).is_some(), "call enter_mount_namespace first");
+    fs::create_dir(mount)?;
+    let mount = fs::canonicalize(mount)?;
+    let image = mount.with_extension("img");
+    File::create_new(&image)?.set_len(bytes)?;
+    let mkfs = match file_system {
+        FileSystem::Ext4 => program("mkfs.ext4", "e2fsprogs"),
+        FileSystem::Xfs => program("mkfs.xfs", "xfsprogs"),
+        FileSystem::Btrfs => program("mkfs.btrfs", "btrfs-progs"),
+    };
+    run(Command::new(mkfs?).arg("-q").arg(&image))?;
+    Ok((mount, image))
+}
+
 /// Fails unless `directory` is on a loop device that `image` backs.
-fn open_on_image(directory: &Path, image: &Path) -> Result<File> {
+pub(crate) fn open_on_image(directory: &Path, image: &Path) -> Result<File> {
     let handle = File::open(directory)?;
     let device = handle.metadata()?.dev();
     let backing = fs::read_to_string(format!(
@@ -145,7 +160,7 @@ fn open_on_image(directory: &Path, image: &Path) -> Result<File> {
     Ok(handle)
 }
 
-fn run(command: &mut Command) -> Result<()> {
+pub(crate) fn run(command: &mut Command) -> Result<()> {
     let output = command.output().with_context(|| format!("cannot run {command:?}"))?;
     ensure!(
         output.status.success(),

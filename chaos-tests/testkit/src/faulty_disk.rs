@@ -1,0 +1,148 @@
+//! An ext4 file system on a disk that can fail reads, everywhere or at single sectors.
+//!
+//! The loop device's image is served by FUSE, so a fault lies below the page cache, as that of a real disk does.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use anyhow::{Context as _, Result};
+use rustix::fs::{Advice, fadvise, syncfs};
+use rustix::io::Errno;
+
+use crate::disk::{Disk, FileSystem, format, open_on_image};
+use crate::fuse::{FuseFile, Request};
+use crate::program;
+
+/// The image is sparse.
+const IMAGE_BYTES: u64 = 1 << 30;
+const SECTOR_BYTES: u64 = 512;
+
+/// A mounted disk, which works until it is given a fault.
+#[derive(Debug)]
+pub struct FaultyDisk {
+    disk: Disk,
+    state: Arc<Mutex<State>>,
+    /// Dropped after the file system on it.
+    _image: FuseFile,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    fails_reads: bool,
+    bad_sectors: BTreeSet<u64>,
+    failed_reads: u64,
+    flushes: u64,
+}
+
+impl State {
+    fn admit(&mut self, request: Request) -> Result<(), Errno> {
+        match request {
+            Request::Read(bytes) => {
+                let sectors = bytes.start / SECTOR_BYTES..bytes.end.div_ceil(SECTOR_BYTES);
+                if self.fails_reads || self.bad_sectors.range(sectors).next().is_some() {
+                    self.failed_reads += 1;
+                    return Err(Errno::IO);
+                }
+            }
+            // A disk remaps a bad sector when it is written.
+            Request::Write(bytes) => self.bad_sectors.retain(|it| !bytes.contains(&(it * SECTOR_BYTES))),
+            Request::Flush => self.flushes += 1,
+        }
+        Ok(())
+    }
+}
+
+fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
+    state.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl FaultyDisk {
+    /// Mounts a new disk at the new directory `mount`. Call [`enter_mount_namespace`](crate::enter_mount_namespace) first.
+    pub fn create(mount: &Path) -> Result<Self> {
+        let (mount, content) = format(mount, FileSystem::Ext4, IMAGE_BYTES)?;
+        let (image, state) = (mount.with_extension("fuse"), Arc::<Mutex<State>>::default());
+        let (content, shared) = (File::options().read(true).write(true).open(content)?, state.clone());
+        let served = FuseFile::mount(&image, content, move |request| lock(&shared).admit(request))?;
+        Ok(Self {
+            disk: Disk::attach(image, mount)?,
+            state,
+            _image: served,
+        })
+    }
+
+    /// Moves a directory onto the disk, under its present path. No process may be using it.
+    pub fn hold(&mut self, directory: &Path) -> Result<()> {
+        self.disk.hold(directory)
+    }
+
+    /// Fails every read until [`heal`](Self::heal), and drops the files' cached content. Nothing is damaged.
+    pub fn fail_reads(&self) -> Result<()> {
+        syncfs(File::open(&self.disk.mount)?)?;
+        let files = files_below(&self.disk.mount)?;
+        lock(&self.state).fails_reads = true;
+        files.iter().try_for_each(|file| evict(&File::open(file)?))
+    }
+
+    /// Fails the reads of the sector with this byte of `file`, until the sector is written or the disk is healed.
+    pub fn fail_sector(&self, file: &Path, offset: u64) -> Result<()> {
+        let handle = open_on_image(file, &self.disk.image)?;
+        handle.sync_all()?;
+        let sector = locate(file, offset / SECTOR_BYTES)?;
+        lock(&self.state).bad_sectors.insert(sector);
+        evict(&handle)
+    }
+
+    /// Ends all faults.
+    pub fn heal(&self) {
+        let mut state = lock(&self.state);
+        state.fails_reads = false;
+        state.bad_sectors.clear();
+    }
+
+    /// The number of reads that have failed.
+    pub fn failed_reads(&self) -> u64 {
+        lock(&self.state).failed_reads
+    }
+
+    /// The number of times that the disk's write cache was flushed.
+    pub fn flushes(&self) -> u64 {
+        lock(&self.state).flushes
+    }
+}
+
+fn evict(file: &File) -> Result<()> {
+    Ok(fadvise(file, 0, None, Advice::DontNeed)?)
+}
+
+fn files_below(directory: &Path) -> Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let path = entry?.path();
+        if path.is_dir() {
+            files.extend(files_below(&path)?);
+        } else {
+            files.push(path);
+        }
+    }
+    Ok(files)
+}
+
+/// The disk's sector for the `nth` sector of a file.
+fn locate(file: &Path, nth: u64) -> Result<u64> {
+    let output = Command::new(program("filefrag", "e2fsprogs")?)
+        .args(["-e", "-b512"])
+        .arg(file)
+        .output();
+    let extents = String::from_utf8(output.context("cannot run filefrag")?.stdout)?;
+    // An extent's line begins with `NUMBER: FIRST..LAST: PHYSICAL..`.
+    let sector = extents.lines().find_map(|line| {
+        let mut fields = line.split([':', '.', ' ']).filter(|it| !it.is_empty());
+        let mut next = || fields.next()?.parse::<u64>().ok();
+        let [_, first, last, physical] = [next()?, next()?, next()?, next()?];
+        (first..=last).contains(&nth).then(|| physical + nth - first)
+    });
+    sector.with_context(|| format!("{} has no sector {nth}: {extents}", file.display()))
+}
