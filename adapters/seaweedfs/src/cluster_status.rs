@@ -90,6 +90,9 @@ pub fn peers_from_args(command: &[String]) -> Vec<String> {
         .collect()
 }
 
+/// The subdirectory of a Kubernetes volume in which a new volume server keeps its files. Its agent creates it.
+pub const VOLUMES_SUBDIRECTORY: &str = "quorate-volumes";
+
 /// The data and index directories in the command line of a volume server.
 #[must_use]
 pub fn directories_from_args(command: &[String]) -> Vec<String> {

@@ -190,7 +190,7 @@ impl Replicas<'_> {
         })
     }
 
-    async fn file_status(&self, server_addr: &str) -> Result<FileStatus, Error> {
+    pub(crate) async fn file_status(&self, server_addr: &str) -> Result<FileStatus, Error> {
         let call = "/volume_server_pb.VolumeServer/ReadVolumeFileStatus";
         if self.unmounted != Some(server_addr) {
             return self.call_for_volume(server_addr, call).await;

@@ -27,7 +27,9 @@ mod notices;
 mod one_machine;
 mod policies;
 mod pool;
+mod references;
 mod refusal;
+mod remount;
 mod replicas;
 mod round;
 mod rules;
@@ -43,12 +45,14 @@ mod window;
 pub use address::{grpc_address, http_address};
 pub use client::Client;
 pub use cluster_status::{
-    StatusClient, data_dir_from_args, directories_from_args, masters_from_args, option_values, peers_from_args,
+    StatusClient, VOLUMES_SUBDIRECTORY, data_dir_from_args, directories_from_args, masters_from_args, option_values,
+    peers_from_args,
 };
 pub use error::Error;
 pub use lock::Lock;
 pub use members::probe_for_hang;
 pub use notices::{DrainNotice, DrainNotices};
 pub use one_machine::ONE_MACHINE_ENV;
+pub use references::ReferenceSearch;
 pub use round::RepairRound;
 pub use tls::{Tls, security_toml_text};

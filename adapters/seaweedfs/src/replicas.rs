@@ -21,7 +21,7 @@ use crate::{Client, Error};
 
 /// A write in progress has reached all copies within this time, or never will.
 const WRITE_SETTLE_TIME: Duration = Duration::from_secs(1);
-const COPY_FILE: &str = "/volume_server_pb.VolumeServer/CopyFile";
+pub(crate) const COPY_FILE: &str = "/volume_server_pb.VolumeServer/CopyFile";
 
 /// The result of reading an object on its server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -115,7 +115,7 @@ impl Replicas<'_> {
     }
 
     async fn copy(&self, from: &str, to: &str) -> Result<(), Error> {
-        if self.is_present(to).await? {
+        if self.is_present(to).await? && !Box::pin(self.unmount_withdrawn(to)).await? {
             return Err(Error::Present {
                 volume: self.volume,
                 at: to.to_owned(),
@@ -335,7 +335,7 @@ impl Replicas<'_> {
     }
 
     /// Gives each copy the objects and the deletions that it has missed.
-    async fn reconcile(&self, holders: &[String]) -> Result<bool, Error> {
+    pub(crate) async fn reconcile(&self, holders: &[String]) -> Result<bool, Error> {
         let differs =
             |copies: &CopyIndexes| !missing_objects(copies).is_empty() || !missed_deletions(copies).is_empty();
         let (mut comparison, mut outcome) = (Comparison::new(holders), Ok(false));

@@ -10,8 +10,9 @@ use crate::messages::filer::{ChunkedEntry, ListEntries, ListEntriesResponse};
 const PAGE: u32 = 256;
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The directory with the filers' own change log.
-const SYSTEM_FOLDER: &str = "/topics";
+pub(crate) const SYSTEM_FOLDER: &str = "/topics";
 
+#[derive(Debug)]
 pub(crate) struct Walk {
     /// Folders, each with the name after which its listing continues.
     pending: Vec<(String, String)>,
@@ -21,9 +22,14 @@ pub(crate) struct Walk {
 impl Walk {
     /// Walks all directories except the system folder.
     pub(crate) fn tree() -> Self {
+        Self::below("/")
+    }
+
+    /// Walks a directory and all below it.
+    pub(crate) fn below(folder: &str) -> Self {
         Self {
             is_recursive: true,
-            ..Self::folder("/")
+            ..Self::folder(folder)
         }
     }
 
