@@ -72,6 +72,7 @@ pub use servers::{
     mark_full_disks, masters_finding, new_leader_finding, out_of_space, scripts_finding, single_frontend_finding,
     unregistered_finding,
 };
+pub use shards::is_erasure_coded;
 pub use text::describe_rules;
 pub use withheld::{volumes_to_fence, volumes_to_unfence};
 

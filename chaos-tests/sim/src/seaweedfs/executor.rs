@@ -104,6 +104,12 @@ impl Executor {
         match &started.action {
             Action::Save(_) => {}
             Action::FindDeleted(_) => return Some(Outcome::Deleted(BTreeSet::new())),
+            Action::FindReferences(volumes) => {
+                let has_objects = |id| servers.model.confirmed.get(id).is_some_and(|it| !it.is_empty());
+                return Some(Outcome::Referenced(
+                    volumes.keys().map(|id| (*id, has_objects(id))).collect(),
+                ));
+            }
             Action::FindBroken(..) => return Some(Outcome::Broken(Ok(None))),
             Action::Check(checks, ..) => {
                 return Some(Outcome::Checked(
@@ -115,6 +121,14 @@ impl Executor {
             }
             _ if !may_act => return Some(Outcome::Incomplete),
             Action::Repair(step, rate, _) => return self.begin_repair(tier, servers, execution, step, *rate),
+            Action::Reload(copies) => {
+                for (volume, _, address) in copies {
+                    let holder = &mut servers.model.servers[server(address)];
+                    if let Some(copy) = holder.copies.get_mut(volume).filter(|_| holder.is_up) {
+                        copy.is_mounted = true;
+                    }
+                }
+            }
             Action::Configure(update) => {
                 let is_applied = configure(&mut servers.filer, update);
                 return Some(Outcome::Configured(

@@ -179,7 +179,12 @@ impl Oracle {
             Action::Configure(update) => (!update.rules.is_empty() && committed.state.pending_edits.is_empty())
                 .then(|| format!("{:?}", update.rules)),
             Action::Allocate(..) | Action::Grow(..) | Action::SkipIds(..) => Some("create a volume".to_owned()),
-            Action::Check(..) | Action::FindBroken(..) | Action::FindDeleted(_) | Action::Save(_) => None,
+            Action::Reload(_) => Some("reload a copy".to_owned()),
+            Action::Check(..)
+            | Action::FindBroken(..)
+            | Action::FindDeleted(_)
+            | Action::FindReferences(_)
+            | Action::Save(_) => None,
         };
         if let Some(what) = automatic.filter(|_| self.halted.elapsed() > PROPAGATION) {
             tier.fail("pause", format!("a supervisor acts although automation is off: {what}"));

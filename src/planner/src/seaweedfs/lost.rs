@@ -1,8 +1,9 @@
 //! Detects volumes with no copy left, and prevents the reuse of volume ids.
 //!
 //! The masters forget a volume that no server reports, so the supervisors keep an inventory. Inputs: successive
-//! topologies and the stored inventory. Rule: a volume that vanishes while one of its holders is down is lost; if all
-//! are up, it was deleted. A lost volume is reported for a day, or until a copy appears.
+//! topologies and the stored inventory. Rule: a volume that disappears while one of its holders is down is lost. If all
+//! are up it has *vanished*: it was deleted on request or after a read error, and is lost only if an entry of the
+//! filers refers to it. A lost volume is reported for a day, or until a copy appears.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,9 +12,14 @@ use quorate_model::Moment;
 use quorate_model::seaweedfs::{LastSeen, StorageFinding, Topology, VolumeId, VolumeMap};
 
 use super::problems::{VolumeProblem, finding_without_steps};
+use super::shards::is_erasure_coded;
 
 /// How long a lost volume is reported.
 const REPORT_DURATION: Duration = Duration::from_hours(24);
+/// The delay before the search for entries of a vanished volume. A copy that is being remounted is back by then.
+const SEARCH_AFTER: Duration = Duration::from_secs(2);
+/// The interval between searches for a vanished volume that is lost. Its objects may have been restored or deleted.
+const SEARCH_EVERY: Duration = Duration::from_secs(60);
 
 /// The number of volume ids to skip after the masters have forgotten theirs, since volumes may have been created after
 /// the last poll.
@@ -40,6 +46,13 @@ pub struct VolumeInventory {
     last: VolumeMap<LastSeen>,
     /// Since when each lost volume has been reported.
     lost: BTreeMap<VolumeId, Moment>,
+    vanished: BTreeMap<VolumeId, Vanished>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Vanished {
+    since: Moment,
+    next_search: Moment,
 }
 
 impl VolumeInventory {
@@ -79,8 +92,7 @@ impl VolumeInventory {
         servers
     }
 
-    /// Records the volumes in `topology`, and reports the lost ones. A volume that vanishes while all its servers are
-    /// up was deleted.
+    /// Records the volumes in `topology`, and reports the lost ones.
     pub fn record(&mut self, topology: &Topology, now: Moment) -> Option<StorageFinding> {
         // After an election, the servers register with the new master one by one.
         if topology.servers.is_empty() {
@@ -89,12 +101,21 @@ impl VolumeInventory {
         for id in topology.volumes() {
             self.update_location(topology, id);
         }
-        let before = std::mem::take(&mut self.lost);
+        let (before, vanished) = (std::mem::take(&mut self.lost), std::mem::take(&mut self.vanished));
         self.last.retain(|id, last| {
             if topology.volume(*id).is_some() {
                 return true;
             }
             let is_holder_down = last.holders.iter().any(|holder| !topology.servers.contains_key(holder));
+            let newly_vanished = (!last.is_lost && !is_holder_down).then(|| Vanished {
+                since: now,
+                next_search: now.after(SEARCH_AFTER),
+            });
+            if let Some(vanished) = vanished.get(id).copied().or(newly_vanished) {
+                let is_kept = now.since(vanished.since) < REPORT_DURATION && !is_erasure_coded(topology, *id);
+                self.vanished.extend(is_kept.then_some((*id, vanished)));
+                return is_kept;
+            }
             let since = before.get(id).copied().unwrap_or(now);
             let is_lost = (last.is_lost || is_holder_down) && now.since(since) < REPORT_DURATION;
             self.lost.extend(is_lost.then_some((*id, since)));
@@ -141,6 +162,39 @@ impl VolumeInventory {
             is_lost: false,
         };
         self.last.insert(id, seen);
+    }
+
+    /// The vanished volumes whose entries are to be searched for, each with its collection.
+    #[must_use]
+    pub fn due_searches(&self, now: Moment) -> BTreeMap<VolumeId, String> {
+        let due = self.vanished.iter().filter(|(_, it)| now >= it.next_search);
+        due.filter_map(|(id, _)| Some((*id, self.last.get(id)?.collection.clone())))
+            .collect()
+    }
+
+    /// Records whether an entry refers to each of these volumes. Those that have returned meanwhile are ignored.
+    pub fn record_search(&mut self, is_referenced: &BTreeMap<VolumeId, bool>, now: Moment) {
+        for (id, vanished) in &mut self.vanished {
+            if let (Some(true), Some(last)) = (is_referenced.get(id), self.last.get_mut(id)) {
+                (last.is_lost, vanished.next_search) = (true, now.after(SEARCH_EVERY));
+            }
+        }
+        self.last
+            .retain(|id, _| is_referenced.get(id) != Some(&false) || self.vanished.remove(id).is_none());
+    }
+
+    /// The vanished volumes that are lost. Their holders may still have the files, and had the latest copies.
+    pub fn lost_on_running_servers(&self) -> impl Iterator<Item = (VolumeId, &LastSeen)> {
+        let vanished = self.vanished.keys().filter_map(|id| Some((*id, self.last.get(id)?)));
+        vanished.filter(|(_, last)| last.is_lost)
+    }
+
+    /// Takes the vanished volumes as deleted, unless they are known to be lost. For a supervisor that does not search.
+    pub fn forget_vanished(&mut self) {
+        if !self.vanished.is_empty() {
+            self.last
+                .retain(|id, last| last.is_lost || self.vanished.remove(id).is_none());
+        }
     }
 
     /// Collections that may have been deleted rather than lost: a server can die before it reports its part of a

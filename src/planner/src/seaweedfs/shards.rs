@@ -10,6 +10,13 @@ use super::problems::{VolumeProblem, finding_without_steps};
 /// Of its 14 shards a volume needs any 10.
 const NEEDED: u32 = 10;
 
+/// Whether a volume can be read from its shards alone.
+#[must_use]
+pub fn is_erasure_coded(topology: &Topology, id: VolumeId) -> bool {
+    let shards = topology.servers.values().filter_map(|server| server.shards.get(&id));
+    shards.fold(0, |all, shards| all | shards).count_ones() >= NEEDED
+}
+
 pub(super) fn examine(topology: &Topology) -> Option<StorageFinding> {
     let mut volumes: BTreeMap<VolumeId, Vec<(&String, u32)>> = BTreeMap::new();
     for (address, server) in &topology.servers {

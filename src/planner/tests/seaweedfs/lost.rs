@@ -76,3 +76,36 @@ fn an_empty_disk_and_a_dead_server_in_one_observation_are_a_loss() {
     assert!(told.remedy.starts_with("restart 2 with its data"), "{}", told.remedy);
     assert!(memory.maybe_deleted().contains("b"));
 }
+
+/// SeaweedFS 4.18 deletes a copy after a read error, just as it does on request.
+#[test]
+fn a_volume_that_vanishes_from_running_servers_is_lost_only_if_an_entry_refers_to_it() {
+    let at = |seconds: u64| Moment::from_micros(seconds * 1_000_000);
+    let (mut memory, mut topology) = (VolumeInventory::default(), servers(&[1, 2, 3], 5));
+    let mut empty = topology.clone();
+    put(&mut topology, 1, 10, &["1", "2"]);
+    put(&mut topology, 2, 10, &["2", "3"]);
+    memory.record(&topology, at(1));
+    assert_eq!(memory.record(&empty, at(2)), None);
+    assert!(memory.due_searches(at(2)).is_empty());
+    // A server that stops later does not turn a deletion into a loss.
+    empty.servers.remove("3");
+    assert_eq!(memory.record(&empty, at(5)), None);
+    assert!(memory.due_searches(at(5)).keys().eq(&[1, 2]));
+    memory.record_search(&[(1, true), (2, false)].into(), at(5));
+    let told = memory.record(&empty, at(6)).unwrap();
+    assert!(told.problem.starts_with("1 volume has no copy left, for example 1"));
+    assert!(memory.due_searches(at(6)).is_empty());
+
+    // An answer that arrives after the volume has returned changes nothing.
+    let mut returned = memory.clone();
+    returned.record(&topology, at(7));
+    returned.record_search(&[(1, true), (2, false)].into(), at(8));
+    assert_eq!(returned.finding(&topology), None);
+    assert!(returned.volumes().contains_key(&2));
+
+    // Its objects were uploaded again.
+    assert!(memory.due_searches(at(70)).keys().eq(&[1]));
+    memory.record_search(&[(1, false)].into(), at(70));
+    assert_eq!(memory.record(&empty, at(71)), None);
+}

@@ -1,12 +1,19 @@
 //! Runs checks of copies: all servers in parallel, and one copy at a time on each. A `Tail` check compares the ends of
 //! a copy's data and index files, and an `Objects` check reads every object.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use quorate_api::chain;
-use quorate_model::seaweedfs::{Damage, Topology};
+use quorate_api::clock::Clock;
+use quorate_model::seaweedfs::{Damage, Topology, VolumeId};
 use quorate_model::{Finding, FindingCode, Severity};
 use quorate_planner::seaweedfs::{Check, CheckDepth};
 use quorate_seaweedfs::{Client, Error};
+
+/// A search that has found a lost volume ends after this time, so that the loss is reported. The next one covers the rest.
+const REPORT_WITHIN: Duration = Duration::from_secs(5);
 
 pub(super) async fn run_checks(
     client: &Client,
@@ -39,6 +46,20 @@ pub(super) async fn run_checks(
         .into_iter()
         .flatten()
         .collect()
+}
+
+/// Whether an entry refers to each of these vanished volumes. None if the masters or filers fail, which have findings of their own.
+pub(super) async fn find_references(
+    client: &Client,
+    volumes: BTreeMap<VolumeId, String>,
+) -> Option<BTreeMap<VolumeId, bool>> {
+    let (started, topology) = (Clock.now(), Topology::default());
+    let mut search = client.search_references(&topology, volumes.clone()).await.ok()??;
+    while !search.is_complete() && (search.referenced().is_empty() || Clock.now().since(started) < REPORT_WITHIN) {
+        search.advance().await.ok()?;
+    }
+    let answers = volumes.into_keys().map(|id| (id, search.referenced().contains(&id)));
+    Some(answers.filter(|(_, found)| *found || search.is_complete()).collect())
 }
 
 /// Searches for objects with missing chunks, and names each in a progress message.

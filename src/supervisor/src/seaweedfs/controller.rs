@@ -164,6 +164,10 @@ impl SeaweedfsController {
                 self.scrubber.scrub.expedite();
             }
             self.planner_state.inventory.record(&view.listed, cx.now);
+            // The record lists a vanished volume until the leader has searched for its entries.
+            if !cx.leads || self.members.known_servers.filers.is_empty() {
+                self.planner_state.inventory.forget_vanished();
+            }
             view.is_forced = self.jobs.forces_repair(cx);
             let plan_input = PlanInput {
                 topology: &view.usable,
@@ -209,6 +213,10 @@ impl SeaweedfsController {
         if cx.leads {
             let is_quiescent = self.repairs.is_idle() && self.policies.is_stable(&view.policies, cx.now);
             self.inventory.provision(cx, &view, is_quiescent, &mut self.effects);
+            self.inventory
+                .search_vanished(&self.planner_state.inventory, cx.now, &mut self.effects);
+            self.inventory
+                .reload_lost(cx, &view, &self.planner_state.inventory, &mut self.effects);
             self.scrubber
                 .plan(cx, &view, &self.planner_state.inventory, &mut self.effects);
             self.jobs.advance(
@@ -300,6 +308,7 @@ impl SeaweedfsController {
             (_, Outcome::Deleted(collections)) => collections
                 .iter()
                 .for_each(|it| self.planner_state.inventory.forget(it)),
+            (_, Outcome::Referenced(volumes)) => self.planner_state.inventory.record_search(&volumes, cx.now),
             (_, Outcome::Done(reports)) => {
                 if purpose == Purpose::Grow {
                     self.inventory

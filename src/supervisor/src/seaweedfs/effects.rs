@@ -33,6 +33,10 @@ pub(super) enum Purpose {
     Scrub(JobId),
     /// Find collections whose bucket or directory no longer exists.
     FindDeleted,
+    /// Search for entries that refer to vanished volumes, in one of several slots.
+    FindReferences(usize),
+    /// Make servers load the copies of lost volumes again.
+    Reload,
     /// Write this supervisor's local files.
     Save,
 }

@@ -22,7 +22,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tracing::{info, warn};
 
-use super::checks::run_checks;
+use super::checks::{find_references, run_checks};
 use super::local::LocalFiles;
 use super::lock::SharedLock;
 use super::observer::Observer;
@@ -101,6 +101,14 @@ impl SeaweedfsDriver {
             }
             Action::Configure(update) => return Box::pin(self.configure(&update, execution)).await,
             Action::FindDeleted(collections) => return Some(Outcome::Deleted(self.find_deleted(collections).await)),
+            Action::FindReferences(volumes) => {
+                let search = Box::pin(find_references(client, volumes));
+                return execution
+                    .cancel
+                    .run_until_cancelled(search)
+                    .await?
+                    .map(Outcome::Referenced);
+            }
             Action::Check(checks, rate, topology) => {
                 let results = execution
                     .cancel
@@ -146,6 +154,10 @@ impl SeaweedfsDriver {
                 let result = as_leader(execution, Box::pin(client.skip_ids(&topology, &server, next))).await?;
                 let problem = format!("the masters knew volume ids up to {known} only, and {used} was used");
                 vec![self.report(problem, format!("new volumes get ids above {next}"), result)]
+            }
+            Action::Reload(copies) => {
+                let work = Box::pin(as_leader(execution, self.reload(copies)));
+                self.lock.run_locked(client, &self.holder, work).await.ok()??
             }
             Action::Save(state) => {
                 let files = self.files.clone();
@@ -214,6 +226,21 @@ impl SeaweedfsDriver {
             reports.push(self.report(problem, allocation.to_string(), result));
             if has_failed {
                 break;
+            }
+        }
+        reports
+    }
+
+    /// Failures are expected while a disk fails or the files are deleted, and the volume has its finding.
+    async fn reload(&self, copies: Vec<(VolumeId, String, String)>) -> Vec<ChangeReport> {
+        let mut reports = Vec::new();
+        for (volume, collection, server) in copies {
+            if matches!(
+                self.client.reload_unlisted(volume, &collection, &server).await,
+                Ok(true)
+            ) {
+                let problem = format!("{server} had stopped serving volume {volume}, of which no copy was left");
+                reports.push(self.report(problem, format!("reload volume {volume} at {server}"), Ok(())));
             }
         }
         reports

@@ -23,6 +23,11 @@ const DELTA_EVERY: Duration = Duration::from_millis(50);
 const GROW_EVERY: Duration = Duration::from_secs(2);
 /// The delay after the masters have refused to create a volume.
 const GROW_RETRY_AFTER: Duration = Duration::from_mins(10);
+/// Concurrent searches for the entries of vanished volumes. The search after a bucket's deletion reads all entries, and
+/// must not delay the report of a loss.
+const SEARCHES_MAX: usize = 3;
+/// The pause between attempts to reload the copies of lost volumes. The admin lock is free meanwhile.
+const RELOAD_EVERY: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(super) struct Inventory {
@@ -31,6 +36,9 @@ pub(super) struct Inventory {
     deltas: VecDeque<InventoryDelta>,
     next_delta: Moment,
     next_growth: Moment,
+    next_reload: Moment,
+    /// The volumes of the latest search in each slot.
+    searches: [BTreeSet<VolumeId>; SEARCHES_MAX],
 }
 
 fn highest_listed(topology: &Topology) -> VolumeId {
@@ -78,6 +86,48 @@ impl Inventory {
         let collections = inventory.maybe_deleted();
         if !collections.is_empty() {
             effects.execute(Purpose::FindDeleted, Action::FindDeleted(collections));
+        }
+    }
+
+    /// Starts a search for the entries of the vanished volumes that no running search covers.
+    pub(super) fn search_vanished(&mut self, inventory: &VolumeInventory, now: Moment, effects: &mut Effects) {
+        let (mut due, mut free) = (inventory.due_searches(now), None);
+        for (slot, volumes) in self.searches.iter_mut().enumerate() {
+            if effects.is_running(Purpose::FindReferences(slot)) {
+                due.retain(|id, _| !volumes.contains(id));
+            } else {
+                free = Some((slot, volumes));
+            }
+        }
+        if let Some((slot, volumes)) = free.filter(|_| !due.is_empty()) {
+            *volumes = due.keys().copied().collect();
+            effects.execute(Purpose::FindReferences(slot), Action::FindReferences(due));
+        }
+    }
+
+    /// Asks the last holders of lost volumes to load their files again. After I/O errors, servers do not retry that.
+    pub(super) fn reload_lost(
+        &mut self,
+        cx: &Context<'_>,
+        view: &ClusterView,
+        inventory: &VolumeInventory,
+        effects: &mut Effects,
+    ) {
+        if effects.is_running(Purpose::Reload) {
+            self.next_reload = cx.now.after(RELOAD_EVERY);
+        }
+        if !is_automatic(cx) || view.is_partial || cx.now < self.next_reload {
+            return;
+        }
+        let is_available =
+            |at: &&String| view.usable.servers.contains_key(*at) && !view.restrictions.maintenance.contains(*at);
+        let copies = Vec::from_iter(inventory.lost_on_running_servers().flat_map(|(id, last)| {
+            let holders = last.holders.iter().filter(is_available);
+            holders.map(move |at| (id, last.collection.clone(), at.clone()))
+        }));
+        if !copies.is_empty() {
+            self.next_reload = cx.now.after(RELOAD_EVERY);
+            effects.execute(Purpose::Reload, Action::Reload(copies));
         }
     }
 

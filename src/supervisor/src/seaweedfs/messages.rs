@@ -105,6 +105,11 @@ pub enum Action {
     SkipIds(VolumeId, String, Arc<Topology>),
     /// Looks up the buckets or directories of collections. Returns [`Outcome::Deleted`].
     FindDeleted(BTreeSet<String>),
+    /// Searches the filers' entries for chunks in these volumes, each with its collection. Returns
+    /// [`Outcome::Referenced`].
+    FindReferences(BTreeMap<VolumeId, String>),
+    /// Makes servers reload their copies of lost volumes: each volume with its collection and one of its last holders.
+    Reload(Vec<(VolumeId, String, String)>),
     /// Writes this supervisor's files.
     Save(LocalState),
 }
@@ -126,6 +131,8 @@ pub enum Outcome {
     Configured(Result<bool, String>, Option<Box<FilerConfig>>),
     /// The collections whose bucket or directory does not exist.
     Deleted(BTreeSet<String>),
+    /// Whether an entry refers to each volume. Volumes without an answer are omitted.
+    Referenced(BTreeMap<VolumeId, bool>),
 }
 
 /// Why a step did not complete.

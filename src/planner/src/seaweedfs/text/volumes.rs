@@ -117,9 +117,10 @@ fn remedy(found: &VolumeProblem<'_>) -> String {
             are_holders_up: true,
             ..
         } => format!(
-            "{} came back without them: bring back the old disk, or restore these buckets from elsewhere. Other \
-             servers may have older, unmounted copies: look for BUCKET_ID.dat in their directories, which a restart \
-             loads",
+            "{} deleted them after a disk error, or came back without them. An agent restores deleted files once it \
+             can read them, except during a pause or maintenance; see its log. Otherwise bring back the old disk, or \
+             restore these buckets from elsewhere. Other servers may have older, unmounted copies: look for \
+             BUCKET_ID.dat in their directories, which a restart loads",
             first_few(holders)
         ),
         VolumeProblem::NoCopyLeft { holders, .. } => format!("restart {} with its data", first_few(holders)),
