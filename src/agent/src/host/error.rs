@@ -61,6 +61,9 @@ pub enum ServeError {
         /// The cause.
         source: io::Error,
     },
+    /// The directory with a volume server's files could not be determined.
+    #[error("cannot find or create the volumes' directory; check the permissions of -dir")]
+    DataDirectory(#[source] io::Error),
     /// A watched file is unreadable.
     #[error("cannot read `{}` of --restart-for", path.display())]
     WatchedFile {

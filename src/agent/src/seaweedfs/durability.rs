@@ -4,7 +4,6 @@ use std::convert::Infallible;
 use std::fs::{self, File};
 use std::future::pending;
 use std::io;
-use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -25,7 +24,7 @@ pub(super) struct Durability {
 }
 
 enum Mode {
-    Synchronous(Option<OwnedFd>),
+    Synchronous(Option<synchronous::Monitor>),
     /// The operator has chosen periodic syncs.
     Periodic(Duration),
     Unsupported(io::Error),
@@ -77,7 +76,7 @@ async fn maintain(directory: PathBuf, mode: Mode, node: &Node<AgentReport>) {
     let result = match mode {
         Mode::Periodic(interval) => return sync_periodically(&directory, interval).await,
         Mode::Synchronous(None) => Ok(()),
-        Mode::Synchronous(Some(watch)) => synchronous::watch_new_files(&directory, watch).await,
+        Mode::Synchronous(Some(monitor)) => monitor.run(&directory).await,
         Mode::Unsupported(error) => Err(error),
     };
     if let Err(error) = result {

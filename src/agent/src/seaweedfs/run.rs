@@ -2,7 +2,8 @@
 //!
 //! The *relay* here is a loopback proxy for the server's gRPC connections. The *blocklist* has the hung peers whose
 //! connections are closed. `leftovers` deletes a filer's old logs and abandoned uploads, and `unmounted` deletes
-//! redundant unmounted copies. A *frozen* server is one stopped by a signal or a debugger.
+//! redundant unmounted copies. `kept` restores copies that the server should not have deleted. A *frozen* server is one
+//! stopped by a signal or a debugger.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -26,7 +27,7 @@ use super::durability::{self, Durability};
 use super::relay::{Relay, reverse_proxy};
 use super::restarts::{self, WatchedFiles};
 use super::store_proxy::StoreProxy;
-use super::{drain, gateway, leftovers, masters, members, status, timeouts, unmounted};
+use super::{drain, gateway, kept, leftovers, masters, members, status, subdirectory, timeouts, unmounted};
 use crate::host::error::ServeError;
 use crate::host::node::Node;
 use crate::host::options::NodeOptions;
@@ -56,10 +57,11 @@ pub struct Options {
 /// If the agent or the server cannot be started.
 pub fn serve(
     client: Client,
-    options: Options,
+    mut options: Options,
     node: NodeOptions,
 ) -> LocalBoxFuture<'static, Result<ExitStatus, ServeError>> {
     Box::pin(async move {
+        options.command = subdirectory::resolve(options.command).map_err(ServeError::DataDirectory)?;
         let has_data = CommandLine(&options.command).has_subcommand(&["master", "volume", "server"]);
         let data_dir = data_dir_from_args(&options.command).filter(|_| has_data);
         if let Some(data_dir) = &data_dir {
@@ -88,6 +90,9 @@ async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Res
     folders.retain(|_| command.has_subcommand(&["volume", "server"]));
     let index_folders = Vec::from_iter(command.index_directories().into_iter().map(PathBuf::from));
     let durability = Durability::prepare(&folders, options.fsync_interval, node);
+    let mut data_folders = Vec::from_iter(command.values("dir").into_iter().map(PathBuf::from));
+    data_folders.retain(|it| folders.contains(it));
+    let links = kept::Links::prepare(&data_folders, &index_folders);
     let store = StoreProxy::bind(&options.command).await.map_err(ServeError::Proxy)?;
     let mut environment: Vec<_> = store.iter().flat_map(StoreProxy::environment).collect();
     let defaults = command
@@ -108,6 +113,7 @@ async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Res
     let shares_store = store.is_some();
     tokio::select! {
         never = Box::pin(unmounted::run(&gateway.client, node, &folders, &index_folders)), if !folders.is_empty() => match never {},
+        never = Box::pin(kept::run(&gateway.client, node, &links)), if !folders.is_empty() => match never {},
         never = Box::pin(leftovers::run(&gateway.client, node)), if shares_store => match never {},
         Err(error) = masters::monitor(&options.command, peer_timeout, Blocker::new(&block)) => Err(ServeError::Masters(Box::new(error))),
         never = Box::pin(members.run(&listed, Blocker::new(&block))) => match never {},

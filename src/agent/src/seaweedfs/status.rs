@@ -15,7 +15,7 @@ use quorate_api::tls::Role;
 use quorate_dns::Freshness;
 use quorate_model::UnixMillis;
 use quorate_model::agent::{AutomationBlocker, ProcessState};
-use quorate_model::seaweedfs::{AgentOrder, AgentReport, DataDisk};
+use quorate_model::seaweedfs::{AgentOrder, AgentReport, DataDisk, ServerRole};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -35,8 +35,10 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Tracks the address and state of one server process.
 pub(super) async fn probe(node: &Node<AgentReport>, command: CommandLine<'_>, pid: Option<u32>) -> Infallible {
     let (ports, mut detector) = (command.ports(), FreezeDetector::new(pid));
-    // Monitored: the agent has supervisors or a metrics port, so its status has a reader.
-    let Some(&(http, grpc)) = ports.first().filter(|_| node.is_monitored()) else {
+    // Monitored: the agent has supervisors or a metrics port, so its status has a reader. A volume server's agent needs
+    // the address itself.
+    let is_needed = node.is_monitored() || command.roles().contains(&ServerRole::Volume);
+    let Some(&(http, grpc)) = ports.first().filter(|_| is_needed) else {
         return pending().await;
     };
     loop {

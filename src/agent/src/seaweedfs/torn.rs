@@ -82,7 +82,7 @@ fn finish_vacuum(data: &Path, index: &Path) -> io::Result<()> {
 }
 
 /// Whether the needle at the highest offset of the index is in `data`. An empty index describes only an empty volume.
-fn index_matches_data(index: &File, data: &File) -> io::Result<bool> {
+pub(super) fn index_matches_data(index: &File, data: &File) -> io::Result<bool> {
     let length = data.metadata()?.len();
     Ok(highest_entry(index)?.map_or(length <= ALIGNMENT, |entry| entry.is_in(data, length)))
 }

@@ -2,7 +2,8 @@
 //!
 //! The server deletes only mounted volumes, and mounting a stale copy would expose it to clients.
 //!
-//! Nothing is deleted while there is an `automation_blocker`: a pause, `repair: manual` or maintenance mode.
+//! Nothing is deleted while there is an `automation_blocker`: a pause, `repair: manual` or maintenance mode. `repair: manual`
+//! does not protect an *expedited* copy, which the server had already deleted, as for an operator's `volume.move`.
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -11,12 +12,14 @@ use std::{fs, io};
 
 use quorate_api::chain;
 use quorate_api::clock::Clock;
+use quorate_model::agent::AutomationBlocker;
 use quorate_model::seaweedfs::{AgentReport, Topology, VolumeId};
 use quorate_seaweedfs::{Client, Error, Lock};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
+use super::kept;
 use crate::host::node::Node;
 
 const POLL_EVERY: Duration = Duration::from_secs(30);
@@ -35,25 +38,24 @@ pub(super) async fn run(
     folders: &[PathBuf],
     index_folders: &[PathBuf],
 ) -> Infallible {
+    let mut has_deleted = false;
     loop {
-        sleep(POLL_EVERY).await;
+        if !std::mem::take(&mut has_deleted) {
+            sleep(POLL_EVERY).await;
+        }
         let Ok(topology) = client.poll_topology().await else {
             continue;
         };
         let (address, folders) = (node.status().address, folders.to_vec());
-        let own = address.clone();
+        let (own, blocker) = (address.clone(), node.automation_blocker());
         let found = spawn_blocking(move || {
             folders
                 .iter()
                 .flat_map(|it| data_files(it))
-                .find_map(|it| due(it, &topology, &own))
+                .filter_map(|it| due(it, &topology, &own))
+                .find(|(.., is_expedited)| may_delete(blocker, *is_expedited))
         });
-        let Some((volume, file)) = found
-            .await
-            .ok()
-            .flatten()
-            .filter(|_| node.automation_blocker().is_none())
-        else {
+        let Ok(Some((volume, file, is_expedited))) = found.await else {
             continue;
         };
         let copy = Unmounted {
@@ -62,10 +64,12 @@ pub(super) async fn run(
             address,
             volume,
             file,
+            is_expedited,
         };
         let why = match Box::pin(copy.delete_if_redundant(index_folders)).await {
             Ok(true) => {
                 info!(volume, "deleted a redundant unmounted copy");
+                has_deleted = true;
                 continue;
             }
             Ok(false) => "the mounted copies are too few, damaged, or lack some of its objects".to_owned(),
@@ -76,16 +80,34 @@ pub(super) async fn run(
     }
 }
 
+const fn may_delete(blocker: Option<AutomationBlocker>, is_expedited: bool) -> bool {
+    matches!(
+        (blocker, is_expedited),
+        (None, _) | (Some(AutomationBlocker::Manual), true)
+    )
+}
+
 fn data_files(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path());
     files.filter(|file| file.extension().is_some_and(|it| it == "dat"))
 }
 
-/// Updates a copy's timestamp file, and returns the copy if it has been unmounted for long enough.
-fn due(file: PathBuf, topology: &Topology, address: &str) -> Option<(VolumeId, PathBuf)> {
+/// The collection and the id in the name of a data file.
+pub(super) fn volume_of(file: &Path) -> Option<(&str, VolumeId)> {
     let stem = file.file_stem()?.to_str()?;
     let (collection, volume) = stem.rsplit_once('_').unwrap_or(("", stem));
-    let (volume, timestamp_file) = (volume.parse().ok()?, file.with_extension(TIMESTAMP_EXTENSION));
+    Some((collection, volume.parse().ok()?))
+}
+
+/// Makes the check of the unmounted copy with this data file due.
+pub(super) fn expedite(data: &Path) -> io::Result<()> {
+    fs::File::create(data.with_extension(TIMESTAMP_EXTENSION))?.set_modified(UNIX_EPOCH)
+}
+
+/// Updates a copy's timestamp file, and returns the copy if it has been unmounted for long enough, with whether it
+/// was expedited.
+fn due(file: PathBuf, topology: &Topology, address: &str) -> Option<(VolumeId, PathBuf, bool)> {
+    let ((collection, volume), timestamp_file) = (volume_of(&file)?, file.with_extension(TIMESTAMP_EXTENSION));
     let server = topology.servers.get(address)?;
     if server.volumes.contains_key(&volume) || server.shards.contains_key(&volume) {
         let _usually_absent = fs::remove_file(timestamp_file);
@@ -100,7 +122,11 @@ fn due(file: PathBuf, topology: &Topology, address: &str) -> Option<(VolumeId, P
     }
     let _usually_present = fs::File::create_new(&timestamp_file);
     let since = timestamp_file.metadata().ok()?.modified().ok()?;
-    (since + RETENTION < UNIX_EPOCH + Duration::from_millis(Clock.unix().0)).then_some((volume, file))
+    (since + RETENTION < UNIX_EPOCH + Duration::from_millis(Clock.unix().0)).then_some((
+        volume,
+        file,
+        since == UNIX_EPOCH,
+    ))
 }
 
 /// Deletes the copy whose data file is `data`. A server finds a volume by its settings file or its index, so those go
@@ -117,7 +143,8 @@ fn delete_files(data: &Path, index_folders: &[PathBuf]) -> io::Result<()> {
     files.try_for_each(|file| match fs::remove_file(file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         result => result,
-    })
+    })?;
+    kept::release(data, index_folders)
 }
 
 struct Unmounted<'a> {
@@ -126,6 +153,7 @@ struct Unmounted<'a> {
     address: String,
     volume: VolumeId,
     file: PathBuf,
+    is_expedited: bool,
 }
 
 impl Unmounted<'_> {
@@ -152,7 +180,9 @@ impl Unmounted<'_> {
                 return Ok(None);
             }
         }
-        if !client.is_redundant(&topology, volume, &self.address).await? || self.node.automation_blocker().is_some() {
+        if !client.is_redundant(&topology, volume, &self.address).await?
+            || !may_delete(self.node.automation_blocker(), self.is_expedited)
+        {
             return Ok(None);
         }
         let lock = client.lock(&format!("quorate agent {}", self.address)).await?;
