@@ -407,3 +407,20 @@ fn certificates_are_valid_in_nineteen_years_and_replace_two_year_ones() {
     write(dir).unwrap();
     assert_eq!(expired(), ["redis-1"], "a lifetime that the operator chose stays");
 }
+
+#[test]
+fn only_new_volume_servers_get_a_subdirectory() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join(FILE), "seaweedfs: {}\n").unwrap();
+    let file = dir.path().join("seaweedfs.yaml");
+    let generate = || {
+        write(dir.path()).unwrap();
+        fs::read_to_string(&file).unwrap()
+    };
+    let new = generate();
+    assert!(new.contains("-dir=/data/quorate-volumes\n"));
+    assert_eq!(generate(), new);
+    let existing = new.replace("/quorate-volumes", "");
+    fs::write(&file, &existing).unwrap();
+    assert_eq!(generate(), existing);
+}

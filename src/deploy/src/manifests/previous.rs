@@ -51,6 +51,12 @@ impl Previous {
         Some(text.contains(&format!("-{flag}=")))
     }
 
+    /// Whether the volume servers of a SeaweedFS cluster had the root of their disks as `-dir`.
+    pub(super) fn has_volumes_in_root(&self, store: &str) -> bool {
+        let text = fs::read_to_string(self.dir.join(format!("{store}.yaml")));
+        text.is_ok_and(|text| !text.contains(quorate_seaweedfs::VOLUMES_SUBDIRECTORY))
+    }
+
     /// Refuses settings that would drop a cluster or move the filers' metadata as a side effect.
     pub(super) fn check(&self, values: &Values) -> Result<(), Problem> {
         self.keeps_router_groups(values)?;

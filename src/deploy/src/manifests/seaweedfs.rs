@@ -9,7 +9,7 @@ mod store;
 use std::path::Path;
 
 use quorate_api::tls::Role;
-use quorate_seaweedfs::Tls;
+use quorate_seaweedfs::{Tls, VOLUMES_SUBDIRECTORY};
 use quorate_supervisor::config::SeaweedfsTls;
 use serde_json::{Value, json};
 
@@ -223,9 +223,15 @@ fn flags(values: &Values, config: &Seaweedfs) -> [Vec<String>; 3] {
         replication: weed::REPLICATION,
         has_http_api: false,
     };
+    // The agent can make new files synchronous only in a directory that it owns, and the disk's root belongs to root.
+    let subdirectory = format!("/data/{VOLUMES_SUBDIRECTORY}");
     let volume = weed::Volume {
         port: VOLUME.port,
-        dir: "/data",
+        dir: if config.has_volumes_in_root {
+            "/data"
+        } else {
+            &subdirectory
+        },
         masters,
         volumes_max: None,
         rack: "$(NODE_NAME)",

@@ -75,6 +75,10 @@ pub(crate) struct Seaweedfs {
     pub(crate) image: String,
     /// Volume servers, each on a separate node. With three, new data still gets two copies while one is lost.
     pub(crate) volumes: u16,
+    /// Whether `-dir` is the root of the disk, as in a cluster that release 0.3.0 or older has generated. It stays so for
+    /// the sake of a rollback. The agent finds existing volumes either way.
+    #[serde(skip)]
+    pub(crate) has_volumes_in_root: bool,
     /// Size of a volume in MiB. A bucket begins with several, each of which has two copies.
     pub(crate) volume_mib: u32,
     /// Memory of a pod in MiB.
@@ -148,6 +152,7 @@ impl Default for Seaweedfs {
             master_pod: None,
             filer_pod: None,
             settings: BTreeMap::new(),
+            has_volumes_in_root: false,
             volume_mib: 1024,
             cached_buckets: Vec::new(),
             cache_gib: None,

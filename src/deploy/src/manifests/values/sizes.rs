@@ -50,6 +50,7 @@ impl Values {
             backup.scratch.default_to(format!("{scratch}Gi"));
         }
         for store in self.seaweedfs.iter_mut() {
+            store.has_volumes_in_root = previous.has_volumes_in_root(&store.name);
             let is_set = store
                 .settings
                 .get("volume")
