@@ -23,19 +23,7 @@ impl S3 {
             master_flags: &[&flag],
             ..Layout::of(&[1, 1, 1])
         })?;
-        let filer = store.filer.as_ref().context("no filer")?;
-        let mut gateway = Server::new("s3", filer.dir.with_file_name("gateway"))?;
-        gateway
-            .arguments
-            .iter_mut()
-            .for_each(|flag| *flag = flag.replace("-ip=", "-ip.bind="));
-        gateway
-            .arguments
-            .extend([format!("-filer={}", filer.both()), "-port.iceberg=0".to_owned()]);
-        let identities = json!({"identities": [{"name": "anonymous", "actions": ["Admin", "Read", "Write", "List"]}]});
-        std::fs::write(gateway.dir.join("s3.json"), identities.to_string())?;
-        gateway.arguments.push("-config=s3.json".to_owned());
-        gateway.start()?;
+        let gateway = site::start_gateway(&store)?;
         store.supervise(settings)?;
         let s3 = Self { gateway, store };
         until("a bucket", || s3.call(Method::PUT, "old", Vec::new()).map(|_| true))?;

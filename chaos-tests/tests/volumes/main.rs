@@ -8,12 +8,13 @@
 //!   layout    placement, free space, shards, and volumes that share an id
 //!   leftovers the remains of an interrupted repair
 //!   space     many objects, and the files of unmounted copies
+//!   read_errors  disks that fail reads, and the files that agents keep
 //!   masters   volume ids, scripts and TLS
 //!   policies  buckets that continue with fewer copies, or do not
 //!   default_policy  S3 uploads while servers are down
 //!   quorum    the replicated record, and operations through the API
 //! ```
-//! Servers have no agent. Initially `a` and `b` have the volume, and `c` and `d` do not. No test asserts a duration.
+//! Servers have no agent, except in a `Site`. Initially `a` and `b` have the volume, and `c` and `d` do not. No test asserts a duration.
 
 mod absence;
 mod agents;
@@ -27,7 +28,9 @@ mod leftovers;
 mod masters;
 mod policies;
 mod quorum;
+mod read_errors;
 mod returns;
+mod site;
 mod space;
 
 use std::time::Duration;
