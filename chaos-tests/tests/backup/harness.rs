@@ -27,22 +27,27 @@ pub(crate) struct Tier {
 impl Tier {
     /// Starts a lab with these further arguments, and returns after its first backup.
     pub(crate) fn up(arguments: &[&str]) -> Self {
+        Self::up_with(&binary().unwrap(), arguments)
+    }
+
+    /// The same with another binary.
+    pub(crate) fn up_with(program: &Path, arguments: &[&str]) -> Self {
         let _installed_before = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let tier = set_up_test(|| {
             let vault = Arc::new(tempfile::Builder::new().prefix("quorate-vault-").tempdir()?);
             succeeded(&quorate(&["backup", "keygen", text(&vault.path().join("key"))]));
-            Self::start(vault, "--backup", arguments)
+            Self::start(program, vault, "--backup", arguments)
         });
         tier.unwrap()
     }
 
-    fn start(vault: Arc<TempDir>, flag: &str, arguments: &[&str]) -> anyhow::Result<Self> {
+    fn start(program: &Path, vault: Arc<TempDir>, flag: &str, arguments: &[&str]) -> anyhow::Result<Self> {
         let (repository, key) = (vault.path().join("repository"), vault.path().join("key"));
         let mut all = [&[flag, text(&repository), "--backup-key", text(&key)], arguments].concat();
         if !all.contains(&"--drill-interval") {
             all.extend(["--drill-interval", "0"]);
         }
-        let lab = Lab::up_with(&binary()?, &all)?;
+        let lab = Lab::up_with(program, &all)?;
         let tier = Self { lab, vault };
         if !tier.lab.info()?.mariadb.is_empty() {
             tier.lab.wait_healthy(RECOVERY)?;
@@ -55,7 +60,7 @@ impl Tier {
         let (vault, dir) = (self.vault.clone(), self.lab.dir().to_owned());
         drop(self);
         assert!(!dir.exists(), "{} was not deleted", dir.display());
-        Self::start(vault, "--restore", arguments).unwrap()
+        Self::start(&binary().unwrap(), vault, "--restore", arguments).unwrap()
     }
 
     pub(crate) fn repository(&self) -> PathBuf {

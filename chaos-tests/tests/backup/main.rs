@@ -7,6 +7,7 @@ mod archive;
 mod datadir;
 mod harness;
 mod init;
+mod objects;
 mod overwrite;
 mod recipes;
 mod redis_snapshots;

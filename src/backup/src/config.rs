@@ -110,6 +110,12 @@ fn admin() -> String {
     "admin".to_owned()
 }
 
+fn is_host_and_port(address: &str) -> bool {
+    address
+        .rsplit_once(':')
+        .is_some_and(|(host, port)| !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok())
+}
+
 impl Config {
     /// What is wrong, each beginning with its field. Reads no files.
     #[must_use]
@@ -123,6 +129,11 @@ impl Config {
         ] {
             if is_empty {
                 found.push(format!("{field}: must not be empty"));
+            }
+        }
+        for (cluster, access) in &self.seaweedfs {
+            for address in access.filers.iter().filter(|it| !is_host_and_port(it)) {
+                found.push(format!("seaweedfs.{cluster}.filers: `{address}` is not HOST:PORT"));
             }
         }
         if let Err(error) = self.repository.validate() {

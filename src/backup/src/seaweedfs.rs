@@ -6,13 +6,16 @@
 mod batch;
 pub(crate) mod content;
 mod drill;
+mod filers;
 mod gateway;
+mod key_set;
 pub(crate) mod listing;
 mod restore;
 #[cfg(test)]
 mod server_test;
 mod settings;
 mod snapshot;
+mod walk;
 
 pub use drill::drill;
 pub use gateway::{Gateway, GatewayConfig};

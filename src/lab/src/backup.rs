@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use super::dir::LabDir;
 use super::inventory::Inventory;
 use super::options::BackupOptions;
-use super::spec::{Kind, LabBackup, LabSpec, ListenerKind, WORKER};
+use super::spec::{Kind, LabBackup, LabSpec, ListenerKind, WORKER, WeedPorts, WeedRole};
 use super::{accounts, redis, show};
 
 const POLL: Duration = Duration::from_millis(100);
@@ -116,7 +116,10 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec, tls: TlsFiles) -> anyhow::
         (listener.cluster.clone(), access)
     });
     let seaweedfs = listeners(ListenerKind::S3).map(|listener| {
+        let filers = spec.weed_servers(&listener.cluster, WeedRole::Filer);
         let gateway = GatewayConfig {
+            filers: filers.iter().map(WeedPorts::address).collect(),
+            filers_tls: spec.seaweedfs_tls,
             endpoint: listener.address.clone(),
             credentials_file: Some(credentials.clone()),
         };

@@ -1,10 +1,13 @@
-//! The tier's S3 endpoint.
+//! The tier's S3 endpoint, and the filers behind it.
 
 use std::path::PathBuf;
 
+use quorate_api::tls::Tls;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::filers::Filers;
+use super::walk;
 use crate::s3::{Client, Connection, Keys};
 use crate::{Error, Result};
 
@@ -18,11 +21,21 @@ pub struct GatewayConfig {
     /// action. Without it, requests are anonymous.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials_file: Option<PathBuf>,
+    /// `host:port` of the filers' HTTP ports. A backup reads their entries to find the objects that an S3 listing omits.
+    /// Without them, a snapshot can be incomplete without notice.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub filers: Vec<String>,
+    /// Connects to the filers with the worker's certificate. Set it if they have a `security.toml`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub filers_tls: bool,
 }
 
 /// A client of the tier's S3 endpoint.
 #[derive(Debug, Clone)]
-pub struct Gateway(Client);
+pub struct Gateway {
+    client: Client,
+    pub(super) filers: Option<Filers>,
+}
 
 impl Gateway {
     /// Reads the credentials. Connects on first use.
@@ -31,6 +44,12 @@ impl Gateway {
             &config.endpoint,
             config.credentials_file.as_deref().map(Keys::read).transpose()?,
         )
+    }
+
+    /// Adds the filers at these addresses, which may be none.
+    pub fn with_filers(self, addresses: &[String], tls: Option<&Tls>) -> Result<Self> {
+        let filers = Filers::new(addresses, tls)?;
+        Ok(Self { filers, ..self })
     }
 
     /// Like [`Gateway::new`], with the credentials given directly.
@@ -45,21 +64,38 @@ impl Gateway {
             keys,
             ..Connection::default()
         })
-        .map(Self)
+        .map(|client| Self { client, filers: None })
     }
 
     pub(crate) fn client(&self) -> &Client {
-        &self.0
+        &self.client
+    }
+
+    pub(super) const fn filers(&self) -> Option<&Filers> {
+        self.filers.as_ref()
     }
 
     /// All buckets. SeaweedFS silently omits those that an identity cannot access, so a restricted one is refused.
     pub(super) async fn buckets(&self) -> Result<Vec<String>> {
-        let buckets = self.0.buckets().await?;
-        if self.0.denies("quorate-backup-permission-check").await? {
+        let mut buckets = self.client.buckets().await?;
+        if self.client.denies("quorate-backup-permission-check").await? {
             return Err(Error::invalid(
                 "the S3 credentials cannot access every bucket. Set credentials_file to an identity with the Admin action",
             ));
         }
+        if let Some(filers) = &self.filers {
+            buckets.extend(walk::buckets(filers).await?);
+            buckets.sort();
+            buckets.dedup();
+        }
         Ok(buckets)
+    }
+
+    /// Whether the metadata store proves a bucket empty. An empty listing does not.
+    pub(super) async fn is_empty(&self, bucket: &str) -> Result<bool> {
+        match &self.filers {
+            Some(filers) => walk::is_empty(filers, bucket).await,
+            None => Ok(false),
+        }
     }
 }

@@ -98,6 +98,7 @@ pub async fn restore(
         let mut pass = Pass {
             lineage,
             manifest,
+            gateway,
             client: gateway.client(),
             progress,
             existing: gateway.buckets().await?,
@@ -157,6 +158,7 @@ enum Current {
 struct Pass<'a> {
     lineage: &'a Lineage,
     manifest: &'a Manifest,
+    gateway: &'a Gateway,
     client: &'a Client,
     progress: &'a Progress,
     /// The buckets that existed before the restore.
@@ -210,10 +212,10 @@ impl Pass<'_> {
         if self.existed(name) {
             let current = settings::read(self.client, name).await?;
             wanted.retain(|setting, document| current.get(setting) != Some(&*document));
-            if !self.overwrite {
+            if !self.overwrite && !wanted.is_empty() {
                 // An empty bucket may come from an interrupted run. In any other, an old lifecycle rule or policy
                 // could delete or expose objects.
-                let is_empty = self.client.list(name, None, None).await?.objects.is_empty();
+                let is_empty = self.gateway.is_empty(name).await?;
                 let different = wanted.len();
                 wanted.retain(|setting, _| is_empty && !current.contains_key(setting));
                 kept = different - wanted.len();

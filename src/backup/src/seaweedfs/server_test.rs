@@ -1,5 +1,7 @@
 //! Object backups and S3 repositories against a real single-process SeaweedFS.
 
+mod completeness;
+
 use std::fs::{self, File};
 use std::process::{Child, Command};
 use std::time::Duration;
@@ -44,6 +46,7 @@ struct Server {
     process: Child,
     dir: TempDir,
     endpoint: String,
+    filer: String,
     gateway: Gateway,
 }
 
@@ -92,8 +95,12 @@ impl Server {
             .current_dir(&dir)
             .stderr(File::create(dir.path().join("log")).unwrap());
         let endpoint = format!("http://127.0.0.1:{port}");
+        let filer = format!("127.0.0.1:{}", port + 3);
+        let _installed_before = rustls::crypto::aws_lc_rs::default_provider().install_default();
+        let gateway = Gateway::with_keys(&endpoint, "admin", "secret").unwrap();
         let server = Self {
-            gateway: Gateway::with_keys(&endpoint, "admin", "secret").unwrap(),
+            gateway: gateway.with_filers(std::slice::from_ref(&filer), None).unwrap(),
+            filer,
             process: command.spawn().expect("weed is missing: run scripts/setup.sh --dev"),
             dir,
             endpoint,
@@ -140,6 +147,7 @@ impl Server {
             "s3",
             &self.gateway,
             &PolicyFile::default(),
+            self.dir.path(),
             &Progress::default(),
         )
         .await

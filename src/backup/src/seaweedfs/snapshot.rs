@@ -1,6 +1,10 @@
 //! Takes an incremental snapshot of all buckets.
+//!
+//! SeaweedFS's listings omit keys and still claim to be complete. After the listed keys, every other key in the metadata
+//! store is therefore read too.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use quorate_model::seaweedfs::PolicyFile;
@@ -8,7 +12,10 @@ use serde::{Deserialize, Serialize};
 
 use super::batch::Batch;
 use super::content::ContentSet;
+use super::filers::Filers;
+use super::key_set::KeySet;
 use super::listing::{self, Bucket, Object};
+use super::walk::{self, StoredKey, Walk};
 use super::{Gateway, content, settings};
 use crate::repository::{Kind, Lineage, Manifest};
 use crate::s3::Client;
@@ -43,6 +50,9 @@ pub struct Details {
     /// The number of objects that the tier could not deliver, and that the snapshot lacks.
     #[serde(default)]
     pub unreadable_objects: u64,
+    /// Whether the keys were checked against the metadata store. Otherwise objects may be missing without a trace.
+    #[serde(default)]
+    pub is_checked: bool,
     /// The cluster's storage policies.
     pub policies: PolicyFile,
 }
@@ -60,6 +70,7 @@ pub async fn backup(
     cluster: &str,
     gateway: &Gateway,
     policies: &PolicyFile,
+    scratch_dir: &Path,
     progress: &Progress,
 ) -> Result<Manifest> {
     progress.step("listing the objects in the repository");
@@ -68,11 +79,14 @@ pub async fn backup(
         lineage,
         cluster,
         client: gateway.client(),
+        filers: gateway.filers(),
+        scratch_dir,
         progress,
     };
     let mut manifest = lineage.draft(Kind::Seaweedfs, cluster);
     let snapshot = async {
         let mut details = Details {
+            is_checked: gateway.filers().is_some(),
             policies: policies.clone(),
             ..Details::default()
         };
@@ -106,6 +120,8 @@ struct Copier<'a> {
     lineage: &'a Lineage,
     cluster: &'a str,
     client: &'a Client,
+    filers: Option<&'a Filers>,
+    scratch_dir: &'a Path,
     progress: &'a Progress,
 }
 
@@ -114,63 +130,178 @@ enum Copied {
         object: Object,
         is_new: bool,
     },
-    /// It was deleted after it was listed.
+    /// The gateway does not find it.
     Gone,
     Unreadable {
         key: String,
+        error: Error,
     },
+}
+
+impl Copied {
+    fn key(&self) -> Option<&str> {
+        match self {
+            Self::Saved { object, .. } => Some(&object.key),
+            Self::Unreadable { key, .. } => Some(key),
+            Self::Gone => None,
+        }
+    }
+}
+
+/// The part of a bucket that has been copied.
+struct BucketCopy<'a> {
+    name: &'a str,
+    manifest: &'a mut Manifest,
+    details: &'a mut Details,
+    /// The keys that are saved or unreadable.
+    settled: KeySet,
+    summary: BucketSummary,
+    /// The objects that are on no page yet.
+    objects: Vec<Object>,
+    bucket: Bucket,
+}
+
+impl BucketCopy<'_> {
+    /// Removes the keys that are settled or repeated.
+    async fn unsettled(&self, mut keys: Vec<StoredKey>) -> Result<Vec<StoredKey>> {
+        keys.sort_by(|a, b| (&a.key, a.is_deleted).cmp(&(&b.key, b.is_deleted)));
+        keys.dedup_by(|a, b| a.key == b.key);
+        let names = Vec::from_iter(keys.iter().map(|it| it.key.as_str()));
+        let settled = self.settled.contains(&names).await?;
+        let keys = keys.into_iter().zip(settled);
+        Ok(keys
+            .filter_map(|(key, is_settled)| (!is_settled).then_some(key))
+            .collect())
+    }
+
+    async fn record(&mut self, lineage: &Lineage, results: Vec<Copied>) -> Result<()> {
+        let keys = Vec::from_iter(results.iter().filter_map(Copied::key));
+        self.settled.insert(&keys).await?;
+        for copied in results {
+            match copied {
+                Copied::Saved { object, is_new } => {
+                    self.summary.objects += 1;
+                    self.summary.bytes += object.head.bytes;
+                    if is_new {
+                        self.details.copied_objects += 1;
+                        self.details.copied_bytes += object.head.bytes;
+                    }
+                    self.objects.push(object);
+                }
+                Copied::Unreadable { key, error } => {
+                    tracing::warn!(bucket = self.name, key, %error, "the snapshot omits an unreadable object");
+                    self.bucket.unreadable.push(key);
+                }
+                Copied::Gone => {}
+            }
+        }
+        if self.details.unreadable_objects + self.bucket.unreadable.len() as u64 > UNREADABLE_MAX {
+            return Err(Error::failed(format!(
+                "more than {UNREADABLE_MAX} objects are unreadable. See the worker's log and `quorate storage check`"
+            )));
+        }
+        if self.objects.len() >= PAGE_OBJECTS {
+            self.close_page(lineage).await?;
+        }
+        Ok(())
+    }
+
+    async fn close_page(&mut self, lineage: &Lineage) -> Result<()> {
+        let page = format!("objects-{:06}.json", self.manifest.files.len());
+        listing::write(lineage, self.manifest, &page, &self.objects).await?;
+        self.bucket.pages.push(page);
+        self.objects.clear();
+        Ok(())
+    }
+
+    async fn finish(mut self, lineage: &Lineage) -> Result<Bucket> {
+        if !self.objects.is_empty() {
+            self.close_page(lineage).await?;
+        }
+        self.details.buckets.insert(self.name.to_owned(), self.summary);
+        self.details.unreadable_objects += self.bucket.unreadable.len() as u64;
+        Ok(self.bucket)
+    }
 }
 
 impl Copier<'_> {
     async fn bucket(&self, name: &str, manifest: &mut Manifest, details: &mut Details) -> Result<Bucket> {
-        let settings = settings::read(self.client, name).await?;
-        let (mut summary, mut pages, mut objects, mut token) = (BucketSummary::default(), Vec::new(), Vec::new(), None);
-        let mut unreadable = Vec::new();
+        let mut copy = BucketCopy {
+            name,
+            manifest,
+            details,
+            settled: KeySet::new(self.scratch_dir)?,
+            summary: BucketSummary::default(),
+            objects: Vec::new(),
+            bucket: Bucket {
+                settings: settings::read(self.client, name).await?,
+                ..Bucket::default()
+            },
+        };
+        Box::pin(self.copy_listed(&mut copy)).await?;
+        if let Some(filers) = self.filers {
+            self.progress
+                .step(format!("checking bucket {name} against the metadata store"));
+            Box::pin(self.copy_unlisted(filers, &mut copy)).await?;
+        }
+        copy.finish(self.lineage).await
+    }
+
+    async fn copy_listed(&self, copy: &mut BucketCopy<'_>) -> Result<()> {
+        let mut token = None;
         loop {
-            let listed = self.client.list(name, None, token).await?;
+            let listed = self.client.list(copy.name, None, token).await?;
+            let keys = Vec::from_iter(listed.objects.into_iter().map(|object| StoredKey {
+                key: object.key,
+                bytes: object.bytes,
+                is_deleted: false,
+            }));
             let mut batch = Batch::new();
-            for object in listed.objects {
-                batch
-                    .push(object.bytes, Box::pin(self.object(name, object.key)))
-                    .await?;
+            for StoredKey { key, bytes, .. } in copy.unsettled(keys).await? {
+                batch.push(bytes, Box::pin(self.object(copy.name, key))).await?;
             }
-            for copied in batch.finish().await? {
-                match copied {
-                    Copied::Saved { object, is_new } => {
-                        summary.objects += 1;
-                        summary.bytes += object.head.bytes;
-                        if is_new {
-                            details.copied_objects += 1;
-                            details.copied_bytes += object.head.bytes;
-                        }
-                        objects.push(object);
-                    }
-                    Copied::Unreadable { key } => unreadable.push(key),
-                    Copied::Gone => {}
-                }
-            }
-            if details.unreadable_objects + unreadable.len() as u64 > UNREADABLE_MAX {
-                return Err(Error::failed(format!(
-                    "more than {UNREADABLE_MAX} objects are unreadable. See the worker's log and `quorate storage check`"
-                )));
-            }
+            copy.record(self.lineage, batch.finish().await?).await?;
             token = listed.next;
-            if objects.len() >= PAGE_OBJECTS || (token.is_none() && !objects.is_empty()) {
-                let page = format!("objects-{:06}.json", manifest.files.len());
-                listing::write(self.lineage, manifest, &page, &objects).await?;
-                pages.push(page);
-                objects.clear();
-            }
             if token.is_none() {
-                details.buckets.insert(name.to_owned(), summary);
-                details.unreadable_objects += unreadable.len() as u64;
-                return Ok(Bucket {
-                    settings,
-                    pages,
-                    unreadable,
-                });
+                return Ok(());
             }
         }
+    }
+
+    /// Copies the keys that the metadata store has, and that the listing omitted or the gateway did not find.
+    async fn copy_unlisted(&self, filers: &Filers, copy: &mut BucketCopy<'_>) -> Result<()> {
+        let mut walk = Walk::new(filers, copy.name).await?;
+        while let Some(keys) = walk.next().await? {
+            let mut batch = Batch::new();
+            for stored in copy.unsettled(keys).await? {
+                batch
+                    .push(stored.bytes, Box::pin(self.recheck(filers, copy.name, stored)))
+                    .await?;
+            }
+            copy.record(self.lineage, batch.finish().await?).await?;
+        }
+        Ok(())
+    }
+
+    /// A gateway also answers 404 when its own lookup fails, so an absence counts only if the store agrees.
+    async fn recheck(&self, filers: &Filers, bucket: &str, stored: StoredKey) -> Result<Copied> {
+        let (key, mut first) = (stored.key, None);
+        for attempt in 1..=ATTEMPTS {
+            let copied = self.object(bucket, key.clone()).await?;
+            if !matches!(copied, Copied::Gone) || stored.is_deleted {
+                return Ok(copied);
+            }
+            // A key that is deleted or replaced during the run need not be in the snapshot.
+            match walk::current(filers, bucket, &key).await? {
+                Some(entry) if first.as_ref().is_none_or(|first| *first == entry) => first = Some(entry),
+                _ => return Ok(Copied::Gone),
+            }
+            if attempt < ATTEMPTS {
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+        }
+        let error = Error::failed("the metadata store has it, but the gateway does not find it");
+        Ok(Copied::Unreadable { key, error })
     }
 
     async fn object(&self, bucket: &str, key: String) -> Result<Copied> {
@@ -181,8 +312,7 @@ impl Copier<'_> {
                 Err(error) if attempt == ATTEMPTS && error.kind() == ErrorKind::Unreadable => {
                     // If the gateway is down, the object is not at fault.
                     self.client.list(bucket, Some(&key), None).await?;
-                    tracing::warn!(bucket, key, %error, "the snapshot omits an unreadable object");
-                    return Ok(Copied::Unreadable { key });
+                    return Ok(Copied::Unreadable { key, error });
                 }
                 Err(error) if attempt == ATTEMPTS => {
                     return Err(error).context(format!("cannot back up {key:?} in bucket {bucket}"));
@@ -202,7 +332,11 @@ impl Copier<'_> {
         let is_new = !self.stored.contains(&id);
         if is_new {
             let Some(download) = self.client.get(bucket, key).await.map_err(Error::unreadable)? else {
-                return Err(Error::failed("it has metadata but no content").unreadable());
+                // Only the store can tell a concurrent deletion from lost content.
+                return match self.filers {
+                    Some(_) => Ok(Copied::Gone),
+                    None => Err(Error::failed("it has metadata but no content").unreadable()),
+                };
             };
             // The object may have been replaced since the HEAD request.
             head = download.head.clone();

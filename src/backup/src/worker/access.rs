@@ -54,8 +54,9 @@ pub(super) fn redis_scratch(config: &Config) -> Scratch {
     }
 }
 
-pub(super) fn gateway(config: &Config, cluster: &str) -> Result<Gateway> {
-    Gateway::new(entry(&config.seaweedfs, "seaweedfs", cluster)?)
+pub(super) fn gateway(config: &Config, cluster: &str, identity: &quorate_api::tls::Tls) -> Result<Gateway> {
+    let access = entry(&config.seaweedfs, "seaweedfs", cluster)?;
+    Gateway::new(access)?.with_filers(&access.filers, access.filers_tls.then_some(identity))
 }
 
 fn redis_client(access: &RedisAccess, tls: Option<&RedisTls>) -> Result<Client> {

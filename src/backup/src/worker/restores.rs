@@ -99,7 +99,7 @@ async fn objects(job: &JobContext, restore: &Restore, lineage: &Lineage, manifes
             default: None,
         };
     }
-    let gateway = access::gateway(&job.tier.config, cluster)?;
+    let gateway = job.tier.gateway(cluster)?;
     let restored = seaweedfs::restore(lineage, manifest, &gateway, &request, &job.progress).await?;
     if !restore.dry_run {
         job.policies

@@ -113,12 +113,18 @@ async fn back_up(job: &JobContext, lineage: &Lineage, kind: Kind, cluster: &str)
         }
         Kind::Seaweedfs => {
             let source = order.seaweedfs.get(cluster).ok_or_else(|| unknown_cluster(cluster))?;
-            let gateway = access::gateway(config, cluster)?;
-            let manifest = seaweedfs::backup(lineage, cluster, &gateway, &source.policies, progress)
+            let (gateway, scratch_dir) = (job.tier.gateway(cluster)?, config.scratch_dir());
+            let manifest = seaweedfs::backup(lineage, cluster, &gateway, &source.policies, &scratch_dir, progress)
                 .boxed()
                 .await?;
             if let Some(omitted) = listing::omissions(&listing::buckets(lineage, &manifest).await?) {
                 note = format!("; warning: these objects are unreadable and were not saved: {omitted}");
+            }
+            if !manifest.details::<seaweedfs::Details>()?.is_checked {
+                note += &format!(
+                    "; warning: the snapshot was not checked, and may lack objects. Set `seaweedfs.{cluster}.filers` in the \
+                     backup worker's configuration"
+                );
             }
             manifest
         }

@@ -14,6 +14,7 @@ use super::coverage::Catalog;
 use crate::mariadb::archive::{Archiver, Target, Topology};
 use crate::repository::fence::Claim;
 use crate::repository::{Kind, Lineage, Repository};
+use crate::seaweedfs::Gateway;
 use crate::{Config, Context as _, Error, ErrorKind, Result};
 
 /// Limits how long an outage of SeaweedFS delays the backup of the other engines.
@@ -126,7 +127,7 @@ impl Tier {
         }
         let order = self.order();
         for name in order.seaweedfs.keys() {
-            let gateway = super::access::gateway(&self.config, name).map_err(|error| {
+            let gateway = self.gateway(name).map_err(|error| {
                 Error::failed(format!("cannot check that the repository is outside the tier: {error}"))
             })?;
             let checked = timeout(PROBE_MAX, Box::pin(repository.refuse_own_tier(&gateway))).await;
@@ -134,6 +135,10 @@ impl Tier {
                 .with_context(|| format!("cannot check that the repository is outside SeaweedFS cluster `{name}`"))??;
         }
         Ok(())
+    }
+
+    pub(super) fn gateway(&self, cluster: &str) -> Result<Gateway> {
+        super::access::gateway(&self.config, cluster, &self.tls)
     }
 
     /// The named lineage, or else this tier's.

@@ -62,10 +62,14 @@ pub(super) fn worker(host: &Host<'_>, backup: &Backup, source: &[u8]) -> anyhow:
         own.programs.push("redis-server");
         config["redis"][redis::CLUSTER] = json!({"router": listeners::redis_listener(settings), "password_file": secret(REDIS), "tls": client_tls(&own, Role::Redis)});
     }
-    if settings.seaweedfs.is_some() {
+    if let Some(store) = &settings.seaweedfs {
         let login = own.file("s3.env", s3_credentials(host.secrets.read(S3)?.trim()));
-        config["seaweedfs"][seaweedfs::CLUSTER] =
-            json!({"endpoint": format!("http://{}", listeners::s3_listener(settings)), "credentials_file": login});
+        config["seaweedfs"][seaweedfs::CLUSTER] = json!({
+            "endpoint": format!("http://{}", listeners::s3_listener(settings)),
+            "credentials_file": login,
+            "filers": settings.endpoints(store.filers(), seaweedfs::FILER_HTTP),
+            "filers_tls": true,
+        });
     }
     own.role::<quorate_backup::Config>(
         &config,

@@ -27,6 +27,11 @@ fn the_worker_reaches_each_cluster_through_its_own_uncached_router() {
             worker.mariadb[cluster].router
         );
         assert!(router.s3.iter().all(|it| it.cache.is_none()));
+        for side in router.s3.iter() {
+            let store = &worker.seaweedfs["seaweedfs"];
+            assert_eq!(store.filers.len(), 2);
+            assert_eq!((&store.filers, store.filers_tls), (&side.filers, side.filers_tls));
+        }
         let mut own = vec![router.listen.rw, router.listen.ro];
         own.extend(router.listen.tunnel.into_iter().chain(router.listen.admin));
         own.extend(

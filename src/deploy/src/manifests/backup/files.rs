@@ -82,7 +82,10 @@ pub(in crate::manifests) fn worker(values: &Values, backup: &Backup) -> quorate_
         (cluster.name.clone(), access)
     });
     let seaweedfs = values.seaweedfs.iter().map(|store| {
+        let [_, filers] = seaweedfs::gateways(values, store);
         let gateway = GatewayConfig {
+            filers,
+            filers_tls: store.tls,
             endpoint: format!("http://{}", loopback(0, store.port)),
             credentials_file: Some(mounted(store.secret_file(S3_CREDENTIALS))),
         };
