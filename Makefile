@@ -34,9 +34,11 @@ MINUTES ?= 120
 TEST ?=
 FRESH ?=
 # The release that `make test-upgrade` starts from; 419b4bb8 is the oldest that a tier can be rolled back to.
-RELEASE ?= a4689aa4
+RELEASE ?= 5cbeefc5
 # Only 419b4bb8 needs a new log format, and it has no backups, adoptions or models.
-RELEASE_TESTS = releases::upgrade_and_rollback $(if $(filter 419b4bb8,$(RELEASE)),releases::storage_policies,_of_a_release_)
+# Neither it nor a4689aa4 has restore journals, reverts or grouped rollouts.
+RELEASE_TESTS = releases::upgrade_and_rollback $(if $(filter 419b4bb8,$(RELEASE)),releases::storage_policies,_of_a_release_) \
+	$(if $(filter 419b4bb8 a4689aa4,$(RELEASE)),,_of_0_3_or_later_)
 SELECT = $(if $(ONLY),--only $(ONLY)) $(if $(TEST),--test $(TEST)) $(if $(SEED),--seed $(SEED)) $(if $(FRESH),--fresh) $(ARGS)
 IGNORED_LAB_TESTS = QUORATE_LAB_RAFT_PROFILE=tolerant $(CARGO) test --locked --workspace --no-fail-fast --test lab --test backup --test platform -- --ignored
 

@@ -1,6 +1,10 @@
 //! `restore --overwrite` beside live tables that have changed since the backup.
 
+use std::fs;
+use std::os::unix::fs::symlink;
+
 use mysql_async::prelude::Queryable as _;
+use quorate_chaos::lab::{binary, release};
 use quorate_chaos::wait::until;
 
 use crate::harness::{Tier, set_options};
@@ -77,21 +81,47 @@ fn inject(tier: &Tier, fault: &str, job: &str, blocked: &str) {
 /// with either the old or the restored tables, complete with triggers and foreign keys, and keeps a write made after the exchange.
 #[test]
 fn an_interrupted_overwrite_finishes_or_undoes_itself() {
-    let tier = Tier::up(&[]);
+    let faults = [
+        (BEFORE, "worker", true),
+        (BEFORE, "cancel", false),
+        (BEFORE, "abandon", false),
+        (BEFORE, "primary", false),
+        (AFTER, "worker", true),
+        (AFTER, "primary", true),
+    ];
+    interrupt(&Tier::up(&[]), &faults, || {});
+}
+
+/// Scenario: a release's worker is killed just before or after it exchanges the tables. This build reads its journal, and undoes or
+/// finishes the restore.
+#[test]
+#[ignore = "needs the binary of a release in QUORATE_RELEASE: `make test-upgrade` builds it and runs this"]
+fn the_restore_journal_of_0_3_or_later_is_settled() {
+    for fault in [(BEFORE, "abandon", false), (AFTER, "worker", true)] {
+        let tier = Tier::up_with(&release().unwrap(), &["--mariadb", "2"]);
+        let programs = tier.lab.dir().join("programs");
+        interrupt(&tier, &[fault], || {
+            fs::create_dir(&programs).unwrap();
+            symlink(binary().unwrap(), programs.join("b1")).unwrap();
+        });
+        let pid = &tier.json(&["lab", "status"])["backup"]["pid"];
+        let worker = fs::read_link(format!("/proc/{pid}/exe")).unwrap();
+        assert_eq!(worker, fs::canonicalize(binary().unwrap()).unwrap());
+    }
+}
+
+/// A statement that holds a lock, and the beginning of the restore's statement that waits for it.
+type Step = (&'static str, &'static str);
+const BEFORE: Step = ("SELECT * FROM shop.other", "RENAME TABLE `shop`");
+const AFTER: Step = ("SELECT shop.one()", "CREATE OR REPLACE%FUNCTION");
+
+/// Blocks a restore at each step, calls `when_blocked`, injects the fault, and checks whether the tables end up restored.
+fn interrupt(tier: &Tier, faults: &[(Step, &str, bool)], when_blocked: impl Fn()) {
     tier.sql(&format!(
         "{SHOP}; CREATE FUNCTION one() RETURNS INT DETERMINISTIC RETURN 1"
     ));
     let (gtid, old, info) = (tier.gtid(), tier.sql(CONTENT), tier.lab.info().unwrap());
-    let before = ("SELECT * FROM shop.other", "RENAME TABLE `shop`");
-    let after = ("SELECT shop.one()", "CREATE OR REPLACE%FUNCTION");
-    for (step, fault, is_restored) in [
-        (before, "worker", true),
-        (before, "cancel", false),
-        (before, "abandon", false),
-        (before, "primary", false),
-        (after, "worker", true),
-        (after, "primary", true),
-    ] {
+    for &(step, fault, is_restored) in faults {
         tier.sql("UPDATE shop.users SET n = 9");
         let damaged = tier.sql(CONTENT);
         let (runtime, mut holder) = connect(&info.routers[0].tunnel, "admin", &info.accounts["admin"].password);
@@ -108,11 +138,12 @@ fn an_interrupted_overwrite_finishes_or_undoes_itself() {
             "--no-wait",
         ])["job"]["id"]
             .to_string();
-        let blocked = connection(&tier, step.1);
-        if step == after {
+        let blocked = connection(tier, step.1);
+        if step == AFTER {
             tier.sql("INSERT INTO shop.other VALUES (5)");
         }
-        inject(&tier, fault, &job, &blocked);
+        when_blocked();
+        inject(tier, fault, &job, &blocked);
         drop((holder, runtime));
         let ended = tier.lab.run(&["job", "wait", &job, "--timeout", "120s"]).unwrap();
         assert_eq!(ended.status.success(), is_restored, "{step:?} {fault}: {ended:?}");
@@ -127,7 +158,7 @@ fn an_interrupted_overwrite_finishes_or_undoes_itself() {
         );
         assert_eq!(
             tier.sql("DELETE FROM shop.other RETURNING id"),
-            if step == after { "5" } else { "" }
+            if step == AFTER { "5" } else { "" }
         );
     }
 }

@@ -1,11 +1,14 @@
 //! `adopt --follow-back` and `--revert`.
 
+use std::path::Path;
+
+use quorate_chaos::lab::release;
 use quorate_chaos::wait::until;
 use rustix::process::Signal;
 
 use crate::adopt_live::CONTENT;
 use crate::harness::{fail_over, failed, sql, succeeded};
-use crate::site::{ACCOUNT_LOCKED, CUTOVER, Site, client};
+use crate::site::{ACCOUNT_LOCKED, Background, CUTOVER, Site, client};
 
 const REVERT: [&str; 2] = ["--revert", "--max-pause=60s"];
 const EVENTS: &str = "SELECT name, status FROM mysql.event ORDER BY 1";
@@ -100,20 +103,7 @@ fn a_failed_revert_leaves_the_tier_open() {
     assert_open();
     unlogged("UPDATE shop.legacy SET n = 1");
     for signal in [Signal::TERM, Signal::KILL] {
-        let (runtime, mut holder) = crate::site::connect(&site.address, "mover", "secret");
-        runtime
-            .block_on(mysql_async::prelude::Queryable::query_drop(
-                &mut holder,
-                "LOCK TABLE mysql.event READ",
-            ))
-            .unwrap();
-        let mut revert = site.spawn(&REVERT);
-        let waiting = "SELECT COUNT(*) FROM information_schema.processlist WHERE info RLIKE '^(DROP|CREATE).* EVENT'";
-        until("the revert is behind the fence", || Ok(site.source(waiting) == "1")).unwrap();
-        site.assert_locked("app");
-        revert.signal(signal);
-        assert!(!revert.0.wait().unwrap().success());
-        drop((holder, runtime));
+        interrupt_revert(&site, site.lab.binary(), signal);
         if signal == Signal::KILL {
             succeeded(&site.adopt(&[]).output().unwrap());
         }
@@ -121,4 +111,57 @@ fn a_failed_revert_leaves_the_tier_open() {
     }
     succeeded(&site.adopt(&REVERT).output().unwrap());
     assert_eq!(site.source(EVENTS), "daily\tENABLED");
+}
+
+/// Signals a revert by `program` once it has fenced the tier.
+fn interrupt_revert(site: &Site, program: &Path, signal: Signal) {
+    let (runtime, mut holder) = crate::site::connect(&site.address, "mover", "secret");
+    runtime
+        .block_on(mysql_async::prelude::Queryable::query_drop(
+            &mut holder,
+            "LOCK TABLE mysql.event READ",
+        ))
+        .unwrap();
+    let mut revert = Background(site.adopt_with(program, &REVERT).spawn().unwrap());
+    let waiting = "SELECT COUNT(*) FROM information_schema.processlist WHERE info RLIKE '^(DROP|CREATE).* EVENT'";
+    until("the revert is behind the fence", || Ok(site.source(waiting) == "1")).unwrap();
+    site.assert_locked("app");
+    revert.signal(signal);
+    assert!(!revert.0.wait().unwrap().success());
+    drop((holder, runtime));
+}
+
+/// Scenario: a release follows the tier back and is killed during a revert, and this build opens the tier again. The release then
+/// reverts, and this build cuts over a second time. No write is lost or repeated.
+#[test]
+#[ignore = "needs the binary of a release in QUORATE_RELEASE: `make test-upgrade` builds it and runs this"]
+fn the_revert_state_of_0_3_or_later_is_resumed() {
+    let (site, release) = (Site::up(), release().unwrap());
+    let old = |arguments: &[&str]| site.adopt_with(&release, arguments);
+    let write = |address: &str, id: u32| {
+        succeeded(&client(
+            address,
+            "app",
+            &format!("INSERT INTO shop.ledger VALUES ({id})"),
+        ));
+    };
+    let ledger = "SELECT GROUP_CONCAT(id ORDER BY id) FROM shop.ledger";
+    succeeded(&old(&CUTOVER).args(["--from", &site.address]).output().unwrap());
+    for (program, id, expected) in [(release.as_path(), 1, "1"), (site.lab.binary(), 2, "1,2")] {
+        write(&site.router(), id);
+        let _follower = Background(site.adopt_with(program, &["--follow-back"]).spawn().unwrap());
+        until("the source follows", || Ok(site.source(ledger) == expected)).unwrap();
+    }
+
+    interrupt_revert(&site, &release, Signal::KILL);
+    succeeded(&site.adopt(&[]).output().unwrap());
+    assert_eq!(sql(&site.lab, EVENTS), "daily\tENABLED");
+    write(&site.router(), 3);
+
+    succeeded(&old(&REVERT).output().unwrap());
+    write(&site.address, 4);
+    succeeded(&site.adopt(&CUTOVER).output().unwrap());
+    write(&site.router(), 5);
+    assert_eq!(sql(&site.lab, ledger), "1,2,3,4,5");
+    assert_eq!(sql(&site.lab, EVENTS), "daily\tENABLED");
 }
