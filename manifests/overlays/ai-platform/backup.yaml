@@ -37,7 +37,7 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: backup
-        quorate.io/settings: 628f5a04
+        quorate.io/settings: e277d712
       labels:
         app.kubernetes.io/name: backup
         app.kubernetes.io/part-of: quorate

@@ -53,4 +53,4 @@ transformers:
     name: tier
     namespace: quorate
   unsetOnly: true
-# From the answers 15cdee0b.
+# From the answers 357473ff.

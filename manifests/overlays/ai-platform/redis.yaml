@@ -289,7 +289,7 @@ metadata:
   labels:
     app.kubernetes.io/name: redis-create
     app.kubernetes.io/part-of: quorate
-  name: redis-create-8d98fcfa
+  name: redis-create-5deaac85
 spec:
   backoffLimit: 100
   template:

@@ -442,7 +442,7 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-secrets
     app.kubernetes.io/part-of: quorate
-  name: quorate-secrets-dfe361d3
+  name: quorate-secrets-c4298fd9
 spec:
   backoffLimit: 100
   template:
@@ -457,7 +457,7 @@ spec:
         - /etc/quorate
         env:
         - name: ANSWERS
-          value: sha256-15cdee0b
+          value: sha256-357473ff
         image: localhost/quorate:0.4.0
         name: secrets
         resources:
@@ -525,7 +525,7 @@ spec:
             - /etc/quorate
             env:
             - name: ANSWERS
-              value: sha256-15cdee0b
+              value: sha256-357473ff
             image: localhost/quorate:0.4.0
             name: secrets
             resources:

@@ -290,7 +290,7 @@ metadata:
   labels:
     app.kubernetes.io/name: triton-cache-create
     app.kubernetes.io/part-of: quorate
-  name: triton-cache-create-a536ba48
+  name: triton-cache-create-41e76d2e
 spec:
   backoffLimit: 100
   template:

@@ -26,4 +26,4 @@ resources:
 - supervisors.yaml
 - mariadb.yaml
 secretGenerator: []
-# From the answers 97a7837f.
+# From the answers 747cbc7d.

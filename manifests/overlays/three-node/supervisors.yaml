@@ -377,7 +377,7 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-secrets
     app.kubernetes.io/part-of: quorate
-  name: quorate-secrets-4fffc8fe
+  name: quorate-secrets-69aa0125
 spec:
   backoffLimit: 100
   template:
@@ -392,7 +392,7 @@ spec:
         - /etc/quorate
         env:
         - name: ANSWERS
-          value: sha256-97a7837f
+          value: sha256-747cbc7d
         image: localhost/quorate:0.4.0
         name: secrets
         resources:
@@ -460,7 +460,7 @@ spec:
             - /etc/quorate
             env:
             - name: ANSWERS
-              value: sha256-97a7837f
+              value: sha256-747cbc7d
             image: localhost/quorate:0.4.0
             name: secrets
             resources:

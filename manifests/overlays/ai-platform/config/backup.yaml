@@ -40,6 +40,10 @@ seaweedfs:
   seaweedfs:
     endpoint: http://127.0.0.1:8333
     credentials_file: /etc/quorate/secrets/s3.env
+    filers:
+    - seaweedfs-filer-0.seaweedfs-filer.quorate.svc.cluster.local:8888
+    - seaweedfs-filer-1.seaweedfs-filer.quorate.svc.cluster.local:8888
+    filers_tls: true
 files:
   configs:
   - /etc/quorate-backup/quorate.yaml
