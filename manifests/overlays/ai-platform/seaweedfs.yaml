@@ -333,7 +333,7 @@ spec:
         - -ip=$(POD_NAME).seaweedfs-volume.quorate.svc.cluster.local
         - -ip.bind=0.0.0.0
         - -port=8080
-        - -dir=/data
+        - -dir=/data/quorate-volumes
         - -max=0
         - -rack=$(NODE_NAME)
         - >-
