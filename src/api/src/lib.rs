@@ -34,6 +34,7 @@ pub mod pki;
 pub mod preauth_limit;
 pub mod redis;
 pub mod rest;
+pub mod s3;
 pub mod tls;
 pub mod uplink;
 

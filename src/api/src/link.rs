@@ -141,6 +141,8 @@ pub enum ToSupervisor {
     Backup(Box<backup::Report>),
     /// From a router, about the Triton servers.
     Inference(crate::inference::Report),
+    /// From a router, about its S3 listeners.
+    S3(crate::s3::Report),
 }
 
 /// The Redis and SeaweedFS clusters in one supervisor's configuration.

@@ -148,6 +148,7 @@ async fn report(
         redis_maps: watch::Sender::default(),
         reports,
         inference: route.reports(),
+        listing_faults: watch::channel(None).1,
         metrics,
         dial_failures: Arc::default(),
         identity,

@@ -12,6 +12,7 @@ use std::sync::{Arc, OnceLock};
 use arc_swap::ArcSwap;
 use quorate_api::BuildInfo;
 use quorate_api::clock::Clock;
+use quorate_api::s3::ListingFault;
 use quorate_api::tls::Tls;
 use quorate_model::Epoch;
 use quorate_model::mariadb::RouteTable;
@@ -95,6 +96,7 @@ pub(crate) struct Components {
     /// Set if the router authenticates clients itself.
     accounts: OnceLock<Accounts>,
     login_fault: watch::Sender<Option<String>>,
+    listing_faults: watch::Sender<Option<ListingFault>>,
 }
 
 /// The initial state of the driver.
@@ -141,6 +143,7 @@ impl Components {
             identity: tls.clone(),
             accounts: OnceLock::new(),
             login_fault: watch::Sender::default(),
+            listing_faults: watch::Sender::default(),
             tasks: TaskTracker::new(),
             exclusive_tasks: TaskTracker::new(),
             exclusive_stop: stop.child_token(),
@@ -223,6 +226,7 @@ impl Components {
                 .inference
                 .as_ref()
                 .map_or_else(|| watch::channel(Vec::new()).1, |route| route.reports()),
+            listing_faults: self.listing_faults.subscribe(),
             dial_failures: self.router_identity.dial_failures.clone(),
             metrics: self.metrics.clone(),
             identity: self.identity.clone(),

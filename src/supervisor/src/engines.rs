@@ -138,7 +138,8 @@ impl Engines {
             | ToSupervisor::Router(_)
             | ToSupervisor::Voter(_)
             | ToSupervisor::Tier(_)
-            | ToSupervisor::Inference(_) => {
+            | ToSupervisor::Inference(_)
+            | ToSupervisor::S3(_) => {
                 return Some(frame);
             }
         }

@@ -17,6 +17,7 @@ pub mod mariadb;
 pub mod redis;
 pub mod rest;
 pub mod runner;
+mod s3_routers;
 pub mod seaweedfs;
 
 mod backup;

@@ -26,6 +26,7 @@ use crate::runner::{
     Authority, Completion, Denied, FormatNegotiation, Health, NewCommand, Proposals, RequestId, Settings, Voter,
     config_differs_finding,
 };
+use crate::s3_routers::S3Routers;
 
 /// A little less than eight ticks.
 const VIEW_EVERY: Duration = Duration::from_millis(390);
@@ -59,6 +60,7 @@ pub(crate) struct TierMachine {
     declared: BTreeMap<SupervisorId, BTreeSet<(EngineKind, String)>>,
     routers: BTreeMap<RouterId, Timestamped<RouterReport>>,
     pub(crate) inference: Inference,
+    pub(crate) s3_routers: S3Routers,
     negotiation: FormatNegotiation,
     rollback_window: Duration,
     /// When this supervisor became the leader of an empty tier. Such a tier has no earlier version to roll back to.
@@ -99,6 +101,7 @@ impl TierMachine {
             routers: BTreeMap::new(),
             negotiation: FormatNegotiation::default(),
             inference: Inference::default(),
+            s3_routers: S3Routers::default(),
             rollback_window,
             bootstrapped_at: None,
             view_due: now,

@@ -195,6 +195,7 @@ finding_codes! {
     RouterAway = "router.away",
     RouterDisk = "router.disk",
     RouterHolds = "router.holds",
+    RouterListings = "router.listings",
     RouterLogin = "router.login",
     RouterOutdated = "router.outdated",
     RouterRefused = "router.refused",

@@ -15,6 +15,7 @@ use quorate_api::dials::DialFailures;
 use quorate_api::inference::Report;
 use quorate_api::link::{self, FromSupervisor, Hello, LinkError, PROTOCOL, Peer, ToSupervisor, Welcome};
 use quorate_api::rest::InferencePod;
+use quorate_api::s3::{self, ListingFault};
 use quorate_api::tls::{Role, Tls, TlsError, server_name};
 use quorate_dns::Freshness;
 use quorate_model::mariadb::{RouteTable, RouterReport};
@@ -56,6 +57,8 @@ pub struct Links {
     pub reports: watch::Receiver<Option<RouterReport>>,
     /// The Triton servers to report. Closed if the router serves no inference.
     pub inference: watch::Receiver<Vec<InferencePod>>,
+    /// Sent again for as long as an S3 listener cannot answer listings from the filers.
+    pub listing_faults: watch::Receiver<Option<ListingFault>>,
     /// The router's metrics.
     pub metrics: Arc<Metrics>,
     /// Records failed connection attempts.
@@ -79,6 +82,7 @@ struct Link {
     reports: watch::Receiver<Option<RouterReport>>,
     router: RouterId,
     inference: watch::Receiver<Vec<InferencePod>>,
+    listing_faults: watch::Receiver<Option<ListingFault>>,
     metrics: Arc<Metrics>,
     dial_failures: Arc<DialFailures>,
     identity: Arc<Tls>,
@@ -160,6 +164,7 @@ impl Links {
             reports: self.reports.clone(),
             router: config.router.clone(),
             inference: self.inference.clone(),
+            listing_faults: self.listing_faults.clone(),
             metrics: self.metrics.clone(),
             dial_failures: self.dial_failures.clone(),
             identity: self.identity.clone(),
@@ -215,7 +220,7 @@ impl Link {
             let (reader, writer) = tokio::io::split(&mut stream);
             tokio::select! {
                 ended = receive(reader, &self.hello.cluster, &self.tables, &self.redis_maps, &self.identity) => break ended,
-                ended = send(writer, &mut self.reports, &self.dial_failures, &self.router, &mut self.inference) => break ended,
+                ended = send(writer, &mut self.reports, &self.dial_failures, &self.router, &mut self.inference, &mut self.listing_faults) => break ended,
                 error = revoked => break LinkFailure::Connect(error),
                 Ok(()) = self.renewed.changed() => {}
             }
@@ -298,6 +303,7 @@ async fn send(
     dial_failures: &DialFailures,
     router: &RouterId,
     inference: &mut watch::Receiver<Vec<InferencePod>>,
+    listing_faults: &mut watch::Receiver<Option<ListingFault>>,
 ) -> LinkFailure {
     reports.mark_changed();
     loop {
@@ -312,6 +318,10 @@ async fn send(
             }
             Ok(()) = inference.changed() => {
                 ToSupervisor::Inference(Report { router: router.clone(), pods: inference.borrow_and_update().clone() })
+            }
+            Ok(()) = listing_faults.changed() => {
+                let Some(listing_fault) = *listing_faults.borrow_and_update() else { continue };
+                ToSupervisor::S3(s3::Report { router: router.clone(), listing_fault })
             }
         };
         if let Err(error) = link::send(&mut to, &frame).await {

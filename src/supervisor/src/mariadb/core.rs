@@ -372,6 +372,7 @@ impl Core {
             ToSupervisor::Tier(view) => self.feed_tier(Event::VoterView(view)),
             ToSupervisor::Declarations(declarations) => self.controllers.tier_mut().declare(declarations),
             ToSupervisor::Inference(report) => self.controllers.tier_mut().inference.receive(Clock.now(), report),
+            ToSupervisor::S3(report) => self.controllers.tier_mut().s3_routers.receive(Clock.now(), report),
             ToSupervisor::Voter(view) => {
                 // Older supervisors send no view of the tier.
                 if view.max_format < RECORD_FORMAT {

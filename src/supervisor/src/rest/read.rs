@@ -169,15 +169,9 @@ pub(super) async fn doctor(
             visible.map(|(_, it)| views::finding(it)).chain(engines.findings),
         );
         if query.cluster.is_none() && !caller.is_restricted() {
-            views::extend(
-                &mut doctor,
-                controllers
-                    .tier()
-                    .inference
-                    .status(now)
-                    .into_iter()
-                    .flat_map(|it| it.findings),
-            );
+            let tier = controllers.tier();
+            let inference = tier.inference.status(now).into_iter().flat_map(|it| it.findings);
+            views::extend(&mut doctor, inference.chain(tier.s3_routers.findings(now)));
         }
         doctor
     });
