@@ -58,12 +58,23 @@ impl HedgedRequest<'_> {
         outcome
     }
 
+    /// Executes a read, with the confirmation that its kind needs.
+    ///
+    /// # Errors
+    /// The request's outcome, if its response is not in memory.
+    pub(super) async fn read(self) -> Result<Response<Payload>, Outcome> {
+        if self.request_info.is_possibly_incomplete_listing() {
+            return Box::pin(self.list()).await;
+        }
+        Err(self.run_and_recheck_not_found().await)
+    }
+
     /// Reads a listing of versions, uploads or parts, from which gateways may silently omit entries, until two
     /// responses are equal. If it keeps changing, the longest is used.
     ///
     /// # Errors
     /// The request's outcome, if that is not a listing that can be compared.
-    pub(super) async fn list(self) -> Result<Response<Payload>, Outcome> {
+    async fn list(self) -> Result<Response<Payload>, Outcome> {
         let deadline = Clock.now().after(self.wait);
         let mut lists: Vec<(Parts, Bytes)> = Vec::new();
         while lists.len() < READS_MAX {

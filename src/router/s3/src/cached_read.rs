@@ -18,6 +18,7 @@ use hyper::body::Body as _;
 
 use super::S3;
 use super::cache::{CacheHit, PendingRead};
+use super::listing::Query;
 use super::payload::Payload;
 use super::race::Outcome;
 use super::reading::{ResumableDownload, into_client_parts};
@@ -35,6 +36,7 @@ impl S3 {
         self: &Arc<Self>,
         pending_read: PendingRead,
         request_info: &Arc<RequestInfo>,
+        query: Option<&Query>,
     ) -> Response<Payload> {
         let mut hit = CacheHit::find(&pending_read, request_info);
         let condition = hit.as_ref().and_then(|hit| hit.revalidation(request_info));
@@ -43,7 +45,7 @@ impl S3 {
             Some(_) => HIT_TIMEOUT,
             None => self.wait,
         };
-        let mut fetched = self.fetch(request_info, condition.as_slice(), wait).await;
+        let mut fetched = self.fetch(request_info, query, condition.as_slice(), wait).await;
         if let Ok((head, _)) = &fetched
             && head.status == StatusCode::NOT_MODIFIED
             && condition.is_some()
@@ -53,7 +55,7 @@ impl S3 {
                 self.metrics.cached.increment(1);
                 return hit.into_response(request_info);
             }
-            fetched = self.fetch(request_info, &[], self.wait).await;
+            fetched = self.fetch(request_info, query, &[], self.wait).await;
         }
         let (head, body) = match fetched {
             Ok(response) => response,
@@ -91,17 +93,14 @@ impl S3 {
     async fn fetch(
         &self,
         request_info: &RequestInfo,
+        query: Option<&Query>,
         headers: &[(HeaderName, HeaderValue)],
         wait: Duration,
     ) -> Result<(Parts, Payload), Outcome> {
         let hedged_request = self.hedged_request(request_info, None, headers, wait);
-        let outcome = if request_info.is_possibly_incomplete_listing() {
-            match Box::pin(hedged_request.list()).await {
-                Ok(list) => return Ok(list.into_parts()),
-                Err(outcome) => outcome,
-            }
-        } else {
-            hedged_request.run_and_recheck_not_found().await
+        let outcome = match Box::pin(self.read(hedged_request, query)).await {
+            Ok(list) => return Ok(list.into_parts()),
+            Err(outcome) => outcome,
         };
         let Outcome::Response(response) = outcome else {
             return Err(outcome);

@@ -4,31 +4,31 @@
 //! |---|---|---|
 //! | write `a` after `a/b` | an internal error, which would be retried for minutes | 409 |
 //! | write `a/b` after `a` | turns `a` into a directory | 409, unless `a` is an empty object |
+//! | delete `a/` or `a/b` after writing `a` | deletes `a`, or turns it into a directory | 204; 409 for `a/` in `DeleteObjects` |
 //! | read the directory `a` | an empty object | 404 |
 
-use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use http::header::{CONTENT_LENGTH, ETAG};
-use http::{HeaderMap, Method};
+use http::{HeaderMap, Method, Response, StatusCode};
+use percent_encoding::utf8_percent_encode;
 use quorate_api::clock::Clock;
-use quorate_model::Moment;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::filers::{Filers, OBJECT_LOCK, VERSIONING, attribute};
-use super::request::RequestInfo;
+use super::error_response::error;
+use super::filers::{Filers, versioning};
+use super::keys;
+use super::payload::{Payload, empty};
+use super::recent::RecentPaths;
+use super::request::{IN_PATH, RequestInfo};
 
 /// From this version on, the key of an object can also be the prefix of other keys.
 pub(super) const PREFIX_OBJECTS: (u32, u32) = (4, 53);
 /// Go's `os.ModeDir`.
-const MODE_DIRECTORY: u64 = 1 << 31;
+pub(super) const MODE_DIRECTORY: u64 = 1 << 31;
 /// After this time a request proceeds unchecked.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
-/// Short, because a client of another router can replace a directory with an object.
-const PARENT_TTL: Duration = Duration::from_secs(1);
-const PARENTS_MAX: usize = 256;
+pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The MD5 of no bytes.
 const EMPTY_ETAG: &str = "\"d41d8cd98f00b204e9800998ecf8427e\"";
 
@@ -38,18 +38,17 @@ pub(super) const BELOW_OBJECT_MESSAGE: &str = "a prefix of the key is an object 
 pub(super) const KEY_IS_DIRECTORY_MESSAGE: &str = "the key is also a directory (KEY/), and SeaweedFS cannot store an object under that name. Use \
                                   another key, or delete the objects below it and then KEY/";
 
+const DELETES_OBJECT_MESSAGE: &str = "one of the keys ends in a slash, and SeaweedFS would delete the object of the same name \
+    without the slash. Nothing was deleted. Leave that key out";
+
 /// Paths recently seen to be directories, so that uploads into a busy directory need no lookup.
 #[derive(Debug, Default)]
-pub(super) struct KnownDirectories(Mutex<BTreeMap<String, Moment>>);
+pub(super) struct KnownDirectories(RecentPaths);
 
 impl KnownDirectories {
     /// Whether the request stores something below an object that has content. False if no filer answers.
     pub(super) async fn is_below_object(&self, filers: &Filers, request_info: &RequestInfo) -> bool {
-        let is_multipart = request_info.head.method == Method::POST
-            && ["uploads", "uploadId"]
-                .iter()
-                .any(|name| request_info.parameter(name).is_some());
-        if filers.all.is_empty() || !(request_info.overwrites() || is_multipart) {
+        if filers.all.is_empty() || !request_info.stores_object() {
             return false;
         }
         let mut path = request_info.filer_path();
@@ -57,49 +56,75 @@ impl KnownDirectories {
             path.push('/');
         } else {
             // The key is about to become an object.
-            let below = format!("{path}/");
-            self.known()
-                .retain(|known, _| *known != path && !known.starts_with(&below));
+            self.0.remove_tree(&path);
         }
-        timeout(CHECK_TIMEOUT, Box::pin(self.check_ancestors(filers, &path))).await == Ok(Some(true))
+        let size = timeout(CHECK_TIMEOUT, Box::pin(self.object_above(filers, &path))).await;
+        matches!(size, Ok(Some(1..)))
     }
 
-    /// The nearest ancestor that exists decides, as in the filer.
-    async fn check_ancestors(&self, filers: &Filers, mut path: &str) -> Option<bool> {
+    /// Whether the request deletes a key below an object. Such a key cannot exist. False if no filer answers.
+    pub(super) async fn deletes_below_object(
+        &self,
+        filers: &Filers,
+        request_info: &RequestInfo,
+        body: Option<&[u8]>,
+    ) -> bool {
+        if !request_info.deletes() || !filers.was_reached() {
+            return false;
+        }
+        let (bucket, key) = request_info.names();
+        let mut paths = Vec::new();
+        if request_info.is_for_content() {
+            paths.push(request_info.filer_path() + if key.ends_with('/') { "/" } else { "" });
+        } else if key.is_empty() {
+            let xml = String::from_utf8_lossy(body.unwrap_or_default());
+            let markers = keys::listed_keys(&xml)
+                .filter(|key| key.ends_with('/'))
+                .map(keys::unescape);
+            paths.extend(markers.map(|key| format!("/buckets/{bucket}/{}", utf8_percent_encode(&key, IN_PATH))));
+        }
+        for path in &paths {
+            match timeout(CHECK_TIMEOUT, self.object_above(filers, path)).await {
+                Ok(None) => {}
+                found => return found.is_ok(),
+            }
+        }
+        false
+    }
+
+    /// The size of the nearest ancestor that exists, if that is an object. None also if no filer answers.
+    async fn object_above(&self, filers: &Filers, mut path: &str) -> Option<u64> {
         let now = Clock.now();
         // The ancestors end at `/buckets/NAME`.
         while path.matches('/').count() > 3 {
             path = path.rsplit_once('/')?.0;
-            let seen = self.known().get(path).copied();
-            if seen.is_some_and(|at| now < at.after(PARENT_TTL)) {
+            if self.0.contains(path, now) {
                 break;
             }
             let entry = filers.lookup_fastest(path).await?;
             if is_directory(&entry) {
-                self.remember(path, now);
+                self.0.insert(path, now);
                 break;
             }
             if !entry.is_null() {
-                return Some(entry.get("FileSize")?.as_u64()? > 0);
+                return entry.get("FileSize")?.as_u64();
             }
         }
-        Some(false)
-    }
-
-    fn remember(&self, path: &str, now: Moment) {
-        let mut known = self.known();
-        if known.len() >= PARENTS_MAX {
-            known.clear();
-        }
-        known.insert(path.to_owned(), now);
-    }
-
-    fn known(&self) -> MutexGuard<'_, BTreeMap<String, Moment>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        None
     }
 }
 
-fn is_directory(entry: &Value) -> bool {
+/// The response to a request that [deletes below an object](KnownDirectories::deletes_below_object).
+pub(super) fn response_to_deletion(request_info: &RequestInfo) -> Response<Payload> {
+    if request_info.head.method != Method::DELETE {
+        return error(StatusCode::CONFLICT, "ExistingObjectIsFile", DELETES_OBJECT_MESSAGE);
+    }
+    let mut response = Response::new(empty());
+    *response.status_mut() = StatusCode::NO_CONTENT;
+    response
+}
+
+pub(super) fn is_directory(entry: &Value) -> bool {
     entry
         .get("Mode")
         .and_then(Value::as_u64)
@@ -138,11 +163,6 @@ pub(super) async fn conflicts(filers: &Filers, request_info: &RequestInfo) -> bo
         return false;
     }
     // Versions are stored under another name.
-    let is_versioned = |entry: &Value| {
-        [OBJECT_LOCK, VERSIONING]
-            .iter()
-            .any(|name| attribute(entry, name).as_deref() == Some("Enabled"))
-    };
     let bucket = filers.lookup(&format!("/buckets/{bucket}")).await;
-    bucket.is_some_and(|entry| !is_versioned(&entry))
+    bucket.is_some_and(|entry| versioning(&entry).as_deref() != Some("Enabled"))
 }

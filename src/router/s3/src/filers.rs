@@ -2,7 +2,7 @@
 //! signature.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -17,6 +17,7 @@ use quorate_api::clock::Clock;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
+use super::backoff::after_failures;
 use super::connections::Connections;
 use super::payload::empty;
 use super::request::RequestInfo;
@@ -35,18 +36,29 @@ const SETTLING: Duration = Duration::from_secs(10);
 /// A filer that takes longer to answer counts as stopped.
 const PRESENCE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of an object's JSON entry, in bytes. It lists up to ten thousand parts.
-const ENTRY_MAX: usize = 16 << 20;
+pub(super) const ENTRY_MAX: usize = 16 << 20;
 /// Timeout for checking an object's versions. The upload's other attempts wait meanwhile.
 const VERSIONS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for the same check before an object is reported missing.
 const HIDDEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// After this time a lookup moves on to the next filer.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+/// After this time a lookup before a write is sent to another filer too.
+const FIND_HEDGE_DELAY: Duration = Duration::from_millis(200);
+/// An attempt is abandoned after this many hedging delays, which grow up to this limit.
+const ABANDON_AFTER_DELAYS: u32 = 8;
+const HEDGE_DELAY_MAX: Duration = Duration::from_secs(4);
 /// Attributes of a bucket. Object Lock implies versioning.
 pub(super) const VERSIONING: &str = "Seaweed-X-Amz-Versioning";
-pub(super) const OBJECT_LOCK: &str = "Seaweed-X-Amz-Object-Lock-Enabled";
+const OBJECT_LOCK: &str = "Seaweed-X-Amz-Object-Lock-Enabled";
+/// In a bucket with versioning, the versions of the key `k` are the files `k.versions/v_ID`. Its null version is the
+/// file `k`. The same directory can also hold a client's keys that begin with `k.versions/`.
+pub(super) const VERSIONS_SUFFIX: &str = ".versions";
 /// Attribute of the folder with an object's versions: the name of the newest.
 pub(super) const LATEST_VERSION: &str = "Seaweed-X-Amz-Latest-Version-File-Name";
+/// Attributes of a version.
+const VERSION_ID: &str = "Seaweed-X-Amz-Version-Id";
+pub(super) const DELETE_MARKER: &str = "Seaweed-X-Amz-Delete-Marker";
 
 /// The filers that the configuration names; there may be none.
 #[derive(Debug)]
@@ -57,6 +69,8 @@ pub(super) struct Filers {
     avoided_until: AtomicU64,
     /// The time, in microseconds, until which gateways may still receive old events.
     unsettled_until: AtomicU64,
+    /// The index of the filer that [`Self::first_answer`] asks first.
+    preferred: AtomicUsize,
 }
 
 impl Filers {
@@ -66,6 +80,7 @@ impl Filers {
             was_reached: AtomicBool::new(false),
             avoided_until: AtomicU64::new(0),
             unsettled_until: AtomicU64::new(0),
+            preferred: AtomicUsize::new(0),
         }
     }
 
@@ -192,6 +207,48 @@ impl Filers {
         None
     }
 
+    /// The [`entry`] at a path, as soon as a filer returns it. The caller sets the timeout.
+    pub(super) async fn find(&self, path: &str) -> Value {
+        Box::pin(self.first_answer(FIND_HEDGE_DELAY, |filer| entry(filer, path))).await
+    }
+
+    /// Repeats a request until a filer answers it, at the next filer after a failure or `hedge_delay` of silence. That
+    /// delay doubles each time. The caller sets the timeout.
+    pub(super) async fn first_answer<'a, T, F: Future<Output = Option<T>>>(
+        &'a self,
+        mut hedge_delay: Duration,
+        request: impl Fn(&'a Arc<Connections>) -> F,
+    ) -> T {
+        let (mut attempts, mut failures) = (FuturesUnordered::new(), 0);
+        let mut next = self.preferred.load(Ordering::Relaxed);
+        loop {
+            let count = self.all.len();
+            let in_turn = (next..next + count).filter_map(|nth| Some((nth % count, self.all.get(nth % count)?)));
+            if let Some((index, filer)) = in_turn.min_by_key(|(_, filer)| filer.is_draining()) {
+                let answer = timeout(hedge_delay * ABANDON_AFTER_DELAYS, request(filer));
+                attempts.push(async move { Some((index, answer.await.ok()??)) });
+                next = index + 1;
+            }
+            match timeout(hedge_delay, attempts.next()).await {
+                Ok(Some(Some((index, answer)))) => {
+                    self.preferred.store(index, Ordering::Relaxed);
+                    return answer;
+                }
+                Ok(_) if attempts.is_empty() => {
+                    sleep(after_failures(failures)).await;
+                    failures += 1;
+                }
+                // One filer is slow, and another has failed.
+                Ok(_) => {
+                    if let Ok(Some(Some((_, answer)))) = timeout(hedge_delay, attempts.next()).await {
+                        return answer;
+                    }
+                }
+                Err(_) => hedge_delay = (hedge_delay * 2).min(HEDGE_DELAY_MAX),
+            }
+        }
+    }
+
     /// The state according to the first filer that responds; `VersionsState::Consistent` if none does.
     async fn versions(&self, request_info: &RequestInfo, limit: Duration) -> VersionsState {
         let folder = format!("{}.versions", request_info.filer_path());
@@ -213,9 +270,9 @@ impl Filers {
 enum VersionsState {
     /// There is no directory, or it contains the latest version that it names.
     Consistent,
-    /// It names no latest version, or contains no versions.
+    /// It names no latest version, or a missing one of an object that is deleted.
     NoLatest,
-    /// It names a missing version, but contains others.
+    /// It names a missing version, and the newest that remains is no delete marker.
     DanglingLatest,
 }
 
@@ -248,9 +305,12 @@ async fn versions_at(filer: &Arc<Connections>, folder: &str) -> Option<VersionsS
     if !entry(filer, &format!("{folder}/{latest}")).await?.is_null() {
         return Some(VersionsState::Consistent);
     }
-    let list = json(filer, &format!("{folder}/?limit=1")).await.unwrap_or_default();
-    let has_others = list.pointer("/Entries/0").is_some();
-    Some(if has_others {
+    let list = json(filer, &format!("{folder}/?limit=1&lastFileName=v_")).await;
+    let newest = list.as_ref().and_then(|list| list.pointer("/Entries/0"));
+    let is_object = |newest| {
+        attribute(newest, VERSION_ID).is_some_and(|id| id != "null") && attribute(newest, DELETE_MARKER).is_none()
+    };
+    Some(if newest.is_some_and(is_object) {
         VersionsState::DanglingLatest
     } else {
         VersionsState::NoLatest
@@ -261,6 +321,12 @@ async fn versions_at(filer: &Arc<Connections>, folder: &str) -> Option<VersionsS
 pub(super) fn attribute(entry: &Value, name: &str) -> Option<String> {
     let encoded = entry.get("Extended")?.get(name)?.as_str()?;
     String::from_utf8(STANDARD.decode(encoded).ok()?).ok()
+}
+
+/// A bucket's versioning state, `Enabled` or `Suspended`, if it has one.
+pub(super) fn versioning(bucket: &Value) -> Option<String> {
+    let state = |name| attribute(bucket, name).filter(|state| !state.is_empty());
+    state(OBJECT_LOCK).or_else(|| state(VERSIONING))
 }
 
 /// A filer's entry at a path: null if there is none, and `None` if the filer fails.

@@ -7,7 +7,7 @@ use percent_encoding::percent_decode_str;
 use tokio::time::{sleep, timeout};
 
 use super::error_response::error;
-use super::filers::{Filers, LATEST_VERSION, OBJECT_LOCK, VERSIONING, attribute};
+use super::filers::{Filers, LATEST_VERSION, attribute, versioning};
 use super::payload::Payload;
 use super::request::{COPY_SOURCE, Kind, RequestInfo, stored_name};
 use super::{S3, directory};
@@ -116,9 +116,23 @@ impl S3 {
         if let Some(reason) = crate::keys::refusal_reason(request_info, body) {
             return Some(error(StatusCode::NOT_IMPLEMENTED, "NotImplemented", reason));
         }
+        let filers = &self.gateways.filers;
+        if Box::pin(self.known_directories.deletes_below_object(filers, request_info, body)).await {
+            return Some(directory::response_to_deletion(request_info));
+        }
         if let Some(response) = self.existing_bucket(request_info).await {
             return Some(response);
         }
+        if let Some(response) = self.check_hazard(request_info).await {
+            return Some(response);
+        }
+        if let Some(response) = Box::pin(self.check_copy(request_info)).await {
+            return Some(response);
+        }
+        self.check_versioned_write(request_info).await
+    }
+
+    async fn check_hazard(&self, request_info: &RequestInfo) -> Option<Response<Payload>> {
         let hazard = Hazard::of(request_info).filter(|it| !self.gateways.are_at_least(it.fixed_in()))?;
         let target = match self.await_filers(|| target(&self.gateways.filers, request_info)).await {
             Ok(target) => target,
@@ -141,9 +155,14 @@ impl S3 {
                 sleep(RETRY_INTERVAL).await;
             }
         };
-        timeout(self.wait, Box::pin(repeated)).await.map_err(|_| {
+        self.within_wait(repeated).await
+    }
+
+    /// Waits for lookups at the filers. The error is the response for the client.
+    pub(super) async fn within_wait<T>(&self, lookups: impl Future<Output = T>) -> Result<T, Response<Payload>> {
+        timeout(self.wait, Box::pin(lookups)).await.map_err(|_| {
             self.metrics.failed.increment(1);
-            let text = "no filer reported the bucket's versioning state within s3.wait_ms, and this request can destroy data in some \
+            let text = "no filer reported the state of the bucket or object within s3.wait_ms, and this request can destroy data in some \
                         states. Check s3.filers (see s3.allow_unsafe_requests)";
             error(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", text)
         })
@@ -178,11 +197,9 @@ async fn target(filers: &Filers, request_info: &RequestInfo) -> Option<Target> {
     if bucket.is_null() && filers.lookup("/buckets").await?.is_null() {
         return Some(Target::Unknown);
     }
-    let versioning = attribute(&bucket, OBJECT_LOCK).or_else(|| attribute(&bucket, VERSIONING));
-    let versioning = versioning.unwrap_or_default();
-    if versioning.is_empty() {
+    let Some(versioning) = versioning(&bucket) else {
         return Some(Target::UnversionedBucket);
-    }
+    };
     let is_null = match request_info.parameter("versionId").filter(|id| !id.is_empty()) {
         Some(id) => id == "null",
         // A concurrent upload can create a null version.

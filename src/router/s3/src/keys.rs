@@ -18,13 +18,33 @@ pub(super) fn refusal_reason(request_info: &RequestInfo, body: Option<&[u8]>) ->
     let key = percent_decode_str(request_info.names().1).decode_utf8_lossy();
     if key.is_empty() {
         let list = String::from_utf8_lossy(body.filter(|_| request_info.deletes())?);
-        let mut keys = list.split("<Key>").skip(1).filter_map(|rest| rest.split_once("</Key>"));
-        return keys.any(|(key, _)| is_alias(key)).then_some(ALIAS_MESSAGE);
+        return listed_keys(&list).any(is_alias).then_some(ALIAS_MESSAGE);
     }
     if is_alias(&key) {
         return Some(ALIAS_MESSAGE);
     }
     (key.ends_with('/') && has_content(request_info)).then_some(DIRECTORY_CONTENT_MESSAGE)
+}
+
+/// The keys of a `DeleteObjects` request, still escaped for XML.
+pub(super) fn listed_keys(xml: &str) -> impl Iterator<Item = &str> {
+    let keys = xml.split("<Key>").skip(1);
+    keys.filter_map(|rest| Some(rest.split_once("</Key>")?.0))
+}
+
+/// Replaces the references that clients write for the special characters of XML.
+pub(super) fn unescape(key: &str) -> String {
+    let references = [
+        ("&lt;", "<"),
+        ("&gt;", ">"),
+        ("&quot;", "\""),
+        ("&#34;", "\""),
+        ("&apos;", "'"),
+        ("&#39;", "'"),
+        ("&amp;", "&"),
+    ];
+    let replace = |key: String, (reference, character)| key.replace::<&str>(reference, character);
+    references.into_iter().fold(key.to_owned(), replace)
 }
 
 fn is_alias(key: &str) -> bool {

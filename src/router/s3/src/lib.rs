@@ -7,7 +7,8 @@
 //!     sent more than once
 //! ```
 //!
-//! With `s3.cache`, some buckets' objects are also cached locally (`cache`).
+//! With `s3.cache`, some buckets' objects are also cached locally (`cache`). With `s3.filers`, the router answers listings
+//! itself (`listing`).
 //!
 //! Start with `race`, which has the retry rules and explains why an abandoned upload that is executed late does no
 //! harm. A *sink* verifies a download against its `ETag` and writes it to the cache.
@@ -21,6 +22,7 @@ mod checksum;
 mod clock;
 mod completion;
 mod connections;
+mod copy_source;
 mod directory;
 mod drain;
 mod error_response;
@@ -31,6 +33,7 @@ mod gateways;
 mod hazard;
 mod keys;
 mod late;
+mod listing;
 pub mod metrics;
 mod parts;
 mod payload;
@@ -38,12 +41,15 @@ mod peek;
 mod race;
 mod range;
 mod reading;
+mod recent;
+mod replacing_copy;
 mod request;
 mod settings;
 mod sink;
 mod sse;
 mod stragglers;
 mod upload;
+mod versioned_writes;
 
 use std::convert::Infallible;
 use std::env;
@@ -92,6 +98,8 @@ const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(10);
 pub struct S3 {
     gateways: Arc<Gateways>,
     known_directories: directory::KnownDirectories,
+    unversioned_buckets: recent::RecentPaths,
+    last_listing_fault: listing::LastFault,
     completions: completion::CompletionLocks,
     spool: Arc<Spool>,
     cache: Option<Arc<Cache>>,
@@ -148,6 +156,8 @@ impl S3 {
             },
             gateways,
             known_directories: directory::KnownDirectories::default(),
+            unversioned_buckets: recent::RecentPaths::default(),
+            last_listing_fault: listing::LastFault::default(),
             completions: completion::CompletionLocks::default(),
             spool: Arc::new(Spool {
                 dir: config.spool_dir.clone().unwrap_or_else(env::temp_dir),
@@ -272,11 +282,16 @@ impl S3 {
     }
 
     async fn execute(self: Arc<Self>, request_info: Arc<RequestInfo>, body: Incoming) -> Response<Payload> {
+        let query = match self.listing_query(&request_info) {
+            Ok(query) => query,
+            Err(invalid) => return error(StatusCode::BAD_REQUEST, "InvalidArgument", &invalid.to_string()),
+        };
         if let Some(pending_read) = self.cache.as_ref().and_then(|cache| cache.pending_read(&request_info)) {
-            return Box::pin(self.read_cached(pending_read, &request_info)).await;
+            return Box::pin(self.read_cached(pending_read, &request_info, query.as_deref())).await;
         }
-        if request_info.is_possibly_incomplete_listing() {
-            let listed = Box::pin(self.hedged_request(&request_info, None, &[], self.wait).list()).await;
+        if query.is_some() || request_info.is_possibly_incomplete_listing() {
+            let hedged_request = self.hedged_request(&request_info, None, &[], self.wait);
+            let listed = Box::pin(self.read(hedged_request, query.as_deref())).await;
             return listed.unwrap_or_else(|outcome| self.respond(&request_info, outcome));
         }
         let is_form = self.refuse_sse && sse::is_form(&request_info);

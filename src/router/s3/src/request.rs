@@ -11,11 +11,11 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use super::payload::Payload;
 
 /// The characters that are percent-encoded in a path.
-const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/');
+pub(super) const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/');
 pub(super) const COPY_SOURCE: &str = "x-amz-copy-source";
 const RENAME: &str = "renameObject";
 /// A condition that always holds.
-const FAR_FUTURE: HeaderValue = HeaderValue::from_static("Fri, 01 Jan 2100 00:00:00 GMT");
+pub(super) const FAR_FUTURE: HeaderValue = HeaderValue::from_static("Fri, 01 Jan 2100 00:00:00 GMT");
 /// Hop-by-hop headers.
 static HOP_BY_HOP: [HeaderName; 7] = [
     CONNECTION,
@@ -105,6 +105,16 @@ impl RequestInfo {
     /// Whether it replaces a whole object.
     pub(super) const fn overwrites(&self) -> bool {
         matches!(self.kind, Kind::Put | Kind::Copy)
+    }
+
+    /// Whether it replaces a whole object, or begins or completes a multipart upload.
+    pub(super) fn stores_object(&self) -> bool {
+        let is_multipart = || {
+            ["uploads", "uploadId"]
+                .iter()
+                .any(|name| self.parameter(name).is_some())
+        };
+        self.overwrites() || (self.head.method == Method::POST && is_multipart())
     }
 
     /// Whether it deletes something: `DELETE`, or `DeleteObjects`.

@@ -101,6 +101,8 @@ impl Components {
             &self.tasks,
             [&self.stop, &self.stopping, &self.stopped],
         );
+        let reporting = s3.clone().report_listing_faults(self.listing_faults.clone());
+        self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(reporting));
         let listener = self.listener("s3", socket, connection_limit);
         let serve = move |client, connection_permit| s3.clone().serve(client, connection_permit);
         self.tasks

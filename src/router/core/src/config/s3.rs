@@ -15,7 +15,7 @@ pub struct S3Side {
     /// `host:port` of every gateway (`weed s3`). The router uses plain HTTP unless `gateways_tls` is set.
     pub gateways: Vec<String>,
     /// HTTP `host:port` of the gateways' filers. A gateway without a filer reports every bucket as missing;
-    /// with this list the router detects that and waits.
+    /// with this list the router detects that and waits. It also answers listings from the filers, because a gateway's can omit objects.
     #[serde(default)]
     pub filers: Vec<String>,
     /// Declares that each gateway's `-filer` begins with the filer at the same position in `filers`. A gateway then
