@@ -11,7 +11,7 @@ use crate::address::{CALL_TIMEOUT, grpc_address};
 use crate::call::Server;
 use crate::cluster_status::StatusClient;
 use crate::messages::Empty;
-use crate::messages::master::{Grow, LookupVolume, MasterConfiguration};
+use crate::messages::master::{Grow, GrowthResumed, LookupVolume, MasterConfiguration};
 use crate::messages::volume::{AllocateVolume, DeleteVolume};
 use crate::refusal::ServerErrorKind;
 use crate::{Client, Error};
@@ -131,6 +131,17 @@ impl Client {
         let leader = self.leader_with_config().await?.1.leader;
         let status = StatusClient::new(REPLY_TIMEOUT)?.status(&leader).await;
         Ok(status.map_err(Error::Status)?.highest)
+    }
+
+    /// Lets the masters create volumes again, and returns whether they had stopped. Those of 4.53 stop when they find
+    /// that they have lost their state, because they may give out used ids.
+    ///
+    /// # Errors
+    /// No master leads or answers, or its version lacks the call.
+    pub async fn resume_growth(&self) -> Result<bool, Error> {
+        let call = "/master_pb.Seaweed/ResumeVolumeGrowth";
+        let reply: GrowthResumed = self.leader().await?.unary(call, Empty {}, CALL_TIMEOUT).await?;
+        Ok(reply.was_frozen)
     }
 
     /// Makes the masters assign only ids above `volume`. They continue from the highest id that any server reports, so

@@ -24,12 +24,47 @@ fn a_master_that_has_forgotten_its_ids_skips_them() -> Result<()> {
         Ok(store.run(store.client().highest_id())? > volume)
     })?;
     until("the placeholder to go", || Ok(store.topology()?.volumes().is_empty()))?;
-    // A master of 4.53 notices the loss itself, and waits for the operator.
-    if !version_is("4.18")? {
-        store.shell("volume.growth.resume")?;
-    }
-    let (next, _) = store.volume::<4>("010")?;
+    let next = new_volume(&store)?;
     ensure!(next > volume, "{next} was given out again");
+    // A master of 4.53 stops creating volumes again for each server that it knew before the loss.
+    [a, b].into_iter().try_for_each(|nth| store.start(nth))?;
+    ensure!(new_volume(&store)? > next);
+    Ok(())
+}
+
+/// Requests a volume until the master creates one.
+fn new_volume(store: &Store) -> Result<u32> {
+    let mut id = 0;
+    until("a new volume", || {
+        id = store.volume::<4>("010")?.0;
+        Ok(true)
+    })?;
+    Ok(id)
+}
+
+/// Scenario: SeaweedFS's master starts without its state during a pause: the supervisors neither skip ids nor let it create volumes
+/// until the pause ends.
+#[test]
+fn a_master_without_its_state_is_left_alone_during_a_pause() -> Result<()> {
+    let (mut store, volume, [a, b, _, _]) = with_a_volume()?;
+    store.supervise(&json!({"grace_s": 3600}))?;
+    operate(&store, "pause --cluster store")?;
+    store.masters[0].kill();
+    [a, b].into_iter().for_each(|nth| store.servers[nth].kill());
+    fs::remove_dir_all(&store.masters[0].dir)?;
+    fs::create_dir(&store.masters[0].dir)?;
+    store.masters[0].start()?;
+    store.heard()?;
+    let refuses_growth = !version_is("4.18")?;
+    stays("the master's state", 3 * WATCHED, || {
+        let is_unchanged = store.run(store.client().highest_id())? < volume;
+        Ok(is_unchanged && !(refuses_growth && store.volume::<4>("010").is_ok()))
+    })?;
+    operate(&store, "resume --cluster store")?;
+    until("the ids to be skipped", || {
+        Ok(store.run(store.client().highest_id())? > volume)
+    })?;
+    ensure!(new_volume(&store)? > volume);
     Ok(())
 }
 

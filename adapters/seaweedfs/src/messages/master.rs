@@ -197,3 +197,9 @@ pub(crate) struct LookupVolume {
     #[prost(string, repeated, tag = "1")]
     pub(crate) volumes: Vec<String>,
 }
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct GrowthResumed {
+    #[prost(bool, tag = "1")]
+    pub(crate) was_frozen: bool,
+}

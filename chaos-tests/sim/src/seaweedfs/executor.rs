@@ -152,6 +152,8 @@ impl Executor {
                 it.placement,
                 Some(server(&it.server_addr)),
             ))),
+            // The simulated masters never stop creating volumes.
+            Action::ResumeGrowth(_) => {}
             Action::SkipIds(used, ..) => {
                 let known = &mut servers.master.highest_id;
                 *known = resume_id(*used, *known).unwrap_or(*known);

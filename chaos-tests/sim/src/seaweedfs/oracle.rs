@@ -178,7 +178,9 @@ impl Oracle {
             }
             Action::Configure(update) => (!update.rules.is_empty() && committed.state.pending_edits.is_empty())
                 .then(|| format!("{:?}", update.rules)),
-            Action::Allocate(..) | Action::Grow(..) | Action::SkipIds(..) => Some("create a volume".to_owned()),
+            Action::Allocate(..) | Action::Grow(..) | Action::SkipIds(..) | Action::ResumeGrowth(_) => {
+                Some("create a volume".to_owned())
+            }
             Action::Reload(_) => Some("reload a copy".to_owned()),
             Action::Check(..)
             | Action::FindBroken(..)

@@ -22,6 +22,8 @@ pub(super) enum Purpose {
     Grow,
     /// Make the masters skip volume ids that were used.
     SkipIds,
+    /// Let the masters create volumes after a loss of their state.
+    ResumeGrowth,
     /// Compare the ends of copies' data and index files.
     CheckTails,
     /// Verify the checksums of copies' objects.

@@ -149,16 +149,13 @@ impl SeaweedfsDriver {
                 vec![self.report(problem, growth.to_string(), result)]
             }
             Action::SkipIds(used, server, topology) => {
-                let known = client.highest_id().await.ok()?;
-                let next = resume_id(used, known)?;
-                let result = as_leader(execution, Box::pin(client.skip_ids(&topology, &server, next))).await?;
-                let problem = format!("the masters knew volume ids up to {known} only, and {used} was used");
-                vec![self.report(problem, format!("new volumes get ids above {next}"), result)]
+                vec![Box::pin(self.skip_ids(used, &server, &topology, execution)).await?]
             }
             Action::Reload(copies) => {
                 let work = Box::pin(as_leader(execution, self.reload(copies)));
                 self.lock.run_locked(client, &self.holder, work).await.ok()??
             }
+            Action::ResumeGrowth(used) => Vec::from_iter(Box::pin(self.resume_growth(used, execution)).await),
             Action::Save(state) => {
                 let files = self.files.clone();
                 spawn_blocking(move || files.save(&state)).await.ok()?;
@@ -205,6 +202,37 @@ impl SeaweedfsDriver {
             .run_until_cancelled(Box::pin(self.client.filer_config()))
             .await?;
         Some(Outcome::Configured(result, config.ok().map(Box::new)))
+    }
+
+    async fn skip_ids(
+        &self,
+        used: VolumeId,
+        server: &str,
+        topology: &Topology,
+        execution: &Execution,
+    ) -> Option<ChangeReport> {
+        let known = self.client.highest_id().await.ok()?;
+        let next = resume_id(used, known)?;
+        let result = as_leader(execution, self.client.skip_ids(topology, server, next)).await?;
+        let problem = format!("the masters knew volume ids up to {known} only, and {used} was used");
+        Some(self.report(problem, format!("new volumes get ids above {next}"), result))
+    }
+
+    /// Reports only if the masters had stopped. Those of 4.18 never do, and refuse the call.
+    async fn resume_growth(&self, used: VolumeId, execution: &Execution) -> Option<ChangeReport> {
+        let known = self.client.highest_id().await.ok()?;
+        if resume_id(used, known).is_some() {
+            return None;
+        }
+        let had_stopped = as_leader(execution, self.client.resume_growth()).await?.ok()?;
+        let problem = "the masters had lost their state, and created no volumes".to_owned();
+        had_stopped.then(|| {
+            self.report(
+                problem,
+                format!("resume the creation of volumes after id {known}"),
+                Ok(()),
+            )
+        })
     }
 
     /// Creates the volumes in order, and stops at the first failure.

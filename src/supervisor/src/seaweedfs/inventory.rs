@@ -21,6 +21,8 @@ use super::{Action, Context, LocalState};
 /// waits for at most one small entry.
 const DELTA_EVERY: Duration = Duration::from_millis(50);
 const GROW_EVERY: Duration = Duration::from_secs(2);
+/// Masters do not report that they have stopped creating volumes, and each returning server can stop them again.
+const RESUME_EVERY: Duration = Duration::from_secs(5);
 /// The delay after the masters have refused to create a volume.
 const GROW_RETRY_AFTER: Duration = Duration::from_mins(10);
 /// Concurrent searches for the entries of vanished volumes. The search after a bucket's deletion reads all entries, and
@@ -36,6 +38,7 @@ pub(super) struct Inventory {
     deltas: VecDeque<InventoryDelta>,
     next_delta: Moment,
     next_growth: Moment,
+    next_resumption: Moment,
     next_reload: Moment,
     /// The volumes of the latest search in each slot.
     searches: [BTreeSet<VolumeId>; SEARCHES_MAX],
@@ -163,7 +166,13 @@ impl Inventory {
 
     /// Makes the masters skip used ids, and creates spare volumes. `is_quiescent`: no repair runs, and the servers are
     /// stable.
-    pub(super) fn provision(&self, cx: &Context<'_>, view: &ClusterView, is_quiescent: bool, effects: &mut Effects) {
+    pub(super) fn provision(
+        &mut self,
+        cx: &Context<'_>,
+        view: &ClusterView,
+        is_quiescent: bool,
+        effects: &mut Effects,
+    ) {
         if !is_automatic(cx) {
             return;
         }
@@ -178,6 +187,10 @@ impl Inventory {
                 Purpose::SkipIds,
                 Action::SkipIds(self.highest_id, server.clone(), usable.clone()),
             );
+        }
+        if !view.is_partial && cx.now >= self.next_resumption {
+            self.next_resumption = cx.now.after(RESUME_EVERY);
+            effects.execute(Purpose::ResumeGrowth, Action::ResumeGrowth(self.highest_id));
         }
         let is_healthy = !view.is_partial
             && usable.servers.len() == view.listed.servers.len()

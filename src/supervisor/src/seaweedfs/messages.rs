@@ -103,6 +103,8 @@ pub enum Action {
     Grow(GrowRequest, Arc<Topology>),
     /// If the masters' highest id is below this one, makes them skip past it with a placeholder volume on this server.
     SkipIds(VolumeId, String, Arc<Topology>),
+    /// Lets masters that have lost their state create volumes again, if they know ids up to this one.
+    ResumeGrowth(VolumeId),
     /// Looks up the buckets or directories of collections. Returns [`Outcome::Deleted`].
     FindDeleted(BTreeSet<String>),
     /// Searches the filers' entries for chunks in these volumes, each with its collection. Returns
