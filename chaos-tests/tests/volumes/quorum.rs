@@ -3,6 +3,8 @@
 use std::{fs, thread};
 
 use anyhow::Context as _;
+use quorate_chaos::seaweedfs::content;
+use rustix::process::Signal;
 use serde_json::Value;
 
 use super::copying::{large, receiver};
@@ -111,17 +113,37 @@ fn a_wiped_supervisor_knows_the_lost_volumes() -> Result<()> {
     store.told("volumes.lost")
 }
 
-/// Scenario: A SeaweedFS volume is repaired, and all supervisors restart: it still takes no writes while servers cache its old location.
+/// Scenario: A SeaweedFS volume is repaired, and all supervisors restart: no write goes to its old location while servers may cache that.
 #[test]
 fn the_fence_of_a_repaired_volume_survives_a_restart() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
+    // A write as a client sends it, for which `b` looks up the other copy.
+    let write = |store: &Store, object: u64| -> Result<bool> {
+        let url = format!("{}/{volume},{object:02x}00000001", store.servers[b].address);
+        let (status, _) = store.request(reqwest::Method::PUT, &url, content(object, SMALL))?;
+        Ok(status.is_success())
+    };
+    ensure!(write(&store, 10)? && store.has(volume, &[10], &[a, b])?);
     store.supervise(&json!({"grace_s": 0}))?;
     store.kill(a)?;
     store.settles(volume, &[b, c])?;
     until("the fence", || Ok(!store.is_writable(volume)?))?;
     store.restart_supervisors()?;
     store.told("servers.gone")?;
-    stays("the fence", WATCHED, || Ok(!store.is_writable(volume)?))
+    if version_is("4.18")? {
+        return stays("the fence", WATCHED, || Ok(!store.is_writable(volume)?));
+    }
+    // A master of 4.53 lifts the mark at each heartbeat. Its servers cache no location, so a write needs no fence.
+    for extension in ["dat", "idx", "vif"] {
+        fs::remove_file(store.servers[a].file(volume, extension))?;
+    }
+    store.start(a)?;
+    (0..3).try_for_each(|nth| store.group()?.signal(nth, Signal::STOP))?;
+    until("the mark to lapse", || store.is_writable(volume))?;
+    for object in 11..20 {
+        ensure!(write(&store, object)? && store.has(volume, &[object], &[b, c])?);
+    }
+    Ok(())
 }
 
 /// Scenario: The leadership moves during a slow copy of a SeaweedFS volume: the former leader releases the lock to the new one.
