@@ -4,8 +4,22 @@ use quorate_api::rest::{SeverityView, TroubleView};
 use quorate_model::{Finding, FindingCode, Severity};
 use quorate_seaweedfs::Client;
 
-/// The release that fixes each bug, in ascending order. The router's `s3::hazard` refuses the same requests.
-const BUGS: [((u32, u32), &str); 2] = [
+/// The release without the `BUGS` that the tests also run.
+const RECOMMENDED: (u32, u32) = (4, 53);
+/// The advice of every finding here, and of the manual.
+const ADVICE: &str = "run SeaweedFS 4.53, or else 4.18 with agents and routers";
+
+/// The release that fixes each bug, in ascending order. Agents and routers guard against all but the presigned links.
+const BUGS: [((u32, u32), &str); 5] = [
+    (
+        (4, 24),
+        "a volume server deletes its copy of a volume after a read error",
+    ),
+    ((4, 30), "a copy can ignore `MetadataDirective=REPLACE`"),
+    (
+        (4, 35),
+        "a presigned link of signature version 2 fails for a key with a space or a non-ASCII letter",
+    ),
     (
         (4, 40),
         "changing the ACL or tags of a nested key can overwrite another object",
@@ -31,25 +45,28 @@ fn name((major, minor): (u32, u32)) -> String {
     format!("{major}.{minor:02}")
 }
 
+fn remedy(section: &str) -> String {
+    format!("{ADVICE}; see docs/seaweedfs.md#{section}")
+}
+
 /// A finding for a release that should not be used.
 pub(super) fn finding(version: (u32, u32)) -> Option<Finding> {
     if !((4, 21)..=(4, 37)).contains(&version) {
-        return outdated(version);
+        return outdated(version).or_else(|| untested(version));
     }
     let problem = format!(
-        "gateways of version {} cannot read a volume after repairs have moved all its copies",
+        "gateways of version {} cannot read a volume after repairs have moved all its copies, until they are restarted",
         name(version)
     );
-    let remedy = "restart the gateways after such a repair, and avoid 4.21 to 4.37; see docs/seaweedfs.md#versions";
     Some(Finding::new(
         FindingCode::VersionUnsafe,
         Severity::Warning,
         problem,
-        remedy.to_owned(),
+        remedy("versions"),
     ))
 }
 
-/// A notice for a release older than the tested one.
+/// A notice for a release older than the default one.
 fn outdated(version: (u32, u32)) -> Option<Finding> {
     (version < Client::TESTED_VERSION).then(|| {
         let tested = name(Client::TESTED_VERSION);
@@ -60,12 +77,24 @@ fn outdated(version: (u32, u32)) -> Option<Finding> {
                 .filter(|(fixed, _)| version < *fixed)
                 .map(|(_, limit)| (*limit).to_owned()),
         );
-        let remedy = format!("upgrade SeaweedFS to {tested}; see docs/seaweedfs.md#upgrade-from-355");
         Finding::new(
             FindingCode::VersionOutdated,
             Severity::Notice,
             problem.join("; "),
-            remedy,
+            remedy("upgrade-from-355"),
+        )
+    })
+}
+
+/// A notice for a release between the two tested ones. Its masters may lift fences that its volume servers still need.
+fn untested(version: (u32, u32)) -> Option<Finding> {
+    (Client::TESTED_VERSION < version && version < RECOMMENDED).then(|| {
+        let problem = format!("version {} is not tested", name(version));
+        Finding::new(
+            FindingCode::VersionOutdated,
+            Severity::Notice,
+            problem,
+            remedy("versions"),
         )
     })
 }
@@ -73,18 +102,12 @@ fn outdated(version: (u32, u32)) -> Option<Finding> {
 /// A finding (`TroubleView`) that lists the `BUGS` of this release.
 pub(super) fn advisory(version: (u32, u32)) -> Option<TroubleView> {
     let open = BUGS.iter().filter(|(fixed, _)| version < *fixed);
-    let (target, _) = open.clone().next_back()?;
-    let bugs: Vec<String> = open
-        .map(|(fixed, bug)| format!("{bug} (fixed in {})", name(*fixed)))
-        .collect();
-    Some(TroubleView {
+    let bugs = Vec::from_iter(open.map(|(fixed, bug)| format!("{bug} (fixed in {})", name(*fixed))));
+    (!bugs.is_empty()).then(|| TroubleView {
         code: FindingCode::GatewaysVersion,
         severity: SeverityView::Notice,
-        problem: format!("in version {}, {}", name(version), bugs.join(", and ")),
-        repair: format!(
-            "send S3 requests only through routers, which refuse these; to use them, upgrade SeaweedFS to {} or later",
-            name(*target)
-        ),
+        problem: format!("in version {}, {}", name(version), bugs.join("; ")),
+        repair: remedy("versions"),
     })
 }
 
@@ -94,10 +117,26 @@ mod tests {
 
     #[test]
     fn releases_with_stale_volume_locations_are_flagged() {
+        let (notice, warning) = (Some(Severity::Notice), Some(Severity::Warning));
         assert_eq!(
-            [18, 20, 21, 37, 38].map(|minor| finding((4, minor)).is_some()),
-            [false, false, true, true, false]
+            [18, 20, 21, 37, 38, 52, 53, 56].map(|minor| finding((4, minor)).map(|it| it.severity)),
+            [None, notice, warning, warning, notice, notice, None, None]
         );
+    }
+
+    #[test]
+    fn every_finding_gives_the_advice_of_the_manual() {
+        let manual = include_str!("../../../../docs/seaweedfs.md").replace("**", "");
+        assert!(manual.to_lowercase().contains(&ADVICE.to_lowercase()));
+        for tested in [Client::TESTED_VERSION, RECOMMENDED] {
+            assert!(ADVICE.contains(&name(tested)));
+        }
+        for version in [(3, 55)].into_iter().chain((0..60).map(|minor| (4, minor))) {
+            let remedies = finding(version).map(|it| it.remedy).into_iter();
+            for remedy in remedies.chain(advisory(version).map(|it| it.repair)) {
+                assert!(remedy.starts_with(ADVICE), "{version:?}: {remedy}");
+            }
+        }
     }
 
     #[test]
@@ -112,6 +151,9 @@ mod tests {
     #[test]
     fn only_unfixed_bugs_are_reported() {
         let bugs = |minor| advisory((4, minor)).map(|it| it.problem.matches("fixed in").count());
-        assert_eq!([18, 39, 40, 41].map(bugs), [Some(2), Some(2), Some(1), None]);
+        assert_eq!(
+            [18, 24, 39, 40, 41].map(bugs),
+            [Some(5), Some(4), Some(2), Some(1), None]
+        );
     }
 }
