@@ -102,12 +102,8 @@ impl SeaweedfsDriver {
             Action::Configure(update) => return Box::pin(self.configure(&update, execution)).await,
             Action::FindDeleted(collections) => return Some(Outcome::Deleted(self.find_deleted(collections).await)),
             Action::FindReferences(volumes) => {
-                let search = Box::pin(find_references(client, volumes));
-                return execution
-                    .cancel
-                    .run_until_cancelled(search)
-                    .await?
-                    .map(Outcome::Referenced);
+                let search = execution.cancel.run_until_cancelled(find_references(client, volumes));
+                return Box::pin(search).await?.map(Outcome::Referenced);
             }
             Action::Check(checks, rate, topology) => {
                 let results = execution
