@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | write `a` after `a/b` | an internal error, which would be retried for minutes | 409 |
 //! | write `a/b` after `a` | turns `a` into a directory | 409, unless `a` is an empty object |
+//! | write `a/` after `a` and `a/b`, from 4.53 on | replaces `a` with the marker | 409 |
 //! | delete `a/` or `a/b` after writing `a` | deletes `a`, or turns it into a directory | 204; 409 for `a/` in `DeleteObjects` |
 //! | read the directory `a` | an empty object | 404 |
 
@@ -17,14 +18,16 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use super::error_response::error;
-use super::filers::{Filers, versioning};
+use super::filers::{Filers, VERSIONS_SUFFIX, attribute, versioning};
 use super::keys;
 use super::payload::{Payload, empty};
 use super::recent::RecentPaths;
-use super::request::{IN_PATH, RequestInfo};
+use super::request::{IN_PATH, RequestInfo, stored_name};
 
 /// From this version on, the key of an object can also be the prefix of other keys.
 pub(super) const PREFIX_OBJECTS: (u32, u32) = (4, 53);
+/// The attribute of such a directory.
+const PREFIX_OBJECT: &str = "x-seaweedfs-prefix-object";
 /// Go's `os.ModeDir`.
 pub(super) const MODE_DIRECTORY: u64 = 1 << 31;
 /// After this time a request proceeds unchecked.
@@ -76,13 +79,11 @@ impl KnownDirectories {
         let mut paths = Vec::new();
         if request_info.is_for_content() {
             paths.push(request_info.filer_path() + if key.ends_with('/') { "/" } else { "" });
-        } else if key.is_empty() {
-            let xml = String::from_utf8_lossy(body.unwrap_or_default());
-            let markers = keys::listed_keys(&xml)
-                .filter(|key| key.ends_with('/'))
-                .map(keys::unescape);
-            paths.extend(markers.map(|key| format!("/buckets/{bucket}/{}", utf8_percent_encode(&key, IN_PATH))));
         }
+        let markers = keys::deleted_by(request_info, body)
+            .into_iter()
+            .filter(|key| key.ends_with('/'));
+        paths.extend(markers.map(|key| format!("/buckets/{bucket}/{}", utf8_percent_encode(&key, IN_PATH))));
         for path in &paths {
             match timeout(CHECK_TIMEOUT, self.object_above(filers, path)).await {
                 Ok(None) => {}
@@ -131,6 +132,15 @@ pub(super) fn is_directory(entry: &Value) -> bool {
         .is_some_and(|mode| mode & MODE_DIRECTORY != 0)
 }
 
+/// Whether the request stores the marker of a directory that is also an object. False if no filer answers.
+pub(super) async fn replaces_prefix_object(filers: &Filers, request_info: &RequestInfo) -> bool {
+    if !request_info.overwrites() || !request_info.names().1.ends_with('/') || !filers.was_reached() {
+        return false;
+    }
+    let entry = timeout(CHECK_TIMEOUT, filers.find(&request_info.filer_path())).await;
+    entry.is_ok_and(|entry| entry.get("chunks").is_some() || attribute(&entry, PREFIX_OBJECT).is_some())
+}
+
 /// Whether a successful response with these headers presents a directory as an empty object. False if no filer answers.
 pub(super) async fn is_read_as_object(filers: &Filers, request_info: &RequestInfo, headers: &HeaderMap) -> bool {
     let is_suspect = request_info.head.method == Method::GET
@@ -145,6 +155,12 @@ pub(super) async fn is_read_as_object(filers: &Filers, request_info: &RequestInf
     let path = request_info.filer_path();
     let entry = timeout(CHECK_TIMEOUT, Box::pin(filers.lookup_fastest(&path))).await;
     entry.ok().flatten().as_ref().is_some_and(is_directory)
+}
+
+/// Whether the key ends in a name of SeaweedFS's own directories, which can never be objects too.
+pub(super) fn has_reserved_name(request_info: &RequestInfo) -> bool {
+    let key = stored_name(request_info.names().1);
+    key.ends_with(VERSIONS_SUFFIX) || key.rsplit('/').next() == Some(".uploads")
 }
 
 /// Whether the request stores an object in the place of a directory. False if no filer answers.

@@ -57,7 +57,7 @@ pub(super) const VERSIONS_SUFFIX: &str = ".versions";
 /// Attribute of the folder with an object's versions: the name of the newest.
 pub(super) const LATEST_VERSION: &str = "Seaweed-X-Amz-Latest-Version-File-Name";
 /// Attributes of a version.
-const VERSION_ID: &str = "Seaweed-X-Amz-Version-Id";
+pub(super) const VERSION_ID: &str = "Seaweed-X-Amz-Version-Id";
 pub(super) const DELETE_MARKER: &str = "Seaweed-X-Amz-Delete-Marker";
 
 /// The filers that the configuration names; there may be none.
@@ -210,6 +210,13 @@ impl Filers {
     /// The [`entry`] at a path, as soon as a filer returns it. The caller sets the timeout.
     pub(super) async fn find(&self, path: &str) -> Value {
         Box::pin(self.first_answer(FIND_HEDGE_DELAY, |filer| entry(filer, path))).await
+    }
+
+    /// As [`Self::find`], for the first entry in a directory.
+    pub(super) async fn find_first_in(&self, directory: &str) -> Value {
+        let path = format!("{directory}/?limit=1");
+        let listing = Box::pin(self.first_answer(FIND_HEDGE_DELAY, |filer| json(filer, &path))).await;
+        listing.pointer("/Entries/0").cloned().unwrap_or_default()
     }
 
     /// Repeats a request until a filer answers it, at the next filer after a failure or `hedge_delay` of silence. That

@@ -101,12 +101,13 @@ impl S3 {
     /// The error to return instead of forwarding the request, if it could destroy data.
     pub(super) async fn refusal(&self, request_info: &RequestInfo, body: Option<&[u8]>) -> Option<Response<Payload>> {
         // Before the release `PREFIX_OBJECTS`, an object's key cannot also be a directory that contains other keys.
-        if !self.gateways.are_at_least(directory::PREFIX_OBJECTS)
-            && self
-                .known_directories
-                .is_below_object(&self.gateways.filers, request_info)
-                .await
-        {
+        let filers = &self.gateways.filers;
+        let damages_object = if self.gateways.are_at_least(directory::PREFIX_OBJECTS) {
+            directory::replaces_prefix_object(filers, request_info).await
+        } else {
+            self.known_directories.is_below_object(filers, request_info).await
+        };
+        if damages_object {
             return Some(error(
                 StatusCode::CONFLICT,
                 "ExistingObjectIsFile",
@@ -116,7 +117,6 @@ impl S3 {
         if let Some(reason) = crate::keys::refusal_reason(request_info, body) {
             return Some(error(StatusCode::NOT_IMPLEMENTED, "NotImplemented", reason));
         }
-        let filers = &self.gateways.filers;
         if Box::pin(self.known_directories.deletes_below_object(filers, request_info, body)).await {
             return Some(directory::response_to_deletion(request_info));
         }
@@ -129,7 +129,7 @@ impl S3 {
         if let Some(response) = Box::pin(self.check_copy(request_info)).await {
             return Some(response);
         }
-        self.check_versioned_write(request_info).await
+        Box::pin(self.check_versioned_write(request_info, body)).await
     }
 
     async fn check_hazard(&self, request_info: &RequestInfo) -> Option<Response<Payload>> {

@@ -9,6 +9,8 @@ const ALIAS_MESSAGE: &str = "request refused: SeaweedFS normalises a key with a 
     and would change another object. Use the key that a listing shows (see s3.allow_unsafe_requests)";
 const DIRECTORY_CONTENT_MESSAGE: &str = "request refused: SeaweedFS loses the content of a key that ends in a slash. Use another key, or send an \
     empty directory marker";
+const UPLOADS_MESSAGE: &str = "request refused: SeaweedFS keeps multipart uploads in the directory .uploads, which would replace \
+    this object. Use another key";
 
 /// Why the request must not be forwarded. `body` is known only if it is small.
 pub(super) fn refusal_reason(request_info: &RequestInfo, body: Option<&[u8]>) -> Option<&'static str> {
@@ -23,17 +25,27 @@ pub(super) fn refusal_reason(request_info: &RequestInfo, body: Option<&[u8]>) ->
     if is_alias(&key) {
         return Some(ALIAS_MESSAGE);
     }
+    if key == ".uploads" && request_info.stores_object() {
+        return Some(UPLOADS_MESSAGE);
+    }
     (key.ends_with('/') && has_content(request_info)).then_some(DIRECTORY_CONTENT_MESSAGE)
 }
 
+/// The keys of a `DeleteObjects` request. There are none for other requests, or if the body is not in memory.
+pub(super) fn deleted_by(request_info: &RequestInfo, body: Option<&[u8]>) -> Vec<String> {
+    let body = body.filter(|_| request_info.deletes() && request_info.names().1.is_empty());
+    let xml = String::from_utf8_lossy(body.unwrap_or_default());
+    listed_keys(&xml).map(unescape).collect()
+}
+
 /// The keys of a `DeleteObjects` request, still escaped for XML.
-pub(super) fn listed_keys(xml: &str) -> impl Iterator<Item = &str> {
+fn listed_keys(xml: &str) -> impl Iterator<Item = &str> {
     let keys = xml.split("<Key>").skip(1);
     keys.filter_map(|rest| Some(rest.split_once("</Key>")?.0))
 }
 
 /// Replaces the references that clients write for the special characters of XML.
-pub(super) fn unescape(key: &str) -> String {
+fn unescape(key: &str) -> String {
     let references = [
         ("&lt;", "<"),
         ("&gt;", ">"),

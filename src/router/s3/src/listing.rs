@@ -42,6 +42,7 @@ use self::page::Page;
 use self::query::InvalidQuery;
 pub(super) use self::query::Query;
 use self::tree::{Unlisted, Versioning};
+pub(super) use self::versions::{NULL_ID, is_id, is_inverted};
 use crate::S3;
 use crate::connections::PooledBody;
 use crate::payload::{Payload, full};

@@ -140,7 +140,8 @@ impl HedgedRequest<'_> {
                     // During an outage every write fails, and the lookup must not delay its retry.
                     if history.errors >= ISOLATED_FAILURES_MAX
                         && running.is_empty()
-                        && !self.gateways.are_at_least(directory::PREFIX_OBJECTS)
+                        && (!self.gateways.are_at_least(directory::PREFIX_OBJECTS)
+                            || directory::has_reserved_name(self.request_info))
                     {
                         let conflicts = Box::pin(directory::conflicts(&self.gateways.filers, self.request_info));
                         if timeout(DIRECTORY_TIMEOUT, conflicts).await == Ok(true) {

@@ -11,7 +11,7 @@ use super::tree::{Batch, Tree, Unlisted, Versioning};
 use crate::filers::VERSIONS_SUFFIX;
 
 /// The id of a version that was written without versioning.
-pub(super) const NULL_ID: &str = "null";
+pub(crate) const NULL_ID: &str = "null";
 /// An id begins with a time in nanoseconds, in 16 hexadecimal digits. Values above this count down from `i64::MAX`, so
 /// that the newest file sorts first. Older releases counted up.
 const INVERTED_ABOVE: i64 = 0x4000_0000_0000_0000;
@@ -19,7 +19,7 @@ const INVERTED_ABOVE: i64 = 0x4000_0000_0000_0000;
 /// Sorts a key's versions, newest first.
 type Rank = (Reverse<i64>, String);
 
-pub(super) fn is_id(text: &str) -> bool {
+pub(crate) fn is_id(text: &str) -> bool {
     text == NULL_ID || (text.bytes().all(|it| it.is_ascii_hexdigit()) && counter(text).is_some())
 }
 
@@ -34,7 +34,7 @@ fn counter(id: &str) -> Option<i64> {
     i64::from_str_radix(id.get(..16)?, 16).ok()
 }
 
-fn is_inverted(id: &str) -> bool {
+pub(crate) fn is_inverted(id: &str) -> bool {
     counter(id) > Some(INVERTED_ABOVE)
 }
 
