@@ -213,6 +213,7 @@ impl Client {
         let signed = match method {
             Method::GET => rusty_s3::Method::Get,
             Method::HEAD => rusty_s3::Method::Head,
+            Method::POST => rusty_s3::Method::Post,
             Method::PUT => rusty_s3::Method::Put,
             Method::DELETE => rusty_s3::Method::Delete,
             _ => bail!("cannot sign {method}"),

@@ -15,11 +15,12 @@ pub(crate) const CASES: &[Case] = &[
     ("a_key_that_is_a_directory_is_refused_without_a_long_wait", directory),
     ("an_object_never_becomes_a_directory", below_object),
     ("a_key_never_changes_the_object_of_another_key", aliases),
+    ("deleting_a_key_below_an_object_keeps_the_object", delete_below),
     ("a_wrong_checksum_leaves_the_old_object", checksums),
     ("doctor_names_the_releases_that_fix_known_bugs", doctor),
 ];
 
-async fn refused(request: RequestBuilder, text: &str) -> Result<()> {
+pub(crate) async fn refused(request: RequestBuilder, text: &str) -> Result<()> {
     let response = request.send().await?;
     let (status, body) = (response.status(), response.text().await?);
     ensure!(
@@ -50,13 +51,18 @@ async fn coexist(client: &Client, prefix: &str, keys: [&str; 2]) -> Result<()> {
             "{key}: {list}"
         );
     }
+    let marker = client.upload(&format!("{prefix}/"), Vec::new()).send().await?.status();
+    ensure!(
+        client.get(prefix).await? == prefix.as_bytes() && marker == StatusCode::CONFLICT,
+        "{marker}"
+    );
     accepted(client.request(Method::DELETE, keys[0])).await?;
     ensure!(client.ask(Method::GET, keys[0]).await?.status() == StatusCode::NOT_FOUND);
     ensure!(client.get(keys[1]).await? == keys[1].as_bytes());
     Ok(())
 }
 
-async fn accepted(request: RequestBuilder) -> Result<()> {
+pub(crate) async fn accepted(request: RequestBuilder) -> Result<()> {
     Ok(request.send().await?.error_for_status().map(drop)?)
 }
 
@@ -220,6 +226,29 @@ fn checksums(world: &World) -> Result<()> {
             let reply = upload(vec![b'b'; body.len()]).send().await?.text().await?;
             ensure!(reply.contains("BadDigest"), "{algorithm}: {reply}");
             ensure!(client.get(&name).await? == *body);
+        }
+        Ok(())
+    })
+}
+
+/// Scenario: A client deletes the directory marker `a/` while `a` is an object. The object stays.
+fn delete_below(world: &World) -> Result<()> {
+    let client = world.plain()?;
+    world.run(async {
+        for (key, content) in [("solid&", &b"kept"[..]), ("hollow", b"")] {
+            client.put(key, content.to_vec()).await?;
+            accepted(client.request(Method::DELETE, &format!("{key}/"))).await?;
+            let list = format!(
+                "<Delete><Object><Key>{}/</Key></Object></Delete>",
+                key.replace('&', "&amp;")
+            );
+            let response = client
+                .call(Method::POST, "", &[("delete", "")], &[])?
+                .body(list)
+                .send()
+                .await?;
+            ensure!(client.get(key).await? == content);
+            ensure!(response.status() == StatusCode::CONFLICT);
         }
         Ok(())
     })

@@ -3,6 +3,7 @@
 //! ```text
 //!   requests   applications' requests, compared with a gateway's own responses
 //!   libraries  client libraries of four languages
+//!   listings   complete and in byte order, compared with a sorted map
 //!   during     a server is lost during a multipart upload, a model load or a policy change
 //!   failover   writers and readers while servers are killed and frozen: nothing confirmed is lost, nothing fails
 //!   restarts   gateways and filers are drained before a planned stop
@@ -15,6 +16,8 @@
 //!   outage     the requests of SDKs are answered from the cache
 //!   integrity  corrupt copies and the cache
 //!   hazards    requests with which SeaweedFS destroys objects are refused
+//!   copies     a copy has what the client asked for, or is refused
+//!   versioning writes that SeaweedFS gets wrong in buckets with versioning
 //!   metadata   reused bucket names, and keys with trailing spaces
 //!   upgrade    from one release of SeaweedFS to another
 //!   pacing     the router against one gateway, with varied sizes and pacing
@@ -25,6 +28,7 @@ mod absence;
 #[path = "../shared/cases.rs"]
 mod cases;
 mod completion;
+mod copies;
 mod directories;
 mod during;
 mod failover;
@@ -33,6 +37,7 @@ mod hung;
 mod integrity;
 mod kept;
 mod libraries;
+mod listings;
 mod load;
 mod lost;
 mod masters;
@@ -46,6 +51,7 @@ mod restarts;
 mod slow;
 mod strangers;
 mod upgrade;
+mod versioning;
 mod world;
 
 use std::process::ExitCode;
@@ -65,8 +71,11 @@ fn main() -> ExitCode {
         quiet: &[
             requests::CASES,
             hazards::CASES,
+            copies::CASES,
+            versioning::CASES,
             metadata::QUIET,
             directories::QUIET,
+            listings::QUIET,
             old_filers::CASES,
             pacing::CASES,
             libraries::CASES,
@@ -75,6 +84,7 @@ fn main() -> ExitCode {
             integrity::CASES,
             metadata::FAULTS,
             directories::FAULTS,
+            listings::FAULTS,
             outage::CASES,
             kept::CASES,
             completion::CASES,

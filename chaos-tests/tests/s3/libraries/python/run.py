@@ -125,6 +125,12 @@ def parts(s3):
 def ends(s3):
     url = s3.generate_presigned_url("get_object", Params={"Bucket": bucket, "Key": "a.txt"}, ExpiresIn=600)
     step("presigned", lambda: urllib.request.urlopen(url, timeout=60).read())
+    # The manual's recipe: boto3 signs links with version 2 by default, which fails for these keys.
+    config = s3.meta.config.merge(Config(signature_version="s3v4"))
+    recipe = boto3.client("s3", "us-east-1", endpoint_url=f"http://{address}", aws_access_key_id=access, aws_secret_access_key=secret, config=config)
+    for key in ("with blank", "zwölf/ü.bin"):
+        signed = recipe.generate_presigned_url("get_object", Params={"Bucket": bucket, "Key": key}, ExpiresIn=600)
+        assert urllib.request.urlopen(signed, timeout=60).read() == key.encode()
     link = s3.generate_presigned_url("put_object", Params={"Bucket": bucket, "Key": "link", "ContentType": "x/y"}, ExpiresIn=600)
     by_link = urllib.request.Request(link, b"by link", {"Content-Type": "x/y"}, method="PUT")
     step("presigned put", lambda: urllib.request.urlopen(by_link, timeout=60).status)
