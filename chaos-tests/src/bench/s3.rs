@@ -11,6 +11,7 @@
 mod clients;
 mod durability;
 mod elections;
+mod listings;
 mod load;
 mod outage;
 mod peers;
@@ -21,6 +22,7 @@ mod triton;
 pub use clients::{clients, memory};
 pub use durability::durability;
 pub use elections::elections;
+pub use listings::listings;
 pub use load::{large, small};
 pub use outage::{Fault, outages};
 pub use peers::{Path, Stage};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use clap::{Parser, ValueEnum};
 use quorate_chaos::bench::s3::{
-    Fault, Stage, clients, durability, elections, large, memory, outages, repairs, restarts, small, triton,
+    Fault, Stage, clients, durability, elections, large, listings, memory, outages, repairs, restarts, small, triton,
 };
 use quorate_chaos::bench::{Program, say};
 use quorate_chaos::lab::Lab;
@@ -45,6 +45,8 @@ enum Part {
     Load,
     /// Uploads with and without synchronous volume files.
     Durability,
+    /// Listings of 100,000 keys, beside a gateway's.
+    Listings,
     /// Volume servers that are killed and frozen under load.
     Outage,
     /// Planned restarts of a gateway, a filer and the leading master under load.
@@ -76,6 +78,7 @@ fn main() -> Result<ExitCode> {
         if ![
             Part::Load,
             Part::Durability,
+            Part::Listings,
             Part::Outage,
             Part::Restarts,
             Part::Triton,
@@ -96,6 +99,9 @@ fn main() -> Result<ExitCode> {
         }
         if wants(Part::Durability) {
             report.figures.extend(durability(&lab, &stage, arguments.rounds).await?);
+        }
+        if wants(Part::Listings) {
+            report.figures.extend(listings(&lab, arguments.rounds).await?);
         }
         if wants(Part::Outage) {
             let hang = Fault::Hang(Duration::from_secs(arguments.silent_seconds));
