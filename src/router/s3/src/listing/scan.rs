@@ -24,6 +24,8 @@ pub(super) const BATCH_FIRST: usize = 32;
 pub(super) const BATCH_MAX: usize = 1008;
 /// The most concurrent requests of one page.
 const CONCURRENT_MAX: usize = 8;
+/// Subdirectories are read in advance once a page has entered this many.
+const READ_AHEAD_AFTER: usize = 3;
 /// How far the scan looks for subdirectories to read in advance.
 const LOOKAHEAD: usize = 4 * CONCURRENT_MAX;
 
@@ -64,6 +66,7 @@ pub(super) struct Scan {
     /// The directory's first entries, if they were read in advance.
     first: Option<Batch>,
     has_read: bool,
+    directories_entered: usize,
 }
 
 impl Scan {
@@ -82,6 +85,7 @@ impl Scan {
             pending: wants_marker.then(|| (String::new(), own_marker)).into_iter().collect(),
             first: node.contents,
             has_read: false,
+            directories_entered: 0,
         }
     }
 
@@ -103,10 +107,13 @@ impl Scan {
             self.pending.pop_first();
             return Ok(Step::Again);
         }
-        // A subdirectory that contains the bound is entered in the middle.
-        if Self::unread_directory(rest, node).is_some() && !(is_directory && bound.key().starts_with(&key)) {
+        // The first subdirectories may fill the page, and one of them is entered in the middle.
+        if Self::unread_directory(rest, node).is_some()
+            && !(is_directory && self.directories_entered < READ_AHEAD_AFTER)
+        {
             self.read_ahead(tree, bound, wanted).await?;
         }
+        self.directories_entered += usize::from(is_directory);
         let node = self.pending.pop_first().map(|(_, node)| node).unwrap_or_default();
         Ok(if is_directory {
             Step::Directory(key, node)
@@ -169,10 +176,11 @@ impl Scan {
             (Some(first), _) => first,
             (None, target) if target > self.cursor => return self.seek(tree, bound, target).await,
             (None, _) => {
-                // Few names may match a prefix, and further ones would be read in vain.
-                let is_probe = !self.has_read && bound.key() == format!("{}{}", self.directory, self.name_prefix);
+                // Few names may match a prefix, and few subdirectories may fill the page.
+                let is_at_prefix = bound.key() == format!("{}{}", self.directory, self.name_prefix);
+                let expects_few = (is_at_prefix && !self.name_prefix.is_empty()) || self.directories_entered > 0;
                 let limit = match wanted {
-                    _ if is_probe && !self.name_prefix.is_empty() => BATCH_FIRST,
+                    _ if expects_few && !self.has_read => BATCH_FIRST,
                     _ if self.has_read && wanted < BATCH_FIRST => 8 * BATCH_FIRST,
                     wanted => wanted
                         .saturating_add(8)
