@@ -29,10 +29,17 @@ pub(crate) const QUIET: &[Case] = &[
     ("listings_omit_an_object_whose_last_version_was_deleted", dangling),
     ("listings_reveal_nothing_that_a_gateway_denies", access::reveals_nothing),
     ("listings_match_a_sorted_map_in_a_few_histories", |world| {
-        histories(world, 0..4)
+        histories(world, 0..3)
     }),
-    ("listings_match_a_sorted_map_in_200_histories", |world| {
-        histories(world, 0..200)
+    ("listings_match_in_histories_0_to_49", |world| histories(world, 0..50)),
+    ("listings_match_in_histories_50_to_99", |world| {
+        histories(world, 50..100)
+    }),
+    ("listings_match_in_histories_100_to_149", |world| {
+        histories(world, 100..150)
+    }),
+    ("listings_match_in_histories_150_to_199", |world| {
+        histories(world, 150..200)
     }),
     ("listings_come_from_a_gateway_without_usable_filers", without_filers),
 ];
