@@ -32,6 +32,9 @@ const PREFIX_OBJECT: &str = "x-seaweedfs-prefix-object";
 pub(super) const MODE_DIRECTORY: u64 = 1 << 31;
 /// After this time a request proceeds unchecked.
 pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
+/// How many levels of emptied directories a request waits for, and for how long. SeaweedFS removes one in about 15 s.
+const CLEANUP_LEVELS: usize = 2;
+const CLEANUP_TIME: Duration = Duration::from_secs(35);
 /// The MD5 of no bytes.
 const EMPTY_ETAG: &str = "\"d41d8cd98f00b204e9800998ecf8427e\"";
 
@@ -164,21 +167,36 @@ pub(super) fn has_reserved_name(request_info: &RequestInfo) -> bool {
 }
 
 /// Whether the request stores an object in the place of a directory. False if no filer answers.
-pub(super) async fn conflicts(filers: &Filers, request_info: &RequestInfo) -> bool {
+///
+/// Listings no longer show an emptied directory, so it is no conflict until the request has `waited` long enough for
+/// SeaweedFS to remove it.
+pub(super) async fn conflicts(filers: &Filers, request_info: &RequestInfo, waited: Duration) -> bool {
     let (bucket, key) = request_info.names();
     let completes = request_info.head.method == Method::POST && request_info.parameter("uploadId").is_some();
     if !(request_info.overwrites() || completes) || key.is_empty() || key.ends_with('/') {
         return false;
     }
-    if !filers
-        .lookup(&request_info.filer_path())
-        .await
-        .as_ref()
-        .is_some_and(is_directory)
-    {
+    let path = request_info.filer_path();
+    let Some(directory) = filers.lookup(&path).await.filter(is_directory) else {
         return false;
-    }
+    };
     // Versions are stored under another name.
     let bucket = filers.lookup(&format!("/buckets/{bucket}")).await;
     bucket.is_some_and(|entry| versioning(&entry).as_deref() != Some("Enabled"))
+        && (waited > CLEANUP_TIME || !is_emptied(filers, path, directory).await)
+}
+
+/// Whether a directory is empty or begins with an empty one, and is no directory marker.
+async fn is_emptied(filers: &Filers, mut path: String, mut entry: Value) -> bool {
+    for _ in 0..CLEANUP_LEVELS {
+        if !is_directory(&entry) || entry.get("Mime").is_some_and(|mime| mime != "") {
+            return false;
+        }
+        entry = filers.find_first_in(&path).await;
+        let Some(first) = entry.get("FullPath").and_then(Value::as_str) else {
+            return true;
+        };
+        path = utf8_percent_encode(first, IN_PATH).to_string();
+    }
+    false
 }

@@ -143,7 +143,8 @@ impl HedgedRequest<'_> {
                         && (!self.gateways.are_at_least(directory::PREFIX_OBJECTS)
                             || directory::has_reserved_name(self.request_info))
                     {
-                        let conflicts = Box::pin(directory::conflicts(&self.gateways.filers, self.request_info));
+                        let (filers, waited) = (&self.gateways.filers, Clock.now().since(history.begun));
+                        let conflicts = Box::pin(directory::conflicts(filers, self.request_info, waited));
                         if timeout(DIRECTORY_TIMEOUT, conflicts).await == Ok(true) {
                             self.wait_for_conditions(&history).await;
                             return Outcome::Directory;
