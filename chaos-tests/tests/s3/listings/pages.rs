@@ -54,8 +54,12 @@ impl Request {
             let root = document.root_element();
             let page = request.lines(root)?;
             let key = |name| request.key(root, name);
+            let prefix = match self.operation {
+                Operation::V1 => text(root, "Prefix"),
+                Operation::V2 | Operation::Versions => key("Prefix")?,
+            };
             ensure!(
-                (key("Prefix")?, key("Delimiter")?) == (self.prefix.clone(), self.delimiter.clone()),
+                (prefix, key("Delimiter")?) == (self.prefix.clone(), self.delimiter.clone()),
                 "{xml}"
             );
             ensure!(self.operation != Operation::V2 || text(root, "KeyCount") == page.len().to_string());

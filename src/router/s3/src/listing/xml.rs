@@ -65,7 +65,11 @@ impl<'a> Writer<'a> {
     fn head(&mut self, page: &Page) {
         let query = self.query;
         self.element("Name", &query.bucket);
-        self.key("Prefix", &query.prefix);
+        // boto3 does not decode this element in the first version of the operation, and gateways do not encode it.
+        match query.operation {
+            Operation::ListObjects => self.element("Prefix", &query.prefix),
+            Operation::ListObjectsV2 | Operation::ListObjectVersions => self.key("Prefix", &query.prefix),
+        }
         match query.operation {
             Operation::ListObjects => {
                 self.key("Marker", &query.marker);
