@@ -1,7 +1,4 @@
 //! What the agents of Redis and SeaweedFS have in common in their reports and orders.
-//!
-//! An *order* here is the cluster's committed settings, which the supervisors send to its agents. A `Pause` describes
-//! both a pause and a node's maintenance mode.
 
 use std::fmt;
 

@@ -2,10 +2,6 @@
 //!
 //! **The literals here are frozen.** This module translates between them and typed codes, so that messages elsewhere can be
 //! reworded without breaking mixed versions or a rollback.
-//!
-//! *Evidence* is an observation that is committed with the decision that rests on it. A *registration* commits a node's
-//! data directory to Raft. The *log format* is the version of the commands in the Raft log. A Redis *incident* is a
-//! stored repair or takeover, with a text for each of its steps.
 
 #[cfg(test)]
 mod tests;

@@ -3,10 +3,6 @@
 //! Redis has no authoritative topology: each node has its own view of all others. Repairs are therefore based on the
 //! result of polling each address ([`Observation`]), which keeps every view with the node that reported it. The committed
 //! [`Map`] records the outcome.
-//!
-//! An `Incident` here is a recorded repair, or a takeover that the supervisors only observed. `Inheritance` is the
-//! slots and open migrations that a promoted replica takes from its master, and `Grace` is how long a repair waits in
-//! case an operator is at work.
 
 mod agent;
 mod command;

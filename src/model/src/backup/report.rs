@@ -1,6 +1,4 @@
 //! The backup worker's report.
-//!
-//! An *order* here is the supervisors' message that lists the clusters and the jobs to run.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,4 @@
 //! Changes of a record.
-//!
-//! A *spec* is the declaration of a cluster: its configured settings.
 
 use serde::{Deserialize, Serialize};
 

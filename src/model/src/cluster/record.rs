@@ -1,6 +1,4 @@
 //! One cluster's record and its state machine.
-//!
-//! A `Note` is the kind and text of an event. `Shared` is a copy-on-write pointer.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,7 +1,4 @@
 //! The set of routers that a cluster's agents admit.
-//!
-//! To *admit* a router is to accept its connections. A router *confirms* an epoch to the supervisors once it has closed
-//! all connections of lower ones.
 
 use std::collections::BTreeSet;
 use std::fmt;

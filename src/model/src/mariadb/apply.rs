@@ -3,10 +3,6 @@
 //! Inputs: the current `State` and one committed command. Rule: an epoch advances through `Begin`, `Elect` and `Open`,
 //! and a command for another epoch or phase is refused. The result is deterministic. Invariant: epochs increase by one,
 //! each with at most one election and one opening (I1 in docs/protocol.md).
-//!
-//! To *register* a node is to record its incarnation and `server_id`. An *admitted* router is one whose connections
-//! agents accept. *Evidence* is the observations recorded as the grounds for a step. A `Term` is one primary's range of
-//! GTID sequence numbers in the timeline, not a Raft term.
 
 mod nodes;
 

@@ -1,7 +1,4 @@
 //! The kinds of a MariaDB cluster's events.
-//!
-//! A data directory is *registered* when its incarnation is committed in Raft. Agents *admit* a router by accepting its
-//! connections to their proxy ports.
 
 /// The kind of an event. Event logs and the REST API carry its name, because other engines and newer releases have
 /// more.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::legacy;
 use crate::mariadb::EvidenceCode;
 
-/// One observation that a decision rests on.
+/// One observation that a decision rests on. It is committed with the decision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
     /// The node, supervisor or component that the observation comes from.

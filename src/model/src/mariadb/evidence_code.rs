@@ -1,6 +1,4 @@
 //! The kinds of evidence that the planner reads back.
-//!
-//! *Evidence* is an observation that is committed with the decision that rests on it.
 
 use serde::{Deserialize, Serialize};
 

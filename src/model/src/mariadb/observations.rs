@@ -1,7 +1,4 @@
 //! One supervisor's observations of a MariaDB cluster: the latest reports, and timers derived from them.
-//!
-//! A *stream* is a replica's replication connection to the primary. An agent's *silence* is the time since its last
-//! report.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,6 +1,4 @@
 //! Tracks faults that persist across consecutive reports of a node.
-//!
-//! `facts` is the state that an agent has read from its server. `boot_nonce` changes at every start of the server.
 
 use std::time::Duration;
 

@@ -1,7 +1,4 @@
 //! The report that a MariaDB agent sends to the supervisors.
-//!
-//! The *proxy* is the agent's port in front of its server, through which clients and replicas connect. A *stream* is a
-//! replica's replication connection.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! The route table that routers follow, and their reports.
 //!
-//! A router *confirms* an epoch by reporting that it has closed its connections of all lower ones. The read fence waits
-//! for this from each router, unless agents accept any router instead of a list of names.
+//! The read fence waits for each router to confirm the epoch, unless agents admit any router instead of a list of
+//! names.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,4 @@
 //! The desired configuration of a MariaDB cluster.
-//!
-//! The primary's agent *admits* a router by accepting its connections. The admitted routers are committed in Raft *by
-//! name*, so that a new primary can wait until each has confirmed that it no longer uses the old one.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

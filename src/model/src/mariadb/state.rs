@@ -1,6 +1,4 @@
 //! The replicated state of a MariaDB cluster.
-//!
-//! *Evidence* is the observed facts that justified a decision, recorded with its epoch.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -164,7 +162,7 @@ pub struct NodeRecord {
     pub server_id: u32,
 }
 
-/// A pause or maintenance request.
+/// A cluster's pause, or a node's maintenance mode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pause {
     /// The operator.

@@ -3,8 +3,6 @@
 //! Each election ends the previous term at the new primary's position and starts a term after it. A GTID in the history
 //! domain is errant unless a term covers it. Positions of nodes without errant GTIDs can be compared by sequence
 //! number.
-//!
-//! The *history domain* is the GTID domain in which primaries write.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +11,8 @@ use crate::tier::epoch::next_block;
 use crate::{Epoch, NodeId};
 
 /// One primary's right to write: sequence numbers `first..=last` of `domain` under `server_id`.
+///
+/// It is unrelated to a Raft term.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Term {
     /// The epoch of the term.

@@ -2,8 +2,6 @@
 //!
 //! The map is a record, not an authority: every repair is planned from a current poll of the nodes
 //! (`docs/decisions/redis-failover.md`).
-//!
-//! An *incident* here is an entry in the history of repairs and takeovers, not a finding.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;

@@ -1,7 +1,7 @@
 //! The repair votes that supervisors exchange about a Redis Cluster, so that no repair rests on one supervisor's
 //! observation.
 //!
-//! A repair's *grace period* is how long it must have been proposed before a supervisor votes for it.
+//! A supervisor votes for a repair only after the repair's grace period.
 
 use super::{HealthReport, RedisFinding, Step};
 use crate::Moment;

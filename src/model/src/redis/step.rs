@@ -1,6 +1,4 @@
 //! Findings and the steps that repair them.
-//!
-//! Supervisors *vote* on a repair: each lists the steps that its own observations confirm.
 
 use std::fmt;
 use std::ops::Deref;

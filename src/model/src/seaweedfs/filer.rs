@@ -1,10 +1,6 @@
 //! The filers' replication settings, and changes to them.
 //!
-//! The *policy file*, `storage-policy.json` in the filers, has the replication policies that operators have set. A
-//! `Placement` is a SeaweedFS replication setting, such as `001`.
-//!
-//! The *default policy* applies to data without a policy of its own. A directory with a policy gets a collection whose
-//! name encodes its path, which `path_of` decodes.
+//! The policies that operators have set are stored in the filers, as `storage-policy.json`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -6,8 +6,6 @@
 //!
 //! Inputs: the index of each copy. Rule: a deletion in any copy wins; other objects are copied to the copies that lack
 //! them. [`surplus_copy`] states which objects must be saved before a copy is removed.
-//!
-//! To *quarantine* a copy is to unmount it and keep its files.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,8 +2,6 @@
 //! per volume.
 //!
 //! The collection is named after the path, with `_` for `/` and `=` for `_`. A bucket name can contain neither.
-//!
-//! A *policy* sets the target and minimum number of copies for the data in a bucket or directory.
 
 /// The collection of the empty volume that is created with a high id, so that the masters do not assign a volume id
 /// that was already used. No bucket can have this name.

@@ -1,7 +1,4 @@
 //! A cluster's replication policies: their stored form, their edits, and the policies in force.
-//!
-//! A *policy* sets how many copies the volumes of a collection should have (the *target*), and the minimum for new
-//! data.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,7 +1,4 @@
 //! SeaweedFS in the Raft log: operators' intent, and the facts that the masters forget.
-//!
-//! A *policy* sets how many copies a bucket's volumes have. `Step::Quarantine` unmounts a surplus copy and keeps its
-//! files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -3,9 +3,6 @@
 //! Inputs: the due steps in order of urgency, each with its rate limit. Rule: a step starts if all its servers have
 //! capacity left in the step's queue. Invariant: a volume gets no second step until the result of the first has been
 //! observed.
-//!
-//! A *step* is one repair operation on one volume. To *quarantine* a surplus copy is to remove it from service but keep
-//! its files.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,4 @@
 //! Nodes: their declaration, maintenance mode, data directories and rebuilds.
-//!
-//! To *register* a node is to record the incarnation of its data directory and its `server_id`.
-//!
-//! A rebuild's `accept_loss` is the operator's consent to losing the writes that only that node had.
 
 use crate::mariadb::state::NodeRecord;
 use crate::mariadb::{ClusterSpec, EventKind, PLANNER, Pause, Phase, Rebuild, State};
