@@ -1,7 +1,4 @@
 //! Frames between the roles: a big-endian `u32` length and that many bytes of JSON.
-//!
-//! In a *binlog search*, a router looks for its interrupted writes. The agent *redacts* that binlog: of other
-//! statements it reveals only sequence numbers, table names and whether a text was logged.
 
 use std::collections::BTreeMap;
 

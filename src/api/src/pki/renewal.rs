@@ -1,6 +1,6 @@
 //! Reissues the certificates in an authority's directory before they expire.
 //!
-//! A *pair* is a certificate file and its key file. A certificate's *holder* is the role and name that it identifies.
+//! A *pair* is a certificate file and its key file.
 
 use std::fs;
 

@@ -1,7 +1,7 @@
 //! Automatic renewal: the same names and key, signed again with new dates (docs/decisions/mutual-tls.md).
 //!
-//! A certificate is *due* after two thirds of its lifetime, and its *holder* is the role and name that it identifies.
-//! `renewal_name` is an extra DNS name that carries the serial number of the original certificate.
+//! A certificate is renewed after two thirds of its lifetime. The renewal carries the serial number of the original in
+//! an extra DNS name.
 
 use std::path::Path;
 

@@ -1,6 +1,4 @@
 //! The status of a MariaDB cluster and of its nodes.
-//!
-//! A data directory is *registered* once its incarnation is committed in Raft.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

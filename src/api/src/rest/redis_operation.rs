@@ -1,6 +1,4 @@
 //! Requests for operations on a Redis Cluster. A node is named by `host:port`, or by the start of its ID.
-//!
-//! A *rollback* reverts the open slot migrations, and a *fix* makes every possible repair.
 
 use std::collections::BTreeMap;
 

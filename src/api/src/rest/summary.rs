@@ -1,7 +1,4 @@
 //! Derives the overall state from a status. Clients use it too, for supervisors that do not report one.
-//!
-//! The API calls a finding a `TroubleView`, a cluster's availability and lag its `vitals`, and the predicted outcome of
-//! a failover its `forecast`.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

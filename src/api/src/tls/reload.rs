@@ -1,6 +1,4 @@
 //! Resolvers, verifiers and ticket stores that use the currently loaded certificates at each handshake.
-//!
-//! `Material` is the content of the certificate files at the last load, with the session state that depends on it.
 
 use std::sync::Arc;
 

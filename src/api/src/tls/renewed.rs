@@ -2,10 +2,6 @@
 //!
 //! It is kept only in memory, because the files may be read-only. After a restart, peers accept the old certificate
 //! until it is renewed again.
-//!
-//! A certificate is *due* for renewal once two thirds of its lifetime have passed.
-//!
-//! The `material` is the loaded key, certificates and TLS session state.
 
 use std::sync::{Arc, PoisonError};
 
