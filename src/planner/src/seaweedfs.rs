@@ -8,8 +8,6 @@
 //! Invariant: no step deletes a volume. A new copy goes only to a server without one, and a copy is quarantined only
 //! while enough others exist.
 //!
-//! A *policy* sets a bucket's target and minimum number of copies. The *comparison state* (`AntiEntropyState`) tracks
-//! which copies are known to have the same objects; its *protected* servers may have objects that exist nowhere else.
 //! `coverage` checks that writes survive the loss of any one server, and `withheld` chooses the volumes that must get
 //! no writes.
 

@@ -1,9 +1,6 @@
 //! Derives backup findings from the job history and the worker's report.
 //!
-//! The *archive* is the continuous copy of a MariaDB cluster's binlog, which is replayed on top of a full *base*
-//! backup. A problem is only a notice until it has lasted for its `grace`.
-//!
-//! A tier is *restoring* while it is new and may lack data that the repository has.
+//! A problem is only a notice until it has lasted for its grace period.
 
 use std::time::Duration;
 

@@ -1,9 +1,6 @@
 //! The schedule. It depends only on committed results, so a new leader neither repeats nor skips a job.
 //!
-//! `Routine::NewTier` is the restore of all Redis clusters and buckets into a new tier. A *gap* is a cluster without a
-//! backup, or a binlog archive without a base backup.
-//!
-//! `at_s` aligns backups to that many seconds after midnight UTC.
+//! A *gap* is a cluster without a backup, or a binlog archive without a base backup.
 
 use quorate_model::UnixMillis;
 use quorate_model::backup::{Backup, History, Report, Routine, State, Task};

@@ -1,6 +1,4 @@
 //! The text of backup findings and job outcomes.
-//!
-//! A `Problem` is a finding with a *grace period*: it is only a notice until it has lasted that long.
 
 use std::fmt;
 use std::time::Duration;

@@ -4,8 +4,6 @@
 //! declared lost or report a final position (its received GTIDs after it was revoked), and the candidate must have
 //! reached those positions. A lost node that returns with more transactions has diverged, and its rebuild exports the
 //! difference as SQL.
-//!
-//! The *consent* for a node is the rebuild request with which an operator declared it lost.
 
 use quorate_model::NodeId;
 use quorate_model::mariadb::{Evidence, GtidSet, Rebuild};

@@ -5,9 +5,6 @@
 //! once another member has the primary's whole binlog. The last member leaves only if unprotected commits are allowed
 //! or every member's directory was replaced. Invariant: every replica that can acknowledge is in the committed set (I3
 //! in docs/protocol.md).
-//!
-//! A *proof* shows that a candidate for primary has every acknowledged write. A node's *silence* is the time since its
-//! agent's last report, its *stream* is its replication connection, and a *stall* is a failed disk or a hung server.
 
 mod join;
 mod protection;

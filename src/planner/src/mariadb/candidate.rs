@@ -3,13 +3,6 @@
 //! Rule: a candidate is abandoned if it has failed, or if it is slow and another node is ready. [`super::elect`]
 //! likewise waits for a ready node. The role therefore never alternates between slow nodes, and a fault that all nodes
 //! share is retried in place.
-//!
-//! A data directory is *registered* once its incarnation is committed in Raft as its node's. A *voter* here is another
-//! supervisor that confirms the candidate's silence.
-//!
-//! A node is *ready* if it has applied its relay log or soon will, and nothing else is known to prevent its promotion.
-//! A *stream* is a replica's replication connection, and a `Suspicion` is a reason to abandon the candidate, with its
-//! evidence.
 
 use std::time::Duration;
 

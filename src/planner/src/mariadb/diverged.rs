@@ -2,9 +2,6 @@
 //!
 //! Rule: it must be fenced or already a replica, and have no errant transaction. A node with a local change or an older
 //! major version replicates only while no other replica can acknowledge.
-//!
-//! `facts` is the state that an agent has read from its server. `report.fenced` is the highest epoch for which the node
-//! serves no client and has no primary role of a lower epoch.
 
 use quorate_model::NodeId;
 use quorate_model::mariadb::{AgentReport, Progress, ServerFacts, ServerState};

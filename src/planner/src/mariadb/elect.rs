@@ -4,10 +4,6 @@
 //! proof, the best by `rank` is elected, once it can open soon and another node can acknowledge its writes (unless
 //! unprotected commits are allowed). Invariant: ranking only orders candidates that are already safe (I4 in
 //! docs/protocol.md).
-//!
-//! A data directory is *registered* once its incarnation is committed in Raft. `deposed` is the previous primary. The
-//! *recovered* primary is one that restarted during a pause. A report is *fresh* if its agent was heard from recently.
-//! A node's *facts* are the last polled state of its server, and it is *delayed* if it has a `MASTER_DELAY`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

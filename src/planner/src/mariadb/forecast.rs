@@ -3,12 +3,6 @@
 //! Rule: every ack set member must be able to vouch, and the successor must have received as much as each of them. The
 //! forecast is shown to operators, and also keeps the planner from deposing a primary or candidate that has no
 //! successor. It never proves an election safe.
-//!
-//! A node's *facts* are the last polled state of its running server. A data directory is *registered* if its
-//! incarnation is the one committed for its node. A report is *fresh* while its agent does not count as silent.
-//!
-//! An *obstacle* is a condition that a node must meet before it could open. A *safety proof* gives positions that a
-//! candidate must have received in order to have every acknowledged write.
 
 use std::time::Duration;
 

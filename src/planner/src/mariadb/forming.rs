@@ -2,11 +2,6 @@
 //!
 //! Rule: every declared node must report, and either all are empty or all hold the same [seed](super::seed). Invariant:
 //! supervisors with empty logs never elect a primary over existing data (I4 in docs/protocol.md).
-//!
-//! A data directory is *registered* once its incarnation is committed in Raft.
-//!
-//! A node's *facts* are the last polled state of its running server, and `Evidence` is an observation that is committed
-//! with a decision.
 
 use quorate_model::mariadb::{Evidence, Task};
 use quorate_model::{Cause, Change, Epoch, NodeId};

@@ -2,13 +2,6 @@
 //! that no router can reach.
 //!
 //! Each needs a target that passes the switchover precheck, and none begins during a pause (I19 in docs/protocol.md).
-//!
-//! A replica is *outdated* if it must not replicate from the primary: its server is older, and another replica can
-//! acknowledge.
-//!
-//! The *precheck* tests whether a switchover could begin now, and returns its target. `operation` is what began the
-//! current epoch, and `Evidence` is an observation that is committed with a decision. Agents accept connections only
-//! from *admitted* routers.
 
 use std::iter::once;
 use std::time::Duration;

@@ -1,6 +1,4 @@
 //! The precheck for declaring a node permanently lost. [`super::accepted_loss`] has the resulting election proof.
-//!
-//! An agent is *silent* if it has not reported for too long; until then its last report is *fresh*.
 
 use quorate_model::mariadb::{Observations, Phase, State};
 use quorate_model::{Moment, NodeId};

@@ -2,10 +2,6 @@
 //!
 //! The node keeps replicating, and stays in the ack set for as long as it runs. Maintenance only orders candidates that are
 //! already safe, so no failover proof depends on it.
-//!
-//! A node has a `stall` if its disk has failed or its server hangs. It `wants_handover` once its agent has received
-//! SIGTERM. `deposed` is the previous primary. A report is *fresh* if its agent was heard from recently, and
-//! `server_facts` is the last polled state of a running server.
 
 use std::time::Duration;
 

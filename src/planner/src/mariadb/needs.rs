@@ -3,12 +3,6 @@
 //! Inputs: each node's report and persistent fault. Rule: divergence is conclusive. A replication error that means
 //! different data or history counts after a few retries; one about connections, locks or space never counts; any other
 //! counts after ten minutes. Repeated rebuilds of one node back off. Until then, the plan shows the deadline.
-//!
-//! A data directory is *registered* once its incarnation is committed in Raft. A node is *outdated* if its server
-//! version is older than the primary's, and *stuck* if its agent cannot carry out the order.
-//!
-//! A report is *fresh* unless its agent has gone silent. `facts` is the state that an agent has read from its server.
-//! The *grace period* is how long a fault must last before it counts.
 
 use std::time::Duration;
 

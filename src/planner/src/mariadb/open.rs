@@ -4,11 +4,7 @@
 //! are fenced. Invariants: clients are served only after the ack set is proven to work (I15 in docs/protocol.md), and
 //! with a strict read fence none still reads from the old primary (I9).
 //!
-//! Routers are *admitted by name* if Raft lists the ones that agents accept. A router *confirms* an epoch by reporting
-//! that it has closed all connections of earlier ones. A `Bounded` read fence does not wait, so readers of the old
-//! primary (`deposed`) may see data up to one lease old.
-//!
-//! A node's *facts* are the last polled state of its running server.
+//! A `Bounded` read fence does not wait, so readers of the old primary may see data up to one lease old.
 
 use std::time::Duration;
 

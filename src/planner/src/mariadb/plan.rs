@@ -3,12 +3,6 @@
 //! Inputs: the replicated state, the observations and the time. Rule: a plan takes at most one step of an epoch, and
 //! none if an agent has promised a later epoch than the log has. Invariant: equal inputs give equal plans (I20 in
 //! docs/protocol.md).
-//!
-//! `register` commits each node's data directory and `server_id`. The *admitted* routers are those whose connections
-//! the agents accept. `deposed` is the previous primary until the new epoch opens, and `held_back` lists deferred
-//! actions.
-//!
-//! The `forecast` is the expected outcome if the primary's machine were lost now.
 
 use std::collections::BTreeMap;
 

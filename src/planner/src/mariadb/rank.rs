@@ -1,8 +1,6 @@
 //! Orders the candidates of an election, a switchover or a forecast.
 //!
 //! Invariant: ranking only orders candidates that are already safe (I4 in docs/protocol.md).
-//!
-//! A *forecast* predicts which node would be promoted if the primary were lost now.
 
 use std::cmp::Reverse;
 

@@ -3,10 +3,6 @@
 //! An agent connects outwards to the supervisors, so it appears healthy even behind a firewall or with a wrong address.
 //! Inputs: the connection failures that routers and agents report. The results replace an unreachable primary, rank
 //! candidates that are already safe, and inform operators. No safety proof depends on them.
-//!
-//! `Admission` is the committed set of routers that may connect to the agents: a list of names, or any router.
-//!
-//! An epoch's *evidence* lists the observations that were committed to justify it.
 
 use std::time::Duration;
 

@@ -2,9 +2,6 @@
 //!
 //! A server reports its backlog but not the time to apply it: one transaction may take a millisecond or an hour. The
 //! estimate assumes that an applier that has made no progress for some time needs as long again.
-//!
-//! To *open* is to begin serving clients as the primary. `facts` is the state that an agent has read from its server,
-//! and a report is *fresh* while its agent is not considered silent.
 
 use std::time::Duration;
 

@@ -7,12 +7,6 @@
 //! Rule: one node is copied at a time, and a running copy continues through a failover. Invariant: a directory is not
 //! touched while a safety proof may depend on it (I3 and I12 in docs/protocol.md). A replica that has stopped applying
 //! may have the only second copy of acknowledged writes in its relay logs.
-//!
-//! A directory is *registered* once its incarnation is committed for its node. A *safety proof* shows that a candidate
-//! for primary has every acknowledged write. A *foreign* seed is adopted data outside the timeline, and a *standalone*
-//! candidate would become primary without a replica. A report is *fresh* while its agent does not count as silent.
-//!
-//! The *source* is the donor. A node is *declared lost* when an operator accepts losing the writes that only it had.
 
 use std::time::Duration;
 

@@ -3,9 +3,6 @@
 //! Rule: it was not stopped deliberately, has the same directory, and has everything that each ack set member received.
 //! This is the only epoch that the planner begins during a pause (I19 in docs/protocol.md). It changes no role, and the
 //! alternative is an outage until an operator acts.
-//!
-//! A report is *fresh* while its agent does not count as silent, and *registered* if it comes from the data directory
-//! that is committed for its node. *Facts* are the last polled state of a running server.
 
 use quorate_model::NodeId;
 use quorate_model::mariadb::Evidence;

@@ -1,10 +1,4 @@
 //! Registers each node's data directory and `server_id`, which must be unique in the cluster.
-//!
-//! To *register* is to commit the directory's incarnation and the `server_id` to Raft. A *safety proof* shows, from
-//! other nodes' positions, that a candidate for primary has every acknowledged write.
-//!
-//! The *deposed* primary is the previous one, until the current epoch opens. A report is *fresh* while its agent is not
-//! considered silent.
 
 use quorate_model::mariadb::AgentReport;
 use quorate_model::{Change, NodeId};

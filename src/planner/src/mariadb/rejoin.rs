@@ -2,7 +2,7 @@
 //! ones stay behind it.
 //!
 //! `Task::Revoke` also serves for nodes outside the ack set: it stops a replica's replication, and restarts a former
-//! primary behind the boot gate. `facts` is the state that an agent has read from its server.
+//! primary behind the boot gate.
 
 use quorate_model::mariadb::Task;
 

@@ -3,11 +3,6 @@
 //! Inputs: the ack set, and which nodes are lost, hung or out of disk space. Rule: steps that lose no data come first:
 //! free disk space, cancel an optional rebuild, bring nodes back. `--accept-loss` is suggested only for nodes that are
 //! permanently lost or can no longer vouch, together with the writes at risk.
-//!
-//! A data directory is *registered* once its incarnation is committed in Raft as its node's. `deposed` is the previous
-//! primary. A rebuild is *optional* if an operator requested it without `--accept-loss`.
-//!
-//! A report is *fresh* unless its agent has gone silent. `facts` is the state that an agent has read from its server.
 
 use quorate_model::NodeId;
 use quorate_model::mariadb::{AgentReport, GtidSet, PLANNER, Phase, Rebuild, RebuildStep, ServerFacts};

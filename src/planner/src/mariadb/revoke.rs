@@ -2,8 +2,6 @@
 //!
 //! In a switchover, only the old primary is frozen. Invariant: once its whole ack set is revoked, the old primary
 //! cannot acknowledge a write (I7 in docs/protocol.md).
-//!
-//! `deposed` is the old primary. A switchover is *aborted* by reopening that primary.
 
 use std::collections::BTreeSet;
 

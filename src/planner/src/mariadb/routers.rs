@@ -3,9 +3,6 @@
 //! Rule: a router is committed before agents admit it. After the timeout `router_patience` without a report it is
 //! removed, but only once the primary has stopped admitting it. Above `routers_named_max`, any router is admitted.
 //! Invariant: the read fence covers every router that may have a connection (I9 in docs/protocol.md).
-//!
-//! `Admission::Named` lists the admitted routers by ID. To *confirm* an epoch, a router reports that it knows of it.
-//! The *narrowed* set is the committed one without the silent routers, or a list that replaces `Admission::Any`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -2,12 +2,6 @@
 //!
 //! Rule: the primary is writable only in an open epoch. A replica is readable if it follows the primary with little lag
 //! or, while there is no working primary, has applied its relay log. Nodes in maintenance serve no replica reads.
-//!
-//! `standby` lists the replicas that serve no reads, and `deposed` is the previous primary. A node `is_registered` if
-//! it reports its committed incarnation, and has a `stall` if its disk has failed or its server hangs.
-//!
-//! `door` is the address of a node's proxy port. A report is *fresh* while its agent does not count as silent, and its
-//! *facts* are the state read from the server.
 
 use quorate_model::mariadb::{Admission, Endpoint, IoThread, Phase, Progress, ProxyState, RouteTable};
 use quorate_model::{Cause, NodeId};

@@ -14,9 +14,6 @@
 //!
 //! A promise and a final position stay valid, so a member's report may be of any age. The candidate must still be alive,
 //! so its report must be fresh.
-//!
-//! A node's *facts* are the last polled state of its running server. A data directory is *registered* if its
-//! incarnation is the one committed for its node. A report is *fresh* while its agent does not count as silent.
 
 use quorate_model::mariadb::{Evidence, Gtid, Phase, Progress, ServerFacts, ServerState};
 use quorate_model::{Cause, NodeId};

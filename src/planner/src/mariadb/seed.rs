@@ -1,11 +1,6 @@
 //! Starting a cluster from an adopted data directory, the seed.
 //!
 //! The seed is copied to every empty node before the first epoch, so the first write is already protected.
-//!
-//! A data directory is *registered* if its incarnation is the one committed in Raft for its node.
-//!
-//! A report is *fresh* if its agent was heard from recently. `server_facts` is the last polled state of a running
-//! server.
 
 use std::collections::BTreeMap;
 

@@ -1,14 +1,6 @@
 //! Determines whether writes are blocked, and chooses the cause and the remedy.
 //!
 //! The result is shown to operators and used by the prechecks of their requests. No automatic action depends on it.
-//!
-//! A data directory is *registered* once its incarnation is committed in Raft as its node's. A *stall* is a hung
-//! server, or a disk that is full, failing or hung.
-//!
-//! A report is *fresh* while its agent does not count as silent. Its *facts* are the last polled state of the server,
-//! and its `probes` the results of the agent's test writes. A `note` describes a node's condition. The *standalone
-//! candidate* could become primary without a replica to acknowledge its writes. *Readmission* lets a replica that was
-//! about to leave the ack set acknowledge again.
 
 use std::time::Duration;
 

@@ -2,11 +2,6 @@
 //!
 //! Rule: a source must be healthy, without errant GTIDs and of the same major version. The least important replica
 //! is preferred to the primary, and a node in maintenance comes last.
-//!
-//! A data directory is *registered* if its incarnation is the one committed in Raft for its node. The *forecast* names
-//! the node that would succeed the primary if it failed now.
-//!
-//! A node's *facts* are the last polled state of its running server.
 
 use std::time::Duration;
 

@@ -3,12 +3,6 @@
 //! A plan assumes that the replicated state is current, which is certain only on a leader with a quorum. Any other
 //! supervisor may have missed a failover, and would then report a healthy cluster as blocked and suggest giving up
 //! data.
-//!
-//! The *log* is the Raft log. A *stall* is a failed disk or a hang of a running server, and a `Forecast` is the
-//! expected outcome of losing the primary's machine now.
-//!
-//! A report is *fresh* until its agent counts as silent, and `server_facts` is the state that it gives of a running
-//! server.
 
 use quorate_model::mariadb::{
     self as model, AgentReport, ClusterSpec, NodeAssessment, NodeRole, NodeState, Observations, Phase, Plan, Progress,

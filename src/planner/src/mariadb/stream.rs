@@ -1,8 +1,4 @@
 //! Whether replicas receive from the primary, and so can acknowledge.
-//!
-//! A node is *stuck* if its agent cannot execute its order. `source_silence` is `None` if no replication stream is
-//! open. A report is *fresh* if its agent was heard from recently, and `server_facts` is the last polled state of a
-//! running server.
 
 use std::time::Duration;
 

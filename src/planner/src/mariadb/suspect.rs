@@ -4,12 +4,6 @@
 //! counts at once. A reset link needs confirmation by the replicas or another supervisor. Silence needs a second
 //! supervisor, and also the replicas, stuck commits or all routers. Lost replication and a failed disk count too.
 //! Overload does not: the primary stays while replicas receive and a router may write.
-//!
-//! A *stream* is a replica's replication connection to the primary. A node's *registered* data directory is the one
-//! whose incarnation is committed in Raft.
-//!
-//! A report is *fresh* while its agent does not count as silent. Its `server_facts` are the last polled state of the
-//! server, and its `probes` the results of the agent's test writes to the disk and the server.
 
 use std::time::Duration;
 

@@ -3,12 +3,6 @@
 //! Rule: the old primary freezes commits until a target has caught up. After `freeze_limit`, it is re-elected under the
 //! new epoch. If it stops cooperating, the switchover becomes a failover. Invariant: in each case the elected node has
 //! every acknowledged write (I5 and I14 in docs/protocol.md).
-//!
-//! `deposed` is the old primary. A report is *fresh* unless its agent has gone silent, and *registered* if it comes
-//! from the data directory that is committed for its node. `facts` are the server's reported positions and settings.
-//!
-//! A *stall* is a failed disk or a hang that keeps a running server from working. An *obstacle* is a condition that
-//! would keep a node from opening as soon as it is elected.
 
 use std::time::Duration;
 

@@ -4,12 +4,6 @@
 //! replicas received; without them it could not be elected while the replicas still apply them. It drops the
 //! transactions that no replica received, which would be errant. If its binlog is the only remaining copy, it keeps
 //! everything.
-//!
-//! A data directory is *registered* once its incarnation is committed in Raft as its node's. `HISTORY_DOMAIN` is the
-//! GTID domain of replicated writes.
-//!
-//! A *term* is the range of sequence numbers that one primary may write; it is *open* until the next election sets its
-//! end. The `Revoked` proof consists of the positions of all ack set members after they were revoked.
 
 use std::time::Duration;
 

@@ -1,9 +1,4 @@
 //! Derives each node's role and condition, for status output and dashboards.
-//!
-//! A node's *facts* are the last polled state of its running server. A *stall* is a failed disk or a hung server. A
-//! replica is *outdated* if its server is older than the primary's and another replica can acknowledge.
-//!
-//! The *heartbeat* is a row to which the primary's agent periodically writes the time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

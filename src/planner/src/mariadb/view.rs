@@ -1,12 +1,4 @@
 //! The planner's inputs, and the derived values that several of its modules share.
-//!
-//! An agent's *silence* is the time since its last report. A *stream* is a replica's replication connection to the
-//! primary.
-//!
-//! A data directory is *registered* once its incarnation is committed in Raft for its node. A voter's *view* is its
-//! periodic report of its health and its connectivity to the agents.
-//!
-//! A report's `probes` are the results of the agent's test writes to the disk and the server.
 
 use std::time::Duration;
 

@@ -1,6 +1,4 @@
 //! Finds nodes whose addresses changed while a server was stopped, as those of all pods do after a power cut.
-//!
-//! A *line* is a node's entry in `CLUSTER NODES` or `nodes.conf`.
 
 use quorate_model::redis::{NodeLine, NodeTable, Observation, Observations, View};
 

@@ -3,9 +3,6 @@
 //! Inputs: a health report, the time since which each repair has been proposed, and the other supervisors' votes. Rule:
 //! a repair is due after a grace period that depends on its finding, and agreed once enough other supervisors propose
 //! the same steps. Invariant: neither a single poll nor a single supervisor's view triggers a repair.
-//!
-//! A *grace period* here is how long a finding must persist before it is repaired. `Grace` holds the periods that are
-//! part of the cluster's settings.
 
 use std::time::Duration;
 

@@ -3,11 +3,7 @@
 //! Inputs: only the committed record and the nodes' own replies. It shares no rule with the planner, so a defect there
 //! is refused here. Invariant: no automatic step breaks a rule listed in `Violation`.
 //!
-//! A `View` is one node's report on itself and on the other nodes. A `fix` job (`quorate redis fix`) permits failovers
-//! despite a pause or `repair: manual`.
-//!
-//! A replica is `excluded` if the record lists it as lagging or in maintenance mode. `approved` has the steps that were
-//! committed as permitted to lose data.
+//! A `quorate redis fix` job permits failovers despite a pause or `repair: manual`.
 
 use quorate_model::cluster::Record;
 use quorate_model::redis::{NodeId, Observations, Policy, Redis, Step, View};

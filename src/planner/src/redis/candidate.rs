@@ -5,8 +5,7 @@
 //! the lowest node ID breaks ties. Invariant: the chosen replica is not known to lag by more than `STALE_MAX_MS`, and
 //! no reachable, promotable replica with the same replication ID is ahead of it.
 //!
-//! A node's *view* is its reply to the poll. A replica is *complete* if it has synchronized since its start and is not
-//! in a full synchronization now.
+//! A replica is *complete* if it has synchronized since its start and is not in a full synchronization now.
 
 use std::cmp::Reverse;
 

@@ -4,8 +4,6 @@
 //! majority's connected component are set apart as non-members. Invariant: a node is not declared dead only because
 //! this observer cannot reach it; the other nodes must confirm that, unless its address is unknown or used by another
 //! node.
-//!
-//! A view is *partial* if the poll skipped that node's `CLUSTER NODES`, as it does for most nodes of a large cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;

@@ -1,6 +1,4 @@
 //! Plans a new cluster from empty nodes.
-//!
-//! A `View` is one node's report on itself and on the others, with a `NodeLine` for each line of its `CLUSTER NODES`.
 
 use std::collections::BTreeMap;
 

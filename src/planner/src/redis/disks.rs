@@ -1,8 +1,4 @@
 //! Rules for disks that are filling. A server with a full disk refuses writes, and exits when its `nodes.conf` grows.
-//!
-//! A disk is *filling* when its usage exceeds the warning threshold (`DiskSpace::is_filling`).
-//!
-//! A master *hands over* by a planned failover to one of its replicas.
 
 use super::cluster_view::ClusterView;
 use super::diagnosis::{Diagnosis, Remedy, Response};

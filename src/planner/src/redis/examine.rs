@@ -3,9 +3,6 @@
 //! Inputs: one poll, the configured number of servers and the policy. Rule: every check runs on the same cluster view,
 //! and findings are sorted by severity. Invariant: no repair is proposed if fewer than half of the nodes are reachable,
 //! two servers share a node ID, or the nodes form several clusters of which none has a majority.
-//!
-//! The *cluster view* combines the `views`, each the polled state of one reachable node. A node's `own_line` is its
-//! `myself` line of `CLUSTER NODES`.
 
 use quorate_model::redis::{HealthReport, Observations, Policy, RedisFinding, Shard};
 

@@ -3,9 +3,6 @@
 //! A master cannot distinguish a replica that died from one that replaced it, because both close the replication link.
 //! Inputs: a poll of the whole cluster, since the other nodes can. Invariant: the master stays fenced while any
 //! evidence suggests that it has been or is being replaced.
-//!
-//! A node's *view* is its reply to the poll, and its *own line* is its entry in its own `CLUSTER NODES`.
-//! `unacknowledged_s` has one entry for each replica that the master reports as online.
 
 use quorate_model::redis::{FailureFlag, NodeId, Observation, Observations};
 

@@ -6,9 +6,6 @@
 //! Inputs: a poll of the other nodes, and the server's `nodes.conf`. Rule: a former master starts only after an
 //! eligible replica has taken over; without one, it starts if it has its data. Invariant: an empty master never starts
 //! while a replica may have its keys.
-//!
-//! A node's *view* is its reply to the poll, so `views` has only the reachable nodes. A `NodeLine` is one line of
-//! `CLUSTER NODES` or `nodes.conf`. Here *frozen* means hung, and a *handover* is a coordinated failover.
 
 use std::collections::BTreeSet;
 

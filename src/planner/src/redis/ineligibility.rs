@@ -1,6 +1,4 @@
 //! The reasons that a dead master cannot be replaced. `candidate` decides which one applies.
-//!
-//! The *observer* is the supervisor or agent that polls the nodes.
 
 use quorate_model::redis::NodeId;
 

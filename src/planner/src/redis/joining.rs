@@ -1,6 +1,4 @@
 //! Plans the addition and removal of nodes.
-//!
-//! `Observations` are the results of one poll, by address. A *view* is the state that one reachable node reported.
 
 use quorate_model::redis::{NodeId, Observation, Observations, Role, SlotSet, Step};
 

@@ -3,8 +3,6 @@
 //! Inputs: one poll and the requested distribution. Rule: masters above their share give slots to those below it.
 //! Invariant: no migration is planned while a slot is open, the cluster has a critical finding other than a master
 //! refusing writes, or the target could refuse or lose the keys.
-//!
-//! A node's *view* is its reply to the poll, and its *own line* is its entry in its own `CLUSTER NODES`.
 
 use std::collections::BTreeMap;
 

@@ -3,9 +3,6 @@
 //! Rule: under `store`, wait for the data and bar the replicas from Redis's elections. Under `cache`, promote the most
 //! advanced replica, or else reassign the slots without their keys. Invariant: steps that lose data are proposed only
 //! under `cache`.
-//!
-//! A `View` is one node's report on itself and on the other nodes. A *stale* replica is known to lack writes and is
-//! ineligible for promotion.
 
 use quorate_model::redis::{NodeId, Observation, Policy, Shard, Step, View};
 

@@ -1,7 +1,4 @@
 //! Maintenance mode: the node hands its slots over, is never promoted, and is not replaced while it is away.
-//!
-//! A *view* is a reachable node's state at a poll, and a *line* is one entry of its `CLUSTER NODES`. `TakeOverLossy`
-//! promotes a replica that lacks data, and `Reassign` gives a dead shard's slots to another master without their keys.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,5 @@
 //! Derives the members of the committed map, the cluster topology that is stored in Raft, from a poll, and validates
 //! the map's addresses.
-//!
-//! A node's *view* is its state in the poll, and a *line* is one line of `CLUSTER NODES`.
 
 use quorate_model::redis::{Member, Members, NodeId, NodeLine, Observation, Role};
 

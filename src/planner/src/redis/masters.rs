@@ -3,9 +3,6 @@
 //! Rule: a dead master is replaced by its best eligible replica; without one, the shard is lost. A master that is
 //! unreachable but not known to be dead is waited for. A reachable master is checked for leftover `fail` flags and
 //! refused writes. Invariant: a takeover is proposed only if `is_dead` holds for the master.
-//!
-//! A node's *view* is its state in the poll. `lost::bar` excludes replicas from promotion, and `lost::unbar` readmits
-//! one.
 
 use quorate_model::redis::{FailureFlag, NodeId, Observation, Policy, Shard, Step};
 

@@ -3,12 +3,6 @@
 //! Rule: running members that have lost contact meet again, empty servers replace lost nodes, stale node IDs are
 //! forgotten, and idle masters become replicas of masters that have none. Invariant: a node that owns slots or is the
 //! target of an open migration is never forgotten here.
-//!
-//! A `View` is what one node reported in a poll. `own_line` is its entry in its own `CLUSTER NODES`, and `peer_reports`
-//! are its entries in those of the other reachable nodes. `declared` is the number of configured servers.
-//!
-//! A node is *dead* if it is down according to the other nodes' reports, or has lost its address, and is not merely
-//! unreachable from here.
 
 use quorate_model::redis::{NodeId, Role, Shard, Step, View};
 
@@ -18,6 +12,7 @@ use super::following::attach;
 use super::migrations::migrating_to;
 use super::problem::{MasterProblem, NodeProblem, Problem};
 
+/// Adds the findings about membership. `declared` is the number of configured servers.
 pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], declared: usize, findings: &mut Vec<Diagnosis>) {
     let members = cluster
         .views

@@ -5,8 +5,6 @@
 //! otherwise they are finished if source and target agree, and their keys return to the owner if not. Invariant: each
 //! slot gets at most one repair, and a migration whose unreachable target may have the only copy of keys is not
 //! cancelled.
-//!
-//! A node's *view* is its reply to the poll, and its *own line* is its entry in its own `CLUSTER NODES`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,9 +3,6 @@
 //!
 //! Rule: a replica is recorded as lagging when its lag exceeds `LAG_THRESHOLD`, and readmitted only when it is in sync with a
 //! reachable master and its measured lag is at most `CAUGHT_UP_MS`.
-//!
-//! A `View` is what one node reported in a poll. `Stalls` distinguishes a stalled server from a machine that is down.
-//! `RestartGrace` delays a takeover that may lose writes, so that the master's agent can decide first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

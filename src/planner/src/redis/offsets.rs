@@ -3,8 +3,6 @@
 //! A replica reports how long its link has been down, but not whether it was current before that. After its machine was
 //! suspended it lacks all writes of that period, yet reports its link as up or only just broken. Rule: compare its
 //! offset with the offsets that the master reported in recent polls. The result is a lower bound on the lag.
-//!
-//! A *view* is one node's `INFO` and `CLUSTER NODES`. The *observer* is the supervisor or agent that polls them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

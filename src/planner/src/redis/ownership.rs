@@ -3,9 +3,6 @@
 //! Rule: an unassigned slot goes to the master that has its keys, or else to the owner of the preceding slot, and only
 //! when all nodes are reachable. An owner claims again the slots that it dropped without the others learning of it. A
 //! master withdraws a claim on part of another's slots. The last two checks are skipped during a migration.
-//!
-//! A node's *view* is its own state and its `CLUSTER NODES` table. A partial view was built without that command, from
-//! other nodes' tables.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,4 @@
 //! Checks the placement of servers on machines, their agents, and their coverage setting.
-//!
-//! A shard `serves` if its master reports `cluster_state:ok`. Its `successor` is the replica that would take over if
-//! the master died now.
 
 use quorate_model::redis::{NodeId, Shard, Step};
 

@@ -4,10 +4,7 @@
 //! order, by `repair: manual` or a pause, by its grace period, by missing votes, and by a missing approval. Invariant:
 //! a step that loses data runs only after it is committed in the record.
 //!
-//! A *grace period* here is how long a finding must persist before it is repaired. A supervisor *votes* for a repair by
-//! proposing the same steps from its own poll. An *approval* is the commit of a step that loses data.
-//!
-//! A *fix* is an operator's job that makes every possible repair, and permits failovers despite a pause.
+//! A `quorate redis fix` job permits failovers despite a pause.
 
 use std::collections::BTreeSet;
 

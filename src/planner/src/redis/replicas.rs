@@ -3,9 +3,7 @@
 //! Rule: a replica that uses an outdated address is pointed at its master again. A master without a replica gets a
 //! spare one, but only from a shard that keeps another replica in sync.
 //!
-//! A *view* is one node's `INFO` and `CLUSTER NODES`; `peer_reports` are the other nodes' lines about a node.
-//!
-//! A replica is *stalled* if it has stopped acknowledging its master's stream, although the link may be reported as up.
+//! A replica counts as stalled once it stops acknowledging its master's stream, even if the link is reported as up.
 
 use quorate_model::redis::{NodeId, Observation, Shard, Step, View};
 

@@ -1,7 +1,5 @@
 //! Finds ACL users that exist on only some servers. Redis does not replicate users, and a restart drops those that are
 //! not in the server's files.
-//!
-//! A *view* is what one reachable server reported in a poll.
 
 use std::collections::BTreeSet;
 

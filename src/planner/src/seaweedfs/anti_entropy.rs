@@ -8,9 +8,6 @@
 //! Inputs: successive topologies and the completed steps. Rule: copies that are not known to have received the same
 //! writes are compared at once; others after they move, and whenever their counters keep differing. Invariant: a
 //! returning copy is not considered complete until it has been compared.
-//!
-//! A *comparison* (`Step::Reconcile`) also gives each copy the objects that it lacks. `Quarantine` unmounts a surplus
-//! copy, `Replace` recreates a torn one, and `Restore` rewrites corrupt objects from another copy.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -3,9 +3,6 @@
 //! Inputs: the planner's inputs, including the running steps, and the planned steps or `filer.conf` changes. Rule: each
 //! is checked against every [`Violation`]; running steps only count towards disk space. Invariant: no accepted step
 //! overwrites an intact copy, removes the last intact one, or quarantines a copy that the replication requires.
-//!
-//! To *quarantine* a copy is to remove it from service but keep its files. A volume is *unverified* if it has a corrupt
-//! copy whose location is unknown. A step's `holders` are all servers that have a copy of its volume.
 
 use std::collections::BTreeMap;
 

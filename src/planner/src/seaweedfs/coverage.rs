@@ -4,8 +4,6 @@
 //! slots for one on the others. The masters take up to 20 s to create a volume while they still list a hung server, so
 //! it is created in advance ([`plan_growth`]), or else without the masters ([`allocations`]). Invariant: neither takes the
 //! slots that are reserved for repairs.
-//!
-//! A `Placement` is a SeaweedFS replication setting, and `rules` gives the one for new data in each collection.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

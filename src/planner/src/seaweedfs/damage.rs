@@ -3,9 +3,6 @@
 //! Inputs: the topology with the damage that scrubs have found. Rule: SeaweedFS counts a torn copy, which blocks writes
 //! to its volume forever, so it is replaced from an intact one. Corrupt objects are rewritten in place. Invariant: a
 //! torn copy is removed only if a copy that is not torn exists.
-//!
-//! A *protected* server's copy may have objects that exist nowhere else. Anti-entropy is the comparison of a volume's
-//! copies.
 
 use quorate_model::seaweedfs::{Damage, Step, StorageFinding, Topology, VolumeId};
 

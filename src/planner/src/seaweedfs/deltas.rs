@@ -1,7 +1,4 @@
 //! Splits changes of the leader's volume inventory into commits that are too small to delay a failover.
-//!
-//! The *inventory* records where each volume was last seen. A *fence* is the time until which a volume whose copies
-//! moved takes no writes.
 
 use std::collections::BTreeSet;
 
@@ -23,11 +20,11 @@ const FENCE_SLACK_MS: u64 = 5000;
 pub struct VolumeFacts<'a> {
     /// The highest volume id.
     pub highest_id: VolumeId,
-    /// The write fences.
+    /// Until when each volume whose copies moved takes no writes.
     pub fences: &'a VolumeMap<UnixMillis>,
     /// Volumes with a corrupt copy.
     pub corrupt: &'a BTreeSet<VolumeId>,
-    /// The inventory.
+    /// The inventory: where each volume was last seen.
     pub volumes: &'a VolumeMap<LastSeen>,
 }
 

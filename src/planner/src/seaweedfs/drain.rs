@@ -3,7 +3,7 @@
 //! Inputs: the topology and the draining servers. Rule: each volume first gets an additional copy, which makes the one
 //! on the draining server surplus. Invariant: draining never takes a volume below its required copies.
 //!
-//! A server's `shards` are its parts of erasure-coded volumes. A server that has any cannot be drained.
+//! A server that has shards of erasure-coded volumes cannot be drained.
 
 use std::collections::BTreeSet;
 

@@ -4,8 +4,8 @@
 //! another leads, and another member after three missed probes. Invariant: at most half of the members of one kind
 //! count as hung.
 //!
-//! A *member* is one of those servers. The probe of a volume server or filer connects to its gRPC port and closes the
-//! sending half; it is missed if the process does not react in time.
+//! The probe of a volume server or filer connects to its gRPC port and closes the sending half; it is missed if the
+//! process does not react in time.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -5,8 +5,7 @@
 //! copies a bucket's current replication into each lifecycle rule, where it is removed so that the rule inherits.
 //! Invariant: unless its policy was edited, an existing rule gains copies only while the servers are stable.
 //!
-//! A *policy* sets the target and minimum number of copies for a bucket or directory. `base_replication` is the
-//! replication that applies without Quorate. The servers are *stable* if none has joined or left recently.
+//! The servers are *stable* if none has joined or left recently.
 
 use std::collections::BTreeSet;
 

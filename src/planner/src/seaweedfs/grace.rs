@@ -3,9 +3,6 @@
 //! Inputs: each poll's repair steps and responsive servers. Rule: each volume's timer starts when a copy is first
 //! planned, and runs until the volume is fully replicated. A copy that never existed waits at most ten seconds, since
 //! no server can bring it back.
-//!
-//! A *step* is one repair operation on one volume. `Replace` recreates a torn copy on its own server, `Reconcile` gives
-//! each copy the objects that it lacks, and `Restore` rewrites corrupt objects from another copy.
 
 use std::time::Duration;
 

@@ -7,9 +7,6 @@
 //! well.
 //!
 //! Invariant: this supervisor's own pings are never enough to fence a server or to count it as lost.
-//!
-//! The masters assign no writes to a *fenced* volume. `stale` holds the volumes for which servers may still have cached
-//! the former locations of the copies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -47,6 +44,7 @@ pub struct HangDetector {
     fenced: BTreeSet<String>,
     /// Servers below their minimum free space.
     exhausted: BTreeSet<String>,
+    /// Volumes for which servers may still have cached the former locations of the copies.
     stale: StaleLocations,
     /// When a server was last seen to hang.
     last_hang_at: Option<Moment>,

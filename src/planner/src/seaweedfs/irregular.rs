@@ -3,8 +3,6 @@
 //! Inputs: the topology. Rule: copies that disagree on their replication get the highest one, and copies that share a
 //! failure domain are spread out. Invariant: no step is planned for a volume whose id two buckets share, or that is
 //! being erasure-coded.
-//!
-//! To *quarantine* a copy is to unmount it and keep its files.
 
 use std::collections::BTreeSet;
 

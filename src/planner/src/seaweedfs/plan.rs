@@ -4,9 +4,6 @@
 //! then repairs by severity, then periodic (`routine`) comparisons. A step is due unless a [`WaitReason`] applies.
 //! Invariant: no step is due for a volume that has a running one, no copy of an unverified volume is removed, and the
 //! due copies fit on their targets' disks.
-//!
-//! A *comparison* (`Step::Reconcile`) gives each copy of a volume the objects that it lacks. `Step::Restore` rewrites a
-//! copy's corrupt objects from the other copies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -3,12 +3,6 @@
 //! Inputs: the topology and the policies. Rule: SeaweedFS refuses writes that cannot get all copies of their bucket's
 //! filer rule, so that rule follows the available servers: down while some are missing, and up when they return.
 //! Invariant: a rule stays between the policy's minimum and target, and existing volumes are never lowered.
-//!
-//! A *policy* gives a bucket a target and a minimum number of copies, and a `Placement` is a SeaweedFS replication
-//! setting, such as `010`. An `Irregular` volume has a problem other than its number of copies, such as a duplicate id.
-//!
-//! A collection `inherits` if the default policy applies to it. `base_replication` is SeaweedFS's configured
-//! replication.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

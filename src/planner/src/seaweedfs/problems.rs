@@ -2,9 +2,6 @@
 //!
 //! `text` turns a problem into a [`Finding`]. `FindingCode` names are fixed by the public interface. Each means the
 //! problem that `classify` maps to it.
-//!
-//! A *policy* sets the target and minimum number of copies for a bucket or directory. A *draining* volume server is one
-//! whose volumes are being moved to others.
 
 use std::collections::BTreeSet;
 

@@ -1,9 +1,4 @@
 //! The reasons for refusing an operator's request, and the warnings that accompany an accepted one.
-//!
-//! A *policy* sets the target and minimum number of copies for a bucket or directory. To *drain* a volume server is to
-//! move its copies to other servers.
-//!
-//! A server's *shards* are its parts of erasure-coded volumes.
 
 use quorate_model::seaweedfs::{FailureDomain, Placement, VolumeId};
 

@@ -4,9 +4,6 @@
 //! read-only one may be torn, so both get a *tail check*, which compares the ends of the data and index files. Flipped
 //! bits show only when an object is read, so all objects are read once a week. Invariant: a failed check never clears
 //! known damage.
-//!
-//! `Step::Restore` rewrites a copy's corrupt objects from other copies, and `Step::Replace` recreates a torn copy.
-//! `Step::Quarantine` takes a surplus copy out of service and keeps its files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,7 +1,5 @@
 //! Findings about servers: volume servers that hang, are gone or are full, and failures of masters, filers and
 //! gateways.
-//!
-//! A disk's `reserve` is the free space below which its server makes all its volumes read-only.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,11 +2,6 @@
 //!
 //! It must be healthy, registered, streaming steadily from the primary, free of errant transactions and nearly caught
 //! up.
-//!
-//! A replica is *registered* if it reports the incarnation that is committed in Raft for its node. `server_facts` is
-//! the last polled state of a running server.
-//!
-//! It is `outdated` if its server is older than the primary's and another replica can acknowledge.
 
 use std::collections::BTreeMap;
 

@@ -3,9 +3,6 @@
 //! Rule: commits first wait for an acknowledgement again, then a replica receives the primary's whole binlog, and then
 //! it joins. Invariant: the first member has every write that was committed unprotected, so its position is valid proof
 //! in a failover (I5 in docs/protocol.md).
-//!
-//! `protection_index` is the Raft log index of the last change of protection, and `order_index` that of the last order
-//! that an agent accepted. A node's *facts* are the last polled state of its server.
 
 use quorate_model::mariadb::Evidence;
 use quorate_model::{Change, NodeId};

@@ -1,8 +1,4 @@
 //! Audits the plan's changes: the committed state and the reports must justify each one.
-//!
-//! A node is *registered* by committing the incarnation of its data directory. The *admitted* routers are those that
-//! the agents' proxies accept; removing one *narrows* that set. A router *confirms* an epoch once it has closed its
-//! connections of lower epochs.
 
 use std::collections::BTreeMap;
 

@@ -1,9 +1,4 @@
 //! What the audit can find wrong with a plan: one variant for each check.
-//!
-//! A *safety proof* shows from node positions that a candidate has every acknowledged write. The *required position* is
-//! the one that a primary must hold, as committed at its election. A node's *registered* data directory is the one
-//! whose incarnation is committed in Raft. The *admitted* routers are those that an agent's proxy accepts; to *narrow*
-//! them is to remove routers from that set.
 
 use quorate_model::mariadb::{Admission, GtidSet, Phase};
 use quorate_model::{Cause, Epoch, NodeId};

@@ -1,6 +1,4 @@
 //! Audits the orders, the lease and the route table: they must match the committed state.
-//!
-//! `deposed` is the previous primary. `routers` is the set of routers that an agent's proxy may accept.
 
 use quorate_model::NodeId;
 use quorate_model::mariadb::{Phase, Progress, Task};

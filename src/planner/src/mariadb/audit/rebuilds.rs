@@ -1,11 +1,5 @@
 //! Audits rebuilds: a directory is replaced only after a commit, and only if no safety proof depends on it. The planner
 //! never selects a healthy one.
-//!
-//! A data directory is *registered* if its incarnation is the one committed for its node. A node's *facts* are the last
-//! polled state of its running server.
-//!
-//! A rebuild is *automatic* if its requester is `PLANNER`. `deposed` is the previous primary, until the current epoch
-//! opens.
 
 use std::time::Duration;
 

@@ -2,12 +2,6 @@
 //!
 //! Invariant: the elected node has every acknowledged write, unless an operator accepted the loss (I4, I5 and I14 in
 //! docs/protocol.md). `required` is the GTID position that a primary must hold, as committed at its election.
-//!
-//! A data directory is *registered* if its incarnation is the one committed for its node. `deposed` is the previous
-//! primary, `operation` is what began the current epoch, and *facts* are the last polled state of a running server.
-//! `Progress::Stuck` means that an agent cannot carry out its order.
-//!
-//! A *term* is the timeline's entry for one primary. `in_pause` means that the epoch began during a pause.
 
 use quorate_model::mariadb::{AgentReport, GtidSet, Progress, ProxyState, ServerFacts, ServerState};
 use quorate_model::{Cause, Change, NodeId};

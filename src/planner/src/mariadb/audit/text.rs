@@ -2,10 +2,6 @@
 //!
 //! In these messages, "agreed" means committed to Raft, "the gate" is the boot gate, and "a barrier" is the primary's
 //! binlog position, which a remaining ack set member must reach before another leaves.
-//!
-//! A data directory is *registered* once its incarnation is committed to Raft. A router *confirms* an epoch by
-//! reporting that it has no connection of an earlier one. Agents *admit* a set of routers as clients, and to *narrow*
-//! that set is to remove routers from it.
 
 use std::fmt;
 

@@ -1,7 +1,4 @@
 //! Why the ack set changes, or cannot change.
-//!
-//! A `Stall` is why a running server cannot work: its disk is blocked or faulty, or the server hangs. A node is
-//! *silent* while its agent does not report. Its *stream* is its replication connection to the primary.
 
 use std::time::Duration;
 

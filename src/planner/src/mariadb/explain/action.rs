@@ -1,7 +1,4 @@
 //! The actions that a plan can defer.
-//!
-//! `Registration` commits a data directory's incarnation to Raft. `RouterRemoval` drops absent routers from those that
-//! agents accept; its `Admission` is what remains. A *silent* node or router sends no reports.
 
 use std::time::Duration;
 
@@ -36,6 +33,7 @@ pub(crate) enum Action<'a> {
     ReplicationFrom(&'a NodeId),
     Rejoin(&'a NodeId),
     Registration(&'a Incarnation, &'a NodeId),
+    /// Stops admitting silent routers. The field is the set that remains.
     RouterRemoval(&'a Admission),
     HandoverOnStop(&'a NodeId),
     HandoverDespiteSilentRouter(&'a NodeId),

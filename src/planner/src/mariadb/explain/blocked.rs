@@ -1,7 +1,4 @@
 //! Why writes are blocked.
-//!
-//! A node is *silent* while its agent does not report. A `Stall` is a failed disk or a hung server, and a *member* is a
-//! replica in the ack set. `LogBehind` and `LogEmpty` refer to this supervisor's Raft log.
 
 use std::time::Duration;
 
@@ -42,6 +39,7 @@ pub(crate) enum Blocker<'a> {
         member: &'a NodeId,
     },
     LogBehind(LogBehind<'a>),
+    /// This supervisor's Raft log is empty.
     LogEmpty(&'a SupervisorId),
     NoQuorum(&'a SupervisorId, Vec<&'a NodeId>),
 }

@@ -1,10 +1,4 @@
 //! Why an epoch cannot begin, or a node cannot be elected.
-//!
-//! A data directory is *registered* once its incarnation is committed in Raft. A *member* is a node of the ack set.
-//! `min_position` is what a candidate must have received to hold every acknowledged write. *Consent* is an operator's
-//! acceptance that a lost node's writes are given up.
-//!
-//! *Forming* is the phase before the first epoch. A node is *silent* while its agent does not report.
 
 use std::time::Duration;
 
@@ -63,6 +57,7 @@ pub(crate) enum UnknownPosition<'a> {
 /// A condition that is still missing for a proof that a candidate has every acknowledged write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MissingProof<'a> {
+    /// The node's final position, or an operator's consent to losing the writes that only it had.
     PositionOrConsent(&'a NodeId, UnknownPosition<'a>),
     Seed(SeedProblem<'a>),
     MemberPosition(UnknownPosition<'a>),
@@ -74,7 +69,7 @@ pub(crate) enum MissingProof<'a> {
     DataNotAdopted(&'a NodeId),
 }
 
-/// Why a node may not be elected.
+/// Why a node may not be elected. `min_position` is what it must have received to have every acknowledged write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Unelectable<'a> {
     Silent(&'a NodeId, Duration),

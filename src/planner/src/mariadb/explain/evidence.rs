@@ -1,10 +1,4 @@
 //! The observations and causes that are recorded in the Raft log.
-//!
-//! A *stream* is a replica's replication connection. A router *confirms* an epoch by reporting that it has no
-//! connection of an earlier one left.
-//!
-//! `BoundedReadFence` means that the policy does not wait for readers of the old primary. The `bound` of an aborted
-//! switchover is the position with which the old primary stays primary.
 
 use std::time::Duration;
 
@@ -74,6 +68,7 @@ pub(crate) enum EpochFact<'a> {
     EpochRowAcknowledged(Gtid),
     NoOldPrimary,
     SamePrimary,
+    /// The policy does not wait for readers of the old primary.
     BoundedReadFence,
     Fenced(Epoch),
     RoutersConfirmed(Epoch),
@@ -90,6 +85,7 @@ pub(crate) enum EpochFact<'a> {
     SwitchoverAborted {
         why: AbortCause<'a>,
         epoch: Epoch,
+        /// The position with which the old primary stays primary.
         bound: &'a GtidSet,
     },
     PrimaryInMaintenance {

@@ -1,11 +1,4 @@
 //! The expected outcome of a failover.
-//!
-//! An *acknowledger* is a replica that would acknowledge the successor's commits, and a *member* is a node in the ack
-//! set. To *open* is to begin serving clients as the primary. A *safety proof* shows that a candidate has every
-//! acknowledged write.
-//!
-//! An `Obstacle` keeps a node from opening as soon as it is elected, and a `Stall` is a failed disk or a hang.
-//! `backlog` counts the transactions that the successor must apply first, and `applying` estimates the time for them.
 
 use std::time::Duration;
 

@@ -1,6 +1,4 @@
 //! The faults and conditions of a single node.
-//!
-//! A `Series` is a MariaDB major version, such as 10.11.
 
 use std::time::Duration;
 

@@ -1,7 +1,4 @@
 //! The reasons for the changes and orders of a plan.
-//!
-//! A data directory is *registered* once its incarnation is committed in Raft as its node's. An `Admission` is the set
-//! of routers whose connections the agents accept: those listed, or any with a certificate for the cluster.
 
 use quorate_model::mariadb::{Admission, Evidence, Gtid, GtidSet, Rebuild};
 use quorate_model::{Cause, Epoch, Incarnation, NodeId};

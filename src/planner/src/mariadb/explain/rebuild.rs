@@ -1,10 +1,4 @@
 //! Why a node is rebuilt, and what a rebuild waits for.
-//!
-//! A data directory is *registered* if its incarnation is the one committed in Raft for its node. A *foreign seed* is
-//! data that was adopted after the cluster started.
-//!
-//! `SeedHolder` waits for a node that has the seed, and `AnotherMember` for another healthy ack set member.
-//! `ManualPolicy` is the setting `rebuild: manual`.
 
 use std::time::Duration;
 
@@ -39,18 +33,22 @@ pub(crate) enum CancelCause {
 /// The condition that defers a rebuild.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum RebuildWait<'a> {
+    /// No node that has the seed is available.
     SeedHolder,
     Resume,
     RegisteredDirectory,
     SameVersion(VersionConflict<'a>),
     MaintenanceOrOperator(&'a NodeId),
+    /// The node has data that was adopted after the cluster started, and so is outside the timeline.
     ForeignSeed(&'a NodeId),
+    /// The setting `rebuild: manual`.
     ManualPolicy(&'a NodeId),
     CancelledByOperator(&'a NodeId),
     Backoff(&'a NodeId),
     GracePeriod,
     OtherRebuild(&'a NodeId),
     Source(Vec<IneligibleSource<'a>>),
+    /// The ack set needs another healthy member first.
     AnotherMember(&'a NodeId),
     Maintenance,
 }

@@ -1,6 +1,4 @@
 //! The operator's next step while writes are blocked.
-//!
-//! A *member* is a member of the ack set. A rebuild is *optional* if an operator requested it without `--accept-loss`.
 
 use quorate_model::{Finding, NodeId};
 
@@ -70,7 +68,7 @@ pub(crate) enum Remedy<'a> {
     CheckForPartition(Option<Box<Self>>),
     /// The agent's finding has the remedy.
     FromFinding(&'a Finding),
-    // The only replica that receives was about to leave the ack set. The supervisors must let it acknowledge again.
+    /// The only replica that receives was about to leave the ack set. The supervisors must let it acknowledge again.
     AwaitReadmission,
     FindBlockingLock {
         primary: &'a NodeId,

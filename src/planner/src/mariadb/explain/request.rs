@@ -1,8 +1,4 @@
 //! The answers to an operator's request.
-//!
-//! A *silent* node's agent has not reported recently. A `Stall` is a blocked or faulty disk, or a hung server. An
-//! `Obstacle` keeps a node from accepting writes as soon as it is elected. To *open* is to begin serving clients as the
-//! primary.
 
 use std::time::Duration;
 

@@ -3,10 +3,6 @@
 //! A *safety proof* shows that an election loses no acknowledged write, and a `ProofDependency` is a reason why it may
 //! still need a node's old directory. A router is *admitted* while agents accept its connections. To *join* is to enter
 //! the ack set.
-//!
-//! An *acknowledger* is a replica that can acknowledge the new primary's commits, and a *member* is one in the ack set.
-//! A `Stall` is a failed disk or a hung server, and an `Obstacle` keeps a node from opening as soon as it is elected.
-//! `StaleLog` means that a node has promised an epoch which the Raft log has not reached.
 
 use std::time::Duration;
 
@@ -24,6 +20,7 @@ use super::request::Refusal;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Wait<'a> {
     Declaration,
+    /// A node has promised an epoch that the Raft log has not reached.
     StaleLog {
         promised: Epoch,
         node: &'a NodeId,

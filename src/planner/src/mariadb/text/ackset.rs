@@ -1,7 +1,4 @@
 //! The text of the types in `explain::ackset`.
-//!
-//! A node's data directory is *registered* once its incarnation is committed in Raft. A *stream* is a replica's
-//! replication connection.
 
 use std::fmt::{self, Display, Formatter};
 

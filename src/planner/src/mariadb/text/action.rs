@@ -1,7 +1,4 @@
 //! The text of the types in `explain::action`.
-//!
-//! A node's data directory is *registered* once its incarnation is committed in Raft. A router is *admitted* once the
-//! supervisors allow it to connect through the agents.
 
 use std::fmt::{self, Display, Formatter};
 

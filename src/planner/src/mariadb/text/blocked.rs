@@ -1,7 +1,4 @@
 //! The text of the types in `explain::blocked`.
-//!
-//! A primary is *open* once it serves clients, and a node is *silent* while its agent does not report. A *member* is a
-//! replica in the ack set. To *receive* is to get the primary's binlog stream.
 
 use std::fmt::{self, Display, Formatter};
 

@@ -1,9 +1,4 @@
 //! The text of the types in `explain::election`.
-//!
-//! A data directory is *registered* once its incarnation is committed in Raft. A *member* is a node of the ack set.
-//! `min_position` is what a candidate must have received to hold every acknowledged write.
-//!
-//! A *proof* shows that an election loses no acknowledged write.
 
 use std::fmt::{self, Display, Formatter};
 

@@ -1,7 +1,4 @@
 //! The text of the types in `explain::evidence`.
-//!
-//! A *stream* is a replica's replication connection. A *bounded* read fence does not wait for the old primary's
-//! readers.
 
 use std::fmt::{self, Display, Formatter};
 

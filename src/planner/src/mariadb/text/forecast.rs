@@ -1,10 +1,4 @@
 //! The text of the types in `explain::forecast`.
-//!
-//! A *forecast* is the expected outcome of losing the primary's machine now. An *acknowledger* is a replica that would
-//! send the next primary its semi-sync acknowledgements, and a *member* belongs to the ack set.
-//!
-//! `backlog` counts the transactions that the successor must apply first, and `applying` is the estimated time for
-//! that.
 
 use std::fmt::{self, Display, Formatter};
 

@@ -1,7 +1,4 @@
 //! The text of the types in `explain::node`.
-//!
-//! An `Obstacle` keeps a node from opening for writes as soon as it is elected. A *series* is a MariaDB major version,
-//! such as 10.11, and a *copy* is the transfer of a data directory in a rebuild.
 
 use std::fmt::{self, Display, Formatter};
 

@@ -1,7 +1,4 @@
 //! The text of the types in `explain::reason`.
-//!
-//! A data directory is *registered* once its incarnation and `server_id` are committed. Agents accept connections only
-//! from *admitted* routers. A router *confirms* an epoch by reporting that it has no connection of an earlier one.
 
 use std::fmt::{self, Display, Formatter};
 

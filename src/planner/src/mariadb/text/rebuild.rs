@@ -1,7 +1,4 @@
 //! The text of the types in `explain::rebuild`.
-//!
-//! A data directory is *registered* once its incarnation is committed in Raft as its node's. A `ProofDependency` is a
-//! reason why the proof that a failover loses no write may still need a node's old directory.
 
 use std::fmt::{self, Display, Formatter};
 

@@ -1,7 +1,4 @@
 //! The text of the types in `explain::remedy`.
-//!
-//! The *forecast* predicts the outcome of a failover if the primary were lost now. An *acknowledger* is a replica that
-//! can acknowledge commits, and a replica is *readmitted* when the primary's agent accepts its acknowledgements again.
 
 use std::fmt::{self, Display, Formatter};
 

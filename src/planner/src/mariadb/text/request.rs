@@ -1,9 +1,4 @@
 //! The text of the types in `explain::request`.
-//!
-//! A data directory is *registered* if its incarnation is the one committed for its node.
-//!
-//! The *log format* is the version of the commands in the Raft log. A *standalone source* is a node that can become
-//! primary alone, and then be copied for a rebuild.
 
 use std::fmt::{self, Display, Formatter};
 

@@ -1,9 +1,4 @@
 //! The text of the types in `explain::wait`.
-//!
-//! A router is *admitted* while agents accept its connections. A *safety proof* shows that an election loses no
-//! acknowledged write.
-//!
-//! A node is *declared* if the cluster's declaration lists it. A *member* is a replica in the ack set.
 
 use std::fmt::{self, Display, Formatter};
 

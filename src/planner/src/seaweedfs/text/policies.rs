@@ -1,6 +1,4 @@
 //! The text of findings about policies, and of changes to `filer.conf`.
-//!
-//! A *policy* sets the target and the minimum number of copies for a bucket's data.
 
 use quorate_model::Finding;
 use quorate_model::seaweedfs::{PolicyEdit, RuleChanges, collection_label};

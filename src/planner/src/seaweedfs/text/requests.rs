@@ -1,7 +1,4 @@
 //! The text of replies to operators' requests: refusals, forecasts and their warnings.
-//!
-//! A *policy* sets the target and the minimum number of copies for a bucket or directory. A *forecast* is the predicted
-//! effect of editing one.
 
 use crate::seaweedfs::forecast::Forecast;
 use crate::seaweedfs::refusal::{Caveat, Refusal, Rejection};

@@ -1,7 +1,4 @@
 //! The text of findings about volumes.
-//!
-//! A *policy* sets the target number of copies for a bucket or directory. A server is *draining* while its copies are
-//! being moved to other servers.
 
 use std::collections::BTreeSet;
 
