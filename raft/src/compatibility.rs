@@ -5,8 +5,6 @@
 //! field. The node still stores and replicates it, but applies nothing from there on, takes no snapshot, never leads,
 //! and reports the entry. Invariant: no entry is skipped or partly applied, which would make the state machines
 //! diverge.
-//!
-//! `Tier` is the replicated state that a snapshot contains.
 
 use std::fmt;
 

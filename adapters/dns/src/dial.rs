@@ -1,6 +1,4 @@
 //! TCP connections to `host:port`.
-//!
-//! `Freshness` selects whether the host's last good addresses are used at once, or after a short wait for a lookup.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

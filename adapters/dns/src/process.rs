@@ -1,7 +1,5 @@
 //! The public entry points. The cache is process-wide, like the system resolver behind it, so all engines and runtimes
 //! share it.
-//!
-//! `Freshness` selects whether a caller gets the last good address at once, or first waits briefly for a new lookup.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -3,8 +3,7 @@
 //! `getaddrinfo` cannot be cancelled and blocks for ten seconds or more in an outage. It runs on detached threads, because on Tokio's
 //! blocking pool it would delay file IO and shutdown.
 //!
-//! `Freshness` selects whether a caller uses the last good addresses at once, or first waits for a running lookup. A
-//! name is *deleted* if DNS answers that it has no address.
+//! A name is *deleted* if DNS answers that it has no address.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;

@@ -1,8 +1,6 @@
 //! Diagnoses a slow applier for the operator: a lock, a table without a key, or one long statement.
 //!
 //! It reads only the process list, the lock lists and the keys of one table.
-//!
-//! A *probe* is the agent's periodic test write.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Renders the server's configuration file: the required settings (the *contract*), the boot gate and the tuning.
+//! Renders the server's configuration file: the contract, the boot gate and the tuning.
 //!
 //! The file is the whole configuration (`--defaults-file`). The operator's file is included *before* the generated
 //! options, so that it can tune the server but not weaken the contract.

@@ -21,8 +21,6 @@
 //! Three rules apply throughout. Every call has a timeout. A statement that times out is abandoned but never killed, because
 //! killing a commit that is waiting for an acknowledgement completes it. A server that may have waiting commits is stopped only
 //! by SIGKILL (I13 in docs/protocol.md).
-//!
-//! `attach` makes the server a replica of a source, and `drain` waits until it has applied a position.
 
 pub mod accounts;
 pub mod act;

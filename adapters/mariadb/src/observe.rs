@@ -5,9 +5,6 @@
 //!
 //! Invariant: a position is returned only after the relay logs that hold it are synced and the local GTID domain is
 //! checked.
-//!
-//! `local_log` checks the binlog's transactions in the local GTID domain, and stores any divergence in the data
-//! directory.
 
 use std::io;
 use std::time::Duration;

@@ -1,8 +1,7 @@
 //! Executes repair steps on the nodes.
 //!
 //! A step is planned from an earlier poll of all nodes, so steps that change ownership check their preconditions again
-//! at the servers and fail with `StepError::Changed` if those no longer hold. A node's *view* is its state in that
-//! poll, and `own_line` is its `myself` line of `CLUSTER NODES`.
+//! at the servers and fail with `StepError::Changed` if those no longer hold.
 
 use std::net::IpAddr;
 

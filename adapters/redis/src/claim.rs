@@ -1,5 +1,4 @@
-//! Repair steps that change slot ownership without moving keys. A node's *view* is its state in the poll that the step
-//! was planned on.
+//! Repair steps that change slot ownership without moving keys.
 
 use quorate_model::redis::{NodeId, Observation, Observations, SlotSet, View};
 use redis::cmd;

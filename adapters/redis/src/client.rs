@@ -1,6 +1,4 @@
 //! Connections to single nodes.
-//!
-//! `Conflicts` counts the keys that repairs found on two nodes with different values.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;

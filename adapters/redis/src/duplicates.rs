@@ -1,8 +1,7 @@
-//! Removes duplicates of keys that were in flight when their source or target died. Both shards have such a key, and
-//! the target's copy would reappear after a deletion.
+//! Removes duplicates of keys that were being migrated when their source or target died. Both shards have such a key,
+//! and the target's copy would reappear after a deletion.
 //!
-//! *In flight* means being moved by a slot migration. If the two values differ, the source's wins, and the target's
-//! *losing* value is first saved on the target under another name.
+//! If the two values differ, the source's wins, and the target's is first saved on the target under another name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,6 +1,4 @@
 //! The errors of this crate.
-//!
-//! A *step* is one planned action on the nodes, such as a takeover or a slot migration.
 
 use std::path::{Path, PathBuf};
 

@@ -1,5 +1,4 @@
-//! Bulk access to keys, functions and ACL users, for backups and restores. A *scratch server* is a temporary local
-//! Redis that loads a backup's RDB file.
+//! Bulk access to keys, functions and ACL users, for backups and restores.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;

@@ -4,10 +4,8 @@
 //! executes one step. This crate has no policy: the planner interprets the observations. The client library's cluster
 //! mode is not used, because it would follow redirections and hide which node sent a reply.
 //!
-//! A *step* is one action of a repair. `bar` excludes a replica from promotion, `claim` changes slot ownership without
-//! moving keys, `orphans` finds stranded keys, and `uncoded` identifies `ERR` replies by their text. A `Backup` is the
-//! copy of a key during its migration, and a `Checkpoint` is an agent's saved observation of a master. `Application` is
-//! a client of a router, with which the lab shows the effect of a failover.
+//! `bar` excludes a replica from promotion, `claim` changes slot ownership without moving keys, `orphans` finds
+//! stranded keys, and `uncoded` identifies `ERR` replies by their text.
 
 mod account;
 mod act;

@@ -10,9 +10,6 @@
 //!
 //! Invariants: only one migration runs in a cluster at a time. If the target has a replica in sync, a slot changes its
 //! owner only after that replica has the migrated keys.
-//!
-//! A *rollback* returns the keys and slots of an open migration to the source. The `winner` is the side whose value is
-//! kept when both have a key. A node's *view* is its state in the poll that the migration was planned on.
 
 mod capacity;
 mod durability;

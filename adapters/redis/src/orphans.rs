@@ -1,6 +1,4 @@
 //! Finds keys on a master that does not own their slot. Redis reveals them only when queried slot by slot.
-//!
-//! A node's *view* is its state in a poll, and `own_line` is its `myself` line of `CLUSTER NODES`.
 
 use std::collections::BTreeMap;
 

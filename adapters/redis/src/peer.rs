@@ -1,7 +1,4 @@
 //! A persistent connection to one node.
-//!
-//! A `TrackedConnection` that is dropped after a request timed out or was cancelled is kept for reuse, unless
-//! `forbid_reuse` was called.
 
 pub(crate) mod acl;
 pub(crate) mod sync;

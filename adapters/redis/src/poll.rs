@@ -1,8 +1,4 @@
-//! Polls every node of a cluster. The result for a reachable node is its *view*: its own state and its `CLUSTER NODES`,
-//! in which `own_line` is the `myself` line. A *partial* view takes those lines from other, sampled nodes instead.
-//!
-//! A *migrator* is a connection that is migrating slots to or from a node. A `WatchedConnection` signals when it is
-//! closed, and a `TrackedConnection` is kept for reuse if its request times out.
+//! Polls every node of a cluster. The result for a reachable node is its view.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;

@@ -1,4 +1,4 @@
-//! Builds a node's *view*, its own state and its node table, from its replies to a poll.
+//! Builds a node's view from its replies to a poll.
 //!
 //! `CLUSTER NODES` has a line for every node, so the lists of a thousand nodes total over 100 MB. In a large cluster it
 //! is requested only from a sample of the nodes, which changes with each poll, and from every node that they disagree

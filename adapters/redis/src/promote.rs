@@ -4,8 +4,6 @@
 //! transaction takes over and applies the slots and migration flags that the replica
 //! [inherits](quorate_model::redis::inherit). Invariant: of concurrent promotions among a shard's reachable replicas at
 //! most one proceeds, and the new master does not claim slots that a reachable master reports as having moved away.
-//!
-//! A node's *view* is its state in the last poll, and `own_line` is its `myself` line of `CLUSTER NODES`.
 
 use futures_util::future::join_all;
 use quorate_model::redis::{Inheritance, NodeId, NodeLine, NodeTable, Observations, inherit};

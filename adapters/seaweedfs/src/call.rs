@@ -1,7 +1,4 @@
 //! Calls over gRPC, without generated code.
-//!
-//! `Pool` caches one connection per server, and drops one whose calls have gone unanswered for too long
-//! (`record_wait`). It also knows which volume servers are marked as *hung*, that is, unresponsive.
 
 use std::time::Duration;
 

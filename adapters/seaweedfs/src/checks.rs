@@ -1,8 +1,4 @@
 //! Checks the copies of volumes against each other, against the topology, and for damage.
-//!
-//! `Replicas` is a handle for the copies of one volume. A *page* is the state of one batch of objects in every copy.
-//!
-//! A copy is *unlinked* if it is still mounted but has lost its files.
 
 use futures_util::StreamExt as _;
 use futures_util::future::ready;

@@ -4,8 +4,7 @@
 //! at most one page, with its state in every copy, and the rules of `quorate_model::seaweedfs` judge it as they would
 //! in the whole index.
 //!
-//! The indexes are read one *window* at a time: a bounded number of entries, those with the highest ids not yet
-//! compared. A copy's `last_shared` is the highest id that is live both in it and in another copy.
+//! The indexes are read one window at a time.
 
 use quorate_model::seaweedfs::{CopyIndexes, ObjectId};
 

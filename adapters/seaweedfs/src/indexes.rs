@@ -1,7 +1,6 @@
 //! Reads the indexes of a volume's copies, within a memory budget that all repairs and scrubs of a cluster share.
 //!
-//! One read keeps only a *window* of an index: a bounded number of entries, those with the highest wanted object ids.
-//! `holders` are the servers that have a copy.
+//! One read keeps only a window of an index: a bounded number of entries, those with the highest wanted object ids.
 
 use std::collections::BTreeSet;
 use std::hash::RandomState;

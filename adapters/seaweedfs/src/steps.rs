@@ -4,11 +4,6 @@
 //! the step succeeds. A surplus copy is unmounted only after it was marked read-only and the others were found to have
 //! all its needed objects. Quarantined files are remounted where possible, and overwritten only after the source has
 //! been scrubbed. Invariant: a failed step leaves no needed copy out of use.
-//!
-//! A *quarantined* copy is unmounted, but its files stay on the server. An *unlinked* copy is still mounted, but has
-//! lost its files.
-//!
-//! `Replicas` is a handle for the copies of one volume. A `revision` is a copy's compaction revision.
 
 use std::time::Duration;
 

@@ -1,7 +1,4 @@
 //! Verifies that the files of an unmounted copy are redundant, without mounting it.
-//!
-//! `Replicas` is a handle for the copies of one volume. `transfers` are the objects that the other copies need before a
-//! surplus copy can be removed.
 
 use quorate_model::seaweedfs::{CopyIndexes, Topology, VolumeId, Writability, surplus_copy};
 

@@ -1,6 +1,5 @@
-//! Keeps the entries with the highest ids from a stream of any length. A large index is read once for each such window.
-//!
-//! The *index* is a volume's `.idx` file, whose entries locate or delete objects.
+//! Keeps the entries with the highest ids from a stream of any length. A volume's large `.idx` file is read once for
+//! each such window.
 
 use quorate_model::seaweedfs::ObjectId;
 

@@ -1,7 +1,4 @@
 //! Joins a running group under a new id, first as a learner and then as a voter, and detects removal from the group.
-//!
-//! To *admit* a learner is to make it a voter. `Formation` is this node's progress in forming or joining the group, and
-//! `Phase` is the state that a peer reports.
 
 use std::sync::Arc;
 use std::time::Duration;

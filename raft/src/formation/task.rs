@@ -1,8 +1,5 @@
 //! The formation task, which bootstraps the Raft group or joins it. It runs one step at a time until this node is a
 //! member, and then checks periodically for removal.
-//!
-//! A node's *identity* is the group's cluster id and its own Raft id, stored on its disk. *Admission* is the leader
-//! making a node with a new id a voter in place of its previous id.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,8 +2,6 @@
 //!
 //! Commits are two-phase. With one-phase commits, redb falls back to the previous commit if the last one fails
 //! verification, which would silently lose an acknowledged vote or entry.
-//!
-//! A *record* is one checksummed entry or named value. `Mirror` is the in-memory copy of the log.
 
 use std::path::{Path, PathBuf};
 

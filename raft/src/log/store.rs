@@ -1,5 +1,4 @@
-//! Implements openraft's log storage traits. Reads come from `Mirror`, the in-memory copy of the log, and writes go to
-//! the writer thread. `Compatibility` tracks the entries that this build cannot apply.
+//! Implements openraft's log storage traits. Reads come from the in-memory mirror, and writes go to the writer thread.
 
 use std::fmt::Debug;
 use std::io;

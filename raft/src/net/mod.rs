@@ -9,8 +9,6 @@
 //! ```
 //!
 //! Heartbeats have their own connection, so that neither a large append nor a snapshot delays them.
-//!
-//! `formation` bootstraps the Raft group and adds members to it.
 
 mod acceptor;
 mod client;

@@ -1,6 +1,4 @@
 //! Implements openraft's network traits.
-//!
-//! *Formation* is the first start of the Raft group, in which the supervisors agree on its cluster id.
 
 use std::collections::BTreeMap;
 use std::future::Future;

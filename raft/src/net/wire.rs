@@ -1,7 +1,4 @@
 //! The wire protocol: paths, headers, error codes, and the message bodies that openraft does not define.
-//!
-//! A supervisor's *identity* is the Raft group's random cluster id and its own Raft id. `peers_digest` is a hash of the
-//! configured list of supervisors.
 
 use std::fmt;
 

@@ -1,7 +1,4 @@
 //! The handle of a node.
-//!
-//! `Tier` is the replicated state machine's state. The *lease* here is how long a quorum's acknowledgement permits a
-//! leader to act.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

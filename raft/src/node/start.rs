@@ -1,7 +1,5 @@
 //! Node startup: validates the settings, opens the data directory, listens, and starts formation, the task that
 //! bootstraps the Raft group or joins it.
-//!
-//! A node's *identity* is the cluster id and the Raft id that are stored in its data directory.
 
 use std::fs;
 use std::net::TcpListener;

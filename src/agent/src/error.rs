@@ -1,6 +1,4 @@
 //! Why an agent cannot start.
-//!
-//! The *disk probe* is a small synced write with which the agent detects a full or hung disk.
 
 use std::io;
 use std::net::SocketAddr;

@@ -13,9 +13,6 @@
 //!
 //! Start with [`machine::Machine`]. Then read `mariadb/shell.rs`, which executes its effects, and `mariadb/run.rs`, which
 //! assembles an agent.
-//!
-//! In the diagram, *facts* are the state read from the server, *probes* are test writes, and *steps* are SQL
-//! operations.
 
 mod error;
 mod host;

@@ -8,11 +8,6 @@
 //!
 //! [`decision`] is pure; the other modules observe and act. The agent needs no supervisor, but obeys the last order that it
 //! has received from one.
-//!
-//! A *handover* is a planned failover to a replica. A *frozen* server is one stopped by a signal or a debugger.
-//!
-//! `eligibility` bars the agent's replica from elections while the order excludes it, and `integrity` handles files
-//! with which the server cannot or should not start.
 
 mod acl;
 mod addresses;

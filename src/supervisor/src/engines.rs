@@ -1,9 +1,6 @@
 //! The Redis and SeaweedFS clusters and the backup schedule of this supervisor's configuration.
 //!
-//! Each runs on its own thread, in a `Runner`. A vote is a supervisor's confirmation of a repair that another one may
-//! carry out, and a Redis map lists a cluster's nodes and their hash slots.
-//!
-//! A cluster's *controller* decides what to do, and its *driver* observes and changes the servers.
+//! Each runs on its own thread, in a `Runner`.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -5,9 +5,6 @@
 //! its log and has a writable disk. The result feeds the status, findings and metrics; the right to act comes from
 //! `Authority`.
 //!
-//! `Authority` tracks the leadership and its latest acknowledgement by a quorum. `Voter` is the trait of the state
-//! machines that exchange reports with the other supervisors.
-//!
 //! A failover is blocked as `Uncommitted` if followers answer heartbeats but a proposal has not committed for seconds,
 //! and as `Unlinked` if too few supervisors have a link to the leader to confirm a node failure.
 

@@ -1,9 +1,4 @@
 //! The supervisor's metrics and their help texts. Labels have low cardinality: nodes, phases and kinds.
-//!
-//! A `machine` is a cluster's or the tier's state machine, and `Group` is the state of the supervisors' Raft group. A
-//! data directory is *registered* once its incarnation is committed in Raft.
-//!
-//! `is_behind` means that the agents' reports prove that this supervisor's Raft log lacks decisions.
 
 use std::collections::BTreeSet;
 use std::sync::OnceLock;

@@ -8,8 +8,6 @@
 //! ```
 //!
 //! The nodes own the topology, so an ordinary takeover waits for no commit. Start with [`RedisController`].
-//!
-//! The *controller* is the state machine that decides, and the *driver* performs its I/O.
 
 pub mod operation;
 

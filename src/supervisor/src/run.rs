@@ -1,7 +1,4 @@
 //! Starting, wiring and stopping a supervisor.
-//!
-//! `claim` locks the data directory and checks that it belongs to this supervisor. `confirmed` publishes the Raft
-//! leadership as the main event loop (`Core`) has seen it. `upgrade_patience_s` is the rollback window.
 
 mod claim;
 mod disk;

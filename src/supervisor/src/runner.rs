@@ -6,9 +6,6 @@
 //!   Driver (servers) ◄─────────Output── Runner ◄─Effect──┘
 //! ```
 //!
-//! A cluster's *record* is its state in Raft, and its *spec* is the configured part of that record. A *vote* lists the
-//! repairs that one supervisor confirms from its own observations; it is unrelated to Raft's elections.
-//!
 //! [`Runner`] has no IO, so the simulation drives it as the IO loop in `shell` does in production. MariaDB's
 //! [`Machine`](crate::mariadb::machine::Machine) has its own state and protocol, and uses the same components for the
 //! leader's right to act (`authority`), for proposals and for declarations.

@@ -5,11 +5,7 @@
 //! skips. Invariant: a cluster's record is removed only if a majority has declared its configuration and no declaration
 //! contains the cluster.
 //!
-//! The *log format* is the version of the commands that may be written to the Raft log. Records need at least
-//! `RECORD_FORMAT`; below it, removing one is denied as `NotReplicated`. `Authority` tracks whether this supervisor
-//! leads and was recently acknowledged by a quorum.
-//!
-//! `Inference` combines the routers' reports on the Triton servers into a status and events.
+//! Records need at least the log format `RECORD_FORMAT`; below it, removing one is denied as `NotReplicated`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

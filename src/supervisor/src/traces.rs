@@ -2,8 +2,7 @@
 //!
 //! They are derived afterwards from the replicated state and the status, so a trace spans leader changes and no control loop waits for it.
 //!
-//! The `Directory` lists the tier's MariaDB clusters, and `Engines` has the handles of the Redis and SeaweedFS
-//! clusters. `committed` derives spans from the replicated state, and `observed` from the status.
+//! `committed` derives spans from the replicated state, and `observed` from the status.
 
 mod committed;
 mod observed;

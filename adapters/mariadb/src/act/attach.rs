@@ -6,8 +6,7 @@
 //! Invariant: no received transaction is discarded unless the elected primary or a vouching ack set member has it (I12
 //! in docs/protocol.md).
 //!
-//! The *tunnel* is the encrypted connection from this agent's relay to the primary's agent. `Facts` are the state that
-//! is read from the server.
+//! The *tunnel* is the encrypted connection from this agent's relay to the primary's agent.
 
 use std::time::Duration;
 

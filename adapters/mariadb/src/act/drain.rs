@@ -1,6 +1,4 @@
 //! Waits until the applier has reached a position.
-//!
-//! The *applier* is the replica's SQL thread, and `Facts` is the state read from the server.
 
 use std::time::Duration;
 

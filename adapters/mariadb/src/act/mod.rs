@@ -3,7 +3,7 @@
 //! Each action sets an absolute state, is idempotent and has a timeout (I16 in docs/protocol.md). The supervisors
 //! decide *whether* to attach a server to a replication source, arm it or open it for writes. An action only checks
 //! that it neither deletes received but unapplied transactions (I12) nor lets a commit succeed without the required
-//! acknowledgement (I6). To *drain* is to wait until the applier has reached a position.
+//! acknowledgement (I6).
 
 mod arm;
 mod attach;

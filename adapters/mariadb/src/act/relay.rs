@@ -1,6 +1,4 @@
 //! Reads the relay log files to find the transactions beyond the applied position.
-//!
-//! A `Group` is the event group of one complete transaction.
 
 use std::io;
 use std::path::PathBuf;

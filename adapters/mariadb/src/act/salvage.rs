@@ -6,8 +6,6 @@
 //! failure.
 //!
 //! Invariant: an acknowledged transaction is never discarded unapplied (I12 in docs/protocol.md).
-//!
-//! A `Group` is one complete transaction in a log. `drain` waits until the SQL thread has applied up to a position.
 
 use std::time::Duration;
 

@@ -1,7 +1,5 @@
 //! Stops the replication IO thread. This is one half of revoking a replica; the agent performs the other by closing the
 //! relay.
-//!
-//! To *attach* a node is to make it a replica of a source. `Facts` is the state read from the server.
 
 use std::time::Duration;
 

@@ -2,10 +2,6 @@
 //!
 //! A transaction is selected only if its predecessor in this binlog is exactly the archive's last one. No GTID is
 //! issued twice, so that proves the two histories equal, whichever node served the archive before.
-//!
-//! A *heartbeat* is the transaction in which the primary's agent periodically writes its clock to `quorate.heartbeat`.
-//!
-//! The *default domain* is GTID domain 0, in which primaries write the cluster's history.
 
 use std::collections::BTreeSet;
 use std::fs::File;

@@ -1,4 +1,4 @@
-//! Exact positions in the replicated history. `HISTORY_DOMAIN` is the GTID domain that primaries write by default.
+//! Exact positions in the replicated history.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,4 @@
 //! Finds the binlogs that are not archived yet, and purges or expires binlogs.
-//!
-//! `split_local().0` is a position without the local GTID domain.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};

@@ -1,7 +1,5 @@
 //! Turns a prepared backup into a node's data directory ("adopts" it): starts a server on it behind the boot gate, sets
 //! its GTID position, and stops it. Rebuilds use this too, not only the adoption of an existing server.
-//!
-//! A data directory's `Identity` is a file with its cluster, node, incarnation and server id.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,4 @@
 //! Scheduled events that run nowhere.
-//!
-//! A role is *open* if clients can write in it.
 
 use quorate_model::{Finding, FindingCode, Severity};
 

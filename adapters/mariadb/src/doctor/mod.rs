@@ -1,6 +1,4 @@
 //! Checks the preconditions of Quorate's guarantees on one server. Each finding states which guarantee is lost.
-//!
-//! *Traps* are settings and leftover state that block applications although the servers are healthy.
 
 mod accounts;
 mod binlog_filter;

@@ -1,5 +1,4 @@
-//! Checks for settings and leftover state that block applications although the servers are healthy. `own_tables` are
-//! Quorate's tables in the schema `quorate`.
+//! Checks for settings and leftover state that block applications although the servers are healthy.
 
 use std::path::PathBuf;
 use std::time::Duration;

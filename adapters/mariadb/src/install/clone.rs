@@ -1,6 +1,4 @@
 //! Creates a data directory by copying a freshly initialised one, which is faster than initialising it.
-//!
-//! A directory's *identity* is a file that names its cluster, node, incarnation and server id.
 
 use std::fs;
 use std::io;

@@ -4,8 +4,6 @@
 //! complete directory. Its accounts and tables are created with the binlog off, so all nodes start identical and
 //! without transactions. (An armed primary could not create the replication account: no replica could log in to
 //! acknowledge it.)
-//!
-//! A directory's `Identity` is a file in it with its cluster, node, incarnation and server ID.
 
 mod accounts;
 mod bootstrap;

@@ -1,7 +1,4 @@
 //! Finds the local-domain transactions in the binlog, skipping files that have none.
-//!
-//! A statement is *harmless* if it is known to leave the data unchanged. A `Context` event prepares the next statement,
-//! as a user variable or a row annotation does.
 
 use std::path::{Path, PathBuf};
 use std::thread::sleep;

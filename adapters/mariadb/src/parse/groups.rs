@@ -1,8 +1,4 @@
 //! Finds the complete transactions (event groups) in a sequence of log files.
-//!
-//! A `Change` event is a statement or a row event. A `Context` event belongs to the next statement, as a user variable
-//! does. A `standalone` group ends with its first change. `split_local().0` is a position without the local GTID
-//! domain.
 
 use std::path::{Path, PathBuf};
 

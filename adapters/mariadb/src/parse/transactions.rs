@@ -1,6 +1,4 @@
 //! Reads a binlog one transaction at a time, with checksums verified and bounded memory.
-//!
-//! An *archive segment* is a part of a binlog that was saved as a backup.
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};

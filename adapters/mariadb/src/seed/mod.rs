@@ -1,9 +1,4 @@
 //! Turns a copy of another server's data directory into the seed of a new cluster.
-//!
-//! An `Adoption` holds the parameters for starting a server on the copy. Quorate's *own tables* are those in the schema
-//! `quorate`.
-//!
-//! `quorate.schedule` lists the enabled scheduler events as of a binlog position.
 
 mod accounts;
 mod source;

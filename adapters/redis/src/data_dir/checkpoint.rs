@@ -1,6 +1,4 @@
 //! Relates a master's AOF to its replication offset. Redis stores no offset in the AOF, but writes the same commands to both.
-//!
-//! An `AofEnd` is a position in the AOF: the sequence number of an incremental file, and that file's length.
 
 use std::os::unix::fs::FileExt as _;
 use std::{fs, io};

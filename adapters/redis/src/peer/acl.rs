@@ -1,10 +1,6 @@
 //! Reads and writes ACL users, and the versions that agents publish for them.
 //!
 //! Names and rules are arbitrary bytes. They are held as strings with one character per byte.
-//!
-//! A `Peer` is a connection to one Redis node.
-//!
-//! A user's *version* is the time of its last change, in milliseconds.
 
 use std::collections::BTreeMap;
 

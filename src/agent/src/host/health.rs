@@ -1,8 +1,5 @@
-//! Health endpoints and metrics of the MariaDB agent. They use only local facts, and liveness does not depend on
+//! Health endpoints and metrics of the MariaDB agent. They use only local state, and liveness does not depend on
 //! replication.
-//!
-//! `AdmissionGate` counts the connections on the proxy port, and `Donor` sends copies of the data for rebuilds. `facts`
-//! is the state last read from the server.
 //!
 //! A node is *fenced* for an epoch if it serves no client and has no primary role of a lower epoch.
 

@@ -1,10 +1,8 @@
 //! The control plane of a Redis or SeaweedFS agent: it sends reports, receives orders, and serves health and metrics.
 //! The server keeps running without it.
 //!
-//! An order here is the supervisors' latest instruction, which the agent stores on disk and ranks by its Raft log
-//! index. A *renewal* is a new certificate that a supervisor sends over the link.
-//!
-//! A *probe* is the agent's periodic check of whether its server responds.
+//! The agent stores the latest order on disk, and ranks orders by their Raft log index. Supervisors also send renewed
+//! certificates over the link.
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,4 @@
 //! Checks the server binary and the data directory, and initialises the directory if it is missing.
-//!
-//! A directory's `Identity` is a file that names its cluster, node, incarnation and server id. `DurableState` is what
-//! the agent keeps on disk, such as its promise. `tuning` merges the server's settings.
 
 use std::path::Path;
 use std::time::Duration;

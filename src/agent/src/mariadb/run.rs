@@ -1,11 +1,5 @@
 //! Starts a MariaDB agent: validates the configuration, binds the listeners, prepares the server, and runs the state
 //! machine.
-//!
-//! `AdmissionGate` decides which connections the proxy accepts, `Donor` sends copies of the data for rebuilds, and
-//! `observe_now` triggers an early read of the server's state.
-//!
-//! `Durability` delays replies to clients until a replica has their writes, where semi-sync does not ensure that.
-//! `Positions` answers routers' requests for the server's GTID position.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

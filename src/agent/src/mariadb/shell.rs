@@ -1,10 +1,4 @@
 //! Executes the state machine's effects. One task owns the machine and never blocks; slow work runs in other tasks.
-//!
-//! A *boot* is one run of the server process, a *step* one SQL operation on it, and `facts` the state read from it.
-//! `AdmissionGate` decides which connections the proxy accepts, and `Donor` sends copies of the data for rebuilds.
-//!
-//! `context.snapshot` passes the machine's state to the background tasks, and `stream` is the status of the replication
-//! stream from the primary.
 
 use std::sync::Arc;
 use std::time::Duration;

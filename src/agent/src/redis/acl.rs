@@ -1,11 +1,9 @@
 //! The agent persists ACL changes and copies them from other nodes. Redis does neither
 //! (docs/decisions/redis-failover.md).
 //!
-//! A user's *version* is the time of its last change, in milliseconds. Each agent publishes its versions in the name of
-//! a client connection, where the other agents read them.
+//! Each agent publishes the versions of its users in the name of a client connection, where the other agents read them.
 //!
-//! A `Peer` is a connection to one server, also the agent's own. `keep_local` keeps the changes of a server outside any
-//! cluster from overriding the users of a cluster that it joins.
+//! The changes of a server outside any cluster do not override the users of a cluster that it joins (`keep_local`).
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

@@ -1,7 +1,4 @@
 //! The settings and state that all tasks of a Redis agent share.
-//!
-//! The *order* here is the supervisors' latest settings for the agents: the policy, any pause, and the nodes that may
-//! not be promoted.
 
 use std::cell::RefCell;
 use std::sync::Arc;

@@ -5,8 +5,7 @@
 //! those replicas takes over. Invariant: synchronizations are allowed only once the server belongs to a cluster and
 //! `Rules::after_disk_loss` permits them for every master lost at its address.
 //!
-//! A full synchronization is *withheld* by a very long `repl-diskless-sync-delay`. `Rules` makes the agent's decisions
-//! under the supervisors' current order.
+//! A full synchronization is withheld by a very long `repl-diskless-sync-delay`.
 
 use quorate_api::clock::Clock;
 use quorate_model::redis::{NodeId, Observation, Observations, TakeoverCause};

@@ -3,8 +3,6 @@
 //! A pause and `repair: manual` stop the agent from changing roles by itself. They do not stop the actions that only
 //! protect data: the checks before a start, fences, a restart from the AOF, and the planned failover before a stop that
 //! an operator has requested.
-//!
-//! The *write fence* is `min-replicas-to-write`. The *election bar* keeps the agent's replica out of Redis's elections.
 
 mod fences;
 mod rules;

@@ -1,8 +1,5 @@
-//! Monitors the server's disk and reports to the supervisors when it is filling. Before it is full, a master makes a
-//! *handover*: a planned failover to a replica.
-//!
-//! A `Peer` is a connection to one server. An agent's *presence* is the state that it publishes in the names of its
-//! connections.
+//! Monitors the server's disk and reports to the supervisors when it is filling. Before it is full, a master hands over
+//! to a replica.
 
 use std::convert::Infallible;
 use std::time::Duration;

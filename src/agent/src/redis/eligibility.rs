@@ -1,10 +1,5 @@
 //! Bars the agent's own replica from Redis's elections while the order excludes it, because it is in maintenance mode
 //! or may lack acknowledged writes. A restart clears that setting on the server, and the supervisors may be down.
-//!
-//! The *order* is the cluster's committed policy, which the supervisors send to all its agents.
-//!
-//! `rules` are the inputs of the agent's decisions: that order, the observed offsets and the time. `view` is the polled
-//! state of the agent's server.
 
 use std::convert::Infallible;
 use std::future::pending;

@@ -1,11 +1,7 @@
-//! Replaces a master that has exited or is *frozen*: stopped by a signal or a debugger. Its agent is the first to know,
-//! and needs no quorum.
+//! Replaces a master that has exited or is frozen. Its agent is the first to know, and needs no quorum.
 //!
-//! A master that exits and is not replaced is marked as *ahead* of its replicas, in a file, until it runs again.
-//! Replicas *drain* by reading the rest of the stream that the dead master sent. To *fall back* is to promote the
-//! replica that was eligible at the crash, after the master failed to restart from its AOF.
-//!
-//! A *blocker* is what forbids an automatic promotion: a pause or `repair: manual`.
+//! A master that exits and is not replaced is marked, in a file, as ahead of its replicas until it runs again. If it
+//! fails to restart from its AOF, the agent falls back to promoting the replica that was eligible at the crash.
 
 use std::convert::Infallible;
 use std::time::Duration;

@@ -4,10 +4,7 @@
 //! stalls, the replica that was eligible at the crash takes over. Unless quarantine is disabled, the AOF of a replaced
 //! master is preserved whenever its successor is not known to have all of it.
 //!
-//! The *checkpoint* is a file that relates the master's replication offset to the end of its AOF. From it comes the
-//! AOF's *extent*: the offset up to which it has every write. The *fallback* is the replica to promote if the restart
-//! fails. To *readmit* a replica is to lift its bar. A master that exits and is not replaced is marked as *ahead* of
-//! its replicas, and keeps its role at the next start; it is also *complete* if it shut down with all its data on disk.
+//! A master that exits and is not replaced is marked as ahead of its replicas, and keeps its role at the next start.
 //! *Unobserved* writes are those beyond the last offset that the agent read from the server.
 
 use std::collections::BTreeSet;

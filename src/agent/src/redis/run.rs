@@ -2,9 +2,6 @@
 //!
 //! Among the tasks beside the server, `recovery` saves writes that only a crashed master's AOF has, `eligibility` bars
 //! an excluded replica from elections, and `bootstrap` keeps a new, empty server from wiping replicas.
-//!
-//! `fence` manages `min-replicas-to-write`, so that a master that was replaced without noticing accepts no writes.
-//! `Takeovers` keeps this agent's promotions on disk. An exit is `Saved` if all data is on disk.
 
 use std::cell::RefCell;
 use std::convert::Infallible;

@@ -1,6 +1,4 @@
-//! The planned stop of a Redis server. A master first makes a *handover*: a planned failover to a replica.
-//!
-//! `rules` are the inputs of the agent's decisions: the supervisors' order, the observed offsets and the time.
+//! The planned stop of a Redis server. A master first hands over to a replica.
 
 use std::process::ExitStatus;
 use std::time::Duration;

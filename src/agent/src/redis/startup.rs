@@ -1,7 +1,4 @@
 //! The checks that the agent makes before it starts its server, so that the start loses no data.
-//!
-//! A master that exited and was not replaced is marked as *ahead* of its replicas. Replicas *drain* by reading the rest
-//! of the stream that the dead master sent.
 
 use std::time::Duration;
 

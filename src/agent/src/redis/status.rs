@@ -1,8 +1,6 @@
 //! The state that a Redis agent reports to supervisors, probes and Prometheus.
 //!
-//! The agent *probes* its server by asking for its loading and replication state. It does so only while *monitored*: it
-//! has supervisors or a metrics listener. A `Frozen` server is a stopped process, as opposed to a busy one. A `manual`
-//! order allows no automatic action.
+//! The agent polls its server's loading and replication state only if it has supervisors or a metrics listener.
 
 use std::convert::Infallible;
 use std::future::pending;

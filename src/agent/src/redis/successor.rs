@@ -1,5 +1,5 @@
-//! Before a planned stop, a master delays its *handover*, the failover to a replica, and keeps serving for as long as
-//! that replica's synchronization advances.
+//! Before a planned stop, a master delays its handover, and keeps serving for as long as the replica's synchronization
+//! advances.
 //!
 //! A restarted replica loads its AOF, receives and loads a snapshot, applies the writes made meanwhile, and rewrites its AOF.
 //! Without the snapshot it cannot take over. If it took over without an AOF and died, neither server could start by itself.

@@ -1,6 +1,4 @@
 //! The agent's latest promotions. They are stored, because the agent exits with its server and no supervisor may be up.
-//!
-//! A *standalone* agent is one that is configured without supervisors.
 
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
 //! Decides when a SeaweedFS agent may restart its server. The planner's `masters_to_disconnect` and `FailureDetector`
 //! decide which peers it disconnects.
 //!
-//! Inputs: the trigger, and any *blocker* in the supervisors' order: a pause, maintenance mode or `repair: manual`.
-//! Rule: a blocker defers the restart, except after a suspension, and for a changed file under `repair: manual`.
-//! Invariant: no blocker prevents the restart that fences a resumed filer or gateway.
+//! Inputs: the trigger, and any blocker in the supervisors' order: a pause, maintenance mode or `repair: manual`. Rule:
+//! a blocker defers the restart, except after a suspension, and for a changed file under `repair: manual`. Invariant:
+//! no blocker prevents the restart that fences a resumed filer or gateway.
 
 use quorate_model::agent::AutomationBlocker;
 

@@ -3,7 +3,7 @@
 //! A gateway of SeaweedFS 4.18 moves to another filer after any error. It counts each missing entry as a failure of every filer, and
 //! tries a filer with three failures only once in 30 s. If that attempt finds no entry either, the wait starts again.
 //!
-//! A *probe* is an `OPTIONS` request that shows whether the gateway can look up a bucket.
+//! The agent probes with an `OPTIONS` request, which shows whether the gateway can look up a bucket.
 
 use std::collections::BTreeSet;
 use std::future::pending;

@@ -1,10 +1,8 @@
 //! Makes a hung volume server or filer look dead to this agent's server: connections to it are closed, and a master
 //! drops it (docs/decisions/seaweedfs-hangs.md).
 //!
-//! A *member* is a volume server or filer that the masters list. The *blocklist* has the addresses whose connections
-//! the agent closes.
-//!
-//! A *probe* connects to a member's gRPC port and closes its own half; a running server reacts, a hung one does not.
+//! To probe a server, the agent connects to its gRPC port and closes its own half; a running server reacts, a hung one
+//! does not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;

@@ -3,8 +3,6 @@
 //!
 //! gRPC obeys `HTTPS_PROXY`, so the agent acts as the server's proxy (`CONNECT`, RFC 9110, 9.3.6) and owns its outgoing
 //! connections. It owns the incoming ones too if the server listens only on loopback, behind [`reverse_proxy`].
-//!
-//! The *blocklist* has the addresses of hung peers, whose connections are closed.
 
 use std::convert::Infallible;
 use std::io;

@@ -1,9 +1,5 @@
-//! Waits for a reason to restart the server that the order allows.
-//!
-//! The *order* is the supervisors' instruction to the cluster's agents. It can forbid automatic restarts, as during a
-//! pause.
-//!
-//! A gateway is *stuck* if it keeps using a lost filer although its own filer works.
+//! Waits for a reason to restart the server that the supervisors' order allows. The order can forbid automatic
+//! restarts, as during a pause.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -1,9 +1,4 @@
 //! The main loop of a SeaweedFS agent: runs its monitors and proxies, and starts and restarts the server.
-//!
-//! The *relay* here is a loopback proxy for the server's gRPC connections. The *blocklist* has the hung peers whose
-//! connections are closed. `leftovers` deletes a filer's old logs and abandoned uploads, and `unmounted` deletes
-//! redundant unmounted copies. `kept` restores copies that the server should not have deleted. A *frozen* server is one
-//! stopped by a signal or a debugger.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;

@@ -1,6 +1,4 @@
 //! The status that a SeaweedFS agent reports to supervisors, health probes and Prometheus.
-//!
-//! An *order* is the cluster's committed policy, which the supervisors send to its agents.
 
 use std::convert::Infallible;
 use std::future::pending;

@@ -1,10 +1,6 @@
 //! A loopback proxy between a filer and its `mysql2` store, which applies [`TableDrops`] and [`DirectoryDeletes`].
 //!
 //! The filer authenticates end to end. That store uses neither TLS nor compression, and sends one command at a time.
-//!
-//! `TableDrops` defers a `DROP TABLE` until the bucket is really deleted. `DirectoryDeletes` returns a *guard* for a
-//! statement: the handling that keeps a directory's deletion from losing a concurrent upload. `orphans` restores
-//! missing directory rows.
 
 use std::convert::Infallible;
 use std::future::pending;

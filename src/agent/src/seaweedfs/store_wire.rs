@@ -1,6 +1,4 @@
-//! The subset of the MySQL protocol that the store proxy needs.
-//!
-//! The *store proxy* is the agent's loopback proxy between a filer and the MySQL database that holds its metadata.
+//! The subset of the MySQL protocol that `store_proxy` needs.
 
 use std::io;
 

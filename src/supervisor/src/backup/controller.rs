@@ -4,9 +4,6 @@
 //! first of these that applies: activating a worker, ending or advancing a job, recording an incident, starting a
 //! scheduled job. It sends the workers an order with the runnable jobs. Invariant: each proposal is planned on a record
 //! that contains all earlier ones.
-//!
-//! Only the *active* worker runs jobs; any others stay idle. `is_replicated` means that the record is kept in the Raft
-//! log, and not only in this supervisor's memory.
 
 use std::convert::Infallible;
 use std::time::Duration;

@@ -1,8 +1,4 @@
-//! Selects the jobs for the worker's order, and commits their progress and results. A `Note` is the text of the event
-//! that a change records.
-//!
-//! `active` returns the report of the backup worker that runs the jobs, if it is connected. A job's `blocker` is
-//! another job that it must wait for. A *storage policy* sets the number of copies of a SeaweedFS bucket.
+//! Selects the jobs for the worker's order, and commits their progress and results.
 
 use std::time::Duration;
 

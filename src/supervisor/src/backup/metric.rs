@@ -1,6 +1,4 @@
 //! Exports the status of backups as metrics. The worker does all other IO.
-//!
-//! A `Driver` does the IO for a controller, which only decides. The *worker* is the process that runs the backup jobs.
 
 use std::convert::Infallible;
 use std::time::Duration;

@@ -1,9 +1,4 @@
-//! Checks an operator's job against the tier's state. `NewTier` is the restore of all clusters into a new deployment.
-//!
-//! An `Order` is the instruction to the backup worker: the tier's clusters and the jobs to run.
-//!
-//! A tier `is_restoring` while it is new and may lack data that the repository has. A task has a `routine` if it is a
-//! backup or drill of all clusters or, unless it is a dry run, a prune or a `NewTier` restore.
+//! Checks an operator's job against the tier's state.
 
 use quorate_model::backup::{Backup, Order, Routine, Scope, Task};
 use quorate_model::cluster::EngineKind;

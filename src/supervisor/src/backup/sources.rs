@@ -1,7 +1,4 @@
 //! Describes the tier's clusters to the worker.
-//!
-//! An *order* here is the leader's message to the backup workers: the clusters, the jobs to run, and the `instance` (a
-//! random id of one process) of the worker that may run them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,4 @@
 //! The status of backups, and the events for its findings.
-//!
-//! The *active* worker is the only one that may use the repository. A tier `is_restoring` while it is new and may lack
-//! data that the repository has.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

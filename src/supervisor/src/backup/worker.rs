@@ -1,8 +1,4 @@
 //! Tracks the active worker, and replaces it after a restart.
-//!
-//! A *worker* is a process that runs the backup jobs; `cx.agents` lists them. Only the one named in the record is
-//! *active*, and `instance` tells its processes apart. The *archive* is the copy of a cluster's binlogs in the
-//! repository.
 
 use std::time::Duration;
 

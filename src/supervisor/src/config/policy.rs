@@ -1,6 +1,4 @@
 //! The `policy` section of a MariaDB cluster. A setting with `patience` in its name is a timeout.
-//!
-//! A router's *confirmation* of an epoch is its report that it has closed all connections of earlier ones.
 
 use std::time::Duration;
 

@@ -4,8 +4,8 @@
 //! 3.8 s instead of 1.7 s. Rule: while the tier is idle, leadership moves to the voter whose machine has the fewest
 //! primaries.
 //!
-//! A pod's `machine` is its Kubernetes node, but `machines()` are the state machines of the MariaDB clusters. A record
-//! is *replicated* if it is kept in the Raft log, and not only in one supervisor's memory.
+//! In this file a pod's `machine` is its Kubernetes node, but `machines()` are the state machines of the MariaDB
+//! clusters.
 
 use quorate_api::clock::Clock;
 use quorate_kubernetes::PodView;

@@ -1,8 +1,7 @@
 //! Publishes the leader's state to Kubernetes: role labels, events and the readiness of routers. Failover never waits
 //! for it.
 //!
-//! `Directory` lists the MariaDB clusters by id, and `Engines` has the handles of the Redis, SeaweedFS and backup
-//! controllers. A router is *silent* if it has not reported to this supervisor within `RouterReport::AGE_MAX`.
+//! A router counts as silent if it has not reported to this supervisor within `RouterReport::AGE_MAX`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

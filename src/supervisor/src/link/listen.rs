@@ -1,8 +1,4 @@
 //! The listener for links.
-//!
-//! The *core* is the supervisor's main event loop, which runs on `core_runtime`.
-//!
-//! A certificate `is_due` for renewal after two thirds of its lifetime.
 
 use std::io;
 use std::sync::Arc;

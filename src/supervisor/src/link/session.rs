@@ -1,6 +1,4 @@
 //! One open link. It passes received frames on, and sends the newest value of each outgoing message.
-//!
-//! `Directory` lists the MariaDB clusters, with their route tables and their agents' proxy addresses.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,8 +1,4 @@
-//! One independent controller per MariaDB cluster, so that no cluster waits for another. A supervisor's "file" is its
-//! configuration file, and a `spec` is a cluster's declaration.
-//!
-//! `authority()` decides whether this supervisor may act. The setting `authority` is how long a quorum's
-//! acknowledgement permits a leader to do so.
+//! One independent controller per MariaDB cluster, so that no cluster waits for another.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The main event loop, or core task. It owns the state machines, feeds them events and executes their effects.
 //!
-//! A *machine* is the state machine, without IO, of one MariaDB cluster or of the tier. The tier's makes the decisions
-//! that belong to no cluster, such as the log format. `engines` are the Redis and SeaweedFS clusters.
+//! There is one state machine for each MariaDB cluster, and one for the decisions that belong to no cluster, such as
+//! the log format.
 
 mod lead;
 mod perform;

@@ -5,12 +5,6 @@
 //! the set of lagging replicas and produces this supervisor's vote; the leader then starts the repairs that nothing
 //! holds back. Invariant: the latest poll is reassessed whenever the record or the leadership changes, so that no step
 //! is planned under an outdated record.
-//!
-//! `journal` commits the map and the events. An *incident* here is one problem with the steps that repaired it, and a
-//! *fix* is an operator's job that makes every possible repair.
-//!
-//! A *lossy* fix is `fix --policy cache`, which gives up the data of lost shards. *Probed* shards get test writes.
-//! *Routine* events are the frequent and minor ones.
 
 mod history;
 mod jobs;

@@ -1,10 +1,6 @@
 //! The IO of one Redis Cluster: polls its nodes and dispatches the controller's actions.
 //!
-//! A node's *view* includes its list of the cluster's nodes. *Probes* are test writes and checks of the servers'
-//! settings, which run separately from the polls. `eligibility` lists the replicas that must not be promoted.
-//!
-//! `sample` is a poll that, in a large cluster, requests `CLUSTER NODES` from only some nodes. A poll's `generation` is
-//! the number of repair batches that had ended when it began.
+//! Test writes and checks of the servers' settings run separately from the polls.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;

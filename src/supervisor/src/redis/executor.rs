@@ -1,7 +1,6 @@
 //! Executes automatic repairs. A quorum confirms the leadership before each step.
 //!
-//! A finding `is_uninterruptible` if it is about a torn slot: after an interruption, nothing would show which side has
-//! the newer keys.
+//! The repair of a torn slot is not interrupted, because afterwards nothing would show which side has the newer keys.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,4 @@
 //! The state that all handlers share.
-//!
-//! The `Directory` lists the running MariaDB clusters, `Builds` has the builds of this supervisor and its peers, and
-//! the `Signer` signs certificates for routers in pods.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Resolves the cluster that a request names, among those that its token may use.
 //!
-//! A caller is *restricted* if its token is limited to some clusters. The backups are listed as one more cluster.
+//! The backups are listed as one more cluster.
 
 use quorate_api::rest::{EngineView, ErrorCode};
 use quorate_model::{ClusterId, backup};

@@ -1,9 +1,4 @@
 //! The read-only endpoints.
-//!
-//! A `machine` is the state machine that controls one MariaDB cluster. A *restricted* caller has a token that is
-//! limited to some clusters.
-//!
-//! `group` is a snapshot of the Raft group. An *undeclared* cluster is only in other supervisors' configuration files.
 
 use std::sync::Arc;
 

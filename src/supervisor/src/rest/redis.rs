@@ -1,9 +1,4 @@
 //! Operations on Redis Clusters. Each is planned against the live cluster and then runs as a job.
-//!
-//! A *runner* is the supervisor's task that manages one cluster and its jobs.
-//!
-//! `seeds` are the addresses at which a poll starts. `eligibility` lists the nodes that must not be promoted, because
-//! they lag or are in maintenance mode.
 
 use std::sync::Arc;
 

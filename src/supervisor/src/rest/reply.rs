@@ -2,9 +2,6 @@
 //!
 //! `ActionReply` has MariaDB's epoch and plans, and its `operation` is the request's key in the events. `OperationReply` has
 //! the job that the request started, if any. A route keeps the body that it was released with.
-//!
-//! In a preview, `backlog` counts the transactions that the successor has not applied, and `lost` those that are known
-//! to be lost with a node that is declared lost.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,4 @@
-//! The task that fills the [`History`](super::history::History).
-//!
-//! A *machine* is the state machine that supervises one MariaDB cluster. `vitals` are a cluster's availability and lag.
+//! The task that fills the [`History`](super::history::History) with each cluster's availability and lag.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,4 @@
 //! The API's listener, middleware and limits.
-//!
-//! `page` serves the web UI, and `sampler` records the history of the clusters' availability and lag.
 
 use std::net::TcpListener;
 use std::sync::Arc;

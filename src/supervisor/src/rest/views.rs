@@ -1,10 +1,4 @@
 //! Converts model types to the API's response types.
-//!
-//! `Group` is a snapshot of the supervisors' Raft group, and a `Voter` is a state machine that exchanges health reports
-//! with the other supervisors. A node's data directory is *registered* once its incarnation is committed in Raft. A
-//! router is *admitted* once the supervisors allow it to connect through the agents.
-//!
-//! An epoch's *fencing token* is the log index of its election. `HeldBack` is an action that the planner defers.
 
 use std::time::Duration;
 

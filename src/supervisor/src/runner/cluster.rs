@@ -1,13 +1,11 @@
 //! Runs one cluster's controller, without IO.
 //!
-//! Inputs: events from Raft, peers, agents, the driver (which does the IO with the servers) and the API, each with the
-//! current time. Rule: the controller's effects become outputs, and changes are committed one at a time, in this order:
-//! the majority's spec (the cluster's declaration), expired pauses, then the queue. Invariants: proposals and leader
-//! actions start only while a quorum has recently acknowledged this leader, and the end of a term drops its queue and
-//! cancels those actions.
+//! Inputs: events from Raft, peers, agents, the driver and the API, each with the current time. Rule: the controller's
+//! effects become outputs, and changes are committed one at a time, in this order: the majority's declaration, expired
+//! pauses, then the queue. Invariants: proposals and leader actions start only while a quorum has recently acknowledged
+//! this leader, and the end of a term drops its queue and cancels those actions.
 //!
-//! The record is *local*, kept only in this supervisor's memory, until its first commit. A vote lists the repairs that
-//! one supervisor confirms.
+//! The record is kept only in this supervisor's memory until its first commit.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

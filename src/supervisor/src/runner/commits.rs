@@ -1,7 +1,6 @@
 //! One cluster's record, and the queue of changes to it.
 //!
-//! `is_replicated` means that the record is kept in the Raft log; otherwise it is in this supervisor's memory, and
-//! changes apply at once. `Tier` is the whole state in Raft, and a *key* identifies one proposed command.
+//! While the record is only in this supervisor's memory, and not in the Raft log, changes apply at once.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

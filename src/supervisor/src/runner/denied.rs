@@ -1,6 +1,4 @@
 //! Why an operator's request is refused.
-//!
-//! The *log format* is the version of the commands that may be written to the Raft log.
 
 use quorate_model::mariadb::Phase;
 use quorate_model::{Epoch, NodeId};

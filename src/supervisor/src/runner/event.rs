@@ -1,7 +1,4 @@
-//! The inputs and outputs of a runner, which runs one cluster's controller. The driver does the IO with the servers.
-//!
-//! A *controller* holds one engine's decision logic. A `Vote` here is not a Raft vote: it lists the repair steps that
-//! one supervisor considers due.
+//! The inputs and outputs of a runner, which runs one cluster's controller.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,4 @@
 //! A new log format is committed once every supervisor has supported it for the length of the rollback window.
-//!
-//! A `Voter` is this supervisor's state machine, which has the other supervisors' latest reports.
 
 use std::time::Duration;
 

@@ -1,6 +1,4 @@
 //! Plans operators' requests.
-//!
-//! A `Controller` makes the decisions for one cluster, without IO.
 
 use std::time::Duration;
 

@@ -1,7 +1,4 @@
-//! What this supervisor exchanges about one cluster with other supervisors and with agents. A vote lists the repair
-//! steps that a supervisor confirms from its own observations.
-//!
-//! A `Controller` is the engine-specific logic that plans one cluster's repairs.
+//! What this supervisor exchanges about one cluster with other supervisors and with agents.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

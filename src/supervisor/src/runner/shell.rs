@@ -1,8 +1,5 @@
-//! Connects a runner (one cluster's logic, without IO) to Raft, the links and its driver, which does the IO with the
-//! servers. Each cluster has its own thread, so its planning delays no other cluster.
-//!
-//! A `Snapshot` is the cluster's state as published to other threads, not a Raft snapshot. A `Poll` tells the driver
-//! what to observe next.
+//! Connects a runner to Raft, the links and its driver. Each cluster has its own thread, so its planning delays no
+//! other cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

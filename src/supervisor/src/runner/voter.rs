@@ -1,7 +1,4 @@
 //! The health of this supervisor and of its peers.
-//!
-//! `Authority` tracks whether this supervisor leads, and when a quorum last acknowledged it. It *may act* while that
-//! acknowledgement is recent. A *format* is a version of the Raft log's encoding.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! Runs checks of copies: all servers in parallel, and one copy at a time on each. A `Tail` check compares the ends of
-//! a copy's data and index files, and an `Objects` check reads every object.
+//! Runs checks of copies: all servers in parallel, and one copy at a time on each.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

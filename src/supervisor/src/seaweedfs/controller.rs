@@ -4,13 +4,6 @@
 //! and changes of the Raft record. Rule: every supervisor plans on each survey, unless running servers are missing from
 //! the masters' list. Invariant: only the leader changes the cluster, it merges the record before it plans, and it
 //! starts repairs only from a current view, which is a survey with its plan.
-//!
-//! `is_replicated` means that the record is in the Raft log; otherwise it is *local*, in this supervisor's memory.
-//! `Broken` is the result of a search for objects with missing chunks.
-//!
-//! `view.listed` is the topology that the master reports; `view.usable` omits hung servers. A view is *forced* if its
-//! plan is that of a repair job. *Fencing* marks volumes read-only at the master. The inventory's *deltas* are changes
-//! that it has yet to commit, and `provision` creates spare volumes and makes the masters skip used volume ids.
 
 use quorate_api::rest::SeaweedfsStatus;
 use quorate_model::seaweedfs::{AgentOrder, AgentReport, Change, FenceProposal, Seaweedfs};

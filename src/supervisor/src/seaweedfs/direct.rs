@@ -1,15 +1,5 @@
 //! The same operations without a quorum, for the command line. They use the controller's planner, audit and locks, and
 //! keep no record.
-//!
-//! A `Tail` check compares the ends of a copy's data and index files. A `Forecast` is the predicted effect of a policy
-//! edit.
-//!
-//! The *audit* checks planned repairs against the safety rules. `AntiEntropyState` tracks which copies are known to
-//! have the same objects.
-//!
-//! *Scripts* are the commands that the leading master runs periodically. A *broken* object has missing chunks.
-//! `is_stable` means that no server has joined or left recently, and `is_forced` that repairs do not wait for servers
-//! to return. An `unverified` volume has a corrupt copy whose location is unknown.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};

@@ -1,12 +1,5 @@
 //! Runs the controller's actions. Each change to a server starts only after the leadership is confirmed, and is
 //! cancelled when the leadership ends.
-//!
-//! The *controller* makes the decisions without IO, and the *driver* does the IO for it. `Allocate` creates volumes
-//! directly on volume servers, whereas `Grow` asks the masters to create one.
-//!
-//! `Fence` marks volumes read-only at the leading master. `SkipIds` makes the masters assign only volume ids above
-//! those already used. `Configure` updates the filers' storage settings under the *policy lock*, a named lock that the
-//! leading master grants.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;

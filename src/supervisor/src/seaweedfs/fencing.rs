@@ -6,9 +6,9 @@
 //! lifts the others. Invariant: a new leader lifts no mark before it has restored the committed fences and completed
 //! two rounds of pings.
 //!
-//! A volume is fenced by a *mark*: the leading master is told that it is read-only, and assigns no writes to it. The
-//! *committed fences* are the deadlines in Raft until which moved volumes take no writes. To *allocate* is to create
-//! volumes for buckets that a fence leaves without a writable one.
+//! A mark tells the leading master that a volume is read-only, so that it assigns no writes to it. The committed fences
+//! are the deadlines in Raft until which moved volumes take no writes. Volumes are allocated for buckets that a fence
+//! leaves without a writable one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

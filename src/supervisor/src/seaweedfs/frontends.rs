@@ -1,7 +1,5 @@
 //! The health of masters, filers and S3 gateways, together called frontends. One reply may be late, so a server counts
 //! as failed only after two consecutive failed polls.
-//!
-//! A view is *partial* while running servers have not registered with the leading master yet.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

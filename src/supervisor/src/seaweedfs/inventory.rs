@@ -1,10 +1,4 @@
 //! Stores which volumes exist, and keeps the masters supplied with unused ids and spare volumes.
-//!
-//! `view.listed` is the topology that the master reports. `view.usable` omits hung servers, and marks damage and full
-//! disks. `fences` has the time until which each volume whose copies moved takes no writes.
-//!
-//! `LocalState` is what a supervisor also keeps on its own disk. A *delta* is one committed change to the list of
-//! volumes. A view is *partial* while running servers have not registered with the master yet.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;

@@ -5,9 +5,7 @@
 //! fails after two minutes without progress. Invariant: a scrub's checkpoint advances only once the corruption found so
 //! far is committed.
 //!
-//! In a view, `listed` is the topology as the masters report it, and `usable` omits hung servers. A step is
-//! *unconfirmed* until a survey shows its result. A volume is *unverified* if an earlier leader found a corrupt copy in
-//! it.
+//! A step stays unconfirmed until a survey shows its result.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

@@ -1,7 +1,5 @@
 //! Records events: automatic changes, and the beginning and end of incidents. The latest also appear in the status, for
 //! older clients.
-//!
-//! `is_automatic` means that the cluster is neither paused nor set to manual repairs.
 
 use std::collections::VecDeque;
 

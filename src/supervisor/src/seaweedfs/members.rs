@@ -4,9 +4,6 @@
 //! replication needlessly. Inputs: surveys, agent reports and the committed list of known servers. Rule: an unlisted
 //! server that still responds is awaited until the list has been stable for a minute. One that does not respond, or is
 //! shutting down, is gone.
-//!
-//! A *drained* volume server is one that is kept empty. `Context` has a controller's inputs, such as the time, the
-//! record and the agents' reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

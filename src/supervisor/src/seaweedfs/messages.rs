@@ -1,10 +1,4 @@
-//! The messages between the controller, its driver (which does the IO) and the API.
-//!
-//! A server is *listed* if it is in the leading master's lists, and *known* if the supervisor remembers it. The *admin
-//! lock* is the one that `lock` takes in `weed shell`.
-//!
-//! The *policy lock* is a second lock of the same kind, which guards the filers' storage settings. A *step* is one
-//! repair operation on one volume.
+//! The messages between the controller, its driver and the API.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

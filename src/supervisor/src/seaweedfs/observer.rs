@@ -1,9 +1,4 @@
 //! Polls the cluster. Each kind of poll has its own loop, so a call that hangs delays no other.
-//!
-//! A server is *listed* if it is in the leading master's lists, and *known* if the supervisor remembers it.
-//!
-//! To *ping* or *probe* a server is to check that it responds. `scripts` are the leading master's periodic maintenance
-//! commands, and that master is *warming up* for 15 s after its election.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

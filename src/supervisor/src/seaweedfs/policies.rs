@@ -4,9 +4,6 @@
 //! Inputs: the Raft record, the filers' settings and the latest survey (`view`). Rule: a committed edit wins until it
 //! has reached the policy file. Any other difference between file and record is an external edit, and is imported.
 //! Invariant: every rule change passes the audit, and an edit stays pending until the filers have it.
-//!
-//! `usable` is the surveyed topology without hung servers, and with damage and full disks marked. `is_replicated` means
-//! that the record is in the Raft log, and not only in this supervisor's memory.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

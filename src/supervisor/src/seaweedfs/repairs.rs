@@ -4,12 +4,6 @@
 //! automation or a job permits them, and pause regularly so that other clients can take the admin lock. Invariant: a
 //! step that takes a copy out of use is committed to Raft before it starts, and a volume gets no new step until a
 //! survey shows the result of its last one.
-//!
-//! A view is *forced* if its plan is that of a repair job. Its `usable` topology leaves out hung servers, and marks
-//! damage and full disks. The *admin lock* is the masters' lock that `weed shell` takes.
-//!
-//! A plan is *audited* once an independent check has found that it breaks no safety rule. An *approval* is the commit
-//! of a step that takes a copy out of use (a `Removal`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

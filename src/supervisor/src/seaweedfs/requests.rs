@@ -1,10 +1,4 @@
-//! Plans operators' requests. A dry run returns the same plan without the commit. A drain moves all volumes off a
-//! server.
-//!
-//! A *policy* sets how many copies a bucket's volumes have. `usable` is the surveyed topology without hung servers, and
-//! with damage and full disks marked.
-//!
-//! `PolicySync` writes the policies to the filers and has their settings. A task with `scrub_from` begins with a scrub.
+//! Plans operators' requests. A dry run returns the same plan without the commit.
 
 use std::time::Duration;
 

@@ -3,12 +3,7 @@
 //! A tail check compares the ends of a copy's data and index files, and an object check reads every object. A search
 //! finds broken objects, those with missing chunks.
 //!
-//! `listed` is the topology as the master reports it, and `usable` the same without hung servers. It is *partial* while
-//! running servers have not registered with the master. A start is *unclean* if acknowledged writes may not have
-//! reached the disk before it.
-//!
-//! An object check is *urgent* if another copy of its volume, possibly the only intact one, was quarantined. `Effects`
-//! starts background actions, at most one for each `Purpose`.
+//! An object check is urgent if another copy of its volume, possibly the only intact one, was quarantined.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,9 +1,4 @@
 //! The servers of all roles for the status, including dead ones.
-//!
-//! `listed` is the topology as the leading master reports it, and `usable` omits its hung servers. A survey is
-//! *partial* while running servers have not registered with that master yet.
-//!
-//! A volume server is *draining* while its copies are moved elsewhere.
 
 use std::collections::{BTreeMap, BTreeSet};
 

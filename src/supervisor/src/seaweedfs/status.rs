@@ -1,13 +1,4 @@
 //! The status for the API. It is assembled once per survey.
-//!
-//! A `TroubleView` is the API's form of a finding, and `vitals` are the values for the graphs. A finding code that ends
-//! in `Unheard` means that those servers do not respond.
-//!
-//! *Frontends* are the masters, filers and gateways. The `listed` topology is the masters'; the `usable` one omits hung
-//! servers. `FilersNames` concerns the filers' metadata store.
-//!
-//! `PolicySync` writes the policies to a file in the filers, and `is_imported` means that Raft has taken over that
-//! file's content. An agent reports a directory as `unsynced` if writes to it should be synchronous and are not.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -2,9 +2,6 @@
 //!
 //! Inputs: the survey, the hung servers, disk space and scrub results. Invariant: no action starts from a view that is
 //! partial, expired or five seconds old, and steps that fail the audit are dropped.
-//!
-//! *Restrictions* are the volume servers that get no new copies, because they are in maintenance mode or are being
-//! drained. The *audit* is an independent check of the planned steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -2,9 +2,6 @@
 //!
 //! Replies are told apart by their sequence numbers. In doubt, a packet is attributed to the earlier command, which only widens the
 //! range of the binlog that has to be acknowledged.
-//!
-//! A command's `CommitEffect` is whether its reply can imply a commit: never (`NoCommit`), possibly, or with every
-//! success, even if nothing changed (`Write`).
 
 use std::collections::VecDeque;
 

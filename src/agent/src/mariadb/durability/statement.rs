@@ -1,7 +1,5 @@
-//! Classifies the SQL text of a command: whether it can commit, and whether it disables replication.
-//!
-//! A statement *disables replication* (`unlogged`) if it keeps a session's writes from the replicas, as `SET
-//! sql_log_bin=0` does.
+//! Classifies the SQL text of a command: whether it can commit, and whether it keeps the session's writes from the
+//! replicas, as `SET sql_log_bin=0` does.
 
 use super::assignments::{Assignments, Variable};
 use super::lexer::{Lexer, Token};

@@ -1,5 +1,4 @@
-//! The policy for *unlogged* writes, made by sessions that disable the binlog, and the flag file that shows that one
-//! did.
+//! The policy for unlogged writes, and the flag file that shows that a session made one.
 
 use std::fs::File;
 use std::io;

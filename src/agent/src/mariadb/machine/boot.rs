@@ -5,12 +5,6 @@
 //! to `keep_binlog_until`; if no order supplies that in time, MariaDB truncates the transactions that it had not committed.
 //! Invariants: every start is behind the boot gate (I11 in docs/protocol.md), and a server is stopped only with SIGKILL
 //! (I13).
-//!
-//! A *boot* is one numbered run of the server process, and a *step* one SQL operation on it. An *observation* (`facts`)
-//! is the state read from it. One position *covers* another if it includes all of its transactions.
-//!
-//! `probes` tracks the test writes to the disk and through the commit path. A `Detached` server receives nothing, and
-//! `Attach` starts its replication. A primary is *protected* while its commits wait for an acknowledgement.
 
 use std::time::Duration;
 

@@ -1,9 +1,4 @@
 //! The state machine's outputs.
-//!
-//! A *boot* is one numbered run of the server process, and its *facts* are the state read from it.
-//!
-//! A *write probe* is a small test write that detects a stuck disk or stuck commits. `Admission` is the set of routers
-//! from which the proxy accepts client connections: all of the cluster's, or those listed by id.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

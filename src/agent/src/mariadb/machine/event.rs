@@ -1,7 +1,4 @@
 //! The state machine's inputs.
-//!
-//! A *boot* is one numbered run of the server process, and a *step* one SQL operation on it. An *observation* (`facts`)
-//! is the state read from it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -4,8 +4,6 @@
 //! replica that grants a lease confirms no revocation until the lease has expired. One ack set member is enough,
 //! because a promotion needs all of them revoked. Invariant: the lease ends for the primary, which counts from its
 //! request, no later than for the grantor (I10 in docs/protocol.md).
-//!
-//! A replica is `attached` once its replication from the primary has been started.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;

@@ -1,8 +1,5 @@
 //! The findings that the state machine adds to those of the periodic health check (`doctor`): disk faults, blocked
 //! commits, and semi-sync clients that bypass the proxy (`SemiSyncStranger`).
-//!
-//! `probes` has the results of the agent's test writes to the disk and the server, and the disk's free space.
-//! `self_fence_finding` says why the agent itself ended this server's last term as primary.
 
 use std::time::Duration;
 

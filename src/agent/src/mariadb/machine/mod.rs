@@ -16,11 +16,6 @@
 //! - `lease`, `failsafe`: when clients may be served, and the leases granted to a primary (I9, I10).
 //! - `proxy`: which connections are admitted and which acknowledgements are forwarded (I3, I8).
 //! - `probe`, `stop`, `findings`, `report`: write probes, the planned stop, and reports to the supervisors.
-//!
-//! A *boot* is one run of the server process, and a *step* one SQL operation on it. An *observation* (`facts`) is the
-//! state read from it. To *drain* is to apply the whole relay log.
-//!
-//! The *final binlog* is the position at which the binlog of an exited server ends.
 
 mod boot;
 mod durable;

@@ -3,8 +3,6 @@
 //! Rule: an order is refused if its epoch is below the highest known one, or its log index is below that of the last
 //! order in the same epoch. A change of task cancels the running step where that is safe. Invariants: the promise never
 //! decreases (I2 in docs/protocol.md), and stale or repeated orders change nothing (I16).
-//!
-//! An order's *task* is the state that it requests. A *step* is one SQL operation on the server towards that state.
 
 use quorate_model::Epoch;
 use quorate_model::mariadb::{Order, Task};

@@ -4,9 +4,6 @@
 //! received the order's `required` position. It then applies its relay log, enables semi-sync and writes the epoch row;
 //! writes are unlocked only by a `Serve` order after that row is acknowledged. Invariants: a server that restarted
 //! cannot resume its epoch (I14 in docs/protocol.md), and clients are served only after the epoch row (I15).
-//!
-//! A *boot* is one run of the server process, a *step* one SQL operation on it, and `facts` the state last read from
-//! it. A `Detached` server receives from no primary. *Protection* is the wait of commits for an acknowledgement.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

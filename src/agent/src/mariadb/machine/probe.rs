@@ -3,9 +3,6 @@
 //! A server whose disk is full or hung still answers queries, so only writes reveal the fault. The disk is probed
 //! separately from commits, which a lock can also block. This module also writes extra rows (nudges) to recover lost
 //! acknowledgements, and restarts a server that keeps sleeping after a full disk has space again.
-//!
-//! A *write probe* is a small periodic test write, to the disk or as a replicated row. `facts` is the state last read
-//! from the server, and `boot` numbers its runs.
 
 use std::time::Duration;
 

@@ -4,12 +4,6 @@
 //! valid lease. An attached replica of that epoch admits readers. The relay has a target only for a `Follow` order
 //! whose epoch is promised on disk. Invariants: only the ordered ack set can acknowledge (I3 in docs/protocol.md), and
 //! clients write only after the epoch row was acknowledged (I15).
-//!
-//! The *admission policy* selects the connections that the proxy accepts. A replica is *attached* once its replication
-//! has started, and `Detached` while it receives from no primary. An *observation* (`facts`) is the state read from the
-//! server.
-//!
-//! An order's task `Follow` makes the server a replica of a source, and `Serve` lets it serve clients as the primary.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -4,11 +4,6 @@
 //! Rule: the server is killed and the copy starts. Any other order cancels the rebuild, which leaves the old directory
 //! in place unless it was already exchanged. Invariant: no server starts while a rebuild may be using the data
 //! directory.
-//!
-//! `boot` numbers the runs of the server process. `Installing` is the stage that verifies the copy and installs it.
-//!
-//! `final_binlog` is the end of a dead primary's binlog. Until `keep_position_deadline`, a former primary waits for an
-//! order that states how much of its binlog to keep.
 
 use std::time::Duration;
 

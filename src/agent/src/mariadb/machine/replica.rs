@@ -1,12 +1,10 @@
 //! Executes `Revoke` and `Follow` orders, and restarts replication that has stopped.
 //!
-//! Inputs: the order, and the server's role and `facts`: its positions and replication threads. Rule: a primary is
-//! killed, a server at the boot gate salvages its relay logs, and a replica stops its I/O thread, which leaves it
-//! `Detached`. The server then *attaches* (starts replicating from the new source) once its relay log is applied, or
-//! while its applier is still running. Each such SQL operation is a *step*. Invariants: received transactions are
-//! discarded only if the source has them (I12 in docs/protocol.md), and a primary is never demoted by SQL (I13).
-//!
-//! `probes` tracks the agent's periodic test writes, which reveal a full or hung disk.
+//! Inputs: the order, and the server's role, positions and replication threads. Rule: a primary is killed, a server at
+//! the boot gate salvages its relay logs, and a replica stops its I/O thread, which leaves it `Detached`. The server
+//! then attaches to the new source once its relay log is applied, or while its applier is still running. Invariants:
+//! received transactions are discarded only if the source has them (I12 in docs/protocol.md), and a primary is never
+//! demoted by SQL (I13).
 
 use std::time::Duration;
 

@@ -1,12 +1,4 @@
 //! Builds the agent's report to the supervisors and decides when to send it.
-//!
-//! `facts` is the state last read from the server, and `boot` numbers its runs. A *step* is one SQL operation on it. A
-//! `Detached` server receives from no primary, and an `attached` one has started replicating.
-//!
-//! `durable` is the agent's state on disk, and `probes` are its test writes to the disk and the server.
-//!
-//! `admitted` are the routers that the agent's proxy accepts, and `final_binlog` is the end of a dead primary's binlog.
-//! A primary is `protected` while its commits wait for a replica's acknowledgement.
 
 use std::time::Duration;
 

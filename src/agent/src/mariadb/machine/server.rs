@@ -1,4 +1,4 @@
-//! The state of the server process, and its role in the current *boot*: one run of the process, from start to exit.
+//! The state of the server process, and its role in the current boot.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,4 @@
 //! Accepts connections on the agent's proxy port, authenticates them, and dispatches them by purpose.
-//!
-//! `AdmissionGate` decides whether the node's state and epoch allow a connection. It issues a permit, which it cancels
-//! when they no longer do. `reply_barrier` delays replies until a replica has acknowledged their commits.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -1,12 +1,6 @@
 //! Serves the backup worker: base backups from any node, and the acknowledged binlog from the open primary.
 //!
 //! The binlog is read from its files, so a slow worker holds no lock or connection in the server.
-//!
-//! `AdmissionGate` has the node's role and epoch, and `Donor` sends copies of the data directory. An `Excerpt` is a set
-//! of byte ranges of one binlog file. `reply_barrier` tracks how much of the binlog the replicas have acknowledged.
-//!
-//! `Confirm` checks that a position is in the acknowledged history without sending transactions, and `Retain` keeps the
-//! binlogs after a position. A position is `Discarded` if a failover dropped its transaction.
 
 use std::io::{self, SeekFrom};
 use std::sync::Arc;

@@ -1,9 +1,5 @@
 //! Relays a client connection. The client cannot acknowledge commits, disable replication, or see OK before a replica
 //! has its commit.
-//!
-//! The connection's *permit* is valid while the node's state and lease allow it. The *reply barrier* delays a reply
-//! until the ack set has its commits. A command is *unlogged* if it disables the binlog. An *outdated* router is too
-//! old to check passwords with this agent.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};

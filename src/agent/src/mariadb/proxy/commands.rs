@@ -3,9 +3,6 @@
 //! Rule: binlog requests are intercepted; logins and `COM_CHANGE_USER` are checked against the reserved accounts; a
 //! PROXY header is allowed only where the router announced one. [`Requests`] inspects the command payloads. Invariant:
 //! the server never receives the whole of a refused command.
-//!
-//! The *reserved* accounts are Quorate's own, which applications may not use. An *unlogged* command disables
-//! replication for its session.
 
 use super::login::{mask_client_capabilities, payload_len};
 use super::login_policy::{Denied, LoginPolicy};

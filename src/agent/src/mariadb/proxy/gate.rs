@@ -5,9 +5,6 @@
 //! that would no longer be admitted. Both happen under one lock, so no connection is admitted under an outdated state.
 //! Invariants: a primary serves clients only in an open epoch with a valid lease (I15 in docs/protocol.md), and only
 //! ack set members can acknowledge (I3).
-//!
-//! In the state `Replicas` a primary admits only replicas and their agents, and in `Open` clients too. `ReadOnly` is a
-//! replica that admits readers.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,11 +1,9 @@
 //! Detects routers that check passwords by reading `mysql.global_priv`. The routers' account may no longer read it, so such a
 //! router refuses every login after its next restart.
 //!
-//! These routers cannot report the fault, and their link to the supervisors looks like that of later ones. At the proxy port they
-//! differ: they log in with the routers' account without declaring the kind of login. Without a `service` account they check no
-//! passwords and keep working, so they are not reported.
-//!
-//! `service` is the router's setting for its own account at the servers.
+//! These routers cannot report the fault, and their link to the supervisors looks like that of later ones. At the proxy
+//! port they differ: they log in with the routers' account without declaring the kind of login. A router whose
+//! configuration has no `service` account checks no passwords and keeps working, so it is not reported.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -10,7 +10,7 @@
 //! complete commits. So the proxy clears the request on the server and adds the semi-sync headers itself ([`EventReframer`]).
 //! Invariant: only ack set members can acknowledge (I3 in docs/protocol.md).
 //!
-//! A `ConnectionPermit` is the agent's permission for one client connection; the stream ends once it is invalid.
+//! The stream ends once the connection's permit is invalid.
 
 use std::io;
 use std::time::Duration;

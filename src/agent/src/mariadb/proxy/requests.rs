@@ -1,6 +1,5 @@
-//! Inspects each client command as it streams to the server, and refuses those that disable replication.
-//!
-//! An *unlogged* command turns `sql_log_bin` off or selects the local GTID domain.
+//! Inspects each client command as it streams to the server, and refuses those that turn `sql_log_bin` off or select
+//! the local GTID domain.
 
 use super::reader::packet;
 use crate::mariadb::durability::{CommitEffect, REFUSAL, Scanner};

@@ -1,4 +1,4 @@
-//! Receives a copy of the data of another node, the *donor*.
+//! Receives a copy of the donor's data.
 
 use std::fs;
 use std::io;

@@ -1,4 +1,4 @@
-//! The errors of a rebuild attempt. The *donor* is the node whose data is copied.
+//! The errors of a rebuild attempt.
 
 use std::io;
 use std::path::PathBuf;

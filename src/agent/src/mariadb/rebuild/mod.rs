@@ -11,7 +11,7 @@
 //! The copy is built in `rebuild/`, and the data directory is not modified before the exchange. A copy is complete once it has
 //! its identity file. An agent that was killed resumes from a complete copy, and otherwise starts over.
 //!
-//! The *donor* is the node whose data is copied. It compresses (`pack`) and rate-limits (`pace`) the stream.
+//! The donor compresses (`pack`) and rate-limits (`pace`) the stream.
 
 mod copy;
 mod donor;

@@ -1,5 +1,4 @@
-//! The frames of a rebuild, from the node whose data is copied (the *donor*) to the recipient: data chunks and JSON
-//! control messages.
+//! The frames of a rebuild, from the donor to the recipient: data chunks and JSON control messages.
 //!
 //! ```text
 //! u32 uncompressed length │ u32 length │ bytes       if the first length is 0, the bytes are JSON

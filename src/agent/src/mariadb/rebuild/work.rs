@@ -3,10 +3,6 @@
 //! Rule: the copy is prepared, given a new `server_id`, and marked complete with an identity file before it replaces
 //! the data directory. The replacement itself is never cancelled. Invariant: the old directory is quarantined, and is
 //! marked as deletable only if it is known to have no unique transactions.
-//!
-//! The *donor* is the node whose data is copied. *Lost* transactions are those that only the old directory has.
-//! `Adoption` here is the trial start that sets the copy's GTID position, not the import of an existing server. `state`
-//! is the donor's binlog state, as a GTID set.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,7 +1,4 @@
 //! Periodically checks the server settings and objects that the guarantees depend on, and restores those that it can.
-//!
-//! *Shared settings* are those that must be the same on every node. `unlogged` tracks whether a client has disabled the
-//! binlog.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

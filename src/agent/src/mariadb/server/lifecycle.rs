@@ -1,8 +1,4 @@
-//! Runs one *boot* of the server, from the start of its process to its exit: starts it, spawns its background tasks,
-//! and reports the exit.
-//!
-//! `facts` is the state read from the server, a *step* is an SQL operation that the state machine requests, and a
-//! *probe* is a test write. `reply_barrier` delays clients' replies until their commits are acknowledged.
+//! Runs one boot of the server: starts it, spawns its background tasks, and reports the exit.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,11 +1,4 @@
-//! Runs the server process. Each *boot*, one run from start to exit, has its own set of background tasks.
-//!
-//! An *observation* is one read of the server's state, a *step* is an SQL operation that the state machine requests,
-//! and a *probe* is a test write.
-//!
-//! `Durability` keeps clients from seeing OK for a write that no replica has, where semi-sync does not ensure that.
-//!
-//! The *heartbeat* is a row to which the primary's agent periodically writes the time; its age on a replica is the lag.
+//! Runs the server process. Each boot has its own set of background tasks.
 
 mod applier_lag;
 mod binlog;

@@ -1,7 +1,4 @@
-//! Polls the server's state and replication lag. Each poll is an *observation*, and its result the server's *facts*.
-//! `boot` identifies the run of the server that they describe.
-//!
-//! The *heartbeat* is a row with the current time, which the primary's agent writes to `quorate.heartbeat`.
+//! Polls the server's state, and reads its replication lag from the heartbeat row.
 
 use std::sync::Arc;
 use std::time::Duration;

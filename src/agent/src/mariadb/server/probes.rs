@@ -1,6 +1,4 @@
-//! Executes the commit probes and nudges that the state machine requests, each on its own session. A commit probe is a
-//! heartbeat row that tests whether commits complete. A nudge is an extra row whose acknowledgement releases earlier
-//! commits whose own acknowledgement was lost.
+//! Executes the commit probes and nudges that the state machine requests, each on its own session.
 
 use std::sync::Arc;
 use std::time::Duration;

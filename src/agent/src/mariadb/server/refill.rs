@@ -3,11 +3,6 @@
 //! Rule: a restarted replica applies in `IDEMPOTENT` mode until it has caught up and copied the rows from the primary.
 //! A server that is promoted before that empties the tables on all nodes. If anything but the agent enables that mode
 //! on a replica, the data is marked as diverged.
-//!
-//! `context.snapshot` is in-memory state that the agent's tasks share.
-//!
-//! `local_log` tracks the server's transactions in the local GTID domain, and holds the mark that its data has
-//! diverged.
 
 use std::sync::Arc;
 use std::time::Duration;

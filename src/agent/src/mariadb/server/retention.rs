@@ -1,6 +1,4 @@
 //! Postpones the expiry of binlogs that the backup worker has not archived, as long as the disk has room.
-//!
-//! The *archive* is that worker's continuous copy of the binlog in the backup repository.
 
 use std::io;
 use std::sync::Arc;

@@ -1,6 +1,5 @@
-//! Periodically measures the data directory, which is the amount that a rebuild from this node would copy.
-//!
-//! The *reclaimable* directories are the quarantined data directories that may be deleted to make room.
+//! Periodically measures the data directory, which is the amount that a rebuild from this node would copy, and the
+//! quarantined directories that may be deleted to make room.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

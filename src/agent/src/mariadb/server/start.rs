@@ -4,9 +4,6 @@
 //! After crash recovery, the mark is cleared only if InnoDB had committed nothing beyond the truncation point.
 //! Invariant: tables that may contain a transaction that the binlog no longer shows stay marked, so the node is
 //! rebuilt.
-//!
-//! `local_log` stores the mark in the data directory. `context.binlog` watches the error log for a server that has
-//! disabled its binlog.
 
 use std::fs;
 use std::io;

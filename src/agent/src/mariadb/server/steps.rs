@@ -1,8 +1,4 @@
-//! Executes the state machine's *steps*, its SQL operations on the server, one at a time on a persistent session.
-//!
-//! To *drain* is to apply the relay log, and to *attach* is to start replicating. *Protection* is the wait of commits
-//! for an acknowledgement; `reply_barrier` enforces it for the replies to clients. `facts` is the state read from the
-//! server.
+//! Executes the state machine's steps, one at a time on a persistent session.
 
 use std::sync::Arc;
 use std::time::Duration;

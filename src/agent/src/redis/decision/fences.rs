@@ -4,9 +4,6 @@
 //! Rule: a master requires a replica for writes as soon as it has one, and drops that requirement only after a poll
 //! shows that it has not been replaced. A replica is barred while it is in maintenance mode, or under `store` while it
 //! is ineligible and has not caught up.
-//!
-//! A replica is *ineligible* if the supervisors' order lists it as possibly lacking acknowledged writes. The *bar* is
-//! the setting that keeps it out of elections. `View` is one node's state at a poll.
 
 use quorate_model::redis::{AgentOrder, Policy, Replication, View};
 use quorate_redis::ReplicaRequirement;

@@ -5,16 +5,6 @@
 //! master restarts. Invariants: no replica is promoted automatically during a pause, under `repair: manual` or in
 //! maintenance mode. Under `store`, a master with incomplete files does not start while a reachable replica is known to
 //! have more data.
-//!
-//! A replica is *eligible* unless it may lack acknowledged writes or is in maintenance mode. A *frozen* master is
-//! stopped by a signal or a debugger. A *handover* is a planned failover. `View` is one node's state at a poll, and
-//! `AofExtent` is how much of the replication stream an AOF has.
-//!
-//! `has_all_data` means that the files have keys and are not known to have lost synced writes. `is_complete` means that
-//! the master saved its data when it last exited and kept its role, so no replica can have more.
-//!
-//! *Exclusions* mark the ineligible replicas in the observations. `Exit::Saved` is a shutdown with all data on disk,
-//! and `Exit::Unsaved` one without an AOF or a new snapshot.
 
 use quorate_model::UnixMillis;
 use quorate_model::agent::AutomationBlocker;

@@ -1,8 +1,4 @@
-//! The inputs and results of a Redis agent's decisions. A *frozen* master is one stopped by a signal or a debugger.
-//!
-//! The *order* is the supervisors' latest instruction to the agent, and a `Step` is one planned action on a node.
-//!
-//! An `AutomationBlocker` is the reason why the order forbids automatic action.
+//! The inputs and results of a Redis agent's decisions.
 
 use quorate_model::agent::AutomationBlocker;
 use quorate_model::redis::{NodeId, Step};

@@ -1,7 +1,5 @@
 //! Passes Raft's state, leadership and quorum acknowledgements to the state machines of the clusters and the tier, and
 //! transfers the leadership away from a poorly connected leader.
-//!
-//! `Core` is the supervisor's main event loop. It owns those state machines (*machines*), and *feeds* them events.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,11 +3,6 @@
 //! Rule: a lease ends at most `lease_ttl` after the last quorum acknowledgement, and none is granted while a new epoch
 //! is being proposed. Invariant: a lease expires for its holder before this leader or a successor considers it expired
 //! (I10 in docs/protocol.md).
-//!
-//! `authority` holds this supervisor's term as leader and the time of the last quorum acknowledgement. `violations` are
-//! the invariants that the audit found broken in the current plan.
-//!
-//! `published` is the route table that was last sent to the routers.
 
 use std::time::Duration;
 

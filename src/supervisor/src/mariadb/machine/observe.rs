@@ -1,11 +1,6 @@
 //! Records reports, link changes and peer views, and sends this supervisor's view. A view lists the time since each
 //! agent last reported (`silence`), and the sender's own health. Every voter observes, so a new leader already has its
 //! own evidence.
-//!
-//! A router *confirms* an epoch once it has closed all connections of lower ones. `Admission` states which routers the
-//! primary's proxy accepts.
-//!
-//! `decide` plans and acts if this supervisor leads, and `grant` answers the primary's report with a lease.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

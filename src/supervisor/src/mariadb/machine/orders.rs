@@ -2,8 +2,6 @@
 //!
 //! Rule: an order's ack set excludes members that a proposal in flight removes, and never grows within one log index.
 //! Invariant: no delayed order can readmit a replica after its removal is committed (I3 in docs/protocol.md).
-//!
-//! To *admit* a replica or a router is to let the primary's agent accept its acknowledgements or its connections.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

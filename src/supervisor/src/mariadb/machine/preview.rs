@@ -1,6 +1,4 @@
 //! Dry runs of operator requests, which are also the checks before a request is proposed.
-//!
-//! To declare a node *lost* is to give it up permanently while there is no primary, with any writes that only it had.
 
 use std::time::Duration;
 

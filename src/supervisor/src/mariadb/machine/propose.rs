@@ -2,8 +2,6 @@
 //!
 //! One proposal is in flight at a time. The priority is: a new declaration, a step of an epoch, an operator's request,
 //! the expiry of a pause, and then the planner's other changes.
-//!
-//! `PLANNER` is the requester that is recorded for changes that no operator requested.
 
 use quorate_model::mariadb::{PLANNER, Plan};
 use quorate_model::{Change, Moment, OperationId, UnixMillis};

@@ -1,7 +1,4 @@
 //! Validates and queues operator requests, and turns them into changes.
-//!
-//! A `Change` is an update of the cluster's state that is proposed to Raft. `authority` checks that this supervisor
-//! leads and that a quorum has acknowledged it recently. `violations` are the failures that the audit has found.
 
 use quorate_model::mariadb::Evidence;
 use quorate_model::{Cause, Change, Epoch, Moment, NodeId};

@@ -1,7 +1,4 @@
 //! Publishes route tables when they change, numbered so that all routers order them alike.
-//!
-//! A table has `lazy_confirmation` when there are too many routers for a failover to wait until each confirms it. Its
-//! `standby` nodes are the replicas that serve no reads.
 
 use std::time::Duration;
 

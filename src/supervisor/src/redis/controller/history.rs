@@ -1,7 +1,4 @@
 //! The recent repairs and takeovers of a Redis Cluster, kept until the committed map has them.
-//!
-//! The map is the cluster's nodes, slots and recent incidents in Raft. An `Incident` here is one problem with the steps
-//! that repaired it.
 
 use std::collections::VecDeque;
 

@@ -1,7 +1,4 @@
 //! Runs operators' jobs on the leader, one at a time, and records their progress and result.
-//!
-//! *Eligibility* lists the nodes that must not be promoted: lagging replicas and nodes in maintenance mode. A node's
-//! view is *partial* if the poll skipped its `CLUSTER NODES`. *Seeds* are the addresses that a job polls first.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,8 +1,4 @@
-//! Commits a cluster's map (its nodes, slots and recent repairs), and the events for its takeovers, repairs and
-//! outages. No repair waits for these commits.
-//!
-//! An `Incident` here is one repair or observed takeover. `cx.is_replicated` means that the cluster's record is in the
-//! Raft log, and not only in this supervisor's memory.
+//! Commits a cluster's map, and the events for its takeovers, repairs and outages. No repair waits for these commits.
 
 use std::time::Duration;
 

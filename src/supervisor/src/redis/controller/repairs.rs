@@ -1,11 +1,9 @@
 //! Schedules automatic repairs: votes for them, commits the approval of any data loss, audits them, and runs one batch
-//! at a time. A vote tells the other supervisors which steps this one also finds necessary.
+//! at a time.
 //!
 //! Rule: promotions run in a batch of their own. A batch that moves keys is cancelled for a failover, and any batch for
 //! a pause, unless it repairs a torn slot whose target has the newer keys. Invariant: a batch starts only on the
 //! leader, after passing the audit, and from a recent poll that began after the previous batch ended.
-//!
-//! The *audit* is an independent safety check of each step, and a *bar* excludes a replica from promotion.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,10 +1,4 @@
-//! A Redis Cluster as the API shows it. A `TroubleView` is the API's form of a finding, and a `VitalsView` has the
-//! values for the graphs.
-//!
-//! The *map* is the cluster topology that is committed in Raft. An `Incident` here is a past repair or takeover.
-//!
-//! `Cx` is the context that the controller is called with: the time, the cluster's record and the agents' reports. The
-//! *grace period* is how long a finding must persist before it is repaired.
+//! A Redis Cluster as the API shows it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,7 +1,4 @@
 //! Adds and removes servers while clients are served. Each phase is skipped if an earlier attempt completed it.
-//!
-//! A `Session` is one operation's access to the cluster. Its `host` receives the progress messages, and its `seeds` are
-//! the addresses at which a poll starts.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

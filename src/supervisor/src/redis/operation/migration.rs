@@ -1,10 +1,7 @@
 //! Migrates slots while clients are served. It plans again after each round, because masters may fail meanwhile.
 //!
-//! A `Session` is one operation's access to the cluster. Its `host` receives the progress messages, and its `seeds` are
-//! the addresses at which a poll starts.
-//!
-//! A *round* polls the cluster, plans the remaining migrations and runs them. The migrator's *backups* are copies of
-//! the keys in transit, which may have existed only on the target when it failed.
+//! A round polls the cluster, plans the remaining migrations and runs them. The keys in transit are backed up, because
+//! they may exist only on the target when it fails.
 
 use quorate_api::chain;
 use quorate_model::redis::{HealthReport, Observations, Policy, SlotMigration};

@@ -1,7 +1,4 @@
 //! Checks a request against the live cluster and turns it into a task. This changes nothing, so it is also the dry run.
-//!
-//! A *task* is the goal of an operator's job. The `Session` is the operation's access to the cluster: its `seeds` are
-//! the addresses that it polls, and it has no `supervision` if it runs in the CLI, without the supervisors.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -2,8 +2,6 @@
 //! (docs/decisions/redis-slot-migration.md).
 //!
 //! They are not restored automatically, since a lost key cannot be distinguished from one that a client has deleted.
-//!
-//! A `Session` is the context of one operation. Its `supervision` is `None` if the CLI runs it without the supervisors.
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;

@@ -1,10 +1,7 @@
 //! Brings a cluster to the state that a task describes.
 //!
-//! A *task* is the goal of an operator's job, and the `Session` is that operation's access to the cluster. The
-//! *migration lock* lets only one slot migration run at a time. In an *offline* rollback, migrated keys read as missing
+//! The migration lock lets only one slot migration run at a time. In an offline rollback, migrated keys read as missing
 //! until they are back.
-//!
-//! A *rollback* reverts the open slot migrations. The session's `host` receives the operation's output.
 
 use quorate_api::chain;
 use quorate_model::redis::{HealthReport, NodeId, Observations, Policy, SlotMigration, Step, Task};

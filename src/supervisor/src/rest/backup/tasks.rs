@@ -1,8 +1,5 @@
 //! Validates backup requests and turns them into tasks. The worker checks what depends on the repository or on an
-//! engine. `Find` searches the archived binlogs, and `NewTier` restores all clusters into a new deployment.
-//!
-//! `min_rows` is the fewest rows of a delete or update that `Find` reports. `allow_changes` restores tables even if
-//! some of their columns cannot be reproduced.
+//! engine.
 
 use quorate_api::rest::{BackupFindRequest, ErrorCode, RestoreRequest, RestoreScope};
 use quorate_model::UnixMillis;

@@ -1,11 +1,5 @@
 //! Assembles the findings of `quorate doctor` from the agents' reports, the supervisors' health and the status. The
 //! `known` module derives those that follow from the status.
-//!
-//! A `machine` is a cluster's or the tier's state machine, and `Group` is the state of the supervisors' Raft group. The
-//! *forecast* is the expected outcome if the primary's host were lost now.
-//!
-//! An *alarm* is a line of the status that reports blocked writes, a stopped planner or a node's problem. `Voter` is
-//! the trait of the state machines that exchange reports with the other supervisors.
 
 use std::cmp::Reverse;
 

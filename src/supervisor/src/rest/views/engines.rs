@@ -1,7 +1,5 @@
 //! Status, summaries and findings of Redis and SeaweedFS clusters and of backups, from their controllers' latest
-//! snapshots. A `TroubleView` is a finding in one engine's status.
-//!
-//! A status's `vitals` summarise the cluster's availability, and its `advisories` are notices for `quorate doctor`.
+//! snapshots.
 
 use quorate_api::rest::{
     BackupStatus, ClusterSummary, EngineView, FindingView, Health, RedisStatus, SeaweedfsStatus, ServerView,

@@ -1,6 +1,4 @@
 //! Merges the journals of all clusters, their bounded lists of committed events, into one list in log order.
-//!
-//! `Tier` is the state that the supervisors replicate with Raft.
 
 use std::collections::VecDeque;
 

@@ -1,6 +1,4 @@
 //! Jobs in the replicated state, as the API returns them.
-//!
-//! `Tier` is the whole state that the supervisors keep in Raft.
 
 use std::ops::RangeBounds;
 

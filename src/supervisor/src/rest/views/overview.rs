@@ -1,9 +1,4 @@
 //! Assembles the status of all engines and of the supervisors.
-//!
-//! A *machine* is the state machine that supervises one MariaDB cluster, and `Group` a snapshot of the Raft group.
-//!
-//! `controllers.tier()` is the state machine for what belongs to no single cluster. A router's `confirmed` is the epoch
-//! below which it has no connections.
 
 use quorate_api::rest::{ClusterSummary, Overview, RouterStatus, StatusView};
 use quorate_model::Moment;

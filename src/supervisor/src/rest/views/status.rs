@@ -1,13 +1,4 @@
 //! The status of a MariaDB cluster. The components' builds are filled in afterwards, by [`crate::builds::Builds`].
-//!
-//! An alarm is a one-line description of a critical problem, and the forecast is what would happen if the primary
-//! failed now.
-//!
-//! A router *confirms* an epoch by reporting that it has closed all connections of earlier ones. `Group` is this
-//! supervisor's view of the Raft group; it `is_behind` if the agents' reports prove that its log lacks decisions.
-//!
-//! This supervisor `is_excluded_from_quorum` if the others appear to decide without it. `only_disks_in_doubt` means
-//! that a majority follows a leader, and only the disks of their logs put the quorum in doubt.
 
 use std::cmp::Reverse;
 

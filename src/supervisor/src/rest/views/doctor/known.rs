@@ -1,10 +1,6 @@
 //! Derives findings from the status, so that `quorate doctor` reports every problem that the status shows.
 //!
-//! The status is destructured without `..`, so a new field does not compile until it is handled here. Its `forecast` is
-//! what would happen if the primary failed now, and its `alarms` are one-line descriptions of critical problems.
-//!
-//! A router *confirms* an epoch once it has closed all connections of lower ones. A node is *stuck* if its agent cannot
-//! execute its order.
+//! The status is destructured without `..`, so a new field does not compile until it is handled here.
 
 use quorate_api::rest::{
     ClusterStatus, FindingView, HeldBackView, MemberRole, NodeRoleView, NodeStateView, NodeStatus, PauseView,
