@@ -1,9 +1,4 @@
 //! The composition root: creates the router's components and starts their tasks.
-//!
-//! The driver is the task that applies route tables to the epoch state machine. In a takeover (a restart that keeps the
-//! sockets), the old process is the predecessor and the new one the successor.
-//!
-//! `Registry` lists the MySQL client sessions. `login_fault` is the reason why the servers' accounts cannot be read.
 
 mod engines;
 
@@ -71,6 +66,7 @@ pub(crate) struct Components {
     /// takeover.
     exclusive_tasks: TaskTracker,
     exclusive_stop: CancellationToken,
+    /// Cancelling it ends the listeners.
     accepting: CancellationToken,
     /// The task that forwards tables to the predecessor while it has clients. The predecessor may have one of its own.
     predecessor_tasks: TaskTracker,
@@ -88,6 +84,7 @@ pub(crate) struct Components {
     /// Shared by all connections to agents, so that TLS sessions are resumed.
     router_identity: Arc<RouterIdentity>,
     fleet: Arc<Fleet>,
+    /// The MySQL client sessions.
     registry: Arc<Registry>,
     config: LiveConfig,
     /// One for each entry of `redis`.
@@ -95,6 +92,7 @@ pub(crate) struct Components {
     inference: Option<Arc<quorate_router_inference::InferenceRouter>>,
     /// Set if the router authenticates clients itself.
     accounts: OnceLock<Accounts>,
+    /// Why the servers' accounts cannot be read.
     login_fault: watch::Sender<Option<String>>,
     listing_faults: watch::Sender<Option<ListingFault>>,
 }

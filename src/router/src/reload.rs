@@ -3,9 +3,6 @@
 //! Limits, reads, pooling, the supervisors' addresses and `redis` (except its listeners) take effect immediately. The
 //! other settings define the router's identity or resources that it has opened, and take effect at the next start. A
 //! start that takes over from the running process loses no connection.
-//!
-//! `enrolment` has the supervisors sign the router's certificate. `service` is the router's own MariaDB account, and
-//! `server` has the settings for its connections to servers.
 
 use std::sync::Arc;
 
@@ -170,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn of_redis_only_the_listeners_stay() {
+    fn redis_settings_are_reloaded_except_the_listeners() {
         let mut current: Config = serde_json::from_value(minimal_router_config()).unwrap();
         let section = |node: &str, listen: &str| {
             OneOrMany::from(vec![RedisSide::with_defaults(

@@ -1,6 +1,4 @@
 //! The router's lifecycle: validate, bind, serve, drain.
-//!
-//! A running router keeps an `Offer` open: a Unix socket through which a new process can claim its listeners.
 
 use std::future::pending;
 use std::net::SocketAddr;

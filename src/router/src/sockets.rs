@@ -1,5 +1,4 @@
-//! The listening sockets, newly bound or inherited in a takeover. There the old process lists its sockets in an
-//! `Offer`, and the new one receives them as `ClaimedSockets`.
+//! The listening sockets, newly bound or inherited in a takeover.
 
 use std::io;
 use std::net::SocketAddr;

@@ -344,8 +344,11 @@ mod tests {
             let mut twice = config();
             twice["listen"] = serde_json::json!({ "tunnel": taken });
             let config: Config = serde_json::from_value(twice).unwrap();
-            let said = config.check().unwrap_err().to_string();
-            assert!(said.contains("listen.tunnel") && said.contains(other), "{said}");
+            let message = config.check().unwrap_err().to_string();
+            assert!(
+                message.contains("listen.tunnel") && message.contains(other),
+                "{message}"
+            );
         }
     }
 }

@@ -38,14 +38,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_are_bounded_come_back_and_may_become_fewer() {
-        let room = Arc::new(ConnectionLimit::default());
-        let both = [room.try_acquire(2), room.try_acquire(2)];
-        assert!(both.iter().all(Option::is_some) && room.try_acquire(2).is_none());
-        assert!(room.try_acquire(3).is_some());
+    fn permits_are_bounded_and_released_and_the_limit_may_shrink() {
+        let limit = Arc::new(ConnectionLimit::default());
+        let both = [limit.try_acquire(2), limit.try_acquire(2)];
+        assert!(both.iter().all(Option::is_some) && limit.try_acquire(2).is_none());
+        assert!(limit.try_acquire(3).is_some());
         drop(both);
-        let _one = room.try_acquire(1);
-        assert!(room.try_acquire(1).is_none());
-        assert_eq!(room.in_use(), 1);
+        let _one = limit.try_acquire(1);
+        assert!(limit.try_acquire(1).is_none());
+        assert_eq!(limit.in_use(), 1);
     }
 }

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_connections_to_a_node_end_and_others_take_their_places() {
+    async fn closing_a_nodes_connections_spares_new_ones_and_other_nodes() {
         let (connections, [m1, m2]) = (Connections::new(), ["m1", "m2"].map(NodeId::new));
         let [old, elsewhere] = [&m1, &m2].map(|node| connections.enter_for_node(Epoch(1), node).unwrap());
         connections.close_clients_on(Epoch(1), &m1);

@@ -1,7 +1,4 @@
 //! Runs the [`EpochMachine`]: feeds it events and executes its effects. No other task makes routing decisions.
-//!
-//! `Effect::Cut` closes the connections of earlier epochs. An epoch is *drained* when they are all gone, and is
-//! *confirmed* to the supervisors when its route table is also on disk.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -75,7 +75,7 @@ mod tests {
     use quorate_testkit::minimal_router_config;
 
     #[test]
-    fn the_room_is_bounded_and_places_come_back() {
+    fn the_hold_queue_is_bounded_and_tickets_are_released() {
         let mut config: Config = serde_json::from_value(minimal_router_config()).unwrap();
         config.limits.hold_max = 1;
         let hold = HoldQueue::new(Arc::new(ArcSwap::from_pointee(config)));

@@ -3,7 +3,7 @@
 //! ```text
 //!   supervisors ── Table ──► ┌─────────┐ ──► Cut{below}   close every connection of a lower epoch
 //!   disk ───── Restored ───► │ Machine │ ──► Use(table)   hold or release, balance reads
-//!   registry ── Drained ───► │         │ ──► Persist(table)
+//!   connections ─ Drained ─► │         │ ──► Persist(table)
 //!   disk ───── Persisted ──► └─────────┘ ──► Report       the confirmation, to every supervisor
 //! ```
 //!
@@ -13,8 +13,6 @@
 //! Invariant: once an epoch is confirmed, no connection of a lower epoch is left, and none will be opened, even after a
 //! restart. The confirmation therefore waits until the last old connection has closed and the table is on disk. Serving
 //! under the new epoch waits for neither.
-//!
-//! The *registry* tracks the router's server connections by epoch. The *driver* is the task that executes the effects.
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
-//! Tests of the epoch state machine. It confirms an epoch when the route table is on disk and `Effect::Cut` has closed
-//! all connections of earlier epochs.
+//! Tests of the epoch state machine.
 
 use proptest::prelude::*;
 use quorate_model::mariadb::Endpoint;
@@ -93,7 +92,7 @@ fn confirms_only_when_both_drained_and_persisted() {
 
 /// Simultaneous confirmations of ten thousand routers would delay the next table.
 #[test]
-fn one_of_very_many_confirms_with_its_next_regular_report() {
+fn a_router_in_a_large_fleet_confirms_with_its_next_regular_report() {
     let mut machine = machine();
     let mut many = table(4, 9, None);
     many.lazy_confirmation = true;

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_anywhere_is_detected_and_the_file_is_moved_aside() {
+    fn damage_anywhere_is_detected_and_the_file_is_renamed() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("r1.routes");
         let whole = encode(&table()).unwrap();

@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn sessions_go_where_the_fewest_are() {
+    async fn sessions_go_to_the_least_loaded_thread() {
         let plane = WorkerPool::start(2).unwrap();
         let first = plane.assign().unwrap();
         let second = plane.assign().unwrap();

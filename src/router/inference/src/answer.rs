@@ -1,4 +1,4 @@
-//! Classifies the responses of a pod, that is, of one Triton server.
+//! Classifies the responses of a pod.
 
 use http::Response;
 use http::header::CONTENT_ENCODING;

@@ -1,4 +1,4 @@
-//! Classifies a request (a *call*) by its path and the beginning of its body. A *pod* is one Triton server.
+//! Classifies a call by its path and the beginning of its body.
 
 use std::borrow::Cow;
 use std::io::Read;

@@ -14,7 +14,7 @@ pub(crate) struct Model {
     pub(crate) policy: Policy,
 }
 
-/// The default is for a model whose configuration is not known yet.
+/// How a model's calls are routed, retried and cached. The default is for a model whose configuration is not known yet.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Policy {
     /// A call may run twice.

@@ -1,6 +1,6 @@
-//! Resolves the configured host names, keeps the routing table's pods (Triton servers) in step with their addresses,
-//! and drives the table's timers. A pod that DNS no longer lists is *retired*, and is removed once it has no
-//! calls in flight and is not needed as a last resort.
+//! Resolves the configured host names, keeps the routing table's pods in step with their addresses, and drives the
+//! table's timers. A pod that DNS no longer lists is retired, and is removed once it has no calls in flight and is not
+//! needed as a last resort.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -1,7 +1,4 @@
 //! The errors that the inference router itself returns, in the form of Triton's.
-//!
-//! A server is *ejected* when the router closes its connections because it does not respond, and *drained* when a
-//! rollout takes it out of service.
 
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, StatusCode};

@@ -1,15 +1,8 @@
-//! Forwards one call to a pod (a Triton server), and retries it where that is safe.
+//! Forwards one call to a pod, and retries it where that is safe.
 //!
 //! An unsent call is always retried. A stateless one is retried once if its pod declined it or was ejected for not
 //! responding, but never after the pod closed the connection: the call may have crashed Triton. A unary response is
 //! buffered too, so the client sees only one attempt.
-//!
-//! A syncer *drains* its pod before it replaces a model: first of sequences and streams, then of all calls.
-//!
-//! A pod that is *ejected* gets no more calls. `Affinity` is the pod that a client connection prefers.
-//!
-//! `budget` limits the memory of all buffered bodies. A `CachedFailure` is a success without outputs, which is how
-//! Triton's response cache replays a failure. A `DeadWorker` response reports that a model instance's process has died.
 
 use std::io;
 use std::net::SocketAddr;

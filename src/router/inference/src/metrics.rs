@@ -1,6 +1,4 @@
 //! Metrics by model and pod. They have a recorder of their own, which drops the series of replaced pods.
-//!
-//! A *pod* is one Triton server, and a *call* is one request to it.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,13 +1,8 @@
-//! Polls one pod: Triton's health and models, and its syncer. Each has a loop of its own, so that none delays another.
+//! Polls one pod: Triton's readiness and models, and its syncer. Each has a loop of its own, so that none delays
+//! another.
 //!
 //! The poll of the syncer (`RoutePoll`) carries this router's call counts, and confirms that it has drained the pod if
 //! the syncer requested that.
-//!
-//! A pod's *catalog* lists its loaded models, each with a `Policy` for retrying, routing and caching its calls. An
-//! upstream is *ejected* when the router has closed all its connections.
-//!
-//! A *probe* requests Triton's readiness. `silent_ticks` counts the timer ticks since a pod's last response of any
-//! kind. A `Refusing` pod accepts no new connections, but may still finish its calls.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,10 +1,4 @@
-//! The router's state for one pod, that is, one Triton server. No IO and no clock.
-//!
-//! The pod's syncer may request a *drain* before it replaces a model: first of sequences and streams, then of all
-//! calls. A *dead worker* is a model instance whose process has died, and a *suspect* is a model that recently had one.
-//!
-//! The `Catalog` lists the models that the Triton has loaded, each with the `Policy` for routing and retrying its
-//! calls.
+//! The router's state for one pod. No IO and no clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -34,7 +28,7 @@ pub(crate) enum Health {
     Down,
 }
 
-/// `H` is the pod's connections.
+/// One Triton server. `H` is its connections.
 #[derive(Debug)]
 pub(crate) struct Pod<H> {
     pub(crate) handle: H,

@@ -1,7 +1,4 @@
-//! The state that the inference router's tasks share. `InferenceSide` is the `inference` section of the configuration.
-//!
-//! A *call* is one client request. `Affinity` ties a client connection to a pod, and is *bound* once the client has
-//! registered shared memory there. `Policy` has a model's routing rules, such as whether a call may run twice.
+//! The state that the inference router's tasks share.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -40,7 +37,7 @@ pub struct InferenceRouter {
     table: Mutex<Table<Arc<Upstream>>>,
 }
 
-/// The pod (Triton server) that was chosen for one attempt of a call. The attempt is in flight until this is dropped.
+/// The pod that was chosen for one attempt of a call. The attempt is in flight until this is dropped.
 #[derive(Debug)]
 pub(crate) struct PodAssignment {
     pub(crate) router: Arc<InferenceRouter>,

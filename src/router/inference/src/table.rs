@@ -1,14 +1,8 @@
-//! Chooses the pod (Triton server) for each call, and the unresponsive pods to eject from routing. No IO and no clock.
+//! Chooses the pod for each call, and the unresponsive pods to eject from routing. No IO and no clock.
 //!
 //! Rule: a request of a known sequence goes to that sequence's pod or fails. Any other call goes to a pod that is up
 //! and that its syncer is not draining for a rollout: the one with the fewest penalties, then the fewest calls in
 //! flight. Invariant: a drain is confirmed only when nothing that it covers is in flight.
-//!
-//! *Penalties* are reasons to prefer another pod, such as not being ready. A pod is *restoring* a model while its
-//! syncer loads or repairs it, and is *retired* once DNS no longer lists it.
-//!
-//! An `Opaque` call is an inference whose parameters could not be read, so it may belong to a sequence. A pod's
-//! *suspects* are the models for which it has reported a dead worker process.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

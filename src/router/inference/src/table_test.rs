@@ -90,7 +90,7 @@ fn a_sequence_stays_on_its_pod_when_another_returns_and_fails_with_it() {
 }
 
 #[test]
-fn a_drain_of_the_last_pod_waits_for_sequences_then_holds_calls_while_its_syncer_lives() {
+fn a_drain_of_the_last_pod_waits_for_sequences_then_holds_calls_while_its_syncer_is_up() {
     let mut table = table();
     table.pods.remove(&address(2));
     send(&mut table, &step(1, true, false)).unwrap();
@@ -130,9 +130,9 @@ fn silence_ejects_a_pod_early_only_if_another_responds() {
 #[test]
 fn a_dead_worker_is_avoided_and_only_calls_queued_behind_its_last_batch_are_not_suspect() {
     let (mut table, dead) = (table(), ResponseClass::DeadWorker("m_0_0".to_owned()));
-    let innocent =
+    let was_already_dead =
         [0, 10, 1000].map(|ms| pod(&mut table, 1).record(&infer(), &dead, NOW.after(Duration::from_millis(ms))));
-    assert_eq!(innocent, [false, false, true]);
+    assert_eq!(was_already_dead, [false, false, true]);
     assert!((0..20).all(|_| send(&mut table, &infer()) == Ok(2)));
 }
 

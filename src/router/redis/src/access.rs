@@ -1,5 +1,5 @@
-//! The router's own login at the nodes and its TLS settings. Both come from the `redis` section of the configuration
-//! (`RedisSide`), and are reloaded while the router serves.
+//! The router's own login at the nodes and its TLS settings. Both come from the `redis` section of the configuration,
+//! and are reloaded while the router serves.
 
 use std::fs;
 

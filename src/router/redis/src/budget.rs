@@ -39,7 +39,7 @@ pub(crate) struct MemoryBudget {
     accounts: Mutex<BTreeMap<usize, Weak<MemoryAccount>>>,
 }
 
-/// The usage of one client.
+/// The buffer memory that one client uses.
 #[derive(Debug)]
 pub(crate) struct MemoryAccount {
     budget: Arc<MemoryBudget>,
@@ -48,7 +48,7 @@ pub(crate) struct MemoryAccount {
     waker: AtomicWaker,
 }
 
-/// The size of one buffer. Dropping it releases the bytes.
+/// One buffer's share of a [`MemoryAccount`]. Dropping it releases the bytes.
 #[derive(Debug)]
 pub(crate) struct MemoryCharge {
     account: Arc<MemoryAccount>,

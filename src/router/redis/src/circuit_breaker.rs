@@ -1,5 +1,4 @@
-//! A circuit breaker for the `redis.cache` listener, which returns misses instead of waiting: masters that timed out
-//! are skipped until they respond again.
+//! A circuit breaker for the cache listener: masters that timed out are skipped until they respond again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -49,16 +48,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_silent_master_is_tried_now_and_then_until_it_speaks() {
-        let mut absent = CircuitBreaker::default();
+    fn a_silent_master_is_tried_periodically_until_it_responds() {
+        let mut breaker = CircuitBreaker::default();
         let at = |ms: u64| Moment::from_micros(ms * 1000);
         let master = NodeId::new("a");
-        assert!(!absent.should_skip(&master, || at(0), at(10)));
-        absent.record_timeout(&master, at(100));
-        assert!(absent.should_skip(&master, || at(50), at(101)));
-        assert!(!absent.should_skip(&master, || at(50), at(360)), "one tries it");
-        assert!(absent.should_skip(&master, || at(50), at(361)));
-        assert!(!absent.should_skip(&master, || at(370), at(371)), "it speaks again");
-        assert!(!absent.should_skip(&master, || at(370), at(372)));
+        assert!(!breaker.should_skip(&master, || at(0), at(10)));
+        breaker.record_timeout(&master, at(100));
+        assert!(breaker.should_skip(&master, || at(50), at(101)));
+        assert!(
+            !breaker.should_skip(&master, || at(50), at(360)),
+            "one request tests the master"
+        );
+        assert!(breaker.should_skip(&master, || at(50), at(361)));
+        assert!(
+            !breaker.should_skip(&master, || at(370), at(371)),
+            "the master has responded"
+        );
+        assert!(!breaker.should_skip(&master, || at(370), at(372)));
     }
 }

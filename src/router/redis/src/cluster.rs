@@ -1,8 +1,8 @@
 //! The router's view of the cluster, and the interface to the task that polls it.
 //!
 //! The topology is polled once a second. A redirection, a lost connection or a long silence requests an immediate poll,
-//! and the caller may wait for it. A late reply is forwarded only if a poll that began after the reply names the same
-//! master. A reply is *late* if it follows a long silence on its connection.
+//! and the caller may wait for it. A reply that follows a long silence on its connection is forwarded only if a poll
+//! that began after the reply names the same master.
 
 mod migrations;
 mod watcher;

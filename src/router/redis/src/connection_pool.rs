@@ -3,11 +3,8 @@
 //!
 //! Inputs: a request's destination and the slot map. Rule: send to the slot's owner, or to a replica if the read allows
 //! it. If there is no owner or the slot is torn, park the request and retry after each topology poll until its
-//! deadline. A *cache request*, one on the `redis.cache` listener, gets a fallback reply such as a miss instead.
-//! Invariant: requests for one slot that are routed by the same map keep their order.
-//!
-//! A `DurabilityRule` other than `Off` means that the request's listener replies to writes only after they are
-//! replicated. A node is *silent* if a reply from it is overdue or a connection to it recently failed.
+//! deadline. A request on the cache listener gets a fallback reply such as a miss instead. Invariant: requests for one
+//! slot that are routed by the same map keep their order.
 
 #![expect(
     clippy::result_large_err,
@@ -188,6 +185,7 @@ impl ConnectionPool {
         avoided.insert(node.id.clone(), now);
     }
 
+    /// Whether a reply from the node is overdue, or a connection to it recently failed.
     fn is_silent(&self, node: &Node) -> bool {
         let avoided = locked(&self.avoided).get(&node.id).copied();
         if avoided.is_some_and(|at| self.clock.now().since(at) < AVOID_FOR) {

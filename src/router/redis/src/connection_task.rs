@@ -1,7 +1,4 @@
 //! The socket and reply queue of a `BackendConnection`, owned by its task.
-//!
-//! The *heartbeat* is the task's 100 ms timer. A master is *confirmed* by a new poll of the topology, which a second
-//! node must corroborate if one can be expected to answer.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -47,7 +44,7 @@ pub(super) struct ConnectionTask {
     pub(super) written: u64,
     /// Since when a reply has been outstanding, to the precision of the heartbeat.
     pub(super) silent_since: Option<Moment>,
-    /// Replies arrived after a long silence, and are withheld until the master is confirmed.
+    /// Replies arrived after a long silence, and are withheld until a new topology poll confirms the master.
     pub(super) has_withheld_replies: bool,
     /// Bytes were received since the last heartbeat.
     pub(super) has_received: bool,

@@ -6,9 +6,9 @@
 //!                     └──────── monitor: the master's offset, then each replica's ─► rule
 //! ```
 //!
-//! The first write to a master starts its *monitor*, a task that polls replication offsets. A master *admits* writes
-//! while it has a replica that is in sync and eligible for promotion. Which masters do is part of the slot map, because
-//! a client's unanswered requests all go by one map and so keep their order. The safety argument is in
+//! The first write to a master starts its monitor, which polls replication offsets. A master admits writes while it has
+//! a replica that is in sync and eligible for promotion. Which masters do is part of the slot map, because a client's
+//! unanswered requests all go by one map and so keep their order. The safety argument is in
 //! docs/decisions/redis-replies.md.
 
 mod barrier;

@@ -2,7 +2,7 @@
 //!
 //! `EXPIRE key seconds NX` is sent when the write has been executed, so it also follows redirections and retries. A
 //! command may name persistent keys that it does not create, such as the source of `COPY`. To spare those, `TTL` is
-//! sent before the write as a *probe*.
+//! sent before the write (`TtlProbe`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

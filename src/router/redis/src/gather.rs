@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_joined_as_the_server_says() {
+    fn numbers_are_merged_by_the_response_policy() {
         let parts: [&[u8]; 3] = [b":2\r\n", b":0\r\n", b":5\r\n"];
         for (response_policy, expected) in [
             (ResponsePolicy::Sum, ":7\r\n"),

@@ -9,11 +9,6 @@
 //! Start with `session`, then `ConnectionPool`. `connection_pool/outcome.rs` and `BackendConnection` implement the
 //! guarantees for a lost master: a command that was not sent, or is idempotent, is retried; any other gets `-UNCERTAIN`;
 //! and a replaced master's late replies are not forwarded.
-//!
-//! The settings are one entry of the configuration's `redis` section, a `RedisSide`.
-//!
-//! A shutdown cancels three tokens in order: `stopping` requests the sessions to finish, `stopped` closes them, and
-//! `stop` ends the background tasks.
 
 mod access;
 mod access_reload;
@@ -110,6 +105,9 @@ impl Files {
 
 impl Redis {
     /// Starts the background tasks that poll the cluster and reload credentials.
+    ///
+    /// A shutdown cancels three tokens in order: `stopping` requests the sessions to finish, `stopped` closes them, and
+    /// `stop` ends the background tasks.
     pub fn start(
         config: LiveRedisConfig,
         files: Files,

@@ -44,7 +44,7 @@ fn of(lines: &[NodeLine]) -> BTreeMap<NodeId, NodeLine> {
 }
 
 #[test]
-fn a_restart_is_a_break_in_the_lead() {
+fn a_restarted_master_counts_as_replaced() {
     let (before, after) = (example(&["one", "two"]), example(&["one", "again"]));
     let is_master = |nth: usize| after.is_uninterrupted_master(&before.masters()[nth]);
     assert!(is_master(0) && !is_master(1));
@@ -128,12 +128,12 @@ fn a_stale_node_is_not_trusted_alone() {
         line("node2", 3, 10921..=16383),
     ]);
     let map = before.merge(&[report_from(1, "b", &taken), report_from(2, "c", &taken)]);
-    let slept = of(&[
+    let stale = of(&[
         line("node0", 1, 0..=5460),
         line("node1", 2, 5461..=10920),
         line("node2", 3, 10921..=16383),
     ]);
-    let after = map.merge(&[report_from(0, "a", &slept)]);
+    let after = map.merge(&[report_from(0, "a", &stale)]);
     assert_eq!(after.owner(0).unwrap().id, NodeId::new("new"));
     assert_eq!(after.covered(), usize::from(SLOTS));
 }

@@ -1,7 +1,4 @@
 //! The Redis router's metrics.
-//!
-//! A *replicated write* is one under `durability: replicated`: it succeeds only once the replica that would be promoted
-//! has it too.
 
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 

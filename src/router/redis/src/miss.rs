@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cache_that_is_away_has_nothing_and_takes_everything() {
+    fn an_unavailable_cache_misses_reads_and_accepts_unconditional_writes() {
         let miss = |words: &[&[u8]], protocol| Fallback::of(&Request::of(words)).reply(protocol);
         assert_eq!(miss(&[b"HGETALL", b"k"], Protocol::Resp2), "*0\r\n");
         assert_eq!(miss(&[b"HGETALL", b"k"], Protocol::Resp3), "%0\r\n");

@@ -1,7 +1,4 @@
 //! Delivers a reply to the client, merged reply or probe that awaits it.
-//!
-//! A *merged reply* combines the replies to a command that was sent to several nodes. `number` is the request's
-//! position in its client's reply queue.
 
 use std::sync::Arc;
 
@@ -13,9 +10,9 @@ use super::scan;
 /// The receiver of a reply.
 #[derive(Debug)]
 pub(crate) enum Recipient {
-    /// A client.
+    /// A client. `number` is the request's position in its reply queue.
     Client { replies: Arc<ReplyQueue>, number: u64 },
-    /// One part of a merged reply.
+    /// One of several requests to different nodes or slots, whose replies are merged into one.
     Part { merger: Arc<ReplyMerger>, part: usize },
     /// A client's `SCAN`, whose cursor must be translated.
     Scan {

@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn only_replicas_that_reached_their_masters_offset_are_near() {
+    fn only_replicas_that_reached_their_masters_offset_are_eligible() {
         let map = example_with_replicas(&["a", "b"]);
         let [first, second] = map.masters() else { unreachable!() };
         let [one, other] = map.replicas() else { unreachable!() };
@@ -192,6 +192,6 @@ mod tests {
         assert_eq!(found(at("x", 99, true), at("y", 100, false)), [0, 0]);
         assert_eq!(found(at("x", 100, true), at("x", 100, true)), [2, 0]);
         let never = eligible(&map, &BTreeMap::new(), &BTreeMap::new());
-        assert!(never.is_empty(), "nobody knows yet where the masters were");
+        assert!(never.is_empty(), "the masters' offsets are not known yet");
     }
 }

@@ -1,8 +1,6 @@
 //! A client's reply queue. It returns replies in request order, whichever server answers first.
 //!
-//! It also sizes the client's *request window*: the number of requests that may be unanswered at a time.
-//!
-//! A `MemoryCharge` counts a buffer's bytes against the client's memory limit, its `MemoryAccount`.
+//! It also sizes the client's `RequestWindow`.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -297,7 +295,7 @@ impl ReplyQueue {
     }
 }
 
-/// The state of a client's request window.
+/// The state of a client's request window, which limits how many requests may be unanswered at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RequestWindow {
     /// All requests are answered.
@@ -355,13 +353,13 @@ mod tests {
             (first.clone(), WaitStatus::Never),
             (second.clone(), WaitStatus::Confirmed),
         ];
-        assert_eq!(replies.writers(), all, "asked again it says the same");
+        assert_eq!(replies.writers(), all, "reading the statuses does not clear them");
         replies.record_write(second);
         assert_eq!(replies.writers(), [(second.clone(), WaitStatus::Unconfirmed)]);
     }
 
     #[test]
-    fn of_large_replies_few_are_asked_for() {
+    fn large_replies_shrink_the_request_window() {
         let replies = ReplyQueue::unlimited();
         let first = replies.reserve();
         assert!(sent(&replies).1.room > 0);

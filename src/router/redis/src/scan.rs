@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_walk_goes_from_master_to_master_and_ends() {
+    fn a_scan_goes_from_master_to_master_and_ends() {
         let map = example(&["run1", "run2"]);
         let (first, inner) = resume(b"0", map.masters()).unwrap();
         assert_eq!((first.nth(), inner), (0, 0));
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn another_process_is_walked_from_its_beginning() {
+    fn another_process_is_scanned_from_its_beginning() {
         let map = example(&["run1", "run2"]);
         let on = resume(b"0", map.masters())
             .unwrap()

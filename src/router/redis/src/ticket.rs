@@ -1,7 +1,4 @@
 //! A request in flight, with its destination, retry class, deadline and recipient.
-//!
-//! A *replicated write* is one under `durability: replicated`, whose reply waits until a replica has it. A *part* is
-//! one of several requests whose replies are merged into one reply to the client.
 
 use std::fmt::Display;
 use std::sync::Arc;

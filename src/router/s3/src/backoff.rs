@@ -49,9 +49,9 @@ mod tests {
 
     const WAIT: Duration = Duration::from_secs(60);
 
-    /// Where reads took a second, one that met a server that hangs had six tries: one of 64 failed.
+    /// With two copies and one hung server, six attempts would fail one read in 64, so a slow store must leave more.
     #[test]
-    fn a_slow_store_leaves_a_read_enough_tries() {
+    fn a_slow_store_leaves_a_read_enough_attempts() {
         for hedge_delay in [400, 4000, 15_000].map(Duration::from_millis) {
             let pauses = (1..=16).map(|running| read_hedge_delay(running, hedge_delay, WAIT));
             assert!(pauses.sum::<Duration>() < WAIT, "{hedge_delay:?}");
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_are_given_up_before_they_take_all_places() {
+    fn reads_are_abandoned_before_they_reach_the_attempt_limit() {
         let hedge_delay = Duration::from_millis(400);
         let extra_headers = read_abandon_after(INITIAL_ATTEMPTS, hedge_delay, WAIT)
             .unwrap()

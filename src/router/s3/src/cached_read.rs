@@ -2,11 +2,6 @@
 //!
 //! Rule: the object store (SeaweedFS) gets every request. A cached body is used if the store confirms that it is
 //! current, or if no gateway gives a usable response in time.
-//!
-//! A cached body is *trusted* if it was verified, or if it cannot be verified and a repair would evict it.
-//!
-//! To *verify* a body is to check it against its `ETag`. A `PendingRead` tracks a read in flight, whose response is not
-//! cached if a write or a repair may have overtaken it.
 
 use std::sync::Arc;
 use std::time::Duration;

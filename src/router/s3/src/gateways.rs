@@ -4,8 +4,6 @@
 //! ranked by whether their version and clock are known (for writes), earlier attempts of this request, recent failures,
 //! and requests in flight. Invariant: uploads get a time condition (`If-Unmodified-Since`, which makes a late attempt
 //! fail) only if all known gateways enforce it and their clocks agree within `SPREAD_MAX`.
-//!
-//! A gateway's *first filer* is the first in its list of filers, from which it takes its object locks.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -65,6 +63,7 @@ const DRAINING_TRIES: usize = 4;
 #[derive(Debug)]
 pub(super) struct Gateway {
     connections: Arc<Connections>,
+    /// The first in the gateway's list of filers, from which it takes its object locks.
     first_filer: Option<Arc<Connections>>,
     in_flight: AtomicUsize,
     reads: Health,
@@ -325,7 +324,7 @@ impl Gateway {
         }
     }
 
-    /// Penalises the gateway after a failure or a missing response.
+    /// Penalises the gateway after a failure or a missing response, so that others are preferred for a while.
     pub(super) fn penalise(&self, writes: bool) {
         let max = if writes { WRITE_PENALTY_MAX } else { READ_PENALTY_MAX };
         self.health(writes).fail(max);

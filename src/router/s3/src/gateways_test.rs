@@ -18,15 +18,15 @@ fn a_failed_gateway_is_tried_last() {
             first.connections.address()
         );
     }
-    let mut asked = Vec::new();
+    let mut tried = Vec::new();
     for _ in 0..3 {
-        asked.push(gateways.choose(true, &asked, None).unwrap().clone());
+        tried.push(gateways.choose(true, &tried, None).unwrap().clone());
     }
-    assert_eq!(asked.last().unwrap().connections.address(), first.connections.address());
+    assert_eq!(tried.last().unwrap().connections.address(), first.connections.address());
 }
 
 #[test]
-fn a_second_opinion_comes_from_another_gateway_unless_that_fails() {
+fn a_confirmation_comes_from_another_gateway_unless_that_fails() {
     let gateways = at(&["a:1", "b:1"]);
     let second = || gateways.choose(false, &[], gateways.all.first()).unwrap().address();
     assert_eq!([second(), second()], ["b:1"; 2]);
@@ -39,12 +39,12 @@ fn a_draining_gateway_is_the_last_resort() {
     let gateways = at(&["a:1", "b:1"]);
     gateways.all[0].connections.set_draining(true);
     gateways.all[1].penalise(true);
-    let mut asked = Vec::new();
+    let mut tried = Vec::new();
     for _ in 0..=DRAINING_TRIES {
-        asked.push(gateways.choose(true, &asked, None).unwrap().clone());
+        tried.push(gateways.choose(true, &tried, None).unwrap().clone());
     }
     assert_eq!(
-        Vec::from_iter(asked.iter().map(|it| it.address())),
+        Vec::from_iter(tried.iter().map(|it| it.address())),
         ["b:1", "b:1", "b:1", "b:1", "a:1"]
     );
 }

@@ -45,7 +45,7 @@ impl Condition {
     }
 }
 
-/// The open attempts of one request. Those that have not ended when this is dropped stay tracked.
+/// The attempts of one request that are not known to have ended. Those that are left when this is dropped stay tracked.
 #[derive(Debug)]
 pub(super) struct OpenAttempts<'a> {
     tracked: &'a ConditionalUploads,
@@ -154,7 +154,7 @@ mod tests {
         Condition { sent, backdated: None }
     }
 
-    /// The client that had just been answered was first again, and another one waited for seconds.
+    /// Otherwise the client that was just answered is first again, and starves the others.
     #[tokio::test]
     async fn a_write_does_not_overtake_one_that_waits() {
         let tracked = ConditionalUploads::default();

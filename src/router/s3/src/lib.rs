@@ -11,8 +11,8 @@
 //! itself (`listing`).
 //!
 //! Start with `race`, which has the retry rules and explains why an abandoned upload that is executed late does no
-//! harm. A *sink* verifies a download against its `ETag` and writes it to the cache.
-//! The router holds no keys: signatures stay valid because nothing that they cover is changed.
+//! harm. `sink` verifies a download against its `ETag` and writes it to the cache. The router holds no keys: signatures
+//! stay valid because nothing that they cover is changed.
 
 mod absence;
 mod backoff;

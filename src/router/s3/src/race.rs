@@ -2,12 +2,9 @@
 //!
 //! Inputs: the request's kind, the result of each attempt, and the gateways' health. Rule: a failed attempt is retried
 //! with backoff until the timeout. An unanswered one is hedged at another gateway only if a late execution is harmless:
-//! for reads, multipart parts, and uploads that carry the router's own *condition*, an `If-Unmodified-Since` header. A
-//! client's conditional write that gets 412 after an attempt with an unclear outcome is reported as unknown. Invariant:
-//! an abandoned attempt must not undo a later acknowledged write; [`order`] has the mechanism and its limits.
-//!
-//! A *penalty* records a gateway's failure, so that other gateways are preferred for a while. `Completion` is a request
-//! that completes or aborts a multipart upload.
+//! for reads, multipart parts, and uploads that carry the router's own `If-Unmodified-Since` condition. A client's
+//! conditional write that gets 412 after an attempt with an unclear outcome is reported as unknown. Invariant: an
+//! abandoned attempt must not undo a later acknowledged write; [`order`] has the mechanism and its limits.
 
 mod order;
 

@@ -301,8 +301,8 @@ mod tests {
 
     #[test]
     fn a_conditional_upload_gets_a_date_unless_it_has_one() {
-        let date = |ask: &RequestInfo| {
-            ask.request(crate::payload::empty(), |_| {})
+        let date = |info: &RequestInfo| {
+            info.request(crate::payload::empty(), |_| {})
                 .headers()
                 .get(IF_UNMODIFIED_SINCE)
                 .cloned()
@@ -368,7 +368,7 @@ mod tests {
         }
     }
 
-    /// A write under one of them left the copy of the other.
+    /// A write under one spelling must invalidate the cached copy under every other.
     #[test]
     fn all_spellings_of_a_name_mean_one_object() {
         for name in ["a/~b", "a//~b", "/a/%7Eb", "a%5C~b", "a/c/.././~b"] {

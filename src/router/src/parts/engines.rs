@@ -1,7 +1,4 @@
-//! Starts the Redis, S3 and inference listeners, one for each configuration section (such as an `S3Side`).
-//!
-//! `Files` holds a Redis section's credentials and certificates. Cancelling `accepting` ends the listeners, `stopping`
-//! requests client sessions to finish, `stopped` closes them, and `stop` ends the background tasks.
+//! Starts the Redis, S3 and inference listeners, one for each configuration section.
 
 use std::sync::Arc;
 

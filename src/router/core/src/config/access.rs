@@ -1,4 +1,4 @@
-//! Settings for client TLS, the service account and the PROXY protocol. `ServerSide` is the `server` section.
+//! Settings for client TLS, the service account and the PROXY protocol.
 
 use std::net::IpAddr;
 use std::path::PathBuf;

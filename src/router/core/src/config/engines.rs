@@ -1,5 +1,4 @@
-//! Rules that span the `redis`, `s3` and `inference` sections of one router. `RedisSide` holds the settings of one
-//! `redis` entry.
+//! Rules that span the `redis`, `s3` and `inference` sections of one router.
 
 use std::collections::BTreeMap;
 

@@ -250,9 +250,9 @@ mod tests {
             };
             assert_eq!(side.invalid_field().unwrap().0, "redis.client_buffer_mib");
         }
-        let mut hasty = side(&["db1:6379"]);
-        (hasty.durability, hasty.wait_ms) = (Durability::Replicated, 0);
-        assert_eq!(hasty.invalid_field().unwrap().0, "redis.wait_ms");
+        let mut no_wait = side(&["db1:6379"]);
+        (no_wait.durability, no_wait.wait_ms) = (Durability::Replicated, 0);
+        assert_eq!(no_wait.invalid_field().unwrap().0, "redis.wait_ms");
         let mut twice = side(&["db1:6379"]);
         twice.cache = Some(twice.listen);
         assert_eq!(twice.invalid_field().unwrap().0, "redis.cache");

@@ -1,6 +1,4 @@
 //! The new process's side of a takeover (`--take-over`), in which the running router hands over its listening sockets.
-//!
-//! A process's *drained epoch* is the epoch below which it has no connection left.
 
 use std::future::pending;
 use std::io;

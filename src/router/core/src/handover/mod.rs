@@ -7,16 +7,13 @@
 //!     │◄──────────────── TakeOverRequest ───────────────── │
 //!     │ stops its listeners, links and state file writes   │  (new clients wait in the accept queue)
 //!     │ ──────────── HandedOver: route table ────────────► │  serves
-//!     │◄─────────────────── tables ─────────────────────── │
+//!     │◄───────────── later route tables ───────────────── │
 //!     │ ────────────────── Drained{below} ───────────────► │  confirms only epochs that both have drained
 //!     │ serves its remaining clients, then exits           │
 //! ```
 //! If the old process has a predecessor that still has clients, it relays between the two until that one exits.
 //! Supervisors see both processes as one router, so only one has links and writes the state file at any time.
 //! `docs/decisions/router-process.md` explains why the sockets are passed instead of being bound twice.
-//!
-//! A process has *drained* an epoch when it has no connection of that epoch left. The router then *confirms* that to
-//! the supervisors. `tables` are the later route tables, which the new process passes to the old one.
 
 mod claim;
 mod message;

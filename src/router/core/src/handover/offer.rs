@@ -25,7 +25,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause after a failure to accept.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The handover socket and the listeners that it offers. Removes its path when dropped.
+/// The Unix socket through which a new process can claim a running router's listeners, and those listeners. Removes its
+/// path when dropped.
 #[derive(Debug)]
 pub struct Offer {
     identity: Identity,

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_listening_socket_keeps_its_queue_when_it_changes_hands() {
+    async fn a_listening_socket_keeps_its_queue_when_it_is_passed() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let mut queued = TcpStream::connect(address).unwrap();
@@ -72,9 +72,9 @@ mod tests {
         let [socket] = <[_; 1]>::try_from(receive(&theirs).await.unwrap()).unwrap();
         let (mut client, _) = TcpListener::from(socket).accept().unwrap();
         client.write_all(b"!").unwrap();
-        let mut heard = [0];
-        queued.read_exact(&mut heard).unwrap();
-        assert_eq!(&heard, b"!");
+        let mut received = [0];
+        queued.read_exact(&mut received).unwrap();
+        assert_eq!(&received, b"!");
     }
 
     #[tokio::test]

@@ -1,8 +1,8 @@
 //! The task of a [`BackendConnection`]: writes requests, delivers replies and detects a hung or replaced master.
 //!
 //! Inputs: the socket, a heartbeat and the slot map. Rule: after connecting, and when replies follow more than
-//! `CONFIRM_AFTER` of silence, all IO pauses until a topology poll is *corroborated*: answered by a second node, if one
-//! can be expected to answer. Invariant: such late replies are evaluated only against a map that was polled after they
+//! `CONFIRM_AFTER` of silence, all IO pauses until a topology poll is corroborated by a second node, if one can be
+//! expected to answer. Invariant: such late replies are evaluated only against a map that was polled after they
 //! arrived.
 
 use std::collections::VecDeque;

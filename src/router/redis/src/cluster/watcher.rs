@@ -1,5 +1,4 @@
-//! Polls the nodes with `CLUSTER NODES` and publishes the merged slot map. A `Peer` is a connection for the router's
-//! own queries.
+//! Polls the nodes with `CLUSTER NODES` and publishes the merged slot map.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -4,9 +4,6 @@
 //! master was replaced. Rule: a request that was redirected or never sent is retried. One with an unknown outcome is
 //! retried only if it is idempotent, and otherwise fails with `UNCERTAIN`. Invariants: a non-idempotent command is
 //! never executed twice, and no success is forwarded from a master that is known to be replaced, except for a publish.
-//!
-//! `DurabilityRule::Write` marks a request that must be replicated before its reply, and `DurabilityRule::Read` one
-//! that must not overtake such a write.
 
 use std::sync::Arc;
 

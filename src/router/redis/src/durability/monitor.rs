@@ -3,8 +3,7 @@
 //! The result releases replies from the master's replication barrier, and sets its `Admission`: whether new writes may
 //! be sent to it. One poll confirms all writes that were answered before it began, so batches grow with the load.
 //!
-//! A *replicated write* is one under `durability: replicated`. It is *confirmed* once every replica that could be
-//! promoted has it.
+//! A write is confirmed once every replica that could be promoted has it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! The registry of *monitors*, the tasks that each poll one master and its replicas for `durability: replicated`. It
-//! has each master's replication barrier, and whether new writes may be sent to it.
+//! The registry of the masters' replication monitors. It has each master's replication barrier, and whether new writes
+//! may be sent to it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -1,9 +1,6 @@
 //! Requests that are read ahead while a client does not read its replies.
 //!
 //! Many libraries write a whole pipeline before they read. Backpressure alone would leave both sides blocked in a write.
-//!
-//! A `MemoryAccount` tracks one client's memory use. There is *room* while more requests may be read ahead, and
-//! `make_room` evicts this client or the largest ones.
 
 use std::collections::VecDeque;
 use std::io;

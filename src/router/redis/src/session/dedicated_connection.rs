@@ -3,9 +3,6 @@
 //! Rule: a reply within `CONFIRM_AFTER` is accepted. A later one is accepted if a poll that began after it confirms the
 //! master, or if it rejects the request. A blocking command also accepts the reply of a replaced master that never
 //! became unresponsive.
-//!
-//! `ListenerMode::Store` is the main listener, on which a command waits up to `wait_ms` for a master. A TTL *probe*
-//! asks before a write whether a key exists without an expiry.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,8 +2,6 @@
 //!
 //! A client library reports an error in a pipeline only after it has written every request and read as many replies. So
 //! the remaining requests are counted and dropped, and each is answered with the error.
-//!
-//! An *account* counts one client's buffer memory, and a *charge* is one buffer's share of it.
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};

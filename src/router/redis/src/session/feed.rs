@@ -2,9 +2,6 @@
 //!
 //! If it is lost, messages may be missed. The client is then disconnected, which is the only signal that makes
 //! libraries catch up.
-//!
-//! `pool.avoid` keeps requests that any master can serve away from a node for a while. A `MemoryAccount` counts one
-//! client's buffers, and its *eviction* disconnects a client that exceeds a limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;

@@ -1,7 +1,4 @@
 //! Commands that the router answers or rejects without a server.
-//!
-//! A session is `idle` if all its earlier requests are answered; `Dispatch::Later` waits for that. The *slow path* runs
-//! requests that block or need a dedicated connection.
 
 use bytes::{Bytes, BytesMut};
 use quorate_model::Moment;

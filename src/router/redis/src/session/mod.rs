@@ -8,12 +8,6 @@
 //!
 //! Nearly all work happens in [`Session::poll_fast_path`], which never waits: it writes ready replies, reads input and
 //! forwards requests. Other requests run in [`run_slow_path`], once all earlier ones are answered.
-//!
-//! The *request window* limits how many requests may be unanswered at a time; its `room` is the number that may still be
-//! sent.
-//!
-//! `map` is the slot map, and an *account* tracks one client's buffer memory. A *TTL probe* is a `TTL` sent before a
-//! cache write, so that an existing persistent key does not get the default TTL.
 
 mod acl;
 mod backlog;
@@ -66,9 +60,10 @@ use transaction::Transaction;
 /// How a listener behaves when a master is unavailable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ListenerMode {
-    /// Commands wait up to `wait` for a master.
+    /// The main listener. Commands wait up to `wait` for a master.
     Store { wait: Duration },
-    /// A command that is not answered within `wait` gets a fallback reply. Created keys expire after `default_ttl`.
+    /// The `redis.cache` listener. A command that is not answered within `wait` gets a fallback reply. Created keys
+    /// expire after `default_ttl`.
     Cache {
         wait: Duration,
         default_ttl: Option<Duration>,
@@ -126,6 +121,7 @@ enum Dispatch {
     Done(Request),
     /// It must wait until all earlier requests are answered.
     Later(Request),
+    /// It blocks or needs a dedicated connection, so it runs in code that may wait.
     SlowPath(Request),
 }
 

@@ -1,7 +1,6 @@
 //! `durability: replicated` for writes on a dedicated connection: blocking commands and watched transactions.
 //!
-//! A *replication monitor* is the task that polls one master's replicas. `UNCERTAIN` is the router's error for a write
-//! that no replica has confirmed, and that a failover may therefore lose.
+//! A write that no replica has confirmed fails with `UNCERTAIN`, because a failover may lose it.
 
 use std::sync::Arc;
 

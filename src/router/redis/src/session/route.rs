@@ -4,10 +4,6 @@
 //! or replica. Keys of several slots are split if the command allows it, and otherwise fail with `CROSSSLOT`. A command
 //! without keys goes to one master or to all. Invariant: a command is retried after a lost reply only if it is a
 //! read or is listed in `retry_class`.
-//!
-//! A `LocalCommand` is one that the router handles itself. `Dispatch::Later` defers a request until the earlier ones
-//! are answered, and `Dispatch::SlowPath` passes it to code that may wait. A master's circuit *breaker* is open after a
-//! recent timeout, so that requests on the cache listener skip that master.
 
 use std::collections::HashMap;
 

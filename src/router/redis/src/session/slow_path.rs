@@ -1,9 +1,4 @@
 //! The slow path: requests that the session must await. All earlier requests have been answered by then.
-//!
-//! `ListenerMode::Cache` is the `redis.cache` listener, which returns misses instead of waiting for a master.
-//!
-//! `cluster.commands()` is the servers' command table, which is missing until the router has first read the slot map.
-//! `is_own` means that a login has the router's own user and password.
 
 use std::time::Duration;
 

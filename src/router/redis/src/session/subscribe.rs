@@ -1,9 +1,7 @@
 //! Pub/Sub. A subscriber receives every message that reaches its server, or is disconnected.
 //!
-//! Messages on plain channels reach every node, so one connection to any node is enough. Messages on sharded channels
-//! come only from the owner of the channel's slot, so each slot has its own connection.
-//!
-//! A *feed* is one such connection. `charge` counts the client's buffered bytes towards the memory limits.
+//! Messages on plain channels reach every node, so one connection (a feed) to any node is enough. Messages on sharded
+//! channels come only from the owner of the channel's slot, so each slot has its own connection.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::{Context, Poll};

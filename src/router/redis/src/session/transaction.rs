@@ -3,10 +3,6 @@
 //! Commands are buffered until `EXEC` and then sent together. So a transaction needs no dedicated connection, and is
 //! unaffected by a failover before `EXEC`. `WATCH` does need one. If that connection is lost, the keys count as
 //! changed, and the client retries as it would after any conflict.
-//!
-//! A `LocalCommand` is one that the router handles itself. A *poll* is the router's query of the cluster's topology.
-//!
-//! `probe_ttls` finds the keys that already exist without a TTL, which must not get the default one.
 
 use bytes::{Bytes, BytesMut};
 use quorate_model::Moment;

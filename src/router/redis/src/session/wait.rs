@@ -6,8 +6,6 @@
 //!
 //! Rule: the result is the minimum over all masters that the client wrote to. Invariant: unconfirmed writes on a master
 //! that was replaced or restarted count as 0 replicas.
-//!
-//! A *dedicated* connection serves one client only. `writers` are the masters that executed this client's writes.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -206,7 +206,7 @@ mod tests {
     ];
 
     #[test]
-    fn replies_end_where_they_end() {
+    fn the_length_of_each_reply_is_measured() {
         for reply in REPLIES {
             let mut followed = reply.to_vec();
             followed.extend(b"+next\r\n");
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_are_taken_apart() {
+    fn arrays_are_split_into_their_elements() {
         let elements = elements_of(b"*3\r\n$1\r\na\r\n*1\r\n:1\r\n$-1\r\n").unwrap();
         assert_eq!(elements, [b"$1\r\na\r\n".as_slice(), b"*1\r\n:1\r\n", b"$-1\r\n"]);
         assert_eq!(elements_of(b"+OK\r\n"), None);

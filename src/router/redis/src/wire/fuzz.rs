@@ -12,7 +12,7 @@ use super::frame::{Framer, elements_of, integer, text};
 use super::request::{Reader, Request};
 use super::{FrameLength, LINE_MAX, Malformed};
 
-/// Most that a parser may ask its caller to reserve: the longest value and its line end.
+/// The most that a parser may request its caller to reserve: the longest value and its line end.
 const RESERVE_MAX: usize = 512 * 1024 * 1024 + 2;
 
 /// Tokens to insert: RESP syntax, and numbers at the limits.
@@ -176,7 +176,10 @@ fn frames<'a>(stream: &'a [u8], arrivals: &[usize]) -> (Vec<&'a [u8]>, Option<Ma
                 Ok(FrameLength::Whole(length)) => {
                     found.push(&stream[start..start + length]);
                     start += length;
-                    assert!(length > 0 && start >= minimum_end, "it is shorter than was said");
+                    assert!(
+                        length > 0 && start >= minimum_end,
+                        "the frame is shorter than the reported minimum"
+                    );
                 }
                 Ok(FrameLength::Missing(more)) => {
                     assert!((1..=RESERVE_MAX).contains(&more), "{more} bytes are missing");

@@ -156,7 +156,7 @@ impl OutputBuffer {
 mod tests {
     use super::*;
 
-    /// A buffer that was filled to its end seemed to have no room, and was kept however large it was.
+    /// A buffer that was filled to its end reports no spare capacity, and must be freed all the same.
     #[test]
     fn a_large_buffer_is_freed_once_it_is_sent() {
         let mut out = OutputBuffer::default();

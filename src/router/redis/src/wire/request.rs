@@ -257,7 +257,7 @@ mod tests {
 
     #[test]
     fn a_malformed_request_ends_with_the_servers_error_text() {
-        for (sent, said) in [
+        for (sent, expected) in [
             ("SET a \"b\r\n", "Protocol error: unbalanced quotes in request"),
             ("*x\r\n", "Protocol error: invalid multibulk length"),
             ("*1\r\n:1\r\n", "Protocol error: expected '$'"),
@@ -267,7 +267,7 @@ mod tests {
             ("*1\r\n$999999999999\r\n", "Protocol error: invalid bulk length"),
         ] {
             let error = Reader::default().next(&mut BytesMut::from(sent)).unwrap_err();
-            assert_eq!(error.to_string(), said);
+            assert_eq!(error.to_string(), expected);
         }
     }
 }

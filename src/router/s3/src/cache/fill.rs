@@ -1,7 +1,6 @@
 //! Writes a response into the cache.
 //!
-//! The entry records its bucket's *repair marker*, a value that each repair changes, so that unverified content from
-//! before a repair can be evicted.
+//! The entry records its bucket's repair marker, so that unverified content from before a repair can be evicted.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};

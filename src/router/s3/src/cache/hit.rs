@@ -1,8 +1,4 @@
 //! Answers a request from cached entries.
-//!
-//! An entry is *trusted* if its body was checked against its `ETag`, or if it cannot be checked but would be evicted
-//! when a damaged volume copy of its bucket is repaired.
-//! An `Extent` is a byte range together with the size of the whole object.
 
 use std::fs::File;
 use std::io;

@@ -4,11 +4,6 @@
 //! While the store works it gets every request, and its responses refresh the cache. An unchanged object is served from
 //! the cache after the store has authorised the request and confirmed that it is unchanged. During an outage the cache
 //! answers alone.
-//!
-//! A *record* here is a `CacheEntry`: the metadata of one cached response, kept in a JSON file beside its body.
-//!
-//! A *repair* is that of a damaged copy in the store; it changes the bucket's *marker* file in the filers. Content is
-//! *unverified* if it has not been checked against its `ETag`.
 
 mod fill;
 mod hit;

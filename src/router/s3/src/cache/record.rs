@@ -1,7 +1,4 @@
 //! A cached response, stored as one file for its header and one for its body.
-//!
-//! A *repair* is that of a damaged copy of a SeaweedFS volume, from which a cached body may have been read. An `Extent`
-//! is a byte range together with the size of the whole object.
 
 use std::time::Duration;
 
@@ -16,7 +13,7 @@ use crate::range::Extent;
 /// An upper bound on the clock skew between gateways.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(10);
 
-/// The status and headers of a cached response, and its key.
+/// The record of a cached response: its status, headers and key, kept in a JSON file beside its body.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct CacheEntry {
     /// Method, path and query of the request.

@@ -1,9 +1,8 @@
-//! Evicts unverified content after a repair, because it may have come from the damaged copy.
+//! After the repair of a volume, evicts content that was not checked against its `ETag`, because it may have come from
+//! the damaged copy.
 //!
 //! A repair changes the bucket's marker file in the filers. Each entry records the marker that was current before it was read, so a
 //! router also notices repairs that happened while it was down.
-//!
-//! Content is *unverified* if it has not been checked against its `ETag`.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -10,10 +10,6 @@
 //! A small upload names the previous second instead, unless its object was just written. That needs no wait, so it can
 //! be hedged sooner (docs/decisions/s3-retries.md). The condition is omitted if the client has its own, if the
 //! gateways' clocks are unusable, or after `CONDITION_FAILURES_MAX` failures of it; such an upload is not hedged.
-//!
-//! A condition that names the previous second is *backdated*. An attempt is *open* until it is known to have ended.
-//!
-//! `may_avoid_filers` is true if a gateway is of a version that counts a name that is not found as its filer's failure.
 
 use std::time::Duration;
 
