@@ -3,7 +3,7 @@
 use quorate_model::Epoch;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::door::{AcceptedClients, FakeProxy};
+use crate::proxy::{AcceptedClients, FakeProxy};
 use crate::supervisor::Supervisor;
 use crate::world::{Fixture, RunningRouter, connect, greeting, rest, table, with_timeout};
 
@@ -11,8 +11,8 @@ use crate::world::{Fixture, RunningRouter, connect, greeting, rest, table, with_
 async fn connections_are_cut_with_their_epoch_and_new_ones_wait_for_the_next() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
-    let m2 = FakeProxy::echo(&fixture, "m2", AcceptedClients::Everyone(2)).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(1)).await;
+    let m2 = FakeProxy::echo(&fixture, "m2", AcceptedClients::AllClients(2)).await;
     let router = fixture.router(&[&supervisor]).await;
     supervisor.push(table(1, 5, Some(&m1), &[]));
 
@@ -39,7 +39,7 @@ async fn connections_are_cut_with_their_epoch_and_new_ones_wait_for_the_next() {
 async fn an_epoch_is_confirmed_only_when_every_older_connection_is_closed() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(1)).await;
     let router = fixture.router(&[&supervisor]).await;
     supervisor.push(table(1, 5, Some(&m1), &[&m1]));
     let mut clients = Vec::new();
@@ -59,7 +59,7 @@ async fn an_epoch_is_confirmed_only_when_every_older_connection_is_closed() {
 async fn an_epoch_is_not_confirmed_before_it_is_on_disk_but_followed_at_once() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(2)).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(2)).await;
     let router = fixture.router(&[&supervisor]).await;
     supervisor.push(table(1, 5, None, &[]));
     supervisor.confirmed(1).await;
@@ -93,8 +93,8 @@ async fn a_disk_that_takes_no_table_is_reported_before_the_next_one_comes() {
 #[tokio::test]
 async fn serves_from_disk_with_no_supervisor_and_never_goes_back() {
     let fixture = Fixture::new();
-    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(4)).await;
-    let m2 = FakeProxy::echo(&fixture, "m2", AcceptedClients::Everyone(3)).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(4)).await;
+    let m2 = FakeProxy::echo(&fixture, "m2", AcceptedClients::AllClients(3)).await;
     let first = Supervisor::start(&fixture, "s1").await;
     let router = fixture.router(&[&first]).await;
     first.push(table(4, 9, Some(&m1), &[]));
@@ -129,20 +129,20 @@ async fn a_proxy_that_is_not_open_yet_is_tried_until_it_is() {
     supervisor.push(table(7, 20, Some(&m1), &[]));
     let mut client = connect(router.rw).await;
     m1.wait_for_hellos(3).await;
-    m1.set_accepted_clients(AcceptedClients::Everyone(6));
+    m1.set_accepted_clients(AcceptedClients::AllClients(6));
     m1.wait_for_hellos(m1.hello_count() + 3).await;
-    m1.set_accepted_clients(AcceptedClients::Everyone(7));
+    m1.set_accepted_clients(AcceptedClients::AllClients(7));
     assert_eq!(greeting(&mut client).await, "m1");
 }
 
 #[tokio::test]
-async fn any_supervisor_can_lead_it_on() {
+async fn tables_from_any_supervisor_are_followed() {
     let fixture = Fixture::new();
     let (one, two) = (
         Supervisor::start(&fixture, "s1").await,
         Supervisor::start(&fixture, "s2").await,
     );
-    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(2)).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(2)).await;
     let router = fixture.router(&[&one, &two]).await;
     one.push(table(1, 5, None, &[]));
     two.confirmed(1).await;
@@ -158,14 +158,14 @@ async fn any_supervisor_can_lead_it_on() {
 async fn a_stopping_router_lets_its_clients_finish_for_a_while() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(1)).await;
     let mut config = fixture.config(&[&supervisor]);
     config.limits.drain_ms = 60_000;
     let router = RunningRouter::start(config).await;
     supervisor.push(table(1, 5, Some(&m1), &[]));
     let mut client = connect(router.rw).await;
     assert_eq!(greeting(&mut client).await, "m1");
-    router.ask_to_stop();
+    router.request_stop();
     client.write_all(b"ping").await.unwrap();
     with_timeout("an echo", client.read_exact(&mut [0; 4])).await.unwrap();
     drop(client);

@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UnixListener, UnixStream};
 use tokio_util::task::TaskTracker;
 
-use crate::door::{AcceptedClients, FakeProxy};
+use crate::proxy::{AcceptedClients, FakeProxy};
 use crate::supervisor::Supervisor;
 use crate::world::{Fixture, RunningRouter, connect, greeting, refusal, rest, table, with_timeout};
 
@@ -28,9 +28,9 @@ fn config_with_same_ports(mut config: Config, router: &RunningRouter) -> Config 
 /// Sends a word and reads it back.
 async fn echo(client: &mut TcpStream) -> std::io::Result<()> {
     client.write_all(b"word").await?;
-    let mut heard = [0; 4];
-    client.read_exact(&mut heard).await?;
-    assert_eq!(&heard, b"word");
+    let mut received = [0; 4];
+    client.read_exact(&mut received).await?;
+    assert_eq!(&received, b"word");
     Ok(())
 }
 
@@ -59,7 +59,7 @@ async fn reconnect_repeatedly(address: SocketAddr, on: Arc<AtomicBool>, done: Ar
 async fn a_takeover_under_load_is_invisible_to_clients() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(1)).await;
     let config = fixture.config(&[&supervisor]);
     let mut serving = RunningRouter::start(config.clone()).await;
     let config = config_with_same_ports(config, &serving);
@@ -84,7 +84,7 @@ async fn a_takeover_under_load_is_invisible_to_clients() {
             tokio::task::yield_now().await;
         }
         // A client that stayed connected continues with the old router, which exits when its last client has left.
-        with_timeout("an answer of the old one", echo(&mut stays))
+        with_timeout("an echo through the old router", echo(&mut stays))
             .await
             .unwrap();
         drop(stays);
@@ -103,7 +103,7 @@ async fn a_takeover_under_load_is_invisible_to_clients() {
 async fn the_old_router_leaves_an_epoch_when_the_new_one_learns_of_it() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(1)).await;
     let config = fixture.config(&[&supervisor]);
     let old = RunningRouter::start(config.clone()).await;
     let config = config_with_same_ports(config, &old);
@@ -118,7 +118,7 @@ async fn the_old_router_leaves_an_epoch_when_the_new_one_learns_of_it() {
     new.stop().await;
 }
 
-/// Regression: an old router without clients exited before it had handed over.
+/// An old router without clients must not exit before it has handed over.
 #[tokio::test]
 async fn an_idle_router_hands_over_before_it_ends() {
     let fixture = Fixture::new();
@@ -175,9 +175,10 @@ async fn no_epoch_is_confirmed_that_the_old_one_has_not_left() {
     supervisor.push(table(2, 20, None, &[]));
     supervisor.push(table(4, 21, None, &[]));
     loop {
-        let told: quorate_model::mariadb::RouteTable = with_timeout("a table", link::receive(&mut old)).await.unwrap();
-        assert!(told.epoch >= Epoch(3));
-        if told.epoch == Epoch(4) {
+        let forwarded: quorate_model::mariadb::RouteTable =
+            with_timeout("a table", link::receive(&mut old)).await.unwrap();
+        assert!(forwarded.epoch >= Epoch(3));
+        if forwarded.epoch == Epoch(4) {
             break;
         }
     }
@@ -204,7 +205,7 @@ async fn no_epoch_is_confirmed_that_the_old_one_has_not_left() {
 async fn an_unfinished_or_foreign_takeover_gets_no_sockets() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(1)).await;
     let config = fixture.config(&[&supervisor]);
     let router = RunningRouter::start(config.clone()).await;
     supervisor.push(table(1, 5, Some(&m1), &[]));
@@ -214,14 +215,14 @@ async fn an_unfinished_or_foreign_takeover_gets_no_sockets() {
     let error = Router::take_over(other).await.unwrap_err();
     assert!(matches!(error, Error::TakeOver { .. }), "{error}");
 
-    let mut asks = UnixStream::connect(fixture.path("state/r1.routes.handover"))
+    let mut claimant = UnixStream::connect(fixture.path("state/r1.routes.handover"))
         .await
         .unwrap();
     let who = json!({"version": 1, "router": "r1", "cluster": "lab"});
-    link::send(&mut asks, &who).await.unwrap();
-    let offered: Value = link::receive(&mut asks).await.unwrap();
+    link::send(&mut claimant, &who).await.unwrap();
+    let offered: Value = link::receive(&mut claimant).await.unwrap();
     assert_eq!(offered["Offered"].as_array().unwrap().len(), 3);
-    drop(asks);
+    drop(claimant);
 
     let mut client = connect(router.rw).await;
     assert_eq!(greeting(&mut client).await, "m1");
@@ -251,7 +252,7 @@ async fn without_a_running_one_it_is_an_ordinary_start() {
 async fn limits_change_while_it_serves_and_unusable_ones_do_not() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(1)).await;
     let mut config = fixture.config(&[]);
     config.limits.max_connections = 1;
     let (changed, changes) = tokio::sync::watch::channel(config.clone());
@@ -271,12 +272,14 @@ async fn limits_change_while_it_serves_and_unusable_ones_do_not() {
     changed.send_replace(config);
     for _ in 0..500 {
         let mut second = connect(router.rw).await;
-        let mut heard = [0; 6];
-        with_timeout("an answer", second.read_exact(&mut heard)).await.unwrap();
-        if &heard[4..] == b"m1" {
+        let mut received = [0; 6];
+        with_timeout("an answer", second.read_exact(&mut received))
+            .await
+            .unwrap();
+        if &received[4..] == b"m1" {
             return router.stop().await;
         }
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }
-    panic!("the new limit never counted");
+    panic!("the new limit never took effect");
 }

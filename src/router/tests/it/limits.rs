@@ -1,8 +1,8 @@
-//! The errors that clients get when a limit is reached, and that no held client is forgotten.
+//! The errors that clients get when a limit is reached, and that every held client is served or refused.
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::door::{AcceptedClients, FakeProxy};
+use crate::proxy::{AcceptedClients, FakeProxy};
 use crate::supervisor::Supervisor;
 use crate::world::{Fixture, RunningRouter, connect, greeting, refusal, table, with_timeout};
 
@@ -40,7 +40,7 @@ async fn a_wait_that_is_too_long_ends_with_the_reason() {
 async fn too_many_connections_and_too_many_waiting_are_distinguished() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(1)).await;
     let mut config = fixture.config(&[&supervisor]);
     config.limits.max_connections = 2;
     config.limits.hold_max = 1;
@@ -60,7 +60,7 @@ async fn too_many_connections_and_too_many_waiting_are_distinguished() {
 }
 
 #[tokio::test]
-async fn a_client_that_gives_up_waiting_frees_its_place() {
+async fn a_held_client_that_disconnects_leaves_the_hold_queue() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
     let router = fixture.router(&[&supervisor]).await;
@@ -77,7 +77,7 @@ async fn waiting_clients_get_an_error_when_the_router_stops() {
     let router = fixture.router(&[&supervisor]).await;
     let mut held = connect(router.rw).await;
     supervisor.report(|report| report.held_connections == 1).await;
-    router.ask_to_stop();
+    router.request_stop();
     let (code, text) = refusal(&mut held).await;
     assert!(code == 1053 && text.contains("being stopped"), "{code} {text}");
     drop(held);
@@ -99,7 +99,7 @@ pub(crate) async fn get(router: &RunningRouter, path: &str) -> String {
 async fn health_readiness_and_metrics_are_reported() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(1)).await;
     let router = fixture.router(&[&supervisor]).await;
     assert!(get(&router, "/healthz").await.starts_with("HTTP/1.1 200"));
     let answer = get(&router, "/readyz").await;
@@ -129,21 +129,21 @@ async fn health_readiness_and_metrics_are_reported() {
     assert!(answer.contains("quorate_router_epoch 1"), "{answer}");
 }
 
-/// Regression: the router stayed ready forever and reported to its clients that no primary was open.
+/// The router must not stay ready while it reports to its clients that no primary is open.
 #[tokio::test]
 async fn a_router_that_sees_only_the_start_of_a_failover_detects_it() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(1)).await;
     let router = fixture.router(&[&supervisor]).await;
     supervisor.push(table(1, 4, Some(&m1), &[]));
     assert_eq!(greeting(&mut connect(router.rw).await).await, "m1");
-    let other = FakeProxy::echo(&fixture, "m2", AcceptedClients::Everyone(1)).await;
+    let other = FakeProxy::echo(&fixture, "m2", AcceptedClients::AllClients(1)).await;
     supervisor.push(table(1, 5, Some(&other), &[]));
     supervisor.report(|report| report.index == 5).await;
     supervisor.push(table(2, 5, None, &[]));
     supervisor.confirmed(2).await;
-    m1.set_accepted_clients(AcceptedClients::Everyone(2));
+    m1.set_accepted_clients(AcceptedClients::AllClients(2));
     for _ in 0..4 {
         m1.wait_for_hellos(m1.hello_count() + 1).await;
     }
@@ -158,7 +158,7 @@ async fn a_router_that_sees_only_the_start_of_a_failover_detects_it() {
     router.stop().await;
 }
 
-/// Regression: no client was served, while `status`, `doctor` and `/readyz` reported no problem.
+/// No client can be served, so `status`, `doctor` and `/readyz` must report the problem.
 #[tokio::test]
 async fn a_proxy_that_does_not_know_this_router_is_reported() {
     let fixture = Fixture::new();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_testkit::Mariadb;
 
-use crate::door::{AcceptedClients, FakeProxy};
+use crate::proxy::{AcceptedClients, FakeProxy};
 use crate::supervisor::Supervisor;
 use crate::world::{Fixture, RunningRouter, table, with_timeout};
 
@@ -46,7 +46,7 @@ async fn the_client_works_is_cut_held_released_and_given_a_reason() {
     ];
     let mut server = Mariadb::start(&fixture.path("m1"), &options).unwrap();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let m1 = FakeProxy::server(&fixture, "m1", AcceptedClients::Everyone(1), server.socket()).await;
+    let m1 = FakeProxy::server(&fixture, "m1", AcceptedClients::AllClients(1), server.socket()).await;
     let mut config = fixture.config(&[&supervisor]);
     config.limits.hold_wait_ms = 3000;
     let router = RunningRouter::start(config).await;
@@ -71,29 +71,29 @@ async fn the_client_works_is_cut_held_released_and_given_a_reason() {
     // A statement under way loses its connection with its epoch.
     let (sleeping, rw) = (query(router.rw, "SELECT SLEEP(60)"), router.rw);
     let cut = async {
-        wait_for_sleeper(rw).await;
+        wait_for_sleep_query(rw).await;
         server.kill();
         supervisor.push(table(2, 6, None, &[]));
         supervisor.confirmed(2).await;
     };
     let (lost, ()) = tokio::join!(sleeping, cut);
-    let said = String::from_utf8_lossy(&lost.stderr).into_owned();
-    assert!(!lost.status.success() && said.contains("ERROR 2013"), "{said}");
+    let message = String::from_utf8_lossy(&lost.stderr).into_owned();
+    assert!(!lost.status.success() && message.contains("ERROR 2013"), "{message}");
 
     // While no primary is open a client is held, and then gets an error with the reason.
-    let vain = query(router.rw, "SELECT 1").await;
-    let said = String::from_utf8_lossy(&vain.stderr).into_owned();
-    assert!(!vain.status.success(), "{vain:?}");
+    let refused = query(router.rw, "SELECT 1").await;
+    let message = String::from_utf8_lossy(&refused.stderr).into_owned();
+    assert!(!refused.status.success(), "{refused:?}");
     assert!(
-        said.contains("ERROR 1053 (08S01): quorate router r1: no primary is open (epoch 2 since"),
-        "{said}"
+        message.contains("ERROR 1053 (08S01): quorate router r1: no primary is open (epoch 2 since"),
+        "{message}"
     );
 
     // A client that is still held when the next epoch opens gets no error.
     let release = async {
         supervisor.report(|report| report.held_connections == 1).await;
         server.restart().unwrap();
-        m1.set_accepted_clients(AcceptedClients::Everyone(2));
+        m1.set_accepted_clients(AcceptedClients::AllClients(2));
         supervisor.push(table(2, 8, Some(&m1), &[]));
     };
     let (held, ()) = tokio::join!(query(router.rw, "SELECT 'released'"), release);
@@ -117,13 +117,13 @@ async fn wait_until_up(address: SocketAddr) {
     panic!("the server does not come up");
 }
 
-async fn wait_for_sleeper(address: SocketAddr) {
+async fn wait_for_sleep_query(address: SocketAddr) {
     let sql = "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE 'SELECT SLEEP%'";
-    let asleep = async {
+    let started = async {
         while text(&query(address, sql).await) != "1" {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    let found = tokio::time::timeout(Duration::from_secs(30), asleep).await;
+    let found = tokio::time::timeout(Duration::from_secs(30), started).await;
     assert!(found.is_ok(), "no query sleeps after 30 s");
 }

@@ -6,9 +6,9 @@ use quorate_router::ServiceAccount;
 use tokio::io::AsyncReadExt as _;
 use tokio::task::spawn_blocking;
 
-use crate::door::{AcceptedClients, FakeProxy};
 use crate::limits::get;
 use crate::pair::{ACCOUNT, Pair};
+use crate::proxy::{AcceptedClients, FakeProxy};
 use crate::supervisor::Supervisor;
 use crate::world::{Fixture, RunningRouter, connect, endpoint, greeting, table, with_timeout, write_file};
 
@@ -34,15 +34,15 @@ async fn replicas_are_still_watched_after_the_primary_was_given_up() {
     let _router = RunningRouter::start(config).await;
     // The kernel accepts connections, but no process responds.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let door = |node| endpoint(node, silent.local_addr().unwrap());
+    let silent_endpoint = |node| endpoint(node, silent.local_addr().unwrap());
     let mut routes = table(1, 5, None, &[]);
-    (routes.writable, routes.readable) = (Some(door("m1")), vec![door("m2")]);
+    (routes.writable, routes.readable) = (Some(silent_endpoint("m1")), vec![silent_endpoint("m2")]);
     supervisor.push(routes);
     supervisor.report(|report| report.unreachable.len() == 2).await;
 }
 
-/// Regression: only a dial timeout counted as a failure. Behind a rejecting firewall, or with a lost machine reported
-/// unreachable, a statement hung until TCP gave up.
+/// A refused dial counts as a failure, like a timeout. Otherwise a statement hangs until TCP times out, behind a
+/// rejecting firewall or when a lost machine is reported unreachable.
 #[tokio::test]
 async fn connections_to_a_node_that_refuses_new_ones_are_given_up() {
     connections_are_given_up(FakeProxy::stop_listening).await;
@@ -58,7 +58,7 @@ async fn connections_to_a_former_replica_whose_address_is_reused_are_given_up() 
 async fn connections_are_given_up(lose: fn(&FakeProxy)) {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let primary = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let primary = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(1)).await;
     let listed = FakeProxy::echo(&fixture, "m2", AcceptedClients::Readers(1)).await;
     let unlisted = FakeProxy::echo(&fixture, "m3", AcceptedClients::Readers(1)).await;
     let mut config = fixture.config(&[&supervisor]);
@@ -72,17 +72,17 @@ async fn connections_are_given_up(lose: fn(&FakeProxy)) {
         (&listed, &[&listed]),
         (&unlisted, &[&listed, &unlisted]),
     ];
-    for (index, (door, readable)) in (5..).zip(tables) {
+    for (index, (proxy, readable)) in (5..).zip(tables) {
         supervisor.push(table(1, index, Some(&primary), readable));
         let reader = async {
             loop {
                 let mut client = connect(router.ro).await;
-                if greeting(&mut client).await == door.node {
+                if greeting(&mut client).await == proxy.node {
                     return client;
                 }
             }
         };
-        clients.push((&door.node, with_timeout(&door.node, reader).await));
+        clients.push((&proxy.node, with_timeout(&proxy.node, reader).await));
     }
     primary.stop_listening();
     listed.stop_listening();
@@ -95,11 +95,11 @@ async fn connections_are_given_up(lose: fn(&FakeProxy)) {
 
 /// Waits until so many replicas are in this state.
 async fn replicas(router: &RunningRouter, state: &str, count: u32) {
-    let wanted = format!("quorate_router_replicas{{state=\"{state}\"}} {count}");
+    let expected = format!("quorate_router_replicas{{state=\"{state}\"}} {count}");
     let mut last = String::new();
     for _ in 0..300 {
         last = get(router, "/metrics").await;
-        if last.contains(&wanted) {
+        if last.contains(&expected) {
             return;
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -108,7 +108,7 @@ async fn replicas(router: &RunningRouter, state: &str, count: u32) {
         .lines()
         .filter(|line| line.contains("replica") && !line.starts_with('#'))
         .collect();
-    panic!("never `{wanted}`: {seen:#?}");
+    panic!("never `{expected}`: {seen:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -118,7 +118,7 @@ async fn a_replica_is_fit_falls_behind_catches_up_dies_and_returns() {
     std::fs::create_dir(&dir).unwrap();
     let mut pair = spawn_blocking(move || Pair::start(&dir)).await.unwrap();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let m1 = FakeProxy::server(&fixture, "m1", AcceptedClients::Everyone(1), pair.primary.socket()).await;
+    let m1 = FakeProxy::server(&fixture, "m1", AcceptedClients::AllClients(1), pair.primary.socket()).await;
     let m2 = FakeProxy::server(&fixture, "m2", AcceptedClients::Readers(1), pair.replica.socket()).await;
     let mut config = fixture.config(&[&supervisor]);
     config.service = Some(account(&fixture));
@@ -156,5 +156,5 @@ async fn a_replica_is_fit_falls_behind_catches_up_dies_and_returns() {
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    panic!("nobody noticed that the position went back");
+    panic!("the monitor did not detect that the position moved backwards");
 }

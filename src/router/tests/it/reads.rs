@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_router::{ProxyProtocol, ReadPrimary};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::door::{AcceptedClients, FakeProxy};
+use crate::proxy::{AcceptedClients, FakeProxy};
 use crate::supervisor::Supervisor;
 use crate::world::{Fixture, RunningRouter, connect, endpoint, greeting, refusal, table, with_timeout};
 
@@ -13,7 +13,7 @@ use crate::world::{Fixture, RunningRouter, connect, endpoint, greeting, refusal,
 async fn readers_spread_over_the_replicas() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(1)).await;
     let m2 = FakeProxy::echo(&fixture, "m2", AcceptedClients::Readers(1)).await;
     let m3 = FakeProxy::echo(&fixture, "m3", AcceptedClients::Readers(1)).await;
     let router = fixture.router(&[&supervisor]).await;
@@ -28,7 +28,7 @@ async fn readers_spread_over_the_replicas() {
 async fn a_failing_replica_is_passed_over() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(1)).await;
     let m2 = FakeProxy::echo(&fixture, "m2", AcceptedClients::NoClients).await;
     let vacated = quorate_testkit::free_address().unwrap();
     let router = fixture.router(&[&supervisor]).await;
@@ -57,10 +57,10 @@ async fn replicas_can_be_read_while_no_primary_is_open() {
 }
 
 #[tokio::test]
-async fn readers_are_kept_from_the_primary_if_the_setting_says_so() {
+async fn readers_are_kept_from_the_primary_if_reads_primary_is_never() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(1)).await;
     let m2 = FakeProxy::echo(&fixture, "m2", AcceptedClients::NoClients).await;
     let mut config = fixture.config(&[&supervisor]);
     config.reads.primary = ReadPrimary::Never;
@@ -93,11 +93,11 @@ async fn a_header_identifies_a_reader_to_the_server() {
         .unwrap();
     let port = router.ro.port();
     let expected = format!("\x02\0\0\0m2PROXY TCP4 10.1.2.3 127.0.0.1 4711 {port}\r\nhello");
-    let mut heard = vec![0; expected.len()];
-    with_timeout("what the server heard", client.read_exact(&mut heard))
+    let mut received = vec![0; expected.len()];
+    with_timeout("the bytes that the server received", client.read_exact(&mut received))
         .await
         .unwrap();
-    assert_eq!(String::from_utf8(heard).unwrap(), expected);
+    assert_eq!(String::from_utf8(received).unwrap(), expected);
     // A client from that network is not served without a PROXY header.
     let mut silent = connect(router.ro).await;
     silent

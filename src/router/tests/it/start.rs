@@ -3,7 +3,7 @@
 use quorate_api::tls::Role;
 use quorate_router::{Error, Router};
 
-use crate::door::{AcceptedClients, FakeProxy};
+use crate::proxy::{AcceptedClients, FakeProxy};
 use crate::supervisor::Supervisor;
 use crate::world::{Fixture, RunningRouter, connect, greeting, refusal, table, write_file};
 
@@ -37,7 +37,7 @@ async fn a_certificate_of_another_identity_is_refused() {
 }
 
 #[tokio::test]
-async fn a_state_file_of_another_cluster_is_refused_and_a_damaged_one_moved_aside() {
+async fn a_state_file_of_another_cluster_is_refused_and_a_damaged_one_renamed() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
     let router = fixture.router(&[&supervisor]).await;
@@ -55,7 +55,7 @@ async fn a_state_file_of_another_cluster_is_refused_and_a_damaged_one_moved_asid
 }
 
 #[tokio::test]
-async fn a_supervisor_of_another_cluster_is_no_help() {
+async fn a_supervisor_of_another_cluster_is_not_followed() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
     let mut config = fixture.foreign(&[&supervisor]);
@@ -71,7 +71,7 @@ async fn a_supervisor_of_another_cluster_is_no_help() {
 async fn the_proxy_of_another_node_is_not_used() {
     let fixture = Fixture::new();
     let supervisor = Supervisor::start(&fixture, "s1").await;
-    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::Everyone(1)).await;
+    let m1 = FakeProxy::echo(&fixture, "m1", AcceptedClients::AllClients(1)).await;
     let mut config = fixture.config(&[&supervisor]);
     config.limits.hold_wait_ms = 2000;
     let router = RunningRouter::start(config).await;

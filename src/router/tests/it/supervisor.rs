@@ -132,14 +132,14 @@ impl LinkHandler {
             }
         };
         let reports = Arc::new(self.reports);
-        let hear = async {
+        let receive_reports = async {
             while let Ok(ToSupervisor::Router(report)) = link::receive(&mut from).await {
                 reports.send_replace(Some(report));
             }
         };
         tokio::select! {
             () = push => {}
-            () = hear => {}
+            () = receive_reports => {}
         }
     }
 }

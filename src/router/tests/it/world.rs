@@ -17,7 +17,7 @@ use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::door::FakeProxy;
+use crate::proxy::FakeProxy;
 use crate::supervisor::Supervisor;
 
 pub(crate) const CLUSTER: &str = "lab";
@@ -28,7 +28,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) async fn with_timeout<T>(what: &str, future: impl Future<Output = T>) -> T {
     tokio::time::timeout(WAIT_TIMEOUT, future)
         .await
-        .unwrap_or_else(|_| panic!("waited in vain: {what}"))
+        .unwrap_or_else(|_| panic!("timed out waiting for: {what}"))
 }
 
 /// A temporary directory with a certificate authority.
@@ -154,7 +154,7 @@ impl RunningRouter {
     }
 
     /// Requests the router to shut down.
-    pub(crate) fn ask_to_stop(&self) {
+    pub(crate) fn request_stop(&self) {
         self.shutdown.cancel();
     }
 
@@ -163,7 +163,7 @@ impl RunningRouter {
     }
 
     pub(crate) async fn stop(self) {
-        self.ask_to_stop();
+        self.request_stop();
         self.stopped().await;
     }
 }
@@ -185,7 +185,7 @@ pub(crate) fn table(epoch: u64, index: u64, writable: Option<&FakeProxy>, readab
         elected: None,
         standby: Vec::new(),
         lazy_confirmation: false,
-        readable: readable.iter().map(|door| door.endpoint()).collect(),
+        readable: readable.iter().map(|proxy| proxy.endpoint()).collect(),
     }
 }
 

@@ -24,7 +24,7 @@ pub(crate) enum AcceptedClients {
     /// `door.routers` lists only other routers.
     OtherRouters,
     Readers(u64),
-    Everyone(u64),
+    AllClients(u64),
 }
 
 /// The server behind the proxy.
@@ -45,7 +45,7 @@ pub(crate) struct FakeProxy {
     sockets: Arc<Mutex<Vec<StdStream>>>,
     stop: CancellationToken,
     listening: CancellationToken,
-    shaking_hands: CancellationToken,
+    handshaking: CancellationToken,
 }
 
 #[derive(Clone)]
@@ -86,8 +86,8 @@ impl FakeProxy {
         };
         let (tasks, ended, kept) = (TaskTracker::new(), stop.clone(), sockets.clone());
         let inner = tasks.clone();
-        let (listening, shaking_hands) = (stop.child_token(), stop.child_token());
-        let handshakes = shaking_hands.clone();
+        let (listening, handshaking) = (stop.child_token(), stop.child_token());
+        let handshakes = handshaking.clone();
         tasks.spawn(listening.clone().run_until_cancelled_owned(async move {
             loop {
                 let (stream, _) = listener.accept().await.unwrap();
@@ -115,7 +115,7 @@ impl FakeProxy {
             sockets,
             stop,
             listening,
-            shaking_hands,
+            handshaking,
         }
     }
 
@@ -134,15 +134,18 @@ impl FakeProxy {
 
     /// Closes new connections before the handshake and keeps existing ones, as if another host had taken the address.
     pub(crate) fn fail_handshakes(&self) {
-        self.shaking_hands.cancel();
+        self.handshaking.cancel();
     }
 
     /// Waits until the proxy has received this many `ProxyHello` frames.
     pub(crate) async fn wait_for_hellos(&self, times: u64) {
         let mut hello_count = self.hello_count.clone();
-        with_timeout("a knock", hello_count.wait_for(|hello_count| *hello_count >= times))
-            .await
-            .unwrap();
+        with_timeout(
+            "a `ProxyHello` frame",
+            hello_count.wait_for(|hello_count| *hello_count >= times),
+        )
+        .await
+        .unwrap();
     }
 
     pub(crate) fn hello_count(&self) -> u64 {
@@ -186,13 +189,13 @@ impl ConnectionHandler {
         assert_eq!(router.as_str(), name.name);
         let accepted_clients = *self.accepted_clients.borrow();
         let welcome = match accepted_clients {
-            AcceptedClients::Everyone(epoch) if hello.epoch == Epoch(epoch) => {
+            AcceptedClients::AllClients(epoch) if hello.epoch == Epoch(epoch) => {
                 ProxyWelcome::Admitted { epoch: hello.epoch }
             }
             AcceptedClients::Readers(epoch) if hello.epoch == Epoch(epoch) && !write => {
                 ProxyWelcome::Admitted { epoch: hello.epoch }
             }
-            AcceptedClients::Everyone(epoch) if hello.epoch < Epoch(epoch) => ProxyWelcome::Refused {
+            AcceptedClients::AllClients(epoch) if hello.epoch < Epoch(epoch) => ProxyWelcome::Refused {
                 code: RefusalCode::StaleEpoch,
                 epoch: Epoch(epoch),
                 why: format!("{accepted_clients:?}"),
@@ -202,7 +205,7 @@ impl ConnectionHandler {
                 epoch: hello.epoch,
                 why: "r1 is not declared".to_owned(),
             },
-            AcceptedClients::NoClients | AcceptedClients::Readers(_) | AcceptedClients::Everyone(_) => {
+            AcceptedClients::NoClients | AcceptedClients::Readers(_) | AcceptedClients::AllClients(_) => {
                 ProxyWelcome::Refused {
                     code: RefusalCode::NotOpen,
                     epoch: Epoch::ZERO,
