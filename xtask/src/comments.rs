@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn escapes_and_wide_characters_do_not_derail() {
+    fn escapes_and_wide_characters_are_skipped_correctly() {
         let source = "let a = \"\\\\\"; let b = '→'; let for_each = br\"//\"; // yes\n\"\n\" // two";
         assert_eq!(texts(source), [(1, "// yes"), (3, "// two")]);
     }

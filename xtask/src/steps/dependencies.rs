@@ -381,7 +381,7 @@ mod unit {
     }
 
     #[test]
-    fn the_router_never_sees_consensus_or_engines() {
+    fn the_router_never_depends_on_consensus_or_engines() {
         let found = check_package(&links(
             "quorate-router",
             &["quorate-raft", "quorate-mariadb", "quorate-planner"],

@@ -103,14 +103,14 @@ mod unit {
     }
 
     #[test]
-    fn writing_time_macros_are_found_inside_other_macros() {
+    fn debugging_macros_are_found_inside_other_macros() {
         assert_eq!(findings("fn a() { select! { x = y => dbg!(x) } }").len(), 1);
         assert_eq!(findings("fn a() { todo!() }").len(), 1);
         assert!(findings("fn todo() -> bool { !todo(1) }").is_empty());
     }
 
     #[test]
-    fn an_ignored_test_says_why() {
+    fn an_ignored_test_needs_a_reason() {
         assert_eq!(
             findings("#[test]\n#[ignore]\nfn a() {}"),
             ["a.rs:2: #[ignore] without a reason: #[ignore = \"…\"]"]

@@ -139,7 +139,7 @@ mod unit {
     }
 
     #[test]
-    fn clocks_chance_and_hash_order_are_found_even_in_macros() {
+    fn clocks_randomness_and_hash_order_are_found_even_in_macros() {
         let text = "fn a() { assert!(std::time::Instant::now() > b); }\nuse std::collections::{HashMap};\nfn c() -> u8 { rand::random() }";
         let found = findings("src/model/src/a.rs", text);
         assert_eq!(found.len(), 3, "{found:?}");

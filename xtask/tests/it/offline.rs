@@ -5,7 +5,7 @@ use std::fs;
 use crate::machine::Machine;
 
 const DISCARD: &str = "--local --discard-unpacked-layers";
-/// Wants a password on the node `locked`, and runs only the test's own programs.
+/// Requires a password on the node `locked`, and runs only the test's own programs.
 const SUDO: &str = r#"[ "$NODE" != locked ] || { echo 'sudo: a password is required' >&2; exit 1; }
     [ "$1" != -n ] || shift
     case $1 in "$HOME"/* | mkdir | true) "$@" ;; *) exit 1 ;; esac"#;

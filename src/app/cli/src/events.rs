@@ -229,7 +229,7 @@ mod tests {
         assert_eq!(
             new(&[takeover(9000, 1), takeover(9100, 1)]),
             1,
-            "two supervisors saw it"
+            "two supervisors reported it"
         );
         assert_eq!(new(&[takeover(9000, 1)]), 0);
         assert_eq!(new(&[takeover(9000, 2)]), 1, "now with its offset gap");

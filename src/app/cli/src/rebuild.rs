@@ -295,7 +295,8 @@ const fn step(step: RebuildStepView) -> &'static str {
 mod tests {
     use super::*;
 
-    /// Supervisors that were restarted know no position of a lost primary. They spoke of its last transactions, and hours were at stake.
+    /// Restarted supervisors know no position of a lost primary, so the loss may be hours, not only its last
+    /// transactions.
     #[test]
     fn a_loss_without_an_ack_set_is_not_called_small() {
         let plan = RebuildPlan {
@@ -305,10 +306,10 @@ mod tests {
             copying_ms: None,
             lost: Some(0),
         };
-        let said = describe_plan(&plan, true);
+        let description = describe_plan(&plan, true);
         assert!(
-            said.contains("not known how much") && said.contains("holds the only copy"),
-            "{said}"
+            description.contains("not known how much") && description.contains("holds the only copy"),
+            "{description}"
         );
         assert!(describe_plan(&plan, false).contains("its last ones may be. Until"));
     }

@@ -10,7 +10,7 @@ use quorate_mariadb::identity::Identity;
 
 use crate::{quorate, run, text};
 
-/// A folder with certificates, secrets and an agent's configuration that would do.
+/// A folder with certificates, secrets and a valid agent configuration.
 struct Site {
     dir: tempfile::TempDir,
 }
@@ -75,10 +75,10 @@ impl Site {
             .timeout(Duration::from_secs(60))
             .output()
             .unwrap();
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(1), "{said}");
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert_eq!(output.status.code(), Some(1), "{stderr}");
         assert!(!self.path("home/data/mysql").exists(), "a refusal initialises nothing");
-        said
+        stderr
     }
 
     fn with_server(&self, program: &str) -> String {
@@ -92,8 +92,8 @@ impl Site {
 #[test]
 fn a_missing_server_program_names_the_package() {
     let site = Site::new();
-    let said = site.refuse("agent", &site.with_server("/nonexistent/mariadbd"));
-    assert!(said.contains("mariadb-server"), "{said}");
+    let stderr = site.refuse("agent", &site.with_server("/nonexistent/mariadbd"));
+    assert!(stderr.contains("mariadb-server"), "{stderr}");
 }
 
 #[test]
@@ -106,10 +106,10 @@ fn a_server_that_is_too_old_is_refused_with_the_reason() {
     )
     .unwrap();
     fs::set_permissions(&old, fs::Permissions::from_mode(0o755)).unwrap();
-    let said = site.refuse("agent", &site.with_server(text(&old)));
+    let stderr = site.refuse("agent", &site.with_server(text(&old)));
     assert!(
-        said.contains("10.11.4") && said.contains("10.11.9") && said.contains("MDEV-33465"),
-        "{said}"
+        stderr.contains("10.11.4") && stderr.contains("10.11.9") && stderr.contains("MDEV-33465"),
+        "{stderr}"
     );
 }
 
@@ -125,29 +125,29 @@ fn the_data_directory_of_another_node_is_left_alone() {
         server_id: 12,
     };
     identity.write(&datadir).unwrap();
-    let said = site.refuse("agent", &site.agent());
-    assert!(said.contains("m2") && said.contains(text(&datadir)), "{said}");
+    let stderr = site.refuse("agent", &site.agent());
+    assert!(stderr.contains("m2") && stderr.contains(text(&datadir)), "{stderr}");
     assert_eq!(Identity::read(&datadir).unwrap(), Some(identity));
 }
 
 #[test]
 fn the_certificate_of_another_node_is_refused() {
     let site = Site::new();
-    let said = site.refuse("agent", &site.agent().replace("node: m1", "node: m2"));
+    let stderr = site.refuse("agent", &site.agent().replace("node: m1", "node: m2"));
     assert!(
-        said.contains("m1.agent.quorate") && said.contains("m2.agent.quorate"),
-        "{said}"
+        stderr.contains("m1.agent.quorate") && stderr.contains("m2.agent.quorate"),
+        "{stderr}"
     );
 }
 
 #[test]
 fn a_missing_certificate_or_secret_is_named() {
     let site = Site::new();
-    let said = site.refuse("agent", &site.agent().replace("/m1.key", "/m7.key"));
-    assert!(said.contains("m7.key"), "{said}");
+    let stderr = site.refuse("agent", &site.agent().replace("/m1.key", "/m7.key"));
+    assert!(stderr.contains("m7.key"), "{stderr}");
     fs::remove_file(site.path("secrets/app")).unwrap();
-    let said = site.refuse("agent", &site.agent());
-    assert!(said.contains("secrets/app"), "{said}");
+    let stderr = site.refuse("agent", &site.agent());
+    assert!(stderr.contains("secrets/app"), "{stderr}");
 }
 
 #[test]
@@ -155,11 +155,11 @@ fn a_port_in_use_is_named_with_its_field() {
     let site = Site::new();
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
-    let said = site.refuse("route", &site.router(&address));
-    assert!(said.contains(&address) && said.contains("listen.rw"), "{said}");
+    let stderr = site.refuse("route", &site.router(&address));
+    assert!(stderr.contains(&address) && stderr.contains("listen.rw"), "{stderr}");
     let agent = site
         .agent()
         .replacen("listen: 127.0.0.1:0", &format!("listen: {address}"), 1);
-    let said = site.refuse("agent", &agent);
-    assert!(said.contains(&address) && said.contains("door.listen"), "{said}");
+    let stderr = site.refuse("agent", &agent);
+    assert!(stderr.contains(&address) && stderr.contains("door.listen"), "{stderr}");
 }

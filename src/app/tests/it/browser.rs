@@ -43,22 +43,25 @@ impl Browser {
         };
         // The browser does not trust the lab's CA.
         let arguments = ["--headless=new", "--no-sandbox", "--ignore-certificate-errors"];
-        let wanted = json!({"capabilities": {"alwaysMatch": {"goog:chromeOptions": {"args": arguments}}}});
-        let id = browser.ask("", &wanted)["sessionId"].as_str().unwrap().to_owned();
+        let capabilities = json!({"capabilities": {"alwaysMatch": {"goog:chromeOptions": {"args": arguments}}}});
+        let id = browser.post("", &capabilities)["sessionId"]
+            .as_str()
+            .unwrap()
+            .to_owned();
         browser.session = format!("{}/{id}", browser.session);
         browser
     }
 
     pub(crate) fn visit(&self, url: &str) {
-        self.ask("/url", &json!({ "url": url }));
+        self.post("/url", &json!({ "url": url }));
     }
 
     /// Runs a script in the page and returns what it returns.
     pub(crate) fn run(&self, script: &str, argument: &str) -> Value {
-        self.ask("/execute/sync", &json!({"script": script, "args": [argument]}))
+        self.post("/execute/sync", &json!({"script": script, "args": [argument]}))
     }
 
-    /// What a person sees.
+    /// The page's visible text.
     pub(crate) fn text(&self) -> String {
         let text = self.run("return document.body.innerText", "");
         text.as_str().unwrap_or_default().to_owned()
@@ -74,7 +77,7 @@ impl Browser {
     pub(crate) fn fill(&self, selector: &str, value: &str) {
         let script = "const field = document.querySelector(arguments[0]); field.value = arguments[1]; \
                       field.dispatchEvent(new Event('input', {bubbles: true}))";
-        self.ask("/execute/sync", &json!({"script": script, "args": [selector, value]}));
+        self.post("/execute/sync", &json!({"script": script, "args": [selector, value]}));
     }
 
     /// Clicks the first visible button with this text.
@@ -95,15 +98,16 @@ impl Browser {
         self.wait(text, |shown| shown.contains(text))
     }
 
-    /// From now on the page keeps all that it shows, for `ever`.
+    /// Starts recording every text that the page shows, for `until_recorded`.
     pub(crate) fn record(&self) {
-        let script = "window.shown = []; const look = () => window.shown.push(document.body.innerText); look(); \
-                      new MutationObserver(look).observe(document.body, {subtree: true, childList: true, characterData: true, attributes: true})";
+        let script = "window.shown = []; const capture = () => window.shown.push(document.body.innerText); capture(); \
+                      new MutationObserver(capture).observe(document.body, \
+                      {subtree: true, childList: true, characterData: true, attributes: true})";
         self.run(script, "");
     }
 
-    /// Waits until the page has shown `text` since `record`, be it for a moment.
-    pub(crate) fn ever(&self, text: &str) {
+    /// Waits until the page has shown `text` since `record`, however briefly.
+    pub(crate) fn until_recorded(&self, text: &str) {
         let script = "return window.shown.some(it => it.includes(arguments[0]))";
         for _ in 0..1200 {
             if self.run(script, text) == true {
@@ -131,7 +135,7 @@ impl Browser {
         panic!("`{what}` did not appear, or did not go:\n{last}");
     }
 
-    fn ask(&self, path: &str, body: &Value) -> Value {
+    fn post(&self, path: &str, body: &Value) -> Value {
         let request = self.http.post(format!("{}{path}", self.session)).json(body);
         let answer = self
             .runtime

@@ -35,7 +35,7 @@ fn help_names_every_verb_and_exit_code() {
 }
 
 #[test]
-fn nothing_typed_and_nonsense_typed_are_usage_errors() {
+fn missing_and_unknown_commands_are_usage_errors() {
     for args in [
         &[][..],
         &["promote"],
@@ -178,14 +178,14 @@ fn certificates_are_renewed_when_due_and_revoked_by_name() {
 }
 
 #[test]
-fn errors_are_json_when_asked_for() {
+fn errors_are_json_with_the_json_flag() {
     let (code, _, err) = run(&["status", "--json"]);
     assert_eq!(code, 2);
     let error: serde_json::Value = serde_json::from_str(&err).unwrap();
     assert!(error["hints"][0].as_str().unwrap().contains("QUORATE_LAB"), "{error}");
 }
 
-/// The units of the Debian package start what this program has.
+/// The Debian package's systemd units name only roles that this program has.
 #[test]
 fn the_units_for_systemd_start_roles_that_exist() {
     let units = concat!(env!("CARGO_MANIFEST_DIR"), "/../../manifests/systemd");

@@ -214,7 +214,7 @@ fn a_new_mariadb_cluster_does_not_take_over_the_filer_store() {
 }
 
 #[test]
-fn only_new_clusters_get_the_default_policy_unasked() {
+fn only_new_clusters_get_the_default_policy_implicitly() {
     // As in a folder of an earlier release, the supervisors' configuration then lacks the key.
     let folder = Folder::new("seaweedfs: {default_policy: false}");
     for _ in 0..2 {

@@ -220,7 +220,7 @@ const MISTAKES: &[Mistake] = &[
     ("supervise", SUPERVISOR, "data_dir: data", "data_dir: [", &["yaml:1"]),
 ];
 
-/// What would be refused only when something is started with it, or worse by its peers.
+/// Files that would otherwise be refused only when the role starts, or later by its peers.
 const WRONG_FILES: &[Mistake] = &[
     (
         "agent",
@@ -281,16 +281,16 @@ const WRONG_FILES: &[Mistake] = &[
 ];
 
 #[test]
-fn files_that_will_not_do_are_named() {
+fn unusable_files_are_named() {
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(check(dir.path(), "agent", AGENT).0, 0);
     let other = dir.path().join("pki/other");
     assert_eq!(run(&["pki", "init", text(&other), "--cluster", "lab"]).0, 0);
-    for (verb, yaml, from, to, wanted) in WRONG_FILES.iter().copied() {
+    for (verb, yaml, from, to, expected) in WRONG_FILES.iter().copied() {
         assert!(yaml.contains(from));
         let (code, err) = check(dir.path(), verb, &yaml.replace(from, to));
         assert_eq!(code, 2, "{verb} {to}: {err}");
-        for word in wanted {
+        for word in expected {
             assert!(err.contains(word), "{verb} {to}: `{word}` is missing in:\n{err}");
         }
     }
@@ -299,11 +299,11 @@ fn files_that_will_not_do_are_named() {
 #[test]
 fn mistakes_are_named_by_line_and_field() {
     let dir = tempfile::tempdir().unwrap();
-    for (verb, yaml, from, to, wanted) in MISTAKES.iter().copied() {
+    for (verb, yaml, from, to, expected) in MISTAKES.iter().copied() {
         assert!(yaml.contains(from));
         let (code, err) = check(dir.path(), verb, &yaml.replace(from, to));
         assert_eq!(code, 2, "{verb} {to}: {err}");
-        for word in wanted {
+        for word in expected {
             assert!(err.contains(word), "{verb} {to}: `{word}` is missing in:\n{err}");
         }
         assert!(err.contains("hint:"), "{err}");

@@ -93,7 +93,7 @@ fn the_demo_loses_no_write_of_any_engine() {
 }
 
 #[test]
-fn without_weed_the_demo_says_so_and_shows_two_engines() {
+fn without_weed_the_demo_reports_that_and_shows_two_engines() {
     let home = tempfile::tempdir().unwrap();
     let (out, err) = demo(home.path(), &["--verbose"]);
     assert!(err.contains("without SeaweedFS") && err.contains("make setup"), "{err}");

@@ -9,16 +9,16 @@ use std::process::{Command, Stdio};
 use crate::lab::{Lab, is_healthy};
 use crate::{run, text};
 
-/// More than these few, and the guides are not tested any more.
+/// The most blocks that may be marked `not run`.
 const NOT_RUN_MAX: usize = 2;
 /// Read-only commands, which exit with 5 while a node is still joining.
-const LOOKING: [&str; 2] = ["quorate status", "quorate doctor"];
+const READ_ONLY_COMMANDS: [&str; 2] = ["quorate status", "quorate doctor"];
 /// Inline code that begins like a command and is none.
 const NO_COMMANDS: [&str; 1] = ["quorate router"];
 
 /// A fenced block of a guide.
 struct Block {
-    /// File and line, for people.
+    /// File and line, for failure messages.
     place: String,
     language: String,
     code: String,
@@ -102,14 +102,14 @@ fn paste(code: &str, folder: &Path, lab: &Path) -> String {
     let failed = fs::read_to_string(&failures).unwrap();
     let failed = failed.lines().filter(|line| {
         let (code, command) = line.split_once(": ").unwrap_or_default();
-        !(code == "5" && LOOKING.iter().any(|looking| command.starts_with(looking)))
+        !(code == "5" && READ_ONLY_COMMANDS.iter().any(|prefix| command.starts_with(prefix)))
     });
     let failed: Vec<&str> = failed.collect();
     if failed.is_empty() {
         return String::new();
     }
-    let said = String::from_utf8_lossy(&output.stderr);
-    format!("{}\n{said}", failed.join("\n"))
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    format!("{}\n{stderr}", failed.join("\n"))
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn every_command_of_the_guides_works_as_printed() {
     let (mut failures, mut not_run) = (Vec::new(), 0);
     for block in guides().iter().flat_map(|(name, guide)| blocks(name, guide)) {
         if let Some(reason) = &block.not_run {
-            assert!(!reason.is_empty(), "{}: say why", block.place);
+            assert!(!reason.is_empty(), "{}: `not run` needs a reason", block.place);
             not_run += 1;
             continue;
         }
@@ -164,7 +164,7 @@ fn every_command_of_the_guides_works_as_printed() {
     assert!(not_run <= NOT_RUN_MAX, "{not_run} blocks are not run");
 }
 
-/// Of commands within sentences the words are checked: verbs and options that this version has.
+/// Commands in inline code may name only subcommands and options that this version has.
 #[test]
 fn every_command_in_a_sentence_exists() {
     let mut wrong = Vec::new();

@@ -1,4 +1,4 @@
-//! The lab: refusals, and one real life with real servers.
+//! The lab: refusals, and its whole lifecycle with real servers.
 
 use std::fs;
 use std::io::{self, BufRead as _, BufReader};
@@ -99,7 +99,7 @@ fn a_port_in_use_is_named() {
 }
 
 #[test]
-fn a_folder_with_other_things_in_it_is_left_alone() {
+fn a_folder_with_other_files_is_left_alone() {
     let lab = Lab::new();
     fs::create_dir(lab.path()).unwrap();
     fs::write(lab.path().join("thesis.tex"), "").unwrap();
@@ -112,7 +112,7 @@ fn a_folder_with_other_things_in_it_is_left_alone() {
 }
 
 #[test]
-fn a_lab_that_is_not_up_says_how_to_start_it() {
+fn a_lab_that_is_not_up_names_the_start_command() {
     let lab = Lab::new();
     for args in [&["status"][..], &["kill", "m1"], &["restart", "s1"]] {
         let (code, _, err) = lab.lab(args);
@@ -122,7 +122,7 @@ fn a_lab_that_is_not_up_says_how_to_start_it() {
 }
 
 #[test]
-fn a_lab_lives_survives_a_kill_and_leaves_nothing_behind() {
+fn a_lab_starts_survives_a_kill_and_leaves_nothing_behind() {
     let lab = Lab::new();
     let (open, tie) = io::pipe().unwrap();
     let mut command = Process::new(crate::program());
@@ -154,7 +154,7 @@ fn a_lab_lives_survives_a_kill_and_leaves_nothing_behind() {
     let old = before["primary"].as_str().unwrap().to_owned();
     let (code, _, err) = lab.lab(&["kill", &old]);
     assert_eq!(code, 0, "{err}");
-    let after = lab.wait("a later epoch with everybody back", |cluster| {
+    let after = lab.wait("a later epoch with every node healthy", |cluster| {
         is_healthy(cluster) && cluster["epoch"].as_u64() > before["epoch"].as_u64()
     });
     assert_ne!(after["primary"], Value::from(old), "{after:#}");
@@ -183,9 +183,9 @@ fn a_lab_in_the_foreground_stays_until_it_is_interrupted() {
     let mut command = Process::new(crate::program());
     command.args(["lab", "up", "--timeout", "180", "--dir", text(&path)]);
     let mut up = command.stdout(Stdio::piped()).spawn().unwrap();
-    // Its last word is the table of what runs.
-    let said = BufReader::new(up.stdout.take().unwrap()).lines();
-    assert!(said.map_while(Result::ok).any(|line| line.starts_with('└')));
+    // Its output ends with the table of running processes.
+    let printed = BufReader::new(up.stdout.take().unwrap()).lines();
+    assert!(printed.map_while(Result::ok).any(|line| line.starts_with('└')));
     lab.wait("a healthy tier", is_healthy);
     assert!(up.try_wait().unwrap().is_none(), "it ended by itself");
     let interrupt = ["-INT", &up.id().to_string()];

@@ -1,4 +1,4 @@
-//! What Prometheus reads of each part, judged by Prometheus' own tool.
+//! The metrics of each component, checked with `promtool`.
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};
@@ -10,10 +10,10 @@ use serde_json::Value;
 
 use crate::lab::{Lab, is_healthy, signal};
 
-/// The one expected complaint: a released name is kept beside `quorate_agent_lag_seconds`.
+/// The one expected lint warning: a released name is kept beside `quorate_agent_lag_seconds`.
 const DEPRECATED_UNIT: &str = "quorate_agent_lag_milliseconds use base unit \"seconds\" instead of \"milliseconds\"\n";
 
-/// Units other than seconds and bytes, missing help texts and misleading suffixes: what `promtool` complains of.
+/// `promtool` warns of units other than seconds and bytes, missing help texts and misleading suffixes.
 #[test]
 fn promtool_accepts_the_metrics_of_every_component() {
     let lab = Lab::new();
@@ -58,7 +58,7 @@ fn promtool_accepts_the_metrics_of_every_component() {
         for word in words {
             assert!(text.contains(word), "{url} has no {word}:\n{text}");
         }
-        assert_eq!(complaints(&text).replace(DEPRECATED_UNIT, ""), "", "{url}");
+        assert_eq!(lint_warnings(&text).replace(DEPRECATED_UNIT, ""), "", "{url}");
     }
     assert_ne!(inventory["mariadb"][0]["metrics"], Value::Null);
     a_frozen_server_is_not_ready(&lab, &ca);
@@ -82,7 +82,7 @@ fn a_frozen_server_is_not_ready(lab: &Lab, ca: &[u8]) {
     lab.wait("an agent that is ready again", |_| read(&url, ca).is_ok());
 }
 
-/// The supervisors forgot it after a minute. Then everything looked well while none of its clients got through.
+/// Such a router can serve no client after a switchover, so it must be reported although it has no link.
 fn a_router_without_supervisors_is_not_ready(lab: &Lab, url: &str, ca: &[u8]) {
     let (dir, file) = (lab.path(), lab.path().join("conf/r1.yaml"));
     let right = std::fs::read_to_string(&file).unwrap();
@@ -92,20 +92,20 @@ fn a_router_without_supervisors_is_not_ready(lab: &Lab, url: &str, ca: &[u8]) {
         .values()
         .fold(right.clone(), |text, at| text.replace(at, &at.replace(".1:", ".2:")));
     std::fs::write(&file, wrong).unwrap();
-    let says = |words: &'static str| {
+    let wait_for_alarm = |words: &'static str| {
         lab.wait(words, move |cluster| {
             is_healthy(cluster) && cluster["alarms"].to_string().contains(words)
         })
     };
-    says("no router has reported");
+    wait_for_alarm("no router has reported");
     let switchover = crate::run(&["--lab", crate::text(&dir), "switchover"]);
     assert_eq!(switchover.0, 0, "{switchover:?}");
-    says("router r1 is refused repeatedly");
+    wait_for_alarm("router r1 is refused repeatedly");
     let metrics = format!("{}/metrics", lab.inventory()["supervisors"][0]["api"].as_str().unwrap());
-    lab.wait("a metric that tells of it", |_| {
+    lab.wait("a metric that reports the unreachable proxy", |_| {
         let text = read(&metrics, ca).unwrap();
-        let doors = text.lines().find(|line| line.starts_with("quorate_doors_unreachable"));
-        doors.is_some_and(|line| !line.ends_with(" 0"))
+        let gauge = text.lines().find(|line| line.starts_with("quorate_doors_unreachable"));
+        gauge.is_some_and(|line| !line.ends_with(" 0"))
     });
     lab.wait("a router that is not ready", |_| {
         read(url, ca).is_err_and(|error| error.is_status())
@@ -138,7 +138,7 @@ fn read(url: &str, ca: &[u8]) -> reqwest::Result<String> {
     runtime.block_on(async { client.build()?.get(url).send().await?.error_for_status()?.text().await })
 }
 
-fn complaints(metrics: &str) -> String {
+fn lint_warnings(metrics: &str) -> String {
     let mut promtool = Command::new("promtool")
         .args(["check", "metrics"])
         .stdin(Stdio::piped())

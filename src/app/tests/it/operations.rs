@@ -15,7 +15,7 @@ use crate::{run, text};
 /// A healthy lab with all engines, in which killed processes stay dead.
 pub(crate) fn full_lab() -> Lab {
     let lab = Lab::new();
-    must(
+    cli_ok(
         &lab,
         "lab up --detach --timeout 180 --redis 6 --seaweedfs 3 --restart-delay never",
     );
@@ -33,7 +33,7 @@ pub(crate) fn cli(lab: &Lab, command: &str) -> (i32, String, String) {
         .collect::<Vec<_>>())
 }
 
-fn must(lab: &Lab, command: &str) -> String {
+fn cli_ok(lab: &Lab, command: &str) -> String {
     let (code, out, err) = cli(lab, command);
     assert_eq!(code, 0, "{command}: {out}{err}");
     out
@@ -80,7 +80,7 @@ pub(crate) fn break_redis_and_s3(lab: &Lab) {
     let shard = shard.replicas.iter().chain(&shard.master);
     let shard = shard.map(|address| servers.iter().find(|it| it["address"] == **address).unwrap());
     for server in shard.chain(inventory["seaweedfs"]["gateways"].as_array().unwrap()) {
-        must(lab, &format!("lab kill --all {}", server["id"].as_str().unwrap()));
+        cli_ok(lab, &format!("lab kill --all {}", server["id"].as_str().unwrap()));
     }
 }
 
@@ -88,7 +88,7 @@ pub(crate) fn break_redis_and_s3(lab: &Lab) {
 fn every_engine_is_operated_audited_and_summarized_through_the_api() {
     let lab = full_lab();
     each_cluster_has_its_own_pause(&lab);
-    must(&lab, "storage policy models --copies 3 --minimum 2 --why ticket-7");
+    cli_ok(&lab, "storage policy models --copies 3 --minimum 2 --why ticket-7");
     until("the policy's event", || {
         events(&lab, "store")
             .iter()
@@ -101,13 +101,13 @@ fn every_engine_is_operated_audited_and_summarized_through_the_api() {
 #[test]
 fn jobs_are_authorized_idempotent_and_cancellable_without_mariadb() {
     let lab = Lab::new();
-    must(&lab, "lab up --detach --timeout 180 --mariadb 0 --redis 6");
+    cli_ok(&lab, "lab up --detach --timeout 180 --mariadb 0 --redis 6");
     until("a healthy tier", || cli(&lab, "status").0 == 0);
     a_refused_command_does_not_go_direct(&lab);
     a_retry_on_the_next_leader_starts_no_second_job(&lab);
 }
 
-/// `pause --cluster cache` failed with "there is no cluster `cache`".
+/// `pause --cluster` cli_ok accept the clusters of every engine.
 fn each_cluster_has_its_own_pause(lab: &Lab) {
     let paused = || -> Vec<&str> {
         let clusters = parsed::<StatusView>(lab, "status").summarize().clusters;
@@ -119,11 +119,11 @@ fn each_cluster_has_its_own_pause(lab: &Lab) {
         (" --cluster store", "seaweedfs"),
         ("", "mariadb"),
     ] {
-        must(lab, &format!("pause{selector}"));
-        must(lab, &format!("resume --dry-run{selector}"));
+        cli_ok(lab, &format!("pause{selector}"));
+        cli_ok(lab, &format!("resume --dry-run{selector}"));
         assert_eq!(paused(), [engine]);
         assert_eq!(cli(lab, "status").0, 5);
-        must(lab, &format!("resume{selector}"));
+        cli_ok(lab, &format!("resume{selector}"));
     }
 }
 
@@ -158,7 +158,7 @@ fn a_retry_on_the_next_leader_starts_no_second_job(lab: &Lab) {
     let transfer = serde_json::from_value(json!({"to": follower.unwrap().id, "why": "test"})).unwrap();
     runtime.block_on(client.transfer(&transfer)).unwrap();
     assert_eq!(reshard("first", 20), job);
-    must(lab, &format!("job wait {job} --timeout 60s"));
+    cli_ok(lab, &format!("job wait {job} --timeout 60s"));
     assert_eq!(reshard("first", 20), job);
     assert!(events(lab, "cache").iter().any(|it| it.index == job && it.by == "lab"));
 
@@ -179,14 +179,14 @@ fn maintenance_returns_after_the_handover(lab: &Lab) {
     for leader in leaders {
         until("a healthy tier", || cli(lab, "status").0 == 0);
         let node = leader();
-        assert!(must(lab, &format!("maintenance start {node}")).contains("is now in maintenance mode"));
+        assert!(cli_ok(lab, &format!("maintenance start {node}")).contains("is now in maintenance mode"));
         assert_ne!(leader(), node);
         assert!(cli(lab, "status").1.contains(&format!("{node} in MAINTENANCE")));
-        assert!(must(lab, &format!("maintenance end {node}")).contains("has left maintenance mode"));
+        assert!(cli_ok(lab, &format!("maintenance end {node}")).contains("has left maintenance mode"));
     }
 }
 
-/// The first line of `status` was about MariaDB only, and `/v1/events` had nothing.
+/// An outage of Redis or S3 cli_ok appear in the first line of `status` and in `/v1/events`.
 fn outages_come_first_and_are_events(lab: &Lab) {
     until("a healthy tier", || cli(lab, "status").1.starts_with("HEALTHY"));
     let before = parsed::<EventPage>(lab, "events").next;

@@ -43,7 +43,7 @@ fn an_unreachable_supervisor_has_its_own_exit_code() {
     assert!(err.contains("--ca"), "{err}");
 }
 
-/// The README's own `quorate switchover` ended with exit code 2, in the middle of an outage.
+/// The README's `quorate switchover` has no `--why`, and must not be a usage error during an outage.
 #[test]
 fn a_change_needs_no_reason_to_be_tried() {
     for verb in ["switchover", "pause", "resume"] {
@@ -54,7 +54,7 @@ fn a_change_needs_no_reason_to_be_tried() {
 }
 
 #[test]
-fn a_rebuild_names_its_node_and_is_not_called_off_and_rehearsed_at_once() {
+fn a_rebuild_needs_a_node_and_cancel_excludes_other_options() {
     for (args, word) in [
         (&["rebuild"][..], "<NODE>"),
         (&["rebuild", "m1", "--cancel", "--dry-run"], "cannot be used with"),

@@ -8,8 +8,8 @@ use crate::browser::Browser;
 use crate::lab::{Lab, is_healthy, signal};
 use crate::operations::{break_redis_and_s3, cli, events, first_master, full_lab, until};
 
-/// Regression test: when its supervisor froze, the page showed stale status as current, did not switch to another
-/// supervisor, offered no actions, and kept its token form.
+/// When its supervisor freezes, the page must mark the status as stale, switch to another supervisor and offer its
+/// actions. It must also hide the token form once it has a token.
 #[test]
 fn the_page_outlives_its_supervisor_and_acts_for_authorized_users() {
     let lab = Lab::new();
@@ -40,7 +40,7 @@ fn the_page_outlives_its_supervisor_and_acts_for_authorized_users() {
         .unwrap();
     browser.record();
     signal(&inventory, "supervisors", leader, "-STOP");
-    browser.ever(&format!("No answer from {leader}."));
+    browser.until_recorded(&format!("No answer from {leader}."));
     browser.until(&format!("{leader} stopped answering"));
     let page = browser.while_shown("No answer from");
     assert!(!page.contains(&format!("Reported by {leader}")), "{page}");
@@ -58,7 +58,7 @@ fn the_page_outlives_its_supervisor_and_acts_for_authorized_users() {
 
     browser.click("Pause…");
     browser.until("a failed primary is not replaced");
-    // The answer of a leader that has just been elected. Real elections meet a click too seldom.
+    // The response of a leader that has just been elected. A real election too rarely coincides with a click.
     let refuse_once = "const real = window.fetch; window.fetch = (url, init) => { \
                        if (init?.method !== 'POST') return real(url, init); \
                        window.fetch = real; return Promise.resolve(new Response(arguments[0], {status: 503})); }";
@@ -85,7 +85,7 @@ fn the_page_outlives_its_supervisor_and_acts_for_authorized_users() {
     );
 }
 
-/// With a Redis shard and both S3 gateways dead, the headline was a green "Open for writes".
+/// With a Redis shard and both S3 gateways down, the headline must not be a green "Open for writes".
 #[test]
 fn the_page_operates_every_engine_and_shows_the_worst_state_first() {
     let lab = full_lab();

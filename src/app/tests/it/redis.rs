@@ -1,4 +1,4 @@
-//! `quorate redis` on real servers: six of them, with a node timeout that leaves everything to us.
+//! `quorate redis` on real servers: six of them, with a node timeout so long that Redis starts no failover.
 
 use std::fs;
 use std::net::TcpListener;
@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::{run, text};
 
-/// Redis itself does nothing within this time.
+/// Redis starts no failover of its own within this time.
 const NODE_TIMEOUT_MS: &str = "60000";
 /// Keys that must all be there in the end.
 const KEYS: usize = 500;
@@ -22,7 +22,7 @@ struct Server {
     dir: PathBuf,
 }
 
-/// Three masters with a replica each. They end with this, and with the test's process however that ends.
+/// Three masters with a replica each. They are killed when this is dropped, or when the test's process exits.
 struct Cluster {
     servers: Vec<Server>,
     _folder: tempfile::TempDir,
@@ -40,14 +40,14 @@ fn start(port: u16, dir: &PathBuf) -> Child {
     start_under(port, dir, &["setpriv", "--pdeathsig", "KILL"])
 }
 
-/// `parent` gets the server's command line as its last words.
-fn start_under(port: u16, dir: &PathBuf, parent: &[&str]) -> Child {
+/// Runs the command `wrapper` with the server's command line appended.
+fn start_under(port: u16, dir: &PathBuf, wrapper: &[&str]) -> Child {
     const SETTINGS: &str = "--cluster-enabled yes --appendonly yes --cluster-require-full-coverage no --repl-diskless-sync-delay 0 \
                             --logfile log --cluster-node-timeout";
     fs::create_dir_all(dir).unwrap();
-    let mut command = Process::new(parent[0]);
+    let mut command = Process::new(wrapper[0]);
     command
-        .args(&parent[1..])
+        .args(&wrapper[1..])
         .args(["redis-server", "--port", &port.to_string()]);
     command
         .args(["--dir", text(dir)])
@@ -68,7 +68,7 @@ impl Cluster {
             servers: servers.collect(),
             _folder: folder,
         };
-        (0..6).for_each(|nth| cluster.until(nth, &["PING"], |said| said == "PONG"));
+        (0..6).for_each(|nth| cluster.until(nth, &["PING"], |reply| reply == "PONG"));
         cluster
     }
 
@@ -84,14 +84,14 @@ impl Cluster {
         assert!(created.status.success(), "{}", String::from_utf8_lossy(&created.stdout));
         // The nodes learn of each other gradually.
         for nth in 0..6 {
-            cluster.until(nth, &["CLUSTER", "INFO"], |said| {
-                said.contains("cluster_state:ok") && said.contains("cluster_known_nodes:6")
+            cluster.until(nth, &["CLUSTER", "INFO"], |reply| {
+                reply.contains("cluster_state:ok") && reply.contains("cluster_known_nodes:6")
             });
-            cluster.until(nth, &["CLUSTER", "NODES"], |said| !said.contains("handshake"));
+            cluster.until(nth, &["CLUSTER", "NODES"], |reply| !reply.contains("handshake"));
         }
         (3..6).for_each(|nth| {
-            cluster.until(nth, &["INFO", "replication"], |said| {
-                said.contains("master_link_status:up")
+            cluster.until(nth, &["INFO", "replication"], |reply| {
+                reply.contains("master_link_status:up")
             });
         });
         cluster
@@ -101,7 +101,7 @@ impl Cluster {
         format!("127.0.0.1:{}", self.servers[nth].port)
     }
 
-    fn ask(&self, nth: usize, words: &[&str]) -> String {
+    fn redis_cli(&self, nth: usize, words: &[&str]) -> String {
         let port = self.servers[nth].port.to_string();
         let output = Process::new("redis-cli")
             .args(["-p", &port])
@@ -114,16 +114,16 @@ impl Cluster {
     fn until(&self, nth: usize, words: &[&str], reached: impl Fn(&str) -> bool) {
         let mut last = String::new();
         for _ in 0..300 {
-            last = self.ask(nth, words);
+            last = self.redis_cli(nth, words);
             if reached(&last) {
                 return;
             }
             thread::sleep(Duration::from_millis(100));
         }
-        panic!("{words:?} at server {nth} says: {last}");
+        panic!("{words:?} at server {nth} returned: {last}");
     }
 
-    /// As an application that knows of clusters.
+    /// Runs commands through a cluster-aware client.
     fn client(&self, commands: &str) -> String {
         let alive = self
             .servers
@@ -142,20 +142,20 @@ impl Cluster {
     }
 
     fn fill(&self) {
-        let said = self.client(
+        let reply = self.client(
             &(0..KEYS)
                 .map(|key| format!("SET key:{key} {key}\n"))
                 .collect::<String>(),
         );
-        assert_eq!(said.lines().filter(|line| *line == "OK").count(), KEYS, "{said}");
+        assert_eq!(reply.lines().filter(|line| *line == "OK").count(), KEYS, "{reply}");
         // WAIT would not do: it counts only what its own connection wrote.
         (0..3).for_each(|nth| self.until(nth, &["INFO", "replication"], has_replicated));
     }
 
-    fn has_everything(&self) {
-        let said = self.client(&(0..KEYS).map(|key| format!("GET key:{key}\n")).collect::<String>());
-        let found = said.lines().filter(|line| line.parse::<usize>().is_ok()).count();
-        assert_eq!(found, KEYS, "{said}");
+    fn assert_all_keys(&self) {
+        let reply = self.client(&(0..KEYS).map(|key| format!("GET key:{key}\n")).collect::<String>());
+        let found = reply.lines().filter(|line| line.parse::<usize>().is_ok()).count();
+        assert_eq!(found, KEYS, "{reply}");
     }
 
     fn kill(&mut self, nth: usize) {
@@ -166,7 +166,7 @@ impl Cluster {
     fn restart(&mut self, nth: usize) {
         let server = &mut self.servers[nth];
         server.process = start(server.port, &server.dir);
-        self.until(nth, &["PING"], |said| said == "PONG");
+        self.until(nth, &["PING"], |reply| reply == "PONG");
     }
 
     /// Restarts a server under its agent, without its data.
@@ -175,7 +175,7 @@ impl Cluster {
         fs::remove_dir_all(server.dir.join("appendonlydir")).unwrap();
         let _ = fs::remove_file(server.dir.join("dump.rdb"));
         let program = crate::program();
-        let parent = [
+        let wrapper = [
             "setpriv",
             "--pdeathsig",
             "KILL",
@@ -184,24 +184,29 @@ impl Cluster {
             "serve",
             "--",
         ];
-        server.process = start_under(server.port, &server.dir, &parent);
-        self.until(nth, &["PING"], |said| said == "PONG");
+        server.process = start_under(server.port, &server.dir, &wrapper);
+        self.until(nth, &["PING"], |reply| reply == "PONG");
     }
 
-    /// A replica takes over by Redis's own means, which give up after five seconds on a machine that is busy.
-    fn lead(&self, nth: usize) {
-        let leads = || {
+    /// Promotes a replica with `CLUSTER FAILOVER`, and retries: on a busy machine it times out after five seconds.
+    fn promote(&self, nth: usize) {
+        let is_master = || {
             thread::sleep(Duration::from_millis(100));
-            let role = self.ask(nth, &["ROLE"]);
+            let role = self.redis_cli(nth, &["ROLE"]);
             role.starts_with("master") && role.contains("127.0.0.1")
         };
-        let led = (0..6).any(|_| self.ask(nth, &["CLUSTER", "FAILOVER"]) == "OK" && (0..60).any(|_| leads()));
-        assert!(led, "{}", self.ask(nth, &["CLUSTER", "NODES"]));
+        let is_promoted =
+            (0..6).any(|_| self.redis_cli(nth, &["CLUSTER", "FAILOVER"]) == "OK" && (0..60).any(|_| is_master()));
+        assert!(is_promoted, "{}", self.redis_cli(nth, &["CLUSTER", "NODES"]));
     }
 
-    /// The server with this name's master, by the cluster's own words.
+    /// The role that the server reports to `ROLE`.
     fn role(&self, nth: usize) -> String {
-        self.ask(nth, &["ROLE"]).lines().next().unwrap_or_default().to_owned()
+        self.redis_cli(nth, &["ROLE"])
+            .lines()
+            .next()
+            .unwrap_or_default()
+            .to_owned()
     }
 
     fn quorate(&self, verb: &str, nodes: &[usize]) -> (i32, Value) {
@@ -214,12 +219,12 @@ impl Cluster {
     }
 
     /// Repairs the cluster, and checks that all slots are served and all keys are present.
-    fn heals(&self, nodes: &[usize]) -> Value {
+    fn assert_repaired(&self, nodes: &[usize]) -> Value {
         let (_, found) = self.quorate("fix", nodes);
         assert_eq!(found["served"], 16_384, "{found:#}");
-        let critical = |trouble: &Value| trouble["severity"] == "critical";
+        let critical = |finding: &Value| finding["severity"] == "critical";
         assert!(!found["troubles"].as_array().unwrap().iter().any(critical), "{found:#}");
-        self.has_everything();
+        self.assert_all_keys();
         found
     }
 }
@@ -241,8 +246,8 @@ fn has_replicated(info: &str) -> bool {
 }
 
 fn codes(found: &Value) -> Vec<&str> {
-    let troubles = found["troubles"].as_array().unwrap().iter();
-    troubles.map(|trouble| trouble["code"].as_str().unwrap()).collect()
+    let findings = found["troubles"].as_array().unwrap().iter();
+    findings.map(|finding| finding["code"].as_str().unwrap()).collect()
 }
 
 #[test]
@@ -254,10 +259,10 @@ fn an_interrupted_creation_is_resumed_by_host_name() {
             .into_iter()
             .enumerate()
         {
-            assert_eq!(cluster.ask(nth, &["CLUSTER", "ADDSLOTSRANGE", from, to]), "OK");
+            assert_eq!(cluster.redis_cli(nth, &["CLUSTER", "ADDSLOTSRANGE", from, to]), "OK");
         }
         for server in &cluster.servers[1..joined] {
-            cluster.ask(0, &["CLUSTER", "MEET", "127.0.0.1", &server.port.to_string()]);
+            cluster.redis_cli(0, &["CLUSTER", "MEET", "127.0.0.1", &server.port.to_string()]);
         }
         for nth in 0..joined {
             cluster.until(nth, &["CLUSTER", "NODES"], |nodes| {
@@ -265,8 +270,8 @@ fn an_interrupted_creation_is_resumed_by_host_name() {
             });
         }
         if joined == 4 {
-            let master = cluster.ask(0, &["CLUSTER", "MYID"]);
-            assert_eq!(cluster.ask(3, &["CLUSTER", "REPLICATE", &master]), "OK");
+            let master = cluster.redis_cli(0, &["CLUSTER", "MYID"]);
+            assert_eq!(cluster.redis_cli(3, &["CLUSTER", "REPLICATE", &master]), "OK");
             for nth in 0..joined {
                 cluster.until(nth, &["CLUSTER", "NODES"], |nodes| nodes.contains("slave"));
                 cluster.until(nth, &["CLUSTER", "INFO"], |info| info.contains("cluster_state:ok"));
@@ -283,66 +288,66 @@ fn an_interrupted_creation_is_resumed_by_host_name() {
 }
 
 #[test]
-fn a_whole_cluster_passes_and_two_dead_masters_are_replaced() {
+fn a_healthy_cluster_passes_and_two_dead_masters_are_replaced() {
     let mut cluster = Cluster::up();
     cluster.fill();
     let (code, found) = cluster.quorate("check", &[4]);
     assert_eq!((code, codes(&found)), (0, vec![]), "{found:#}");
 
-    // Of three masters two: Redis would wait for ever.
+    // With two of three masters down, Redis has no majority for a failover.
     cluster.kill(0);
     cluster.kill(1);
     let (code, found) = cluster.quorate("check", &[4]);
     assert_eq!(codes(&found), ["master.dead", "master.dead"], "{found:#}");
     assert_eq!(code, 5);
     assert_eq!(cluster.role(4), "slave", "a check changes nothing");
-    cluster.heals(&[4]);
+    cluster.assert_repaired(&[4]);
 
     cluster.restart(0);
     cluster.restart(1);
     for nth in [0, 1] {
-        cluster.until(nth, &["ROLE"], |said| said.starts_with("slave"));
-        cluster.until(nth, &["INFO", "replication"], |said| {
-            said.contains("master_link_status:up")
+        cluster.until(nth, &["ROLE"], |reply| reply.starts_with("slave"));
+        cluster.until(nth, &["INFO", "replication"], |reply| {
+            reply.contains("master_link_status:up")
         });
     }
-    let found = cluster.heals(&[4]);
+    let found = cluster.assert_repaired(&[4]);
     assert_eq!(codes(&found), Vec::<&str>::new(), "{found:#}");
 }
 
 #[test]
-fn slots_that_were_abandoned_on_their_way_are_closed_with_all_their_keys() {
+fn abandoned_slot_migrations_are_closed_with_all_their_keys() {
     let cluster = Cluster::up();
     cluster.fill();
-    let names: Vec<String> = (0..2).map(|nth| cluster.ask(nth, &["CLUSTER", "MYID"])).collect();
+    let names: Vec<String> = (0..2).map(|nth| cluster.redis_cli(nth, &["CLUSTER", "MYID"])).collect();
     let slot = (0..2000).map(|slot: u16| slot.to_string());
-    let count = |nth, slot: &str| cluster.ask(nth, &["CLUSTER", "COUNTKEYSINSLOT", slot]);
+    let count = |nth, slot: &str| cluster.redis_cli(nth, &["CLUSTER", "COUNTKEYSINSLOT", slot]);
     let full: Vec<String> = slot.filter(|slot| count(0, slot) != "0").take(2).collect();
     let [forward, back] = &full[..] else {
         panic!("no slot with keys");
     };
     for slot in [forward, back] {
         assert_eq!(
-            cluster.ask(1, &["CLUSTER", "SETSLOT", slot, "IMPORTING", &names[0]]),
+            cluster.redis_cli(1, &["CLUSTER", "SETSLOT", slot, "IMPORTING", &names[0]]),
             "OK"
         );
         assert_eq!(
-            cluster.ask(0, &["CLUSTER", "SETSLOT", slot, "MIGRATING", &names[1]]),
+            cluster.redis_cli(0, &["CLUSTER", "SETSLOT", slot, "MIGRATING", &names[1]]),
             "OK"
         );
     }
-    // One key has gone ahead, and the source forgot that it was sending.
-    let key = cluster.ask(0, &["CLUSTER", "GETKEYSINSLOT", back, "1"]);
+    // One key has been migrated, and the source has lost its `MIGRATING` state.
+    let key = cluster.redis_cli(0, &["CLUSTER", "GETKEYSINSLOT", back, "1"]);
     let port = cluster.servers[1].port.to_string();
     assert_eq!(
-        cluster.ask(0, &["MIGRATE", "127.0.0.1", &port, &key, "0", "1000"]),
+        cluster.redis_cli(0, &["MIGRATE", "127.0.0.1", &port, &key, "0", "1000"]),
         "OK"
     );
-    assert_eq!(cluster.ask(0, &["CLUSTER", "SETSLOT", back, "STABLE"]), "OK");
+    assert_eq!(cluster.redis_cli(0, &["CLUSTER", "SETSLOT", back, "STABLE"]), "OK");
 
     let (_, found) = cluster.quorate("check", &[0]);
     assert_eq!(codes(&found), ["slot.stranded", "slot.open"], "{found:#}");
-    let found = cluster.heals(&[0]);
+    let found = cluster.assert_repaired(&[0]);
     assert_eq!(codes(&found), Vec::<&str>::new(), "{found:#}");
     assert_eq!((count(0, forward), count(1, back)), ("0".to_owned(), "0".to_owned()));
 }
@@ -357,17 +362,17 @@ fn nodes_find_each_other_again_after_all_have_new_addresses() {
         "aof_rewrite_scheduled:0",
         "aof_buffer_length:0",
     ];
-    let is_written = |said: &str| idle.iter().all(|field| said.contains(field));
+    let is_written = |reply: &str| idle.iter().all(|field| reply.contains(field));
     (0..6).for_each(|nth| cluster.until(nth, &["INFO", "persistence"], is_written));
     (0..6).for_each(|nth| cluster.kill(nth));
     for nth in 0..6 {
         cluster.servers[nth].port = free_port();
         cluster.restart(nth);
     }
-    cluster.heals(&[0, 1, 2, 3, 4, 5]);
+    cluster.assert_repaired(&[0, 1, 2, 3, 4, 5]);
     (3..6).for_each(|nth| {
-        cluster.until(nth, &["INFO", "replication"], |said| {
-            said.contains("master_link_status:up")
+        cluster.until(nth, &["INFO", "replication"], |reply| {
+            reply.contains("master_link_status:up")
         });
     });
 }
@@ -376,16 +381,16 @@ fn nodes_find_each_other_again_after_all_have_new_addresses() {
 fn a_forgotten_replica_and_slots_given_up_by_their_owner_come_back() {
     let cluster = Cluster::up();
     cluster.fill();
-    let name = cluster.ask(5, &["CLUSTER", "MYID"]);
+    let name = cluster.redis_cli(5, &["CLUSTER", "MYID"]);
     for nth in 0..5 {
-        assert_eq!(cluster.ask(nth, &["CLUSTER", "FORGET", &name]), "OK");
+        assert_eq!(cluster.redis_cli(nth, &["CLUSTER", "FORGET", &name]), "OK");
     }
-    let range = cluster.ask(0, &["CLUSTER", "NODES"]);
+    let range = cluster.redis_cli(0, &["CLUSTER", "NODES"]);
     assert!(range.contains("0-5460"), "{range}");
-    assert_eq!(cluster.ask(0, &["CLUSTER", "DELSLOTSRANGE", "100", "199"]), "OK");
+    assert_eq!(cluster.redis_cli(0, &["CLUSTER", "DELSLOTSRANGE", "100", "199"]), "OK");
     let (_, found) = cluster.quorate("check", &[0, 5]);
     assert_eq!(codes(&found), ["node.unknown", "slots.given_up"], "{found:#}");
-    let found = cluster.heals(&[0, 5]);
+    let found = cluster.assert_repaired(&[0, 5]);
     assert_eq!(codes(&found), Vec::<&str>::new(), "{found:#}");
 }
 
@@ -396,19 +401,19 @@ fn a_master_that_lost_its_data_starts_as_a_replica_and_hands_over_when_it_is_sto
     cluster.fill();
     cluster.kill(0);
     cluster.restart_empty(0);
-    cluster.until(0, &["ROLE"], |said| {
-        said.starts_with("slave") && said.contains("connected")
+    cluster.until(0, &["ROLE"], |reply| {
+        reply.starts_with("slave") && reply.contains("connected")
     });
-    cluster.has_everything();
+    cluster.assert_all_keys();
 
-    cluster.lead(0);
-    let keeper = i32::try_from(cluster.servers[0].process.id()).unwrap();
-    let keeper = rustix::process::Pid::from_raw(keeper).unwrap();
-    rustix::process::kill_process(keeper, rustix::process::Signal::TERM).unwrap();
+    cluster.promote(0);
+    let agent = i32::try_from(cluster.servers[0].process.id()).unwrap();
+    let agent = rustix::process::Pid::from_raw(agent).unwrap();
+    rustix::process::kill_process(agent, rustix::process::Signal::TERM).unwrap();
     assert!(cluster.servers[0].process.wait().unwrap().success());
     // The handover needed no failure detection.
     assert_eq!((1..6).filter(|nth| cluster.role(*nth) == "master").count(), 3);
-    cluster.has_everything();
+    cluster.assert_all_keys();
 }
 
 #[test]

@@ -111,15 +111,15 @@ async fn forward(
 
 /// Polls until the server answers.
 async fn server_time(client: &Client, address: &str) -> u64 {
-    let mut sight = Observation::Unresponsive;
+    let mut observation = Observation::Unresponsive;
     for _ in 0..200 {
-        sight = Box::pin(client.poll_address(address)).await;
-        if let Observation::Reachable(view) = &sight {
+        observation = Box::pin(client.poll_address(address)).await;
+        if let Observation::Reachable(view) = &observation {
             return view.at_unix_ms;
         }
         sleep(Duration::from_millis(50)).await;
     }
-    panic!("{address}: {sight}");
+    panic!("{address}: {observation}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -166,8 +166,8 @@ async fn polls_survive_stalls_on_one_connection_and_ignore_late_replies() {
     );
     server.process.kill().await.unwrap();
     server.is_slow.send_replace(false);
-    let sight = Box::pin(client.poll_address(&server.address)).await;
-    assert!(!matches!(sight, Observation::Reachable(_)), "{sight}");
+    let observation = Box::pin(client.poll_address(&server.address)).await;
+    assert!(!matches!(observation, Observation::Reachable(_)), "{observation}");
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! What `status` and `doctor` show is true, and what they cannot know is not shown as it was.
+//! `status` and `doctor` show the current state, and never a stale value in place of an unknown one.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -8,32 +8,32 @@ use serde_json::{Value, json};
 use crate::lab::{Lab, is_healthy, signal};
 use crate::{run, text};
 
-/// A server that hung read `healthy, replicating` with a lag of 141 ms, and two frozen supervisors read `follower` under a
-/// forecast that named a successor.
+/// A hung server must not be shown as `healthy, replicating` with its last lag, nor frozen supervisors as `follower`
+/// under a forecast that names a successor.
 #[test]
 fn an_unresponsive_component_is_not_shown_with_stale_state() {
     let lab = Lab::new();
     let (code, _, err) = lab.lab(&["up", "--detach", "--timeout", "180"]);
     assert_eq!(code, 0, "{err}");
-    let before = lab.wait("a healthy tier", is_whole);
+    let before = lab.wait("a healthy tier", has_full_ack_set);
     let replica = before["ack_set"][0].as_str().unwrap();
     every_component_shows_its_build(&lab);
     a_server_that_hangs(&lab, replica);
     a_heartbeat_that_is_locked(&lab, replica);
     a_router_that_misses_an_epoch(&lab);
-    a_router_that_is_there_twice(&lab);
-    // The words of the README, without a reason.
+    a_duplicate_router(&lab);
+    // The README's commands, without `--why`.
     for verb in [&["pause"][..], &["resume"], &["switchover"]] {
-        let (code, out, err) = ask(&lab, verb);
+        let (code, out, err) = cli(&lab, verb);
         assert_eq!(code, 0, "{verb:?}: {out}{err}");
         if verb == ["pause"] {
-            let (code, out, _) = ask(&lab, &["status"]);
-            assert_eq!(code, 5, "nobody would take over now: {out}");
+            let (code, out, _) = cli(&lab, &["status"]);
+            assert_eq!(code, 5, "no failover is possible during a pause: {out}");
         }
     }
-    let (_, events, _) = ask(&lab, &["events"]);
+    let (_, events, _) = cli(&lab, &["events"]);
     assert!(events.contains("no reason given, by "), "{events}");
-    a_supervisor_that_is_alone(&lab);
+    a_supervisor_without_a_quorum(&lab);
 }
 
 fn every_component_shows_its_build(lab: &Lab) {
@@ -45,16 +45,16 @@ fn every_component_shows_its_build(lab: &Lab) {
         components.filter(|it| it["build"] == build).count() == 7
     });
     let (_, version, _) = run(&["--version"]);
-    let (_, out, _) = ask(lab, &["status"]);
+    let (_, out, _) = cli(lab, &["status"]);
     let version = version.trim().trim_start_matches("quorate ");
     assert_eq!(out.matches(version).count(), 7, "{out}");
 }
 
-fn is_whole(cluster: &Value) -> bool {
+fn has_full_ack_set(cluster: &Value) -> bool {
     is_healthy(cluster) && cluster["ack_set"].as_array().is_some_and(|set| set.len() == 2)
 }
 
-fn ask(lab: &Lab, args: &[&str]) -> (i32, String, String) {
+fn cli(lab: &Lab, args: &[&str]) -> (i32, String, String) {
     let path = lab.path();
     let mut all = vec!["--lab", text(&path)];
     all.extend_from_slice(args);
@@ -77,10 +77,10 @@ fn a_server_that_hangs(lab: &Lab, replica: &str) {
         left && state(cluster, "nodes", replica, "state") == "stuck"
     });
     assert_eq!(state(&stuck, "nodes", replica, "lag_ms"), &Value::Null, "{stuck:#}");
-    let (code, out, _) = ask(lab, &["doctor"]);
+    let (code, out, _) = cli(lab, &["doctor"]);
     assert!(code == 5 && out.contains("node.stuck"), "{code}: {out}");
     signal(&inventory, "mariadb", replica, "-CONT");
-    lab.wait("both replicas in the ack set", is_whole);
+    lab.wait("both replicas in the ack set", has_full_ack_set);
 }
 
 /// DDL that waits for a long read blocks all access to the table, including the lag query. Nothing is applied
@@ -108,26 +108,28 @@ fn a_heartbeat_that_is_locked(lab: &Lab, replica: &str) {
         lag.is_some_and(|lag| lag > 3_000)
     });
     assert!(reader.wait().unwrap().success());
-    lab.wait("a replica that has caught up", is_whole);
+    lab.wait("a replica that has caught up", has_full_ack_set);
 }
 
-/// `status` ended with 0 while the router's clients could do nothing.
+/// The router's clients cannot be served, so the status must have an alarm.
 fn a_router_that_misses_an_epoch(lab: &Lab) {
     let inventory = lab.inventory();
     signal(&inventory, "routers", "r1", "-STOP");
-    lab.wait("an alarm that none is left", |cluster| {
+    lab.wait("an alarm that no router reports", |cluster| {
         cluster["alarms"].to_string().contains("no router has reported")
     });
-    assert_eq!(ask(lab, &["switchover"]).0, 0);
+    assert_eq!(cli(lab, &["switchover"]).0, 0);
     lab.wait("an alarm about r1", |cluster| {
         cluster["alarms"].to_string().contains("may have missed epoch")
     });
     signal(&inventory, "routers", "r1", "-CONT");
-    lab.wait("its end", |cluster| is_whole(cluster) && cluster["alarms"][0].is_null());
+    lab.wait("the end of the alarm", |cluster| {
+        has_full_ack_set(cluster) && cluster["alarms"][0].is_null()
+    });
 }
 
 /// A router's configuration was copied to another host.
-fn a_router_that_is_there_twice(lab: &Lab) {
+fn a_duplicate_router(lab: &Lab) {
     let config = fs::read_to_string(lab.path().join("conf/r1.yaml")).unwrap();
     let ports = ["rw", "ro", "tunnel", "admin"];
     let copied = config.lines().map(|line| match line.split_once(": 127.0.0.1:") {
@@ -144,24 +146,24 @@ fn a_router_that_is_there_twice(lab: &Lab) {
     lab.wait("an alarm about the second r1", |cluster| {
         cluster["alarms"].to_string().contains("two processes run as r1.")
     });
-    let (code, out, _) = ask(lab, &["doctor"]);
+    let (code, out, _) = cli(lab, &["doctor"]);
     assert!(code == 5 && out.contains("peer.twice"), "{code}: {out}");
     second.kill().unwrap();
     second.wait().unwrap();
 }
 
-fn a_supervisor_that_is_alone(lab: &Lab) {
+fn a_supervisor_without_a_quorum(lab: &Lab) {
     let inventory = lab.inventory();
     for id in ["s2", "s3"] {
         signal(&inventory, "supervisors", id, "-STOP");
     }
-    // They are missed one after the other.
-    let alone = lab.wait("a supervisor that knows that it is alone", |cluster| {
-        let missed = |id| state(cluster, "supervisors", id, "role") == "unreachable";
-        cluster["quorum"] == false && missed("s2") && missed("s3")
+    // They become unreachable one after the other.
+    let alone = lab.wait("a supervisor that reports both peers as unreachable", |cluster| {
+        let is_unreachable = |id| state(cluster, "supervisors", id, "role") == "unreachable";
+        cluster["quorum"] == false && is_unreachable("s2") && is_unreachable("s3")
     });
     assert_eq!(alone["forecast"]["successor"], Value::Null);
-    let (code, out, _) = ask(lab, &["status"]);
+    let (code, out, _) = cli(lab, &["status"]);
     assert_eq!(code, 6, "{out}");
     let out = out.replace("\n  ", " ");
     let (headline, rest) = out.split_once('\n').unwrap();
@@ -170,17 +172,17 @@ fn a_supervisor_that_is_alone(lab: &Lab) {
         "{out}"
     );
     assert!(rest.starts_with("ALARM: no failover is possible"), "{out}");
-    let (code, out, err) = ask(lab, &["doctor"]);
+    let (code, out, err) = cli(lab, &["doctor"]);
     assert!(code == 6 && out.contains("supervisors.no_quorum"), "{code}: {out}{err}");
-    a_primary_that_nobody_can_replace(lab, &alone);
+    a_hung_primary_without_a_quorum(lab, &alone);
     for id in ["s2", "s3"] {
         signal(&inventory, "supervisors", id, "-CONT");
     }
     lab.wait("a quorum", |cluster| cluster["quorum"] == true);
 }
 
-/// Regression test: one alarm reported that writes continue, and the next that no write is acknowledged.
-fn a_primary_that_nobody_can_replace(lab: &Lab, alone: &Value) {
+/// No alarm may report that writes continue while another reports that no write is acknowledged.
+fn a_hung_primary_without_a_quorum(lab: &Lab, alone: &Value) {
     let (inventory, primary) = (lab.inventory(), alone["primary"].as_str().unwrap());
     signal(&inventory, "mariadb", primary, "-STOP");
     let blocked = lab.wait("an alarm about the writes", |cluster| {

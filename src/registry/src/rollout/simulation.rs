@@ -12,7 +12,7 @@ use crate::triton::Index;
 
 const SEEDS: u64 = 40;
 const FAULTY_SECONDS: u64 = 600;
-const CALM_SECONDS: u64 = 400;
+const FAULT_FREE_SECONDS: u64 = 400;
 const MODELS: [&str; 4] = ["a", "b", "encoder", "tokenizer"];
 /// These work only at equal versions, and are always deployed together.
 const PAIR: [&str; 2] = ["encoder", "tokenizer"];
@@ -120,7 +120,7 @@ impl World {
         UnixMillis(self.second * 1000)
     }
 
-    fn disturb(&mut self) {
+    fn inject_fault(&mut self) {
         let (now, model) = (self.now(), MODELS[self.rng.random_range(0..MODELS.len())]);
         let chosen = self.rng.random_range(0..self.members.len());
         let member = &mut self.members[chosen];
@@ -219,10 +219,10 @@ fn a_bad_version_reaches_one_pod_and_the_pool_converges() {
     for offset in 0..SEEDS {
         let mut world = World::new(first.wrapping_add(offset));
         for _ in 0..FAULTY_SECONDS {
-            world.disturb();
+            world.inject_fault();
             world.tick();
         }
-        (0..CALM_SECONDS).for_each(|_| world.tick());
+        (0..FAULT_FREE_SECONDS).for_each(|_| world.tick());
         world.check_convergence();
         completed += world.completed;
         rejected += world.exposed.len();

@@ -31,7 +31,7 @@ fn time(ms: u64) -> UnixMillis {
     UnixMillis(ORIGIN_MS + ms)
 }
 
-fn beat(ms: u64) -> String {
+fn heartbeat(ms: u64) -> String {
     format!(
         "SET timestamp={}; REPLACE INTO quorate.heartbeat VALUES (1, 1, {});",
         time(ms).0 / 1000,
@@ -173,13 +173,13 @@ async fn targets_resolve_exactly_despite_forged_timestamps_other_domains_and_ove
     let fixture = Fixture::start().await;
     let base = fixture.base(0).await;
     let set = |assignment: &str| format!("SET {assignment};");
-    let position = fixture.run(&[beat(100), insert(1)].concat());
+    let position = fixture.run(&[heartbeat(100), insert(1)].concat());
     let first = position.default_domain_gtid().unwrap();
     fixture.run(
         &[
             set("timestamp=2000000000"),
             insert(2),
-            beat(400),
+            heartbeat(400),
             set("gtid_domain_id=1000000000"),
             insert(99),
         ]
@@ -190,13 +190,13 @@ async fn targets_resolve_exactly_despite_forged_timestamps_other_domains_and_ove
     fixture.run(&["FLUSH BINARY LOGS;".to_owned(), set("gtid_domain_id=5"), insert(3)].concat());
     fixture.run(
         &[
-            beat(900),
+            heartbeat(900),
             insert(4),
             set("timestamp=1000"),
             insert(5),
-            beat(1200),
+            heartbeat(1200),
             insert(6),
-            beat(1500),
+            heartbeat(1500),
         ]
         .concat(),
     );
@@ -248,10 +248,10 @@ async fn an_older_base_replaces_a_damaged_or_missing_one() {
     let lineage = &fixture.store.lineage;
     let base = fixture.base(0).await;
     for (id, ms) in [(1, 100), (2, 200)] {
-        fixture.run(&[insert(id), beat(ms)].concat());
+        fixture.run(&[insert(id), heartbeat(ms)].concat());
         fixture.base(ms).await;
     }
-    fixture.run(&[insert(3), beat(300)].concat());
+    fixture.run(&[insert(3), heartbeat(300)].concat());
     fixture.archive(&base, u64::MAX).await;
     assert_eq!(fixture.rows(Target::Latest).await.unwrap(), [3]);
     let bases = fixture.chain().await.bases;
@@ -280,7 +280,7 @@ async fn a_discarded_tail_leaves_the_archive_and_missing_files_are_detected() {
     let fixture = Fixture::start().await;
     let base = fixture.base(0).await;
     let kept = fixture
-        .run(&[beat(100), insert(1)].concat())
+        .run(&[heartbeat(100), insert(1)].concat())
         .default_domain_gtid()
         .unwrap();
     let length = fixture.index().with_extension("000001").metadata().unwrap().len();
@@ -288,7 +288,7 @@ async fn a_discarded_tail_leaves_the_archive_and_missing_files_are_detected() {
         file: 1,
         offset: length,
     };
-    fixture.run(&[insert(2), beat(300)].concat());
+    fixture.run(&[insert(2), heartbeat(300)].concat());
     let mut cursor = Cursor::new(fixture.index(), base.position.clone());
     assert!(matches!(cursor.read(acknowledged, u64::MAX).unwrap(), Next::Batch(_)));
     assert_eq!(cursor.position().default_domain_gtid(), Some(kept));
@@ -299,7 +299,10 @@ async fn a_discarded_tail_leaves_the_archive_and_missing_files_are_detected() {
     assert!(matches!(fixture.next(&tail, acknowledged), Next::Behind));
     let successor =
         format!("RESET MASTER; SET GLOBAL gtid_binlog_state='{kept}'; SET server_id=2, gtid_seq_no=1000000000001;");
-    let next = fixture.run(&(successor + &beat(2000))).default_domain_gtid().unwrap();
+    let next = fixture
+        .run(&(successor + &heartbeat(2000)))
+        .default_domain_gtid()
+        .unwrap();
     let jump = EpochGap { after: kept, next };
     assert!(matches!(fixture.next(&tail, Position::MAX), Next::Discarded(found) if found == jump));
     fixture.store.record_jumps(&[jump]).await.unwrap();
@@ -317,7 +320,7 @@ async fn a_discarded_tail_leaves_the_archive_and_missing_files_are_detected() {
     assert!(Box::pin(pruned).await.unwrap().snapshots.is_empty());
     fixture.store.truncate(chain.discarded[0].0, jump).await.unwrap();
     assert!(fixture.chain().await.discarded.is_empty());
-    fixture.run(&[insert(3), beat(2200)].concat());
+    fixture.run(&[insert(3), heartbeat(2200)].concat());
     let resumed = Head {
         point: Point {
             time: time(100),
@@ -367,10 +370,10 @@ async fn find_counts_changed_rows_of_every_column_type_also_in_a_compressed_binl
         fixture.run(&format!(
             "SET GLOBAL log_bin_compress={compress}, GLOBAL log_bin_compress_min_len=10;"
         ));
-        let before = fixture.run(&format!("{} {fill} DELETE FROM wide WHERE id <= 3;", beat(ms)));
+        let before = fixture.run(&format!("{} {fill} DELETE FROM wide WHERE id <= 3;", heartbeat(ms)));
         fixture.run(&format!(
             "UPDATE app.wide SET d = 5; DELETE FROM app.wide WHERE id > 0; TRUNCATE app.wide; DROP TABLE app.wide; {}",
-            beat(ms + 500)
+            heartbeat(ms + 500)
         ));
         head = fixture.archive(&head, u64::MAX).await;
         let (Store { lineage, spool, .. }, progress) = (&fixture.store, Progress::default());
