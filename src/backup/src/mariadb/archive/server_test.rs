@@ -299,10 +299,8 @@ async fn a_discarded_tail_leaves_the_archive_and_missing_files_are_detected() {
     assert!(matches!(fixture.next(&tail, acknowledged), Next::Behind));
     let successor =
         format!("RESET MASTER; SET GLOBAL gtid_binlog_state='{kept}'; SET server_id=2, gtid_seq_no=1000000000001;");
-    let next = fixture
-        .run(&(successor + &heartbeat(2000)))
-        .default_domain_gtid()
-        .unwrap();
+    let statements = successor + &heartbeat(2000);
+    let next = fixture.run(&statements).default_domain_gtid().unwrap();
     let jump = EpochGap { after: kept, next };
     assert!(matches!(fixture.next(&tail, Position::MAX), Next::Discarded(found) if found == jump));
     fixture.store.record_jumps(&[jump]).await.unwrap();
