@@ -1,4 +1,5 @@
-//! MySQL: sessions with read/write splitting (start at `split/`), and connections that are relayed unparsed (`tunnel.rs`).
+//! MySQL: the listener with read/write splitting (`split/`), its sessions (start at `session/`), and connections that
+//! are relayed unparsed (`tunnel.rs`).
 
 #![expect(
     missing_debug_implementations,

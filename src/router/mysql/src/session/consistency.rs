@@ -1,4 +1,5 @@
-//! Decides which position a replica must have applied before it answers a read. `split/consistent_read.rs` has the I/O.
+//! Decides which position a replica must have applied before it answers a read.
+//! `driver/consistent_read.rs` has the I/O.
 //!
 //! Inputs: the causal level, when the session last saw data on another server, and the read index. Rule: the read needs
 //! an index requested after it began (`cluster`, `strict`) or after that observation (`session`, `global`). If an

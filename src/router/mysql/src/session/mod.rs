@@ -1,4 +1,5 @@
-//! The state of one session and the decisions made from it, without IO.
+//! One client session of the read/write listener. `driver/` has the type `Session` and all I/O; start there. The other
+//! modules are its state and the decisions made from it.
 //!
 //! ```text
 //!   reply ─► update ─► state (journal, pins, resources, statements) ─┬─► route: which server, and why
@@ -10,7 +11,8 @@ pub(crate) mod backend_state;
 pub(crate) mod consistency;
 pub(crate) mod defaults;
 pub(crate) mod diagnostics;
-pub(crate) mod follow_up;
+mod driver;
+mod follow_up;
 pub(crate) mod interrupted;
 pub(crate) mod journal;
 pub(crate) mod last_insert_id;
@@ -28,3 +30,5 @@ pub(crate) mod state;
 pub(crate) mod statements;
 pub(crate) mod transaction_log;
 pub(crate) mod update;
+
+pub(crate) use self::driver::Session;

@@ -36,48 +36,48 @@ const RETRY: Duration = Duration::from_millis(5);
 
 /// The read/write listener.
 pub struct ReadWriteListener {
-    pub(super) connector: Connector,
-    pub(super) routes: watch::Receiver<Route>,
-    pub(super) hold_queue: Arc<HoldQueue>,
-    pub(super) replays: Replays,
-    pub(super) metrics: Arc<Metrics>,
-    pub(super) clock: Clock,
-    pub(super) fleet: Arc<Fleet>,
-    pub(super) registry: Arc<Registry>,
+    pub(crate) connector: Connector,
+    pub(crate) routes: watch::Receiver<Route>,
+    pub(crate) hold_queue: Arc<HoldQueue>,
+    pub(crate) replays: Replays,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) clock: Clock,
+    pub(crate) fleet: Arc<Fleet>,
+    pub(crate) registry: Arc<Registry>,
     /// Looks up interrupted writes in the binlog.
-    pub(super) resolver: Resolver,
-    pub(super) digests: Digests,
-    pub(super) duration_estimates: DurationEstimates,
-    pub(super) slow_statements: SlowStatements,
+    pub(crate) resolver: Resolver,
+    pub(crate) digests: Digests,
+    pub(crate) duration_estimates: DurationEstimates,
+    pub(crate) slow_statements: SlowStatements,
     /// Authenticates clients.
     pub handshake: HandshakeContext,
     /// The clients that send a PROXY header.
     pub(super) proxies: TrustedProxies,
     /// The round-robin counter for replicas of equal cost.
-    pub(super) round_robin: AtomicUsize,
+    pub(crate) round_robin: AtomicUsize,
     /// Cancelled when draining starts: no new sessions, and open ones end between transactions.
-    pub(super) draining: CancellationToken,
+    pub(crate) draining: CancellationToken,
     /// Cancelled when all sessions must end.
-    pub(super) stopped: CancellationToken,
+    pub(crate) stopped: CancellationToken,
 }
 
 impl ReadWriteListener {
     /// The current settings.
-    pub(super) fn config(&self) -> Guard<Arc<Config>> {
+    pub(crate) fn config(&self) -> Guard<Arc<Config>> {
         self.connector.config.load()
     }
 
-    pub(super) fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         self.connector.router_identity.router.as_str()
     }
 
-    pub(super) fn next_round_robin(&self) -> usize {
+    pub(crate) fn next_round_robin(&self) -> usize {
         self.round_robin.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Waits for a primary and connects to it, or returns its refusal of the login. An elected node is dialled before it opens.
     /// `problem` describes the last failed attempt. Cancel safe.
-    pub(super) async fn connect_primary(
+    pub(crate) async fn connect_primary(
         &self,
         identity: &SessionIdentity,
         database: Option<&str>,
@@ -107,7 +107,7 @@ impl ReadWriteListener {
     }
 
     /// Explains why a session got no connection to a primary. An unreachable agent is the cause, whichever wait ended first.
-    pub(super) fn why_no_primary(&self, problem: Option<String>) -> String {
+    pub(crate) fn why_no_primary(&self, problem: Option<String>) -> String {
         let (view, router_identity) = (self.fleet.view(), &self.connector.router_identity);
         let (Some(node), epoch) = (view.primary.as_ref().map(|it| it.node()), view.epoch) else {
             return problem.unwrap_or_else(|| self.why_no_open_primary());
@@ -127,11 +127,11 @@ impl ReadWriteListener {
     }
 
     /// Explains why the route table has no primary.
-    pub(super) fn why_no_open_primary(&self) -> String {
+    pub(crate) fn why_no_open_primary(&self) -> String {
         self.connector.router_identity.why_closed(&self.routes.borrow())
     }
 
-    pub(super) fn why_hold_is_full(&self) -> String {
+    pub(crate) fn why_hold_is_full(&self) -> String {
         format!("{} sessions wait already (`hold_max`)", self.hold_queue.max())
     }
 }

@@ -11,7 +11,6 @@ use quorate_router_core::config::{Config, ReadPrimary};
 use quorate_router_core::route::Access;
 use tokio::time::sleep;
 
-use super::shared::ReadWriteListener;
 use crate::backend::connector::{SessionIdentity, Target};
 use crate::backend::error::ConnectError;
 use crate::backend::pair::Backends;
@@ -22,6 +21,7 @@ use crate::fleet::privileges::PrivilegeVersion;
 use crate::session::needs::{Effect, HintTarget, Placement, StatementProfile, node_hash};
 use crate::session::route::{RouteDecision, ServerRole};
 use crate::session::state::SessionState;
+use crate::split::ReadWriteListener;
 use crate::sql::hint::Causal;
 
 /// Replicas that are tried for one read before the primary.

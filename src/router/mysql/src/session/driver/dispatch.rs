@@ -13,7 +13,7 @@
 use std::time::Duration;
 
 use super::failover::{ATTEMPTS_MAX, Retry};
-use super::follow_up;
+use super::follow_up_queries;
 use super::session::Session;
 use crate::backend::connection::ConnectionLost;
 use crate::exchange::encode::{EncodeError, encode};
@@ -194,7 +194,7 @@ impl Session {
         let follow_up = required_follow_up(&self.state, &command, server_role, outcome);
         self.update_registry();
         if let Some(follow_up) = follow_up {
-            Box::pin(follow_up::run(self, follow_up, request, server_role, outcome)).await;
+            Box::pin(follow_up_queries::run(self, follow_up, request, server_role, outcome)).await;
         }
         // A connection cannot return to having no default database.
         let replica = self.backends.get(ServerRole::Replica).map(|it| &it.connection.state);

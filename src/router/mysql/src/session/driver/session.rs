@@ -18,7 +18,6 @@ use tokio_util::sync::WaitForCancellationFutureOwned;
 
 use super::reads::ReadRouter;
 use super::release::{Release, ReleaseTrigger};
-use super::shared::ReadWriteListener;
 use crate::auth::greet::AuthenticatedClient;
 use crate::auth::peer::Peer;
 use crate::auth::stream::ClientStream;
@@ -34,6 +33,7 @@ use crate::recover::failure::Failure;
 use crate::session::request::{BUFFERED_BYTES_MAX, Request};
 use crate::session::route::ServerRole;
 use crate::session::state::SessionState;
+use crate::split::ReadWriteListener;
 use crate::wire::capabilities::ClientProtocol;
 use crate::wire::codes::{CONNECTION_KILLED, QUERY_INTERRUPTED, SERVER_SHUTDOWN};
 use crate::wire::command::CommandHeader;
@@ -44,7 +44,7 @@ const IDLE_CHECK: Duration = Duration::from_millis(100);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One client's session.
-pub(super) struct Session {
+pub(crate) struct Session {
     pub(super) listener: Arc<ReadWriteListener>,
     pub(super) info: Registration,
     pub(super) client: Client<ClientStream<TcpStream>>,
@@ -79,7 +79,7 @@ enum Event {
 }
 
 impl Session {
-    pub(super) fn new(
+    pub(crate) fn new(
         listener: Arc<ReadWriteListener>,
         greeted: AuthenticatedClient<TcpStream>,
         info: Registration,
@@ -115,7 +115,7 @@ impl Session {
     }
 
     /// Completes the login, and serves the client until the session ends.
-    pub(super) async fn run(mut self) {
+    pub(crate) async fn run(mut self) {
         let mut result = Box::pin(self.log_in()).await;
         let end = loop {
             if let Err(end) = result {
