@@ -24,6 +24,7 @@ pub(crate) mod read_only;
 pub(crate) mod request;
 pub(crate) mod resource_change;
 pub(crate) mod resources;
+mod retry;
 pub(crate) mod route;
 mod settings;
 pub(crate) mod state;

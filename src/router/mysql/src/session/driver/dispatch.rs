@@ -1,8 +1,7 @@
 //! Runs a request on the server that it needs, and retries it where that is safe.
 //!
-//! Each of at most `ATTEMPTS_MAX` attempts routes the request, attaches a server and runs the exchange. A read that a
-//! replica cannot serve normally moves to the primary. After a lost connection, `Session::recover` decides whether to
-//! retry.
+//! Each of at most `ATTEMPTS_MAX` attempts routes the request, attaches a server and runs the exchange. `decide_retry`
+//! chooses what follows, except after a lost connection, when `Session::recover` decides whether to retry.
 //!
 //! A request's `profile` has its routing requirements, and `facts` is a bit set of its effects. An *exchange* sends one
 //! command and relays its reply. A `wait` is the GTID sequence number that a replica must apply before the read runs.
@@ -25,6 +24,7 @@ use crate::recover::plan::ReplyProgress;
 use crate::session::follow_up::required_follow_up;
 use crate::session::read_only::{ReadOnlyDecision, decide_in_read_only};
 use crate::session::request::Request;
+use crate::session::retry::{Attempt, RetryDecision, RetryState, decide_retry};
 use crate::session::route::{ServerRole, decide_route};
 use crate::session::update::StateUpdate;
 use crate::sql::verdict::Facts;
@@ -47,16 +47,15 @@ impl Session {
         if self.backends.in_transaction(ServerRole::Replica) && !Box::pin(self.allowed_in_read_only(request)).await? {
             return Ok(None);
         }
-        let (mut request, mut only_primary, mut replicas_behind) = (*request, false, false);
-        let mut left_unresponsive = false;
+        let (mut request, mut retry_state) = (*request, RetryState::default());
         for _ in 0..ATTEMPTS_MAX {
             let mut decision = decide_route(&request.profile, &self.backends.routing_state(&self.state));
-            if only_primary {
+            if retry_state.only_primary {
                 decision.server_role = ServerRole::Primary;
             }
             // Leave an unresponsive replica only once, so that slow replicas cannot use up the attempts.
             let can_retry_elsewhere =
-                !left_unresponsive && self.read_router().can_retry_elsewhere(&decision, &request.profile);
+                !retry_state.left_unresponsive && self.read_router().can_retry_elsewhere(&decision, &request.profile);
             let began = self.listener.clock.now();
             let Some((role, wait)) = self.attach(&decision, &request).await? else {
                 return Ok(None);
@@ -66,7 +65,7 @@ impl Session {
             // Read before the command is sent: it is the lower bound of a later binlog search for this write.
             let highest_seen = self.listener.fleet.highest_seen();
             let ahead = self.outstanding(role);
-            match self.exchange(role, &request, wait, can_retry_elsewhere).await {
+            let result = match self.exchange(role, &request, wait, can_retry_elsewhere).await {
                 Ok(Response::Delivered {
                     outcome,
                     checksum,
@@ -80,41 +79,54 @@ impl Session {
                     self.apply(&request, role, &outcome, checksum).await?;
                     return Ok(Some((role, outcome)));
                 }
-                Ok(Response::None) => return Ok(None),
-                Ok(Response::ReplicaBehind) if self.read_router().only_replicas(&request.profile) => {
-                    replicas_behind = true;
-                }
-                // The primary was lost during the wait, perhaps with a transaction that no replica will get.
-                Ok(Response::ReplicaBehind)
-                    if had_primary && self.listener.fleet.read_index.state().outage.is_some() => {}
-                Ok(Response::ReplicaBehind) => {
-                    self.listener.metrics.sessions.causal_fallback();
-                    only_primary = true;
-                }
-                Ok(Response::RetryOnPrimary { writes }) => {
-                    only_primary = true;
-                    let learned = if writes { Facts::MAY_WRITE } else { Facts::NONE };
-                    request.profile.facts.add(learned);
-                }
-                Ok(Response::Killed) => return self.send_killed(Kill::Query).await.map(|()| None),
-                Ok(Response::ReadOnly) => return Box::pin(self.refuse_write()).await.map(|()| None),
-                Ok(Response::TookUserLock(delivered)) => return Err(Box::pin(self.refuse_lock(delivered)).await),
-                Ok(Response::StateRefused(why)) if role == ServerRole::Primary || only_primary => {
-                    let failure = Failure::StateLost { why };
-                    self.send_failure(&failure).await?;
-                    return Err(SessionEnd::Reported(failure.to_string()));
-                }
-                Ok(Response::StateRefused(_)) => only_primary = true,
-                Err(ExchangeError::Client(error)) => return Err(error.into()),
-                Err(ExchangeError::Server(lost, delivered)) => {
-                    left_unresponsive |= matches!(lost, ConnectionLost::Unresponsive);
-                    if Box::pin(self.recover(&request, role, (lost, delivered), highest_seen)).await? == Retry::No {
-                        return Ok(None);
-                    }
-                }
+                undelivered => undelivered,
+            };
+            let attempt = Attempt {
+                server_role: role,
+                only_replicas: self.read_router().only_replicas(&request.profile),
+                primary_lost: had_primary && self.listener.fleet.read_index.state().outage.is_some(),
+            };
+            let (next, next_state) = decide_retry(result, attempt, retry_state);
+            retry_state = next_state;
+            if self.act_on(next, &mut request, role, highest_seen).await? == Retry::No {
+                return Ok(None);
             }
         }
-        self.give_up(replicas_behind).await.map(|()| None)
+        self.give_up(retry_state.replicas_behind).await.map(|()| None)
+    }
+
+    /// Carries out the decision about an attempt that delivered no reply of a server.
+    async fn act_on(
+        &mut self,
+        decision: RetryDecision,
+        request: &mut Request,
+        server_role: ServerRole,
+        highest_seen: u64,
+    ) -> Result<Retry, SessionEnd> {
+        match decision {
+            RetryDecision::Done => Ok(Retry::No),
+            RetryDecision::Retry => Ok(Retry::Yes),
+            RetryDecision::RetryAsFallback => {
+                self.listener.metrics.sessions.causal_fallback();
+                Ok(Retry::Yes)
+            }
+            RetryDecision::RetryAsWrite => {
+                request.profile.facts.add(Facts::MAY_WRITE);
+                Ok(Retry::Yes)
+            }
+            RetryDecision::Recover(lost, delivered) => {
+                Box::pin(self.recover(request, server_role, (lost, delivered), highest_seen)).await
+            }
+            RetryDecision::ReportKilled => self.send_killed(Kill::Query).await.map(|()| Retry::No),
+            RetryDecision::RefuseWrite => Box::pin(self.refuse_write()).await.map(|()| Retry::No),
+            RetryDecision::RefuseLock(delivered) => Err(Box::pin(self.refuse_lock(delivered)).await),
+            RetryDecision::StateLost(why) => {
+                let failure = Failure::StateLost { why };
+                self.send_failure(&failure).await?;
+                Err(SessionEnd::Reported(failure.to_string()))
+            }
+            RetryDecision::ClientLost(error) => Err(error.into()),
+        }
     }
 
     /// Sends the error after the last attempt. `replicas_behind` if replicas were reached, but had not caught up.
