@@ -1,8 +1,4 @@
 //! The conditions for which a deferred action waits.
-//!
-//! A *safety proof* shows that an election loses no acknowledged write, and a `ProofDependency` is a reason why it may
-//! still need a node's old directory. A router is *admitted* while agents accept its connections. To *join* is to enter
-//! the ack set.
 
 use std::time::Duration;
 
