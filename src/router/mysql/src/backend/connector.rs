@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 
 use super::connection::ConnectionLost;
 use super::error::ConnectError;
-use super::login_facts::Privileges;
+use super::login_facts::LoginFacts;
 use super::pooled::{Backend, Reservation, Reservations};
 use crate::agent_proxy::{AgentProxyError, ProxyStream, RouterIdentity};
 use crate::auth::login::{Accepted, Login, LoginError, login};
@@ -127,18 +127,22 @@ impl Connector {
         identity: &SessionIdentity,
         backend: &mut Backend,
     ) -> Result<PrivilegeVersion, ConnectionLost> {
-        let privilege_version =
-            backend
-                .read_login_settings()
-                .await?
-                .map_or(PrivilegeVersion::PasswordExpired, |found| {
-                    let account = (identity.login.user.clone(), self.proxy_header_address(identity));
-                    PrivilegeVersion::Known {
-                        since: self.grants.since(account, found.grants, found.position),
-                        grants: found.grants,
-                        role: found.has_role,
-                    }
-                });
+        let facts = backend.read_login_facts().await?;
+        let privilege_version = match facts {
+            LoginFacts::PasswordExpired => PrivilegeVersion::PasswordExpired,
+            // A server that has reached the next epoch has all of this one.
+            LoginFacts::Unknown => PrivilegeVersion::Unknown {
+                since: backend.connection.epoch.next().first_seq(),
+            },
+            LoginFacts::Known(found) => {
+                let account = (identity.login.user.clone(), self.proxy_header_address(identity));
+                PrivilegeVersion::Known {
+                    since: self.grants.since(account, found.grants, found.position),
+                    grants: found.grants,
+                    role: found.has_role,
+                }
+            }
+        };
         backend.set_privilege_version(privilege_version);
         Ok(privilege_version)
     }
@@ -281,8 +285,8 @@ impl Connector {
             logged_in.map_err(|error| ConnectError::login(node.clone(), error))?;
         }
         // A connection with other privileges is not pooled, because they may change back.
-        let found = backend.read_login_settings().await.map_err(closed)?;
-        if !found.is_some_and(|Privileges { grants, .. }| identity.privilege_version.matches_grants(grants)) {
+        let facts = backend.read_login_facts().await.map_err(closed)?;
+        if !matches!(facts, LoginFacts::Known(found) if identity.privilege_version.matches_grants(found.grants)) {
             backend.set_privilege_version(PrivilegeVersion::NotQueried);
         }
         Ok(())

@@ -29,8 +29,8 @@ pub(crate) struct Backend {
     pub(crate) server: Arc<Server>,
     /// The node's number in the statistics.
     pub(crate) node_number: u8,
-    /// The account has a connection limit, towards which a pooled connection would count.
-    pub(crate) has_connection_limit: bool,
+    /// The account has a connection limit, towards which a pooled connection would count, or the limit is unknown.
+    pub(crate) may_have_connection_limit: bool,
     /// Present while its session keeps it although it is not pinned.
     pub(crate) reservation: Option<Reservation>,
     pub(super) accepted: Accepted,
@@ -90,7 +90,7 @@ impl Backend {
             connection: Connection::new(stream, state, key.0.epoch, epoch_guard.epoch_end()),
             server,
             node_number: 0,
-            has_connection_limit: false,
+            may_have_connection_limit: false,
             reservation: None,
             accepted,
             key,
@@ -158,9 +158,11 @@ impl Backend {
         let is_shareable = match self.key.1 {
             PrivilegeVersion::Known { role: true, .. } => state.role == Role::No,
             PrivilegeVersion::Known { role: false, .. } => state.role != Role::Yes,
-            PrivilegeVersion::NotQueried | PrivilegeVersion::PasswordExpired => false,
+            PrivilegeVersion::NotQueried | PrivilegeVersion::PasswordExpired | PrivilegeVersion::Unknown { .. } => {
+                false
+            }
         };
-        if !is_shareable || self.has_connection_limit {
+        if !is_shareable || self.may_have_connection_limit {
             return;
         }
         let has_database = state.database.is_some();

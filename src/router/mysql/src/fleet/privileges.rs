@@ -19,6 +19,12 @@ pub(crate) enum PrivilegeVersion {
     NotQueried,
     /// The account can do nothing until it sets a password. Only the primary can report when it has.
     PasswordExpired,
+    /// The server did not report the position, the role or the grants. The connection is never shared, and the session
+    /// reads on the primary until a new connection there reports them.
+    Unknown {
+        /// An upper bound: the grants were last changed before this sequence number.
+        since: u64,
+    },
     /// The grants are known.
     Known {
         /// The grants were last changed at or before this sequence number.
@@ -41,9 +47,14 @@ impl PrivilegeVersion {
     /// The sequence number that a server must have applied for a login there to get these privileges.
     pub(crate) const fn since(self) -> u64 {
         match self {
-            Self::Known { since, .. } => since,
+            Self::Known { since, .. } | Self::Unknown { since } => since,
             Self::NotQueried | Self::PasswordExpired => 0,
         }
+    }
+
+    /// Whether the session's reads must run on the primary, because no replica can be shown to have these privileges.
+    pub(crate) const fn needs_primary(self) -> bool {
+        matches!(self, Self::PasswordExpired | Self::Unknown { .. })
     }
 
     /// Whether these privileges match the current hash of the account's grants.
@@ -56,7 +67,8 @@ impl PrivilegeVersion {
     pub(crate) fn satisfies(self, wanted: Self) -> bool {
         match wanted {
             Self::NotQueried => matches!(self, Self::Known { role: false, .. }),
-            _ => self == wanted,
+            Self::Unknown { .. } => false,
+            Self::PasswordExpired | Self::Known { .. } => self == wanted,
         }
     }
 }
@@ -110,6 +122,15 @@ mod tests {
             !PrivilegeVersion::NotQueried.satisfies(PrivilegeVersion::NotQueried)
                 && !PrivilegeVersion::PasswordExpired.satisfies(PrivilegeVersion::NotQueried)
         );
+    }
+
+    #[test]
+    fn unknown_privileges_match_nothing_and_need_the_primary() {
+        let unknown = PrivilegeVersion::Unknown { since: 7 };
+        assert!(!unknown.satisfies(unknown) && !unknown.satisfies(PrivilegeVersion::NotQueried));
+        assert!(!unknown.matches_grants(0));
+        assert!(unknown.needs_primary());
+        assert_eq!(unknown.since(), 7);
     }
 
     #[test]

@@ -35,6 +35,15 @@ impl SessionDefaults {
         }
     }
 
+    /// Values that a server did not report.
+    pub(crate) fn unknown() -> Self {
+        Self::default()
+    }
+
+    pub(crate) fn is_unknown(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Reads the result of either expression.
     pub(crate) fn parse(value: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(value).ok()?;

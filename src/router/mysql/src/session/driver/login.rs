@@ -66,8 +66,15 @@ impl Session {
         if let Some(backend) = self.backends.get(server_role) {
             let connection = &backend.connection.state;
             self.state.status = connection.status.persistent();
-            self.state
-                .start_with(connection.defaults.clone(), self.identity.login.collation);
+            let (defaults, collation) = (connection.defaults.clone(), self.identity.login.collation);
+            if defaults.is_unknown() {
+                // Statements must be lexed in some `sql_mode`, and the server's global values are the best estimate.
+                // They are not set on other connections.
+                self.state.start_with(backend.server.defaults(), collation);
+                self.state.defaults = defaults;
+            } else {
+                self.state.start_with(defaults, collation);
+            }
         }
     }
 

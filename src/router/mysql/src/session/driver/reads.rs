@@ -17,7 +17,6 @@ use crate::backend::pair::Backends;
 use crate::backend::pooled::Backend;
 use crate::fleet::choose::{Choice, ReadRequest, choose, evaluate_replicas};
 use crate::fleet::positions::{FleetView, Server};
-use crate::fleet::privileges::PrivilegeVersion;
 use crate::session::needs::{Effect, HintTarget, Placement, StatementProfile, node_hash};
 use crate::session::route::{RouteDecision, ServerRole};
 use crate::session::state::SessionState;
@@ -57,7 +56,7 @@ impl ReadRouter<'_> {
         if self.required_replica(decision, profile).is_some() {
             return Some(ReadTarget::Replica { wait: None });
         }
-        if self.identity.privilege_version == PrivilegeVersion::PasswordExpired {
+        if self.identity.privilege_version.needs_primary() {
             return Some(ReadTarget::Primary);
         }
         self.attach_consistent(decision, profile, began, self.failover_grace())

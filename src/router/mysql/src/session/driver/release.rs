@@ -141,7 +141,8 @@ impl Release<'_> {
         };
         let resources = &self.state.resources;
         // With a connection limit, the server then refuses the excess login instead of an open session's next statement.
-        let has_reason = resources.may_hold_locks() || resources.has_used_sequence() || backend.has_connection_limit;
+        let has_reason =
+            resources.may_hold_locks() || resources.has_used_sequence() || backend.may_have_connection_limit;
         let reservation = backend.reservation.take().filter(|_| has_reason);
         backend.reservation = reservation.or_else(|| has_reason.then(|| self.connector.reserve())?);
         backend.reservation.is_some()
