@@ -4,8 +4,7 @@
 //! Ordinary traffic does not show that, because replica connections are long-lived and outlast a fault that blocks new
 //! ones.
 //!
-//! A probe opens the kind of connection that is used for requests about accounts (`accounts`). An error is *persistent*
-//! if this router cannot use that agent's proxy in any epoch.
+//! A probe opens the kind of connection that is used for requests about accounts.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,10 +1,8 @@
 //! Detects a router that lost the supervisors during a failover.
 //!
-//! Such a router has a table without a primary and would never dial again, so no component could tell that it still
-//! runs. It therefore probes the proxies that it knows, to learn whether they have moved to a later epoch.
-//!
-//! The *table* is the route table, and the *proxies* are the agents' ports in front of the servers. A *probe* connects
-//! to one for writing in the table's epoch, to see whether it accepts that epoch.
+//! Such a router has a route table without a primary and would never dial again, so no component could tell that it
+//! still runs. It therefore probes the agents' proxies that it knows, by connecting for writing in the table's epoch,
+//! to learn whether they have moved to a later one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -4,11 +4,9 @@
 //! ```text
 //!   accepted ──► held ──► dialling ──► relaying ──► ended
 //!                  ▲          │            │  client or server closes, epoch ends, router stops
-//!                  └──────────┘ proxy refuses, epoch ends, table changes
+//!                  └──────────┘ proxy refuses, epoch ends, route table changes
 //! ```
 //! Attempts are retried only before relaying begins, when none of the client's MySQL bytes have been read.
-//!
-//! The *table* is the route table. `service` is the configuration section for the router's own MariaDB account.
 
 use std::future::pending;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

@@ -1,7 +1,5 @@
-//! Requests to the agents, which never disclose password hashes: listing the accounts, and verifying a client's `Proof`
-//! (a scramble and the client's response to it).
-//!
-//! `Admitted` is a connection that an agent's proxy port has accepted, either for the agent itself or for its server.
+//! Requests to the agents, which never disclose password hashes: listing the accounts, and verifying a client's
+//! response to a scramble.
 
 use std::fmt;
 use std::sync::Arc;

@@ -5,8 +5,7 @@
 //! unusable accounts take the same path (request a response, compare it, reload the accounts, compare again) before the
 //! client is refused.
 //!
-//! Some password hashes are *withheld* from routers. An agent then checks the client's response, and if that is right
-//! returns the *verifier*: the account's password hash or public key.
+//! Where password hashes are withheld from routers, an agent checks the client's response; see `withheld.rs`.
 
 use quorate_api::login::Proof;
 use quorate_api::login::ed25519::{self, RESPONSE_LEN, SCRAMBLE_LEN};

@@ -2,9 +2,6 @@
 //!
 //! The router checks passwords itself, so the server would otherwise never see a wrong one. A blocked account gets the server's error
 //! for wrong passwords too; a different error would reveal the right one.
-//!
-//! `RouterIdentity` opens this router's connections to the agents' proxy ports, and `config.service` is the account
-//! with which the router itself queries the servers.
 
 use std::fmt;
 use std::sync::Arc;

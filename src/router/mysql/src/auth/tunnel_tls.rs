@@ -2,9 +2,8 @@
 //! login.
 //!
 //! The server never sees the client's TLS request, so the two sides number the login's packets differently. With a
-//! self-signed certificate, the router adds a *certificate proof* to the login's OK: a hash of the account's verifier
-//! (its password hash or public key), the scramble and the certificate's fingerprint, by which the client verifies the
-//! certificate.
+//! self-signed certificate, the router adds a *certificate proof* to the login's OK: a hash of the account's verifier,
+//! the scramble and the certificate's fingerprint, by which the client verifies the certificate.
 
 use std::io;
 use std::time::Duration;

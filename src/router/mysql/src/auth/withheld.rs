@@ -3,8 +3,7 @@
 //! The first login with a password sends its `Proof`, the scramble and the client's response, to an agent. The
 //! resulting verifier is cached and checks later logins locally, even while no agent is reachable.
 //!
-//! For `mysql_native_password`, stage 1 is SHA1(password) and stage 2 is the SHA1 of that. An account's *version*
-//! changes with its passwords.
+//! For `mysql_native_password`, stage 1 is SHA1(password) and stage 2 is the SHA1 of that.
 
 use std::sync::Arc;
 use std::time::Duration;

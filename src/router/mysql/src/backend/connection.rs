@@ -1,7 +1,4 @@
 //! A logged-in connection to one server, on any stream.
-//!
-//! `internal_replies` are the outstanding replies to the router's own commands, which precede the reply to the
-//! client's.
 
 use std::io;
 use std::pin::Pin;

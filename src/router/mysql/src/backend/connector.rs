@@ -1,9 +1,4 @@
 //! Gets a server connection for a session: a pooled one that matches its account, or a new one.
-//!
-//! An ended epoch *drains* as its connections close; an `epoch_guard` counts a connection until it is dropped.
-//!
-//! A `PrivilegeVersion` identifies an account's grants. Its `since` is the GTID sequence number that a server must have
-//! applied for a login there to get them.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};

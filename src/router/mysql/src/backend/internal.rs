@@ -1,7 +1,4 @@
 //! The router's own queries on a session's connection, and other replies that are not forwarded to the client.
-//!
-//! The *position* is the GTID for which a causal read waits on a replica. A reply's `Checksum` is compared with that of
-//! a replay.
 
 use tokio::io::{AsyncReadExt as _, join, sink};
 

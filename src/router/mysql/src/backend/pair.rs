@@ -1,9 +1,4 @@
 //! The connections of one session: at most one to the primary and one to a replica.
-//!
-//! The *registry entry* (`SessionInfo`) is the status that other sessions can see, for example to run `KILL`. *Logged
-//! statements* are those of the open transaction that the router keeps for a replay.
-//!
-//! A `privilege_version` identifies an account's grants at login; sessions share only connections with the same one.
 
 use std::future::pending;
 use std::sync::Arc;

@@ -1,8 +1,4 @@
 //! A connection through a node's agent, with its slot in the pool.
-//!
-//! An epoch is *drained* once all of its connections are closed. `Role` is whether the session has enabled a SQL role.
-//!
-//! A `PrivilegeVersion` identifies the grants that the account had when the connection logged in.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

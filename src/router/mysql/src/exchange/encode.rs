@@ -1,10 +1,5 @@
 //! Queues a client's command on a connection: first the missing session state, then any wait for a GTID, then the
 //! command.
-//!
-//! A request's `profile` has the statement's routing requirements and effects, and `Facts` is a bit set of its effects
-//! and dependencies other than tables. `backend` is the router's record of one server connection's state.
-//!
-//! A `ParseContext` is the default database and the settings under which a statement was prepared.
 
 use std::time::Duration;
 

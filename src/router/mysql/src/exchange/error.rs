@@ -1,6 +1,4 @@
 //! Why an exchange or a session ends early.
-//!
-//! An *exchange* is one command from a client to one server, and its reply.
 
 use std::io;
 

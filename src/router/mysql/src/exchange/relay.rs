@@ -1,7 +1,7 @@
 //! Sends a queued command, and streams its reply to the client.
 //!
-//! *Setup* statements are the router's own, sent before the command to restore session state or to wait for a GTID
-//! position. Their replies are *internal*: the client does not see them.
+//! The replies to the router's own setup statements, which restore session state or wait for a GTID position, come
+//! first. The client does not see them.
 
 use std::io::{self, IoSlice};
 use std::ops::ControlFlow;

@@ -2,9 +2,6 @@
 //!
 //! Such a lock excludes no session on another server, so the client must not be told that it was acquired. The only way
 //! to detect user locks is to release them.
-//!
-//! A request's `profile` has its statement's routing requirements and effects. `Delivered` is how much of a reply the
-//! client has received. A reply's `checksum` is compared with that of a replay.
 
 use std::io::IoSlice;
 

@@ -1,6 +1,4 @@
 //! Position requests to one node's agent. Sessions that arrived before a request was sent share its reply.
-//!
-//! A *position* is a GTID sequence number: the last one that a primary has committed or a replica has received.
 
 use std::fmt;
 use std::time::Duration;

@@ -5,9 +5,6 @@
 //! queued statements times latency; near-equal ones take turns. A session keeps its server unless another is much
 //! cheaper, because moving costs a connection and a replay of its state. Invariant: an ineligible replica is never
 //! chosen.
-//!
-//! The *monitor* is the router's task that polls each server's position. A *sequence number* is that of a GTID. The
-//! *attached* server is the one to which the session has its read connection.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,6 +1,4 @@
 //! Which sessions may share a connection to a server.
-//!
-//! A server caches an account's privileges at login. `PrivilegeVersion` identifies the grants that it had at that time.
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -31,7 +31,7 @@ pub(crate) struct PollSample {
     pub(crate) heartbeat: Option<Heartbeat>,
 }
 
-/// The heartbeat row.
+/// The row to which the primary's agent periodically writes its epoch and clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Heartbeat {
     pub(crate) epoch: Epoch,

@@ -2,8 +2,6 @@
 //!
 //! If the monitor's existing connection still gets replies, the server has neither died nor restarted. The lost
 //! connection was then killed, and its statement must not be retried.
-//!
-//! The *monitor* is the router's task that polls each server's GTID position.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -9,9 +9,6 @@
 //!
 //! `PrimaryHistory` records when the primary was seen at each position, from which lag is computed. Its clock stops
 //! while no primary is open, because nothing is written.
-//!
-//! A server's `Load` also has its latency and health; through its `liveness`, a session can request an immediate poll.
-//! `defaults` are the server's global values of the session variables that change what a statement does.
 
 use std::collections::BTreeMap;
 use std::future::pending;

@@ -1,8 +1,4 @@
 //! The monitor's queries, and the parsing of their results. No I/O.
-//!
-//! The *heartbeat* is a row to which the primary's agent periodically writes its epoch and clock.
-//!
-//! The *monitor* is the router's task that polls each server's GTID position.
 
 use std::sync::LazyLock;
 

@@ -4,8 +4,6 @@
 //! been replaced. A node that returns, perhaps restored from an older backup, is a new `Server` with no known position.
 //! Results from older connections update the old `Server`, which is no longer consulted. Invariant: a `Server`'s
 //! position never decreases.
-//!
-//! A *position* is a GTID sequence number. `Liveness` tells a killed connection from a failed server.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -85,6 +83,7 @@ pub(crate) struct Load {
     outstanding: AtomicU32,
     latency_us: AtomicU64,
     avoid_until_us: AtomicU64,
+    /// Through it, a session can request an immediate poll.
     pub(crate) liveness: Arc<Liveness>,
     pub(crate) stall_detector: StallDetector,
 }

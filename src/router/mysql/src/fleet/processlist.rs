@@ -7,8 +7,6 @@
 //! | bit 31 set | a thread of any node: the node's position by name in bits 27 to 30, and the thread id in the other bits |
 //!
 //! All routers derive the same thread ids, so any of them can kill another's statement.
-//!
-//! A `Snapshot` is a copy of one session's state, and a `Backend` is a server thread that a session uses.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -3,8 +3,6 @@
 //! It covers every write that was acknowledged, or visible on any node, before the request. The monitor queries it through the
 //! primary's agent, which relays data only under the read fence of its epoch, so a deposed primary cannot supply one. One query is
 //! in flight at a time, and it serves all reads that arrived before it was sent.
-//!
-//! The *monitor* is the router's task that polls each server's position. `sequence` is a GTID sequence number.
 
 use std::time::Duration;
 

@@ -14,7 +14,7 @@ pub(crate) use super::session_info::{Backend, Kill, SessionInfo};
 /// The number of shards, which reduce lock contention as sessions open and close.
 const SHARDS: usize = 16;
 
-/// All sessions.
+/// All client sessions of this router.
 #[derive(Debug)]
 pub struct Registry {
     next: AtomicU32,

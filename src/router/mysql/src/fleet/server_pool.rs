@@ -4,9 +4,6 @@
 //! concurrent dials is reached, and no idle connection matches one of the first [`WAITERS_SCANNED`] waiters.
 //!
 //! Connections are dropped and waiters notified after the lock is released, because both can re-enter this module.
-//!
-//! A *permit* is the right to one open connection, and a *dial* is an attempt to open one. A connection's `Key` decides
-//! which sessions may use it.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};

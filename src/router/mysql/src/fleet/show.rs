@@ -1,6 +1,4 @@
 //! `SHOW QUORATE STATUS`, `ROUTES` and `SESSIONS`: columns, and rows of text.
-//!
-//! The `Registry` lists all client sessions, and a `Backend` is a session's connection to a server.
 
 use std::sync::Arc;
 

@@ -2,8 +2,6 @@
 //!
 //! A machine that loses power closes no connections, and a long query sends nothing either. Only the monitor's requests
 //! can distinguish the two.
-//!
-//! The *monitor* is the router's task that polls each server's GTID position.
 
 use std::future::pending;
 use std::time::Duration;

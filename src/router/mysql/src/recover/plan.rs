@@ -5,9 +5,6 @@
 //! have taken effect is first looked up in the binlog, or reported as unknown if it has no marker. A pinned session is
 //! closed afterwards. Invariant: an interrupted write runs again only after the verdict `NotCommitted`, and is
 //! confirmed only after `Committed`.
-//!
-//! `BinlogForm` is how a write and its marker appear in the binlog: as annotated rows, as text, or without the marker
-//! (`None`). A `seq` is a GTID sequence number.
 
 use super::failure::Failure;
 use super::marker::BinlogForm;

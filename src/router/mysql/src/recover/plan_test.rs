@@ -1,3 +1,5 @@
+//! Checks the recovery action for each interrupted command, and that no write runs twice.
+
 use super::*;
 use crate::recover::transaction::{CompletedCommand, TRANSACTION_BYTES};
 

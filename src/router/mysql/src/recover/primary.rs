@@ -1,5 +1,4 @@
-//! The interface to the current primary and its binlog, for the resolver: the task that determines whether interrupted
-//! writes committed.
+//! The resolver's interface to the current primary and its binlog.
 
 use std::future::Future;
 use std::io;

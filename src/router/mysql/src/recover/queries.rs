@@ -1,9 +1,5 @@
 //! SQL queries to the primary for determining whether interrupted writes committed: running threads, the binlog
 //! position and table definitions.
-//!
-//! An *outcome query* asks whether one interrupted write committed. A *tally* reconstructs a statement's affected-row
-//! count and last insert id from its row events. A `TargetTable` is the hashed name of the table that a statement
-//! writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,6 @@
 //! The resolver task, which determines from the current primary's binlog whether interrupted writes committed. Each
 //! request is an `OutcomeQuery`. The task runs one scan at a time for all waiting sessions, and returns `Unprovable`
 //! when a query times out.
-//!
-//! A *round* is one attempt to answer all pending queries from the primary's binlog.
 
 use std::time::Duration;
 

@@ -7,7 +7,7 @@
 //! nor an ambiguous event group, one that could contain the write without the marker. Invariant: `Committed` implies
 //! durable, and `NotCommitted` implies that the write can never commit.
 //!
-//! Each epoch has its own block of GTID sequence numbers. A *tally* counts the rows that a statement has in the binlog.
+//! A sequence number shows its epoch, because each epoch has its own block of them.
 
 use std::io;
 

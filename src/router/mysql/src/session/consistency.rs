@@ -5,8 +5,6 @@
 //! an index requested after it began (`cluster`, `strict`) or after that observation (`session`, `global`). If an
 //! outage outlasts the grace period, the read falls back to level `session`. Invariant: a `strict` read never falls
 //! back.
-//!
-//! A session's *causal position* is the highest GTID sequence number that was acknowledged to it.
 
 use std::time::Duration;
 

@@ -1,7 +1,4 @@
 //! Decides which internal query must follow a reply that left part of the session's state unreported.
-//!
-//! A statement's `profile` has what the router derived from its text: its `Effect`, its `Placement` (where it may run)
-//! and further flags (`Facts`).
 
 use super::needs::{Effect, Placement};
 use super::request::{ClientCommand, find};

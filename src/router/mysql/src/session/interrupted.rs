@@ -2,12 +2,6 @@
 //!
 //! For the primary, `recover/plan.rs` has the rules. On a replica, a read is retried only outside a transaction, if it
 //! is fully buffered and the client has received none of its reply.
-//!
-//! A *profile* is a statement's routing requirements and effects. A pin is *essential* if the session cannot continue
-//! without its state. A *binlog form* is how a statement appears in the binlog.
-//!
-//! `Reattach` restores the session's state on a new server. `Repeat` also sends the command again, and `RepeatOutside`
-//! does so outside the transaction that the command ended.
 
 use super::needs::Effect;
 use super::request::{ClientCommand, Request};

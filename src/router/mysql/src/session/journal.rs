@@ -1,6 +1,4 @@
 //! An ordered log of a session's settings, which is replayed to give another connection the same state.
-//!
-//! A setting's *key* identifies it, such as `var:sql_mode` for a system variable or `user:@x` for a user variable.
 
 use quorate_sql::quote::literal_in_any_mode;
 use thiserror::Error;
@@ -65,7 +63,7 @@ pub(crate) struct Journal {
     transaction_characteristics: Vec<Box<str>>,
 }
 
-/// One setting.
+/// One setting. Its key identifies it, such as `var:sql_mode` for a system variable or `user:@x` for a user variable.
 #[derive(Debug)]
 pub(crate) struct Entry {
     key: Box<str>,

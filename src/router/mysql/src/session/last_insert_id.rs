@@ -1,8 +1,6 @@
 //! The value of `LAST_INSERT_ID()`, which a new connection must be given.
 //!
 //! The reply to an insert has the row's id even if the client supplied it or the row existed. The function returns only generated ids.
-//!
-//! A request's `profile.effect` is the kind of its statement.
 
 use super::needs::Effect;
 use super::request::{ClientCommand, find};

@@ -1,7 +1,5 @@
 //! Decides which commands may run in a read-only transaction on a replica. A command that would create session state
 //! there is refused, because that state would be lost when the transaction ends.
-//!
-//! A request's `profile` is its routing requirements and its effects on the session.
 
 use super::multi_statement::{MultiStatementKind, classify_multi_statement};
 use super::needs::{Effect, InReadOnlyTransaction};

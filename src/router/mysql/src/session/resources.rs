@@ -3,8 +3,6 @@
 //!
 //! Only a successful statement that provably acquires or releases one resource is counted. If a statement may have
 //! acquired one invisibly, the count is unreliable and the pin stays.
-//!
-//! A statement's *profile* has its kind (`Effect`) and flags for what its text shows (`Facts`).
 
 use super::needs::{Effect, StatementProfile};
 use super::pins::Pin;
@@ -14,7 +12,7 @@ use crate::sql::verdict::Facts;
 /// The most SQL `PREPARE` statements tracked by name. Beyond that, their pin stays.
 const TEXT_STATEMENTS_MAX: usize = 64;
 
-/// One session's resource counts.
+/// One session's counts of user locks, open `HANDLER`s and statements prepared with SQL `PREPARE`.
 #[expect(clippy::struct_excessive_bools, reason = "independent kinds of state")]
 #[derive(Debug, Default)]
 pub(crate) struct SessionResources {

@@ -3,9 +3,6 @@
 //! Inputs: the statement's routing requirements and effects (`StatementProfile`), and the session's transaction state
 //! and pins. Rule: transaction state outranks hints, and hints outrank the classifier. Invariant: no hint sends a write
 //! to a replica.
-//!
-//! `Placement` is where the classifier allows a statement to run, and `facts` is a bit set of its effects and
-//! dependencies.
 
 use super::needs::{Effect, HintTarget, InReadOnlyTransaction, Placement, StatementProfile};
 use super::pins::{Pin, Pins};

@@ -1,8 +1,5 @@
 //! The part of a [`StateUpdate`] that records settings in the journal, from the server's report and from the
 //! statement's text.
-//!
-//! A `Constant` variable keeps its value until it is set again. A *volatile* one, such as `timestamp` or `insert_id`,
-//! changes by itself. The *causal position* is the sequence number that the session's causal reads wait for.
 
 use super::backend_state::{READ_ONLY, ROLE_KEY, Role};
 use super::journal::{changes_results, set_variable};
@@ -99,7 +96,6 @@ impl StateUpdate<'_> {
     /// Servers report what `SET STATEMENT` sets, but not its end. In a multi-statement that can hide a lasting change, so the session
     /// is pinned.
     fn sets_for_one_statement(&mut self) -> bool {
-        // The `profile` has the statement's routing requirements and effects.
         let profile = &self.command.request.profile;
         let in_multi_statement = profile.effect == Effect::Unknown && self.command.mentions(b"STATEMENT");
         if in_multi_statement {

@@ -1,7 +1,4 @@
 //! The session state that persists between commands.
-//!
-//! *Resources* belong to one server connection, such as user locks and open handlers. *Conditions* are the warnings and
-//! errors of the previous statement.
 
 use std::sync::Arc;
 

@@ -1,7 +1,4 @@
 //! Records the commands of the open transaction, so that another primary can replay them.
-//!
-//! A request's `profile` holds its statement's routing requirements and effects. `BinlogForm::None` means that a write
-//! is logged without its marker.
 
 use bytes::BytesMut;
 

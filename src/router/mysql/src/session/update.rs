@@ -1,11 +1,4 @@
 //! Applies a complete reply to the session's state.
-//!
-//! `Role` is whether the connection has enabled a SQL role, and `ServerRole` whether its server is the primary. `Facts`
-//! are flags that the router derives from a statement's text.
-//!
-//! A request's `profile` has its statement's kind (`Effect`) and where it may run (`Placement`). *Resources* are user
-//! locks, open `HANDLER`s and statements prepared with `PREPARE`; `TakeLock(false)` may acquire an unknown number of
-//! locks. A reply's `Checksum` is compared with that of a replay.
 
 use super::backend_state::{BackendState, Role};
 use super::diagnostics::Diagnostics;

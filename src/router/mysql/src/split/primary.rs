@@ -1,7 +1,6 @@
-//! Connects the resolver, which looks up interrupted writes in the binlog, to the primary that is currently open.
+//! Connects the resolver to the primary that is currently open.
 //!
-//! `Admitted` is a connection that the agent's proxy has accepted. Either the agent searches the binlog itself, or it
-//! forwards the connection to its server.
+//! Either the agent searches the binlog itself, or it forwards the connection to its server.
 
 use std::io;
 use std::sync::Arc;

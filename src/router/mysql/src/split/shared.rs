@@ -1,7 +1,4 @@
 //! The state shared by all sessions of the read/write listener.
-//!
-//! The `Registry` lists all client sessions. `router_identity.closed` records the agents' proxies that respond but are
-//! not open for clients.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

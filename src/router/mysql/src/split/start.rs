@@ -1,10 +1,4 @@
 //! Constructs the read/write listener and starts its background tasks.
-//!
-//! `Reservations` counts the server connections that sessions keep without a pin. `Lockout` repeats failed logins at
-//! the primary, which enforces `max_password_errors`. The *epoch floor* is the lowest epoch that has not ended.
-//!
-//! `Grants` records each account's privileges, and `Replays` counts the open transactions that wait for a primary or
-//! are being replayed.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};

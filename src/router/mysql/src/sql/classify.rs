@@ -4,9 +4,6 @@
 //! do not depend on the verb, and the verb then decides. A `SELECT` needs no second pass; other statements are parsed
 //! again, only as far as needed. Invariant: a statement that is not understood, or that servers may parse differently,
 //! is classified as unknown and runs on the primary.
-//!
-//! The *verb* is a statement's first keyword, and `Facts` are flags for its effects and dependencies. `scan.primary` is
-//! the reason, if any, why a read must run on the primary.
 
 use super::compound::is_one_compound_statement;
 use super::decision::{Decision, UNKNOWN};

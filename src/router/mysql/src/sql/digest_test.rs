@@ -1,3 +1,5 @@
+//! Checks which statements share a digest, and its readable text.
+
 use proptest::prelude::*;
 
 use super::*;

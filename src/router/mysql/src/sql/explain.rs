@@ -1,8 +1,5 @@
 //! Classifies `EXPLAIN`, `DESCRIBE` and `ANALYZE`. They contain a statement, so this module and [`super::classify`]
 //! call each other.
-//!
-//! A `Scan` has the facts about a statement that do not depend on its verb. `EXPLAIN ROUTE` is the router's own
-//! statement, which shows where a statement would run.
 
 use super::classify::{read, statement};
 use super::decision::{Decision, UNKNOWN};

@@ -1,3 +1,5 @@
+//! Checks the classification of built-in and unknown functions.
+
 use super::*;
 
 #[test]

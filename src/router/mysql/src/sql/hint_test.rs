@@ -1,3 +1,5 @@
+//! Checks the parsing of routing hints in MaxScale's syntax and Quorate's.
+
 use super::*;
 
 fn hint(comment: &str) -> Hint<'_> {

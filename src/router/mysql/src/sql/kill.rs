@@ -1,7 +1,6 @@
 //! `KILL [HARD|SOFT] [CONNECTION|QUERY [ID]] {id | USER name}`.
 //!
-//! A `Decision` is a statement's class with the reason for it. Clients know the connection ids that the router assigns,
-//! not the servers' thread ids.
+//! Clients know the connection ids that the router assigns, not the servers' thread ids.
 
 use super::decision::{Decision, UNKNOWN};
 use super::hint::number;

@@ -1,8 +1,4 @@
 //! Classifies statements about user locks, handlers and XA transactions whose effect is evident from their text.
-//!
-//! `Scan` collects a statement's `Facts`: flags for the effects and dependencies that its text shows.
-//!
-//! A `Decision` is the statement's `Class`, by which it is routed, and the reason for that class.
 
 use super::decision::{Decision, UNKNOWN};
 use super::lex::{Dialect, Kind, Lexer};

@@ -3,8 +3,6 @@
 //! A temporary table exists in one connection only. Finding the tables that a statement reads would need a parser,
 //! whereas matching every name needs none and cannot miss a table. A column with the same name also sends the statement
 //! to the primary, which is harmless.
-//!
-//! A `Dialect` is the session settings that affect lexing, such as `ANSI_QUOTES`.
 
 use super::lex::{Dialect, Kind, Lexer};
 

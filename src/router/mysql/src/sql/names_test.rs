@@ -1,3 +1,5 @@
+//! Checks the tracking of a session's temporary tables.
+
 use super::*;
 
 fn observed(text: &str) -> TemporaryTables {

@@ -1,7 +1,4 @@
 //! Classifies `PREPARE`, `EXECUTE` and `DEALLOCATE` in the text protocol.
-//!
-//! A `Decision` is a statement's class with the reason for it. `scan.facts` is a bit set of the statement's effects,
-//! and `WriteKind::Call` is any statement whose effects are unknown, as those of `CALL` are.
 
 use super::decision::{Decision, UNKNOWN};
 use super::lex::{Kind, Lexer};

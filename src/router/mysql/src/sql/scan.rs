@@ -9,7 +9,7 @@ use super::variables;
 use super::verdict::Facts;
 use super::word::{constant, is, key};
 
-/// The result of the pass.
+/// The facts about a statement that do not depend on its verb, which is its first keyword.
 #[derive(Debug, Default)]
 pub(super) struct Scan<'a> {
     /// The statement's effects and dependencies.

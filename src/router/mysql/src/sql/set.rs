@@ -1,7 +1,4 @@
 //! Parses a `SET` statement into its assignments.
-//!
-//! `@quorate_token` is a GTID from `SHOW QUORATE TOKEN`, with which a client makes its reads see another session's
-//! write.
 
 mod journal;
 pub(crate) mod values;
@@ -51,7 +48,8 @@ pub(crate) enum Target<'a> {
     Account,
     /// `SET @quorate_causal_reads = value`.
     CausalReads,
-    /// `SET @quorate_token = value`.
+    /// `SET @quorate_token = value`: a GTID from `SHOW QUORATE TOKEN`, with which a client makes its reads see another
+    /// session's write.
     CausalPosition,
     /// Not understood.
     Unknown,

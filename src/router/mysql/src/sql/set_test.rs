@@ -1,3 +1,5 @@
+//! Checks the parsing of `SET` statements into assignments.
+
 use super::*;
 
 fn list(text: &str) -> Vec<(String, String, bool)> {

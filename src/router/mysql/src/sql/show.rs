@@ -1,9 +1,6 @@
 //! Classifies `SHOW`. Most forms read replicated data; the others describe one server or one connection.
 //!
-//! A `Decision` is a statement's class and the reason for it. `Scan` holds the statement's effects and dependencies
-//! (`facts`), and the first reason why it must run on the primary (`primary`).
-//!
-//! `SHOW QUORATE …` is answered by the router itself (`local`); its `TOKEN` is the session's causal read position.
+//! The router answers `SHOW QUORATE …` itself.
 
 use super::decision::{Decision, UNKNOWN, local};
 use super::lex::{Kind, Lexer};

@@ -1,7 +1,4 @@
 //! Classifies transaction control statements.
-//!
-//! A `Decision` is a statement's class with the reason for it. `WriteKind::Call` is any statement whose effects are
-//! unknown, as those of `CALL` are.
 
 use super::decision::{Decision, UNKNOWN};
 use super::lex::{Kind, Lexer};

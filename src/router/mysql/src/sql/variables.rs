@@ -1,6 +1,4 @@
 //! System variables: which ones a session carries to every server, and which describe one server.
-//!
-//! `Facts` are flags for a statement's effects and dependencies.
 
 use super::verdict::Facts;
 use super::word::{is, is_any};

@@ -1,6 +1,4 @@
 //! Classifies data changes and table locks.
-//!
-//! A `Decision` is a statement's class and the reason for it. `Facts` are flags for its effects and dependencies.
 
 use super::decision::{Decision, UNKNOWN};
 use super::lex::Lexer;

@@ -1,3 +1,5 @@
+//! Checks the merging, order and size limit of digest statistics.
+
 use super::*;
 
 fn sample(digest: u64, micros: u64) -> Sample {

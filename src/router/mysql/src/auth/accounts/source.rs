@@ -1,7 +1,4 @@
 //! One read of the servers' accounts.
-//!
-//! A *verifier* is the hash or public key that checks one password, cached after an agent has accepted a login. The
-//! *service account* is the router's own account at the servers.
 
 use std::sync::Arc;
 use std::time::Duration;

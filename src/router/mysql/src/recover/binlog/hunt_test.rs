@@ -1,3 +1,5 @@
+//! Checks when a marker counts as found, and which event groups are ambiguous.
+
 use proptest::prelude::*;
 
 use super::*;

@@ -3,9 +3,6 @@
 //! Inputs: the statement's text, its row events, and the table's keys and auto-increment column. Rule: only rows of the
 //! table named in the text count, weighted as the server does for that kind of statement. If the result cannot be
 //! derived with certainty, the reason is returned instead of a guess.
-//!
-//! `found_rows` means that the session has `CLIENT_FOUND_ROWS`, and so counts matched rows instead of changed ones.
-//! `Integers` holds the values of one row's integer columns.
 
 use quorate_binlog::rows::Change;
 use quorate_binlog::table_map::TableId;

@@ -1,5 +1,4 @@
-//! Checks that unprovable outcomes are reported as such, and that the resolver, which looks up interrupted writes in
-//! the binlog, waits for unfinished ones.
+//! Checks that unprovable outcomes are reported as such, and that the resolver waits for unfinished writes.
 
 use std::time::Duration;
 

@@ -1,7 +1,4 @@
 //! Gives the session a connection to the server that a request needs, and holds the request while there is none.
-//!
-//! A *backend* is one of the session's server connections, and a request's `profile` has its routing requirements.
-//! *Replay priority* makes sessions without a transaction to replay wait for the others at a new primary.
 
 use std::pin::pin;
 use std::sync::Arc;

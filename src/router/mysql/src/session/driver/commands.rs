@@ -1,9 +1,4 @@
 //! Selects the handler for a command.
-//!
-//! A request's `profile` has the statement's routing requirements and effects, and its `Placement` is where it may run.
-//! `Facts` is a bit set of its effects and dependencies other than tables. `local` builds replies in the router.
-//!
-//! `Diagnostics::Saved` is the router's copy of a statement's warnings and errors.
 
 use super::session::Session;
 use super::{kill, local};

@@ -1,10 +1,5 @@
-//! Enforces a read's consistency level. The decisions are in `session/consistency.rs`; see docs/decisions/read-consistency.md.
-//!
-//! To *attach* a server is to give the session a connection to it. `grace` is how long a read waits for a failover to
-//! finish, and a *standby* is a node that serves no reads.
-//!
-//! A statement's `profile` is its routing requirements and its effects on the session. A `sequence` is a GTID sequence
-//! number, and an `outage` is a period in which the read index cannot be queried.
+//! Enforces a read's consistency level. The decisions are in `session/consistency.rs`; see
+//! docs/decisions/read-consistency.md.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,12 +2,6 @@
 //!
 //! Each of at most `ATTEMPTS_MAX` attempts routes the request, attaches a server and runs the exchange. `decide_retry`
 //! chooses what follows, except after a lost connection, when `Session::recover` decides whether to retry.
-//!
-//! A request's `profile` has its routing requirements, and `facts` is a bit set of its effects. An *exchange* sends one
-//! command and relays its reply. A `wait` is the GTID sequence number that a replica must apply before the read runs.
-//!
-//! To *attach* a server is to give the session a connection to it. A *follow-up* is an internal query for session state
-//! that a reply left unreported. The *registry* lists all client sessions.
 
 use std::time::Duration;
 

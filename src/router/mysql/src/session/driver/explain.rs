@@ -1,7 +1,4 @@
 //! Builds the result of `EXPLAIN ROUTE`.
-//!
-//! A statement's *facts* are the effects and dependencies that its text shows. Its *profile* is its routing
-//! requirements and effects in this session.
 
 use quorate_router_core::fleet_metrics::PrimaryReadReason;
 

@@ -1,7 +1,4 @@
 //! Recovers a session from the loss of a connection. The decisions are in `session/interrupted.rs` and `recover/plan.rs`.
-//!
-//! A *sequence number* is that of a GTID. *Hidden writes* are those that a statement's text does not show, such as a
-//! stored function's behind a view. *Logged* statements are those that the router keeps for a replay.
 
 use std::sync::Arc;
 use std::time::Duration;

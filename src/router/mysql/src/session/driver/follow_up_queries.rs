@@ -1,8 +1,5 @@
 //! Runs the internal query that `session/follow_up.rs` requires, after the client has its reply. Of the diagnostics of
 //! the client's last statement, only `FOUND_ROWS()` is affected.
-//!
-//! *Tracking* is MariaDB's session state tracking, and an *unscoped* variable is one that was set without a scope. A
-//! `Constant` variable keeps its value until it is set again; a *volatile* one, such as `timestamp`, changes by itself.
 
 use super::last_insert_id::read_last_insert_id;
 use super::session::Session;

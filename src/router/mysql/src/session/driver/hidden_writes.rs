@@ -3,7 +3,7 @@
 //! A `SELECT` from a view can call a stored function that writes, and its text does not show that. A server refuses to prepare such a
 //! statement in a read-only transaction, so the new primary can decide without executing anything.
 //!
-//! A *probe* is such a `PREPARE` of one of the transaction's statements, which the router keeps in a log for replay.
+//! Each probe is such a `PREPARE` of one statement from the transaction's log.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,4 @@
 //! `KILL`, for the ids that `SHOW PROCESSLIST` lists; see `fleet/processlist.rs`.
-//!
-//! The `registry` lists this router's client sessions. A session is *attached* to a server thread while it uses that
-//! connection. `Facts` are flags for the effects that a statement's text shows.
 
 use std::sync::Arc;
 

@@ -1,7 +1,4 @@
 //! Statements that the router answers itself: its own tables, the merged process list, and saved diagnostics.
-//!
-//! The *registry* lists all client sessions. A session's *causal position* is the highest GTID sequence number that was
-//! acknowledged to it. *Diagnostics* are a statement's warnings and counters.
 
 use std::sync::Arc;
 use std::time::Duration;

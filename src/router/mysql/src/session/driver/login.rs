@@ -1,10 +1,4 @@
 //! Initialises a session's state at login, COM_CHANGE_USER and COM_RESET_CONNECTION.
-//!
-//! A *privilege version* identifies the grants with which a connection logged in: their hash, and a GTID sequence
-//! number at or before which they last changed.
-//!
-//! The *registry* is the router's list of client sessions. `causal_position` is the GTID sequence number that the
-//! session's reads must see.
 
 use std::sync::Arc;
 

@@ -1,10 +1,6 @@
 //! The prepared statement commands. The client sees the router's statement ids; each server has its own.
 //!
-//! A statement's *profile* is its routing requirements and effects, and its *placement* is the servers on which it may
-//! run. Its *server state* is an open cursor or long data.
-//!
-//! A *streamed* command is too long to buffer, and is forwarded as it arrives. `retain_closed` keeps a closed statement
-//! until its transaction ends, for a replay.
+//! A command that is too long to buffer is streamed: it is forwarded as it arrives.
 
 use bytes::Bytes;
 

@@ -1,7 +1,4 @@
 //! Chooses and attaches the server for a read, by lag, load and hints.
-//!
-//! To *attach* a server is to make a connection to it the session's primary or replica connection. The session's
-//! *causal position* is the GTID sequence number that its reads must see.
 
 use std::sync::Arc;
 use std::time::Duration;

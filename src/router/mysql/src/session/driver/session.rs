@@ -1,8 +1,4 @@
 //! A session's main loop: it waits for a command, runs it, and watches the connections in between.
-//!
-//! The *registry* lists all client sessions, for `KILL` and `SHOW QUORATE SESSIONS`; `info` is this session's entry.
-//!
-//! `state.checksum` is a reusable hasher for replies, with which a replayed transaction is compared to the original.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -46,6 +42,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// One client's session.
 pub(crate) struct Session {
     pub(super) listener: Arc<ReadWriteListener>,
+    /// This session's entry in the registry.
     pub(super) info: Registration,
     pub(super) client: Client<ClientStream<TcpStream>>,
     pub(super) identity: SessionIdentity,

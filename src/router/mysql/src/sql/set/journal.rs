@@ -1,7 +1,4 @@
 //! A part of a `SET` as an entry of the session's journal.
-//!
-//! The *dialect* is the session settings that affect lexing. `@quorate_token` is the session's causal read position:
-//! the position that its reads must see.
 
 use super::{SetAssignment, Target};
 

@@ -4,7 +4,7 @@ use super::{TRANSACTION_VARIABLES, Target, set_assignments};
 use crate::sql::lex::{Dialect, Kind, Lexer};
 use crate::sql::word::{is, is_any};
 
-/// How a variable's value behaves after it is set.
+/// How a variable's value behaves after it is set. All but `Constant` are *volatile*: they change by themselves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum VariableBehaviour {
     /// The same until it is set again, wherever it is set.

@@ -1,7 +1,5 @@
 //! Classifies a whole `SET` statement. `SET STATEMENT … FOR` contains a statement, so this module and
 //! [`crate::sql::classify`] call each other.
-//!
-//! `Facts` are flags for a statement's effects and dependencies; `Scan` collects them.
 
 use super::{Target, set_assignments};
 use crate::sql::classify::statement;

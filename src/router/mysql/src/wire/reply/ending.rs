@@ -1,8 +1,4 @@
 //! Parses the OK and ERR packets that end a result, and rewrites them for the client.
-//!
-//! An *internal* reply answers a command of the router itself, and is not forwarded.
-//!
-//! `checksum` hashes the reply, so that a replayed transaction's replies can be compared with the original ones.
 
 use super::super::capabilities::TrackingLevel;
 use super::super::ok::{EOF, EofPacket, ErrPacket, OkPacket, Status};

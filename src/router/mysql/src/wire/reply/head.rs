@@ -1,7 +1,4 @@
 //! The first packet of a result, the prepare-OK, and the first value of a result set.
-//!
-//! A reply is *internal* if it answers one of the router's own commands. Its checksum lets a replay compare it with the
-//! original reply.
 
 use super::super::ok::{EOF, ERR, INFILE, OK};
 use super::super::packet::{Fields, HEADER_BYTES, Malformed, PACKET_MAX, header};

@@ -1,6 +1,4 @@
 //! A cursor over one chunk of a reply, which builds the client's output.
-//!
-//! An *internal* reply is read by the router only, and produces no output.
 
 use super::super::forward::ClientOutput;
 use super::super::packet::{HEADER_BYTES, header, shift_sequence};
