@@ -77,7 +77,7 @@ mod tests {
 
     use super::*;
 
-    /// Who hangs after each round. A round: who is listed, and who is silent. Filers are capitals.
+    /// The hung members after each round. A round is the listed and the silent members. Filers are capitals.
     fn hung(rounds: &[(&str, &str)]) -> Vec<String> {
         let member = |name: char| Member {
             kind: if name.is_uppercase() {

@@ -100,32 +100,32 @@ mod tests {
     #[test]
     fn a_finding_is_reported_when_it_begins_spreads_and_ends() {
         let (mut ongoing, mut now) = (OpenIncidents::default(), Moment::ZERO);
-        let mut look = |found: &[(FindingCode, &str)], is_complete| {
+        let mut poll = |found: &[(FindingCode, &str)], is_complete| {
             now = now.after(Duration::from_secs(1));
             ongoing.record(&found.iter().cloned().collect(), is_complete, now)
         };
         assert_eq!(
-            look(
+            poll(
                 &[(FindingCode::ServersGone, "a"), (FindingCode::VolumesTorn, "1")],
                 true
             ),
             [began(FindingCode::ServersGone, "a")]
         );
-        assert_eq!(look(&[(FindingCode::ServersGone, "a")], true), []);
+        assert_eq!(poll(&[(FindingCode::ServersGone, "a")], true), []);
         assert_eq!(
-            look(&[(FindingCode::ServersGone, "a, b")], true),
+            poll(&[(FindingCode::ServersGone, "a, b")], true),
             [began(FindingCode::ServersGone, "a, b")]
         );
-        assert_eq!(look(&[], false), [], "an election ends nothing");
+        assert_eq!(poll(&[], false), [], "an election ends nothing");
         let duration = Duration::from_secs(4);
         assert_eq!(
-            look(&[], true),
+            poll(&[], true),
             [Change::Ended {
                 code: FindingCode::ServersGone,
                 duration
             }]
         );
-        assert_eq!(look(&[(FindingCode::ServersDisk, "9 MiB")], true).len(), 1);
-        assert_eq!(look(&[(FindingCode::ServersDisk, "8 MiB")], true), []);
+        assert_eq!(poll(&[(FindingCode::ServersDisk, "9 MiB")], true).len(), 1);
+        assert_eq!(poll(&[(FindingCode::ServersDisk, "8 MiB")], true), []);
     }
 }

@@ -7,14 +7,14 @@ use crate::scene::{Scene, address, id};
 
 fn moved(scene: &Scene) -> Vec<NodeId> {
     let mut known = NodeTable::new();
-    Scene::whole().view(1, |view| known.clone_from(&view.nodes));
+    Scene::healthy().view(1, |view| known.clone_from(&view.nodes));
     let lines = relocated(&known, &scene.observations).into_iter();
     lines.map(|line| line.id.clone()).collect()
 }
 
 /// Node `nth` answers at the address `at` too, as the process `run_id`.
 fn also_at(scene: &mut Scene, nth: usize, at: usize, run: &str) {
-    Scene::whole().view(nth, |view| {
+    Scene::healthy().view(nth, |view| {
         run.clone_into(&mut view.run_id);
         scene
             .observations
@@ -24,10 +24,10 @@ fn also_at(scene: &mut Scene, nth: usize, at: usize, run: &str) {
 
 #[test]
 fn a_second_address_counts_only_when_the_first_one_is_gone() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     also_at(&mut scene, 2, 12, "process 2");
     assert_eq!(moved(&scene), []);
-    scene.dies(2);
+    scene.kill(2);
     assert_eq!(moved(&scene), [id(2)]);
     also_at(&mut scene, 2, 22, "a copy");
     assert_eq!(moved(&scene), []);
@@ -35,7 +35,7 @@ fn a_second_address_counts_only_when_the_first_one_is_gone() {
 
 #[test]
 fn nodes_that_have_swapped_their_addresses_are_distinguished() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     also_at(&mut scene, 2, 3, "process 2");
     also_at(&mut scene, 3, 2, "process 3");
     assert_eq!(moved(&scene), [id(2), id(3)]);

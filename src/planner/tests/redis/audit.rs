@@ -56,7 +56,7 @@ fn each_unsafe_takeover_is_refused() {
             Some(Violation::AutomationDisabled),
         ),
         (|record, _| maintain(record, 4), Some(Violation::Maintenance)),
-        (|_, scene| *scene = Scene::whole(), Some(Violation::MasterAlive)),
+        (|_, scene| *scene = Scene::healthy(), Some(Violation::MasterAlive)),
         (|_, scene| scene.follows(4, 2), Some(Violation::NoCopy)),
         (
             |_, scene| scene.view(4, |it| it.replication.syncing = true),
@@ -73,8 +73,8 @@ fn each_unsafe_takeover_is_refused() {
         (|_, scene| second_replica_ahead(scene), Some(Violation::NotBest)),
     ];
     for (nth, (fault, expected)) in cases.into_iter().enumerate() {
-        let (mut record, mut scene) = (record(), Scene::whole());
-        scene.dies(1);
+        let (mut record, mut scene) = (record(), Scene::healthy());
+        scene.kill(1);
         fault(&mut record, &mut scene);
         assert_eq!(
             audit(&record, &scene.observations, &takeover(4)).err(),
@@ -85,9 +85,9 @@ fn each_unsafe_takeover_is_refused() {
 }
 
 #[test]
-fn data_is_given_up_only_by_policy_and_commit() {
-    let (mut record, mut scene) = (record(), Scene::whole());
-    scene.dies(1);
+fn data_is_discarded_only_by_policy_and_after_a_commit() {
+    let (mut record, mut scene) = (record(), Scene::healthy());
+    scene.kill(1);
     let step = Step::TakeOverLossy {
         node: id(4),
         from: id(1),
@@ -110,9 +110,9 @@ fn data_is_given_up_only_by_policy_and_commit() {
 
 #[test]
 fn a_lagging_replica_that_is_ahead_of_an_eligible_one_wins() {
-    let (mut record, mut scene) = (record(), Scene::whole());
+    let (mut record, mut scene) = (record(), Scene::healthy());
     second_replica_ahead(&mut scene);
-    scene.dies(1);
+    scene.kill(1);
     record.state.lagging = [id(5)].into();
     Offsets::default().exclude(&mut scene.observations, &record.eligibility());
     assert_eq!(assess(&record, &scene.observations).steps().next(), Some(&takeover(5)));
@@ -122,10 +122,10 @@ fn a_lagging_replica_that_is_ahead_of_an_eligible_one_wins() {
 #[test]
 fn an_observer_that_was_frozen_does_not_overrule_the_record() {
     for (second, code) in [(1, "master.dead"), (10, "shard.lost")] {
-        let (mut record, mut scene, mut offsets) = (record(), Scene::whole(), Offsets::default());
+        let (mut record, mut scene, mut offsets) = (record(), Scene::healthy(), Offsets::default());
         record.state.lagging = [id(4)].into();
         offsets.compare(&mut scene.observations, Moment::ZERO);
-        scene.dies(1);
+        scene.kill(1);
         offsets.compare(&mut scene.observations, Moment::from_micros(second * 1_000_000));
         offsets.exclude(&mut scene.observations, &record.eligibility());
         assert_eq!(assess(&record, &scene.observations).findings[0].code.as_str(), code);
@@ -134,9 +134,9 @@ fn an_observer_that_was_frozen_does_not_overrule_the_record() {
 
 #[test]
 fn a_node_in_maintenance_is_not_forgotten_while_it_is_away() {
-    let (mut record, mut scene) = (record(), Scene::whole());
+    let (mut record, mut scene) = (record(), Scene::healthy());
     record.spec.nodes = 5;
-    scene.dies(4);
+    scene.kill(4);
     let forget = assess(&record, &scene.observations).steps().next().cloned().unwrap();
     maintain(&mut record, 4);
     assert_eq!(assess(&record, &scene.observations).steps().next(), None);
@@ -148,7 +148,7 @@ fn a_node_in_maintenance_is_not_forgotten_while_it_is_away() {
 
 #[test]
 fn a_switchover_needs_a_synchronized_replica_of_that_master() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     assert_eq!(switchover_target(&scene.observations, &id(1), None), Ok(id(4)));
     assert!(switchover_target(&scene.observations, &id(1), Some(&id(5))).is_err());
     assert!(switchover_target(&scene.observations, &id(4), None).is_err());

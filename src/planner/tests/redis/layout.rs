@@ -1,4 +1,4 @@
-//! Slots change hands, and servers come and go.
+//! Rebalancing, resharding, and the addition and removal of nodes.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use quorate_planner::redis::{
 
 use super::scene::{Scene, address, id};
 
-/// The sizes after the moves, of the masters 1 to 4.
+/// The slot counts of masters 1 to 4 after the migrations.
 fn after(scene: &Scene, migrations: &[SlotMigration]) -> Vec<usize> {
     let mut owned: BTreeMap<NodeId, SlotSet> = BTreeMap::new();
     for shard in quorate_planner::redis::examine(&scene.observations).shards {
@@ -30,7 +30,7 @@ fn after(scene: &Scene, migrations: &[SlotMigration]) -> Vec<usize> {
 
 /// A cluster in which node 4 is a master without slots.
 fn with_an_empty_master() -> Scene {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     scene.others_report(4, |line| line.role = Role::Master);
     scene.view(4, |view| {
         view.nodes.get_mut(&id(4)).unwrap().role = Role::Master;
@@ -42,7 +42,7 @@ fn with_an_empty_master() -> Scene {
 #[test]
 fn a_balanced_cluster_stays_as_it_is() {
     assert_eq!(
-        rebalance(&Scene::whole().observations, &BTreeMap::new()),
+        rebalance(&Scene::healthy().observations, &BTreeMap::new()),
         Ok(Vec::new())
     );
 }
@@ -67,7 +67,7 @@ fn a_weight_of_two_means_twice_the_slots() {
         sizes[0].abs_diff(6554) <= 1 && sizes[1..].iter().all(|size| size.abs_diff(3277) <= 1),
         "{sizes:?}"
     );
-    let refused = rebalance(&Scene::whole().observations, &[(id(1), 0)].into())
+    let refused = rebalance(&Scene::healthy().observations, &[(id(1), 0)].into())
         .unwrap_err()
         .to_string();
     assert!(refused.contains("too few to elect"), "{refused}");
@@ -78,7 +78,7 @@ fn a_master_gives_all_its_slots_to_the_others() {
     let mut scene = with_an_empty_master();
     let migrations = vacate(&scene.observations, &id(1)).unwrap();
     assert_eq!(after(&scene, &migrations), [0, 5462, 5461, 5461]);
-    scene = Scene::whole();
+    scene = Scene::healthy();
     assert!(
         vacate(&scene.observations, &id(1)).is_err(),
         "two masters would be left"
@@ -91,7 +91,7 @@ fn a_master_gives_all_its_slots_to_the_others() {
 }
 
 #[test]
-fn so_many_slots_or_these_go_where_they_are_wanted() {
+fn a_reshard_takes_a_slot_count_or_a_list_of_slots() {
     let scene = with_an_empty_master();
     let migrations = reshard(&scene.observations, &id(4), &SlotSelection::Number(300, Vec::new())).unwrap();
     let sizes = after(&scene, &migrations);
@@ -112,7 +112,7 @@ fn so_many_slots_or_these_go_where_they_are_wanted() {
 
 #[test]
 fn the_successor_of_the_receiver_gets_the_remaining_slots() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     let before = scene.observations.clone();
     let begun = reshard(&before, &id(1), &SlotSelection::Number(10, vec![id(2)])).unwrap();
     assert_eq!(resume_reshard(&before, Some(0), &begun).unwrap(), begun);
@@ -132,7 +132,7 @@ fn the_successor_of_the_receiver_gets_the_remaining_slots() {
 fn the_master_that_an_empty_receiver_follows_now_gets_nothing() {
     let before = with_an_empty_master().observations;
     let begun = reshard(&before, &id(4), &SlotSelection::Number(10, vec![id(2)])).unwrap();
-    let refusal = resume_reshard(&Scene::whole().observations, None, &begun)
+    let refusal = resume_reshard(&Scene::healthy().observations, None, &begun)
         .unwrap_err()
         .to_string();
     assert!(refusal.contains("is not a master"), "{refusal}");
@@ -140,8 +140,8 @@ fn the_master_that_an_empty_receiver_follows_now_gets_nothing() {
 
 #[test]
 fn nothing_moves_while_a_master_is_dead() {
-    let mut scene = Scene::whole();
-    scene.dies(1);
+    let mut scene = Scene::healthy();
+    scene.kill(1);
     let refused = rebalance(&scene.observations, &BTreeMap::new())
         .unwrap_err()
         .to_string();
@@ -149,8 +149,8 @@ fn nothing_moves_while_a_master_is_dead() {
 }
 
 #[test]
-fn nodes_are_found_by_address_and_by_the_beginning_of_their_name() {
-    let scene = Scene::whole();
+fn nodes_are_found_by_address_and_by_id_prefix() {
+    let scene = Scene::healthy();
     assert_eq!(find_node(&scene.observations, &address(2)), Ok(id(2)));
     assert_eq!(find_node(&scene.observations, "00000003"), Ok(id(3)));
     for name in ["0000", "", "10.9.9.9:1"] {
@@ -160,7 +160,7 @@ fn nodes_are_found_by_address_and_by_the_beginning_of_their_name() {
 
 #[test]
 fn an_empty_server_joins_and_replicates_the_master_that_needs_it_most() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     let mut view = match &scene.observations[&address(5)] {
         Observation::Reachable(view) => view.clone(),
         observation => panic!("{observation}"),
@@ -198,7 +198,7 @@ fn an_empty_server_joins_and_replicates_the_master_that_needs_it_most() {
 
 #[test]
 fn a_removed_node_is_forgotten_by_all_and_orphans_no_replica() {
-    let scene = Scene::whole();
+    let scene = Scene::healthy();
     assert!(plan_removal(&scene.observations, &id(1)).is_err(), "it has slots");
     let steps = plan_removal(&scene.observations, &id(4)).unwrap();
     assert!(matches!(steps[0], Step::Reset { .. }));
@@ -216,8 +216,8 @@ fn a_removed_node_is_forgotten_by_all_and_orphans_no_replica() {
 
 #[test]
 fn the_replica_of_a_silent_master_is_not_emptied() {
-    let mut scene = Scene::whole();
-    scene.dies(1);
+    let mut scene = Scene::healthy();
+    scene.kill(1);
     assert!(
         plan_removal(&scene.observations, &id(4))
             .unwrap_err()
@@ -232,11 +232,11 @@ fn the_replica_of_a_silent_master_is_not_emptied() {
 #[test]
 fn a_replica_is_on_another_machine_than_its_master() {
     let machine = |nth: usize| Some(format!("machine{}", nth % 3));
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     for nth in 1..=6 {
         scene.each(|view| view.nodes.get_mut(&id(nth)).unwrap().host = machine(nth));
     }
-    // In the scene node 4 follows node 1, which is on the same machine, and so on.
+    // Node 4 replicates node 1, which is on the same machine, and so on.
     let found = quorate_planner::redis::examine(&scene.observations);
     let codes: Vec<&str> = found.findings.iter().map(|finding| finding.code.as_str()).collect();
     assert_eq!(codes, ["shard.one_host"; 3]);
@@ -246,7 +246,7 @@ fn a_replica_is_on_another_machine_than_its_master() {
         ["00000004 follows 00000002", "00000005 follows 00000001"],
         "one swap at a time"
     );
-    // As after `create`: three masters with slots, three without, who are to follow.
+    // As after `create`: three masters with slots, and three empty ones that are to become replicas.
     scene.each(|view| {
         for nth in 4..=6 {
             view.nodes.get_mut(&id(nth)).unwrap().role = Role::Master;
@@ -267,7 +267,7 @@ fn a_replica_is_on_another_machine_than_its_master() {
     }
 }
 
-/// That was the advice for a full disk, and it ended the shard's only server.
+/// A migration writes to disk, and could make the shard's only server exit.
 #[test]
 fn no_slot_moves_while_a_disk_takes_no_writes() {
     let mut scene = with_an_empty_master();

@@ -1,4 +1,4 @@
-//! Redis Cluster in words: what was seen, and what follows. The scenes are real answers of three masters and three replicas.
+//! Tests of the Redis planner: the findings and repairs that follow from a poll of three masters and three replicas.
 
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on stops")]
 
@@ -8,7 +8,7 @@ mod audit;
 mod layout;
 mod loss;
 mod map;
-mod moves;
+mod migrations;
 mod recovery;
 mod scene;
 mod starts;
@@ -22,7 +22,7 @@ use quorate_planner::redis::Grace;
 
 use scene::{Scene, id};
 
-/// The codes of everything that is found.
+/// The codes of all findings.
 fn codes(scene: &Scene) -> Vec<String> {
     let found = quorate_planner::redis::examine(&scene.observations);
     found
@@ -39,7 +39,7 @@ fn steps(scene: &Scene) -> Vec<String> {
 
 #[test]
 fn a_healthy_cluster_has_no_finding() {
-    let scene = Scene::whole();
+    let scene = Scene::healthy();
     let found = quorate_planner::redis::examine(&scene.observations);
     assert_eq!(found.findings, []);
     assert_eq!((found.served_slots, found.shards.len()), (16_384, 3));
@@ -48,16 +48,16 @@ fn a_healthy_cluster_has_no_finding() {
 
 #[test]
 fn the_replica_of_a_dead_master_takes_over() {
-    let mut scene = Scene::whole();
-    scene.dies(1);
+    let mut scene = Scene::healthy();
+    scene.kill(1);
     assert_eq!(codes(&scene), ["master.dead"]);
     assert_eq!(steps(&scene), [format!("{} takes over from {}", id(4), id(1))]);
 }
 
 /// After a restart of all nodes it waits for up to five seconds, and its clients are refused until then.
 #[test]
-fn a_master_that_takes_the_cluster_for_down_serves_nothing() {
-    let mut scene = Scene::whole();
+fn a_master_that_reports_the_cluster_down_serves_nothing() {
+    let mut scene = Scene::healthy();
     scene.view(1, |view| view.cluster_ok = false);
     assert_eq!(codes(&scene), ["master.hesitates"]);
     assert!(steps(&scene).is_empty());
@@ -65,19 +65,19 @@ fn a_master_that_takes_the_cluster_for_down_serves_nothing() {
     assert_eq!(found.served_slots, 16_384 - 5461);
 }
 
-/// Redis has no majority that could agree on anything then, and never heals it.
+/// Without a majority of masters, Redis cannot elect a replica and never recovers by itself.
 #[test]
 fn two_of_three_masters_are_replaced_at_once() {
-    let mut scene = Scene::whole();
-    scene.dies(1);
-    scene.dies(2);
+    let mut scene = Scene::healthy();
+    scene.kill(1);
+    scene.kill(2);
     assert_eq!(codes(&scene), ["master.dead", "master.dead"]);
     assert_eq!(steps(&scene).len(), 2);
 }
 
 #[test]
 fn a_supervisor_that_sees_less_than_half_does_nothing() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     for nth in [1, 2, 3, 4] {
         scene
             .observations
@@ -87,10 +87,11 @@ fn a_supervisor_that_sees_less_than_half_does_nothing() {
     assert!(steps(&scene).is_empty());
 }
 
-/// Replicas of a Valkey take over the flags of their master, and keep them when that is replaced. Only a master may clear them.
+/// Valkey replicas inherit their master's migration flags, and keep them after it is replaced. Only a master can clear
+/// them.
 #[test]
 fn a_replica_that_still_expects_a_slot_is_cleared_by_its_master() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     scene.view(4, |view| {
         let own = view.nodes.get_mut(&id(4)).unwrap();
         own.importing.insert(16_000, id(2));
@@ -104,21 +105,21 @@ fn a_replica_that_still_expects_a_slot_is_cleared_by_its_master() {
     assert_eq!(found.steps().collect::<Vec<_>>(), [&cleared]);
 }
 
-/// A firewall between us and the master is no reason to depose it.
+/// A firewall between the observer and the master is no reason to replace it.
 #[test]
 fn a_master_that_others_reach_is_left_alone() {
     for observation in [Observation::ConnectionRefused, Observation::Unresponsive] {
-        let mut scene = Scene::whole();
+        let mut scene = Scene::healthy();
         scene.observations.insert(scene::address(1), observation);
         assert_eq!(codes(&scene), ["master.quiet"]);
         assert!(steps(&scene).is_empty());
     }
 }
 
-/// Connections to a machine without power stand for a while, and Redis itself waits for its node timeout.
+/// Connections to a machine without power stay open for a while, and Redis itself waits for its node timeout.
 #[test]
 fn a_master_whose_machine_is_gone_is_replaced_once_no_node_has_contact() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     let why = "no connection within 500ms".to_owned();
     scene
         .observations
@@ -133,21 +134,21 @@ fn a_master_whose_machine_is_gone_is_replaced_once_no_node_has_contact() {
 /// `redis-cli --cluster del-node` leaves it running.
 #[test]
 fn a_removed_node_does_not_block_repairs() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     scene.others_forget(6);
     scene.view(6, |view| {
         view.nodes.retain(|other, _| *other == id(6));
         view.nodes.get_mut(&id(6)).unwrap().role = Role::Master;
         (view.keys, view.replication.source, view.replication.link_up) = (0, None, false);
     });
-    scene.dies(1);
+    scene.kill(1);
     assert!(codes(&scene).contains(&"master.dead".to_owned()), "{:?}", codes(&scene));
 }
 
 #[test]
 fn a_script_that_runs_is_proof_of_life() {
-    let mut scene = Scene::whole();
-    scene.dies(1);
+    let mut scene = Scene::healthy();
+    scene.kill(1);
     let why = "BUSY Redis is busy running a script".to_owned();
     scene.observations.insert(scene::address(1), Observation::Busy { why });
     assert_eq!(codes(&scene), ["master.quiet"]);
@@ -156,7 +157,7 @@ fn a_script_that_runs_is_proof_of_life() {
 #[test]
 fn a_replica_without_the_data_never_takes_over() {
     type Change = fn(&mut quorate_model::redis::View);
-    let unfit: [(Change, &str); 4] = [
+    let ineligible: [(Change, &str); 4] = [
         (|view| view.replication.syncing = true, "initial full sync"),
         (|view| (view.replication.offset, view.keys) = (0, 0), "never in sync"),
         (|view| view.replication.down_ms = Some(60_000), "lacks the last"),
@@ -165,9 +166,9 @@ fn a_replica_without_the_data_never_takes_over() {
             "serves any slots",
         ),
     ];
-    for (change, why) in unfit {
-        let mut scene = Scene::whole();
-        scene.dies(1);
+    for (change, why) in ineligible {
+        let mut scene = Scene::healthy();
+        scene.kill(1);
         scene.view(4, change);
         let found = quorate_planner::redis::examine(&scene.observations);
         assert!(
@@ -181,45 +182,45 @@ fn a_replica_without_the_data_never_takes_over() {
     }
 }
 
-/// The second crash within seconds: the new history of the master that was started again has no writes yet.
+/// A second crash within seconds: the restarted master has no writes under its new replication ID yet.
 #[test]
-fn a_replica_with_all_data_takes_over_at_the_beginning_of_a_history() {
-    let mut scene = Scene::whole();
-    scene.dies(1);
+fn a_replica_with_all_data_takes_over_under_a_new_replication_id() {
+    let mut scene = Scene::healthy();
+    scene.kill(1);
     scene.view(4, |view| view.replication.offset = 0);
     assert_eq!(steps(&scene), [format!("{} takes over from {}", id(4), id(1))]);
 }
 
 #[test]
-fn of_two_replicas_the_one_with_more_takes_over() {
-    let mut scene = Scene::whole();
+fn the_replica_with_the_higher_offset_takes_over() {
+    let mut scene = Scene::healthy();
     scene.follows(5, 1);
-    scene.dies(1);
+    scene.kill(1);
     scene.view(4, |view| view.replication.offset = 900);
     assert!(steps(&scene).contains(&format!("{} takes over from {}", id(5), id(1))));
     scene.view(4, |view| "other".clone_into(&mut view.replication.replication_id));
     assert!(
         !steps(&scene).iter().any(|step| step.contains("takes over")),
-        "offsets of two histories"
+        "offsets of different replication IDs"
     );
 }
 
 #[test]
 fn a_master_that_is_back_is_introduced_again() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     scene.others_report(1, |line| line.failing = FailureFlag::Confirmed);
     assert_eq!(codes(&scene), ["master.back"]);
     let steps = steps(&scene);
     assert_eq!(steps.len(), 8, "all but its replica forget it, and then meet it");
     assert!(steps[3].contains("forgets") && steps[4].contains("meets"));
     scene.each(|view| view.valkey = true);
-    assert!(self::steps(&scene).is_empty(), "a Valkey hands the forgetting on");
+    assert!(self::steps(&scene).is_empty(), "Valkey propagates CLUSTER FORGET");
 }
 
 #[test]
 fn nodes_that_came_back_at_other_addresses_all_meet() {
-    let mut scene = Scene::whole();
-    scene.moves();
+    let mut scene = Scene::healthy();
+    scene.restart_at_other_addresses();
     let steps = steps(&scene);
     assert!(codes(&scene).contains(&"node.unknown".to_owned()));
     assert_eq!(steps.iter().filter(|step| step.contains("meets")).count(), 30);
@@ -227,7 +228,7 @@ fn nodes_that_came_back_at_other_addresses_all_meet() {
 
 #[test]
 fn a_node_that_most_forgot_meets_them_again() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     scene.others_forget(4);
     assert_eq!(codes(&scene), ["node.unknown"]);
     assert_eq!(steps(&scene).len(), 5);
@@ -236,8 +237,8 @@ fn a_node_that_most_forgot_meets_them_again() {
 /// Two clusters that meet become one, and half of the data is deleted.
 #[test]
 fn nodes_of_two_clusters_never_meet() {
-    let (mut scene, mut other) = (Scene::whole(), Scene::whole());
-    other.is_another();
+    let (mut scene, mut other) = (Scene::healthy(), Scene::healthy());
+    other.become_other_cluster();
     let both = scene.observations.clone().into_iter().chain(other.observations);
     scene.observations = both.collect();
     assert_eq!(codes(&scene), ["cluster.two"]);
@@ -247,7 +248,7 @@ fn nodes_of_two_clusters_never_meet() {
 /// A backup is started for inspection while the original node is running.
 #[test]
 fn a_copy_of_a_node_stops_everything() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     let copy = scene.observations[&scene::address(1)].clone();
     scene.observations.insert("10.9.9.9:6379".to_owned(), copy);
     assert_eq!(codes(&scene), ["node.twice"]);
@@ -256,7 +257,7 @@ fn a_copy_of_a_node_stops_everything() {
 
 #[test]
 fn a_replica_that_copies_from_an_old_address_is_repointed() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     scene.view(4, |view| {
         view.replication.link_up = false;
         view.replication.source = Some("10.0.0.9:6379".to_owned());
@@ -265,23 +266,23 @@ fn a_replica_that_copies_from_an_old_address_is_repointed() {
     assert_eq!(steps(&scene), [format!("{} follows {}", id(4), id(1))]);
 }
 
-/// It came back at its own address with an empty folder: to Redis all is well, and the slots lead nowhere.
+/// It restarted at its own address with an empty directory. Redis reports no failure, but no node serves the slots.
 #[test]
-fn a_name_without_a_node_is_replaced_and_then_forgotten() {
-    let mut scene = Scene::whole();
-    scene.loses_its_name(1);
+fn an_obsolete_node_id_is_replaced_and_then_forgotten() {
+    let mut scene = Scene::healthy();
+    scene.restart_with_new_id(1);
     assert_eq!(steps(&scene)[0], format!("{} takes over from {}", id(4), id(1)));
-    scene.dies(1);
-    let mut scene = Scene::whole();
-    scene.loses_its_name(4);
+    scene.kill(1);
+    let mut scene = Scene::healthy();
+    scene.restart_with_new_id(4);
     assert!(codes(&scene).contains(&"node.ghost".to_owned()), "{:?}", codes(&scene));
     assert!(steps(&scene).iter().any(|step| step.contains("forgets")));
     assert!(steps(&scene).contains(&format!("{} follows {}", id(9), id(1))));
 }
 
 #[test]
-fn slots_that_their_owner_gave_up_alone_are_claimed_back() {
-    let mut scene = Scene::whole();
+fn slots_that_only_their_owner_dropped_are_claimed_again() {
+    let mut scene = Scene::healthy();
     scene.view(1, |view| {
         view.nodes.get_mut(&id(1)).unwrap().slots = "0-99 200-5460".parse().unwrap();
     });
@@ -290,8 +291,8 @@ fn slots_that_their_owner_gave_up_alone_are_claimed_back() {
 }
 
 #[test]
-fn a_move_that_was_abandoned_goes_on_or_back() {
-    let mut scene = Scene::whole();
+fn an_abandoned_migration_is_finished_or_reverted() {
+    let mut scene = Scene::healthy();
     let open = |scene: &mut Scene, node, other, leaves: bool| {
         scene.view(node, |view| {
             let own = view.nodes.get_mut(&id(node)).unwrap();
@@ -316,7 +317,7 @@ fn a_move_that_was_abandoned_goes_on_or_back() {
 
 #[test]
 fn an_empty_master_becomes_the_replica_that_is_missing() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     scene.view(4, |view| {
         let own = view.nodes.get_mut(&id(4)).unwrap();
         own.role = Role::Master;
@@ -348,13 +349,13 @@ fn due_with(grace: Grace, scene: &Scene, millis: u64) -> Vec<String> {
 
 #[test]
 fn an_outage_is_repaired_at_the_second_poll_and_an_open_slot_after_30_seconds() {
-    let mut scene = Scene::whole();
-    scene.dies(1);
+    let mut scene = Scene::healthy();
+    scene.kill(1);
     assert_eq!(due_after(&scene, 0), Vec::<String>::new());
     assert_eq!(due_after(&scene, 500), ["master.dead"]);
 
     // A slot is being migrated.
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     scene.view(1, |view| {
         view.nodes.get_mut(&id(1)).unwrap().migrating.insert(5, id(2));
     });
@@ -373,7 +374,7 @@ fn an_outage_is_repaired_at_the_second_poll_and_an_open_slot_after_30_seconds() 
 /// A tool that removes a node resets it right after the others have forgotten it.
 #[test]
 fn a_node_that_was_forgotten_is_not_brought_back_at_once() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     scene.others_forget(6);
     assert_eq!(codes(&scene)[0], "node.unknown");
     assert_eq!(due_after(&scene, 900), Vec::<String>::new());
@@ -382,12 +383,12 @@ fn a_node_that_was_forgotten_is_not_brought_back_at_once() {
 
 #[test]
 fn a_finding_that_flaps_between_polls_is_never_due() {
-    let mut scene = Scene::whole();
-    scene.dies(1);
+    let mut scene = Scene::healthy();
+    scene.kill(1);
     let found = quorate_planner::redis::examine(&scene.observations);
     let (begin, mut due) = (Moment::from_micros(1), PendingRepairs::default());
     due.update(&found, begin);
-    due.update(&quorate_planner::redis::examine(&Scene::whole().observations), begin);
+    due.update(&quorate_planner::redis::examine(&Scene::healthy().observations), begin);
     due.update(&found, begin.after(std::time::Duration::from_secs(5)));
     let now = begin.after(std::time::Duration::from_secs(5));
     assert_eq!(
@@ -398,32 +399,32 @@ fn a_finding_that_flaps_between_polls_is_never_due() {
 
 #[test]
 fn a_problem_seen_by_only_one_supervisor_is_not_repaired() {
-    let mut scene = Scene::whole();
-    scene.dies(1);
+    let mut scene = Scene::healthy();
+    scene.kill(1);
     let found = quorate_planner::redis::examine(&scene.observations);
     let finding = &found.findings[0];
-    let opinion = |steps: Vec<Step>| RepairVote {
+    let vote = |steps: Vec<Step>| RepairVote {
         voter: "s2".into(),
         cluster: "cache".to_owned(),
         steps,
     };
-    let same = opinion(found.steps().cloned().collect());
+    let same = vote(found.steps().cloned().collect());
     assert!(!quorate_planner::redis::has_enough_votes(finding, &[], 1));
     assert!(!quorate_planner::redis::has_enough_votes(
         finding,
-        &[opinion(Vec::new())],
+        &[vote(Vec::new())],
         1
     ));
     assert!(quorate_planner::redis::has_enough_votes(
         finding,
-        &[opinion(Vec::new()), same],
+        &[vote(Vec::new()), same],
         1
     ));
 }
 
-/// As a server is after its first start.
+/// A server's state after its first start.
 fn fresh(nodes: usize) -> Scene {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     for nth in 1..=nodes {
         scene.view(nth, |view| {
             view.nodes.retain(|node, _| *node == id(nth));
@@ -450,9 +451,9 @@ fn empty_nodes_become_a_cluster_with_every_slot_once() {
     assert_eq!(meetings.count(), 5);
 }
 
-/// It was refused, and only `CLUSTER RESET` helped.
+/// It must not need a `CLUSTER RESET` first.
 #[test]
-fn a_creation_that_was_interrupted_goes_on() {
+fn an_interrupted_creation_is_resumed() {
     let addresses: Vec<String> = (1..=6).map(scene::address).collect();
     let create = |slots: &str| {
         let mut scene = fresh(6);
@@ -470,7 +471,7 @@ fn a_creation_that_was_interrupted_goes_on() {
 }
 
 #[test]
-fn a_node_with_a_past_is_not_taken_for_a_new_cluster() {
+fn a_used_node_is_refused_for_a_new_cluster() {
     let addresses: Vec<String> = (1..=6).map(scene::address).collect();
     let create = |scene: &Scene, masters| quorate_planner::redis::create(&addresses, &scene.observations, masters);
     let mut scene = fresh(6);
@@ -502,8 +503,8 @@ fn a_node_with_a_past_is_not_taken_for_a_new_cluster() {
 
 /// Regression test: `check` must not report a running migration as abandoned, nor `fix` take it over.
 #[test]
-fn a_move_that_goes_on_is_left_alone() {
-    let mut scene = Scene::whole();
+fn a_running_migration_is_left_alone() {
+    let mut scene = Scene::healthy();
     scene.view(1, |view| {
         let own = view.nodes.get_mut(&id(1)).unwrap();
         own.migrating.insert(7, id(2));
@@ -518,11 +519,11 @@ fn a_move_that_goes_on_is_left_alone() {
     assert!(refused.contains("wait until it finishes"), "{refused}");
 }
 
-/// It kept its data and lost its `nodes.conf`: it takes itself for a cluster of its own.
+/// It kept its data and lost its `nodes.conf`, so it forms a cluster of its own.
 #[test]
 fn a_node_that_forgot_the_cluster_does_not_block_repairs() {
-    let mut scene = Scene::whole();
-    scene.loses_its_disk(6);
+    let mut scene = Scene::healthy();
+    scene.restart_empty(6);
     scene.view(9, |view| {
         view.keys = 100;
         view.nodes.get_mut(&id(9)).unwrap().slots = "10923-16383".parse().unwrap();
@@ -531,26 +532,26 @@ fn a_node_that_forgot_the_cluster_does_not_block_repairs() {
     assert!(found.contains(&"node.stray".to_owned()), "{found:?}");
     assert!(!found.contains(&"cluster.two".to_owned()), "{found:?}");
     assert!(!steps(&scene).iter().any(|step| step.contains(id(9).as_str())));
-    scene.dies(1);
+    scene.kill(1);
     assert_eq!(codes(&scene)[0], "master.dead");
 }
 
 #[test]
 fn a_server_whose_disk_was_replaced_joins_again() {
-    let mut scene = Scene::whole();
-    scene.loses_its_disk(4);
+    let mut scene = Scene::healthy();
+    scene.restart_empty(4);
     let meets = format!("{} meets {} at {}", id(1), id(9), scene::address(4));
     assert!(steps(&scene).contains(&meets), "{:?}", steps(&scene));
     assert_eq!(due_after(&scene, 1000), Vec::<String>::new());
     assert!(due_after(&scene, 5000).contains(&"node.replaced".to_owned()));
     // Once it is a member, it replicates the master without a replica, and its old ID is forgotten.
-    let mut scene = Scene::whole();
-    scene.loses_its_name(4);
+    let mut scene = Scene::healthy();
+    scene.restart_with_new_id(4);
     let follows = format!("{} follows {}", id(9), id(1));
     assert!(steps(&scene).contains(&follows), "{:?}", steps(&scene));
     // An operator removed a node on purpose, so no stale ID remains.
-    let mut scene = Scene::whole();
-    scene.loses_its_disk(4);
+    let mut scene = Scene::healthy();
+    scene.restart_empty(4);
     scene.others_forget(4);
     assert_eq!(codes(&scene), ["master.alone"]);
 }
@@ -558,7 +559,7 @@ fn a_server_whose_disk_was_replaced_joins_again() {
 /// A former master follows the node that took its last slot, which may not be the master that lacks a replica.
 #[test]
 fn a_master_without_a_replica_gets_one_of_another_that_has_two() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     scene.follows(4, 2);
     assert_eq!(codes(&scene), ["master.alone"]);
     assert_eq!(steps(&scene), [format!("{} follows {}", id(4), id(1))]);
@@ -570,11 +571,12 @@ fn a_master_without_a_replica_gets_one_of_another_that_has_two() {
     assert_eq!(due_after(&scene, 2_000), ["master.alone"]);
 }
 
-/// A pod whose machine was replaced has another address as well. Its former self stayed in the list, and the new one outside.
+/// A pod whose machine was replaced also has a new address. The old node ID must be forgotten, and the new one must
+/// join.
 #[test]
-fn a_server_that_comes_back_elsewhere_without_its_disk_takes_the_place_of_the_old_one() {
-    let mut scene = Scene::whole();
-    scene.loses_its_disk(4);
+fn an_empty_server_at_a_new_address_replaces_the_lost_node() {
+    let mut scene = Scene::healthy();
+    scene.restart_empty(4);
     let elsewhere = "10.0.0.44:6379".to_owned();
     let new = scene
         .observations
@@ -588,8 +590,8 @@ fn a_server_that_comes_back_elsewhere_without_its_disk_takes_the_place_of_the_ol
     assert!(steps(&scene).contains(&meets), "{:?}", steps(&scene));
 
     // It has joined, so the declared number of servers is reachable.
-    let mut scene = Scene::whole();
-    scene.loses_its_name(4);
+    let mut scene = Scene::healthy();
+    scene.restart_with_new_id(4);
     scene.others_report(4, |line| line.address = Some("10.0.0.44:6379".to_owned()));
     scene.others_report(9, |line| line.role = Role::Replica { of: id(1) });
     let steps = |declared| {
@@ -603,7 +605,7 @@ fn a_server_that_comes_back_elsewhere_without_its_disk_takes_the_place_of_the_ol
 
 #[test]
 fn unowned_slots_go_to_the_node_that_has_their_keys() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     let lost: SlotSet = "100-199".parse().unwrap();
     scene.each(|view| {
         view.nodes.get_mut(&id(1)).unwrap().slots = "0-99 200-5460".parse().unwrap();
@@ -620,14 +622,14 @@ fn unowned_slots_go_to_the_node_that_has_their_keys() {
     scene.view(1, |view| view.stranded_slots = lost.clone());
     assert!(steps(&scene).is_empty());
     scene.view(1, |view| view.stranded_slots = SlotSet::default());
-    scene.dies(6);
+    scene.kill(6);
     assert!(steps(&scene).is_empty());
 }
 
 #[test]
 fn a_full_master_is_found_and_gets_no_more_slots() {
     use quorate_planner::redis::{SlotSelection, reshard};
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     scene.view(1, |view| view.write_refusal = Some("it is full".to_owned()));
     assert_eq!(codes(&scene), ["master.refuses"]);
     let few = |from| SlotSelection::Number(10, vec![id(from)]);
@@ -639,14 +641,14 @@ fn a_full_master_is_found_and_gets_no_more_slots() {
 /// Regression test: otherwise the new master reports migrated keys as missing, and the target refuses the slot.
 #[test]
 fn a_successor_during_a_slot_migration_learns_of_it() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     scene.view(2, |view| {
         let own = view.nodes.get_mut(&view.id).unwrap();
         own.importing.insert(7, id(1));
     });
     assert!(
         !codes(&scene).contains(&"slot.torn".to_owned()),
-        "the move has just begun"
+        "the migration has just begun"
     );
     scene.follows(1, 4);
     scene.each(|view| {
@@ -668,13 +670,13 @@ fn a_successor_during_a_slot_migration_learns_of_it() {
     assert_eq!(
         winner(&scene),
         Some(ConflictWinner::Target),
-        "keys that had left may have begun anew"
+        "migrated keys may have been created again"
     );
     assert_eq!(
         quorate_planner::redis::examine(&scene.observations).served_slots,
         16_383
     );
-    // As a supervisor has it take over.
+    // The state after a takeover by a supervisor.
     scene.view(4, |view| {
         let own = view.nodes.get_mut(&view.id).unwrap();
         own.migrating.insert(7, id(2));
@@ -682,6 +684,6 @@ fn a_successor_during_a_slot_migration_learns_of_it() {
     assert_eq!(winner(&scene), Some(ConflictWinner::Source));
     assert!(
         steps(&scene).contains(&learns),
-        "the other one still takes the old master for the owner"
+        "the other node still lists the old master as the owner"
     );
 }

@@ -1,4 +1,4 @@
-//! What goes into the committed map.
+//! The members of the committed map.
 
 use quorate_model::redis::{Map, Replication, Role, SlotSet, Step, masters};
 use quorate_planner::redis::{await_creation, examine, is_at_address};
@@ -7,31 +7,31 @@ use crate::scene::{Scene, address, id};
 
 #[test]
 fn nodes_that_die_stay_in_the_map_as_they_were() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     let whole = examine(&scene.observations).members.unwrap();
     assert_eq!((whole.len(), masters(&whole).len()), (6, 3));
-    scene.dies(1);
-    scene.dies(5);
+    scene.kill(1);
+    scene.kill(5);
     assert_eq!(examine(&scene.observations).members, Some(whole));
 }
 
 #[test]
 fn half_a_view_makes_no_map() {
-    let mut scene = Scene::whole();
-    (1..=4).for_each(|nth| scene.dies(nth));
+    let mut scene = Scene::healthy();
+    (1..=4).for_each(|nth| scene.kill(nth));
     assert_eq!(examine(&scene.observations).members, None);
 }
 
 #[test]
 fn servers_that_all_came_back_empty_make_no_map() {
-    let mut scene = Scene::whole();
-    (1..=6).for_each(|nth| scene.loses_its_disk(nth));
+    let mut scene = Scene::healthy();
+    (1..=6).for_each(|nth| scene.restart_empty(nth));
     assert_eq!(examine(&scene.observations).members, None);
 }
 
 #[test]
 fn a_cluster_that_was_never_formed_gets_no_slots_from_a_repair() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     let formed = Map {
         members: examine(&scene.observations).members.unwrap(),
         ..Map::default()
@@ -55,7 +55,7 @@ fn a_cluster_that_was_never_formed_gets_no_slots_from_a_repair() {
 
 #[test]
 fn a_cluster_whose_first_master_has_its_share_is_left_to_its_creation() {
-    let (mut scene, is_first) = (Scene::whole(), std::cell::Cell::new(true));
+    let (mut scene, is_first) = (Scene::healthy(), std::cell::Cell::new(true));
     scene.each(|view| {
         view.nodes.retain(|_, line| line.myself);
         let own = view.nodes.get_mut(&view.id).unwrap();
@@ -72,9 +72,9 @@ fn a_cluster_whose_first_master_has_its_share_is_left_to_its_creation() {
 }
 
 #[test]
-fn another_server_at_a_remembered_address_is_not_taken_for_the_node() {
-    let mut scene = Scene::whole();
+fn another_server_at_a_recorded_address_is_not_taken_for_the_node() {
+    let mut scene = Scene::healthy();
     assert!(is_at_address(&id(1), &scene.observations[&address(1)]));
-    scene.loses_its_disk(1);
+    scene.restart_empty(1);
     assert!(!is_at_address(&id(1), &scene.observations[&address(1)]));
 }

@@ -17,8 +17,8 @@ fn extent(observed_offset: u64, covered_offset: u64) -> AofExtent {
 
 #[test]
 fn a_restart_needs_a_known_gap_and_an_aof_that_covers_every_replica() {
-    let mut scene = Scene::whole();
-    scene.dies(1);
+    let mut scene = Scene::healthy();
+    scene.kill(1);
     // The replica is at 1000.
     for (seen, covered, saved) in [
         (1000, 1000, None),
@@ -38,7 +38,7 @@ fn a_restart_needs_a_known_gap_and_an_aof_that_covers_every_replica() {
 
 #[test]
 fn an_aof_is_expendable_only_on_proof() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     assert_eq!(extent(1, 1).is_ahead_of(&id(4), &scene.observations), None);
     scene.view(4, |view| {
         view.replication.previous_history = Some(("history 0".to_owned(), 1000));
@@ -62,11 +62,11 @@ fn supervisors_delay_only_a_takeover_that_may_lose_writes() {
         (Observation::ConnectionRefused, 9, false, 5),
         (lost_host, 9, true, 0),
     ] {
-        let (mut scene, mut grace) = (Scene::whole(), RestartGrace::default());
+        let (mut scene, mut grace) = (Scene::healthy(), RestartGrace::default());
         if stalled {
             grace.apply(&mut [(address(4), Observation::Unresponsive)].into(), Moment::ZERO);
         }
-        scene.dies(1);
+        scene.kill(1);
         scene.observations.insert(address(1), master);
         scene.view(4, |view| view.replication.behind_bytes = Some(gap));
         let first = (0..10).find(|second| {

@@ -1,4 +1,4 @@
-//! Three masters (1, 2, 3) with a replica each (4, 5, 6), as they see each other.
+//! The test fixture: a poll of three masters (1, 2, 3) with a replica each (4, 5, 6).
 
 use std::collections::BTreeMap;
 
@@ -52,7 +52,7 @@ fn line(nth: usize, myself: bool) -> NodeLine {
 }
 
 impl Scene {
-    pub(crate) fn whole() -> Self {
+    pub(crate) fn healthy() -> Self {
         let view = |nth: usize| View {
             id: id(nth),
             run_id: format!("process {nth}"),
@@ -122,7 +122,7 @@ impl Scene {
     }
 
     /// Kills a node: its connections break immediately, and Redis has not flagged it yet.
-    pub(crate) fn dies(&mut self, nth: usize) {
+    pub(crate) fn kill(&mut self, nth: usize) {
         self.observations.insert(address(nth), Observation::ConnectionRefused);
         self.others_report(nth, |line| line.connected = false);
         self.each(|view| {
@@ -141,7 +141,7 @@ impl Scene {
         });
     }
 
-    /// One more replica of a master that has one already.
+    /// Makes a node an additional replica of `master`.
     pub(crate) fn follows(&mut self, nth: usize, master: usize) {
         let role = Role::Replica { of: id(master) };
         self.each(|view| view.nodes.get_mut(&id(nth)).unwrap().role = role.clone());
@@ -151,8 +151,8 @@ impl Scene {
         });
     }
 
-    /// The same shape with other names and addresses.
-    pub(crate) fn is_another(&mut self) {
+    /// Turns this into another cluster of the same shape, with other node IDs and addresses.
+    pub(crate) fn become_other_cluster(&mut self) {
         let text = serde_json::to_string(&self.observations).unwrap();
         let text = text
             .replace("10.0.0", "10.0.7")
@@ -160,8 +160,8 @@ impl Scene {
         self.observations = serde_json::from_str(&text).unwrap();
     }
 
-    /// All are started again at other addresses.
-    pub(crate) fn moves(&mut self) {
+    /// Restarts all nodes at other addresses.
+    pub(crate) fn restart_at_other_addresses(&mut self) {
         let observations = std::mem::take(&mut self.observations);
         self.observations = observations
             .into_iter()
@@ -178,8 +178,8 @@ impl Scene {
 
     /// Restarts a node at its address with an empty directory. It becomes node 9, which knows no other node and is
     /// unknown to them.
-    pub(crate) fn loses_its_disk(&mut self, nth: usize) {
-        self.loses_its_name(nth);
+    pub(crate) fn restart_empty(&mut self, nth: usize) {
+        self.restart_with_new_id(nth);
         self.others_forget(9);
         self.view(9, |view| {
             view.nodes.retain(|node, _| *node == id(9));
@@ -187,8 +187,8 @@ impl Scene {
         });
     }
 
-    /// Started again at its own address, now known to all as node 9.
-    pub(crate) fn loses_its_name(&mut self, nth: usize) {
+    /// Restarts a node at its address with a new ID. All nodes know it as node 9.
+    pub(crate) fn restart_with_new_id(&mut self, nth: usize) {
         let at = address(nth);
         let Some(Observation::Reachable(mut view)) = self.observations.remove(&at) else {
             panic!("{at} does not answer");

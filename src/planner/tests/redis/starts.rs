@@ -9,13 +9,13 @@ use crate::scene::{self, Scene, id};
 
 /// What the agent of a dead master observes: the other five nodes.
 fn without(nth: usize) -> Scene {
-    let mut scene = Scene::whole();
-    scene.dies(nth);
+    let mut scene = Scene::healthy();
+    scene.kill(nth);
     scene
 }
 
 #[test]
-fn a_master_that_starts_again_lets_its_replica_lead_first() {
+fn a_restarting_master_waits_for_its_replica_to_take_over() {
     let scene = without(1);
     let step = Step::TakeOver {
         node: id(4),
@@ -53,17 +53,17 @@ fn a_master_without_data_never_starts_before_nodes_that_may_have_it() {
         decide_start(&id(1), true, &scene.observations),
         StartDecision::Start { .. }
     ));
-    let nobody = scene
+    let none_reachable = scene
         .observations
         .keys()
         .map(|address| (address.clone(), Observation::ConnectionRefused))
         .collect();
     assert!(matches!(
-        decide_start(&id(1), false, &nobody),
+        decide_start(&id(1), false, &none_reachable),
         StartDecision::Wait { .. }
     ));
     assert!(matches!(
-        decide_start(&id(1), true, &nobody),
+        decide_start(&id(1), true, &none_reachable),
         StartDecision::Start { .. }
     ));
     // Nothing was ever written.
@@ -77,14 +77,14 @@ fn a_master_without_data_never_starts_before_nodes_that_may_have_it() {
 
 /// A hung replica requests no synchronization until it resumes.
 #[test]
-fn a_new_server_at_a_masters_address_is_told_whose_data_it_would_delete() {
+fn a_new_server_at_a_masters_address_detects_whose_data_it_would_delete() {
     let at = scene::address(1);
-    assert_eq!(vanished_masters(&at, &Scene::whole().observations), BTreeSet::new());
+    assert_eq!(vanished_masters(&at, &Scene::healthy().observations), BTreeSet::new());
     for is_known in [true, false] {
-        let mut scene = Scene::whole();
+        let mut scene = Scene::healthy();
         match is_known {
-            true => scene.loses_its_name(1),
-            false => scene.loses_its_disk(1),
+            true => scene.restart_with_new_id(1),
+            false => scene.restart_empty(1),
         }
         assert_eq!(vanished_masters(&at, &scene.observations), BTreeSet::from([id(1)]));
         scene.observations.insert(scene::address(4), Observation::Unresponsive);
@@ -95,8 +95,8 @@ fn a_new_server_at_a_masters_address_is_told_whose_data_it_would_delete() {
         ));
     }
     // The replica hung before it could announce its master.
-    let mut scene = Scene::whole();
-    scene.loses_its_name(1);
+    let mut scene = Scene::healthy();
+    scene.restart_with_new_id(1);
     for who in [2, 3] {
         scene.view(who, |view| view.nodes.get_mut(&id(4)).unwrap().role = Role::Master);
     }
@@ -111,7 +111,7 @@ fn a_new_server_at_a_masters_address_is_told_whose_data_it_would_delete() {
 
 #[test]
 fn a_master_that_stops_hands_over_to_a_replica_that_has_everything() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     let step = Step::HandOver {
         node: id(4),
         from: id(1),
@@ -122,10 +122,10 @@ fn a_master_that_stops_hands_over_to_a_replica_that_has_everything() {
     assert_eq!(successor(&id(1), &scene.observations), None);
 }
 
-/// Its replica, which is in the middle of its first copy, is as empty as one of an empty master.
+/// During its first synchronization, its replica is as empty as the replica of an empty master.
 #[test]
 fn a_frozen_master_that_alone_has_its_data_is_never_killed() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     scene.observations.remove(&scene::address(1));
     let replace = Step::TakeOver {
         node: id(4),
@@ -146,6 +146,6 @@ fn a_frozen_master_that_alone_has_its_data_is_never_killed() {
     assert_eq!(frozen_action(&id(1), &scene.observations), FrozenAction::Wait);
     scene.observations.remove(&scene::address(4));
     assert_eq!(frozen_action(&id(1), &scene.observations), FrozenAction::Wait);
-    let nobody = std::collections::BTreeMap::new();
-    assert_eq!(frozen_action(&id(1), &nobody), FrozenAction::Wait);
+    let none_reachable = std::collections::BTreeMap::new();
+    assert_eq!(frozen_action(&id(1), &none_reachable), FrozenAction::Wait);
 }

@@ -11,7 +11,7 @@ fn have(names: &[&str]) -> std::collections::BTreeSet<String> {
 
 #[test]
 fn a_server_that_lacks_a_user_is_named_with_that_user() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     scene.each(|view| view.users = Some(have(&["default", "shop"])));
     assert_eq!(codes(&scene), [""; 0]);
     scene.view(5, |view| view.users = Some(have(&["default"])));
@@ -24,7 +24,7 @@ fn a_server_that_lacks_a_user_is_named_with_that_user() {
 
 #[test]
 fn a_server_that_does_not_report_its_users_lacks_none() {
-    let mut scene = Scene::whole();
+    let mut scene = Scene::healthy();
     scene.each(|view| view.users = Some(have(&["default", "shop"])));
     scene.view(5, |view| view.users = None);
     assert_eq!(codes(&scene), [""; 0]);

@@ -1,13 +1,13 @@
-//! A handover that does not succeed: the old primary leads on, under the new epoch; or it dies in the middle.
+//! A switchover that fails: the old primary reopens under the new epoch, or dies during it.
 
 use quorate_model::Epoch;
 use quorate_model::mariadb::{Progress, ProxyState, Task};
 
-use super::scene::{Ask, Scene, following, node, ready, revoked, set};
+use super::scene::{PlanQueries, Scene, following, node, ready, revoked, set};
 
 fn frozen(scene: &mut Scene, position: &str) {
     let position = set(position);
-    scene.again("m1", |report| {
+    scene.update_report("m1", |report| {
         report.promised = Epoch(2);
         report.fenced = Epoch(2);
         report.progress = Progress::Frozen {
@@ -20,17 +20,17 @@ fn frozen(scene: &mut Scene, position: &str) {
 #[test]
 fn a_handover_aborts_if_no_replica_catches_up_in_time() {
     let mut scene = Scene::handing_over();
-    scene.pass(300);
+    scene.advance(300);
     frozen(&mut scene, "0-1-130");
     assert_eq!(scene.plan().elects(), None);
-    scene.pass(301);
+    scene.advance(301);
     let plan = scene.step();
     assert_eq!(plan.elects(), Some(&node("m1")));
     assert!(plan.orders.is_empty(), "neither frozen again nor killed");
     assert_eq!(
         scene.state.ack_set.len(),
         2,
-        "nobody was revoked: both may still acknowledge"
+        "no replica was revoked: both may still acknowledge"
     );
     assert_eq!(scene.state.epoch, Epoch(2));
     assert_eq!(scene.state.required, set("0-1-130"), "a restart in between would show");
@@ -42,7 +42,7 @@ fn a_handover_aborts_if_no_replica_catches_up_in_time() {
 }
 
 fn stuck(scene: &mut Scene) {
-    scene.again("m1", |report| {
+    scene.update_report("m1", |report| {
         report.promised = Epoch(2);
         report.proxy_state = ProxyState::Replicas { epoch: Epoch(1) };
         report.progress = Progress::Stuck {
@@ -56,13 +56,13 @@ fn stuck(scene: &mut Scene) {
 #[test]
 fn commits_that_cannot_be_frozen_abort_once_a_replica_holds_what_was_written() {
     let mut scene = Scene::handing_over();
-    scene.pass(500);
+    scene.advance(500);
     stuck(&mut scene);
     let plan = scene.plan();
     assert_eq!(
         plan.elects(),
         None,
-        "101..120 are on m1 only; to require them could block everybody"
+        "101..120 are on m1 only; requiring them could block every candidate"
     );
     assert!(plan.orders.is_empty());
     assert!(plan.waits_for("everything that the old primary wrote"));
@@ -80,7 +80,7 @@ fn commits_that_cannot_be_frozen_abort_once_a_replica_holds_what_was_written() {
 #[test]
 fn an_old_primary_that_neither_freezes_nor_can_be_bounded_is_killed() {
     let mut scene = Scene::handing_over();
-    scene.pass(1_601);
+    scene.advance(1_601);
     stuck(&mut scene);
     scene.receive(following("m3", 1, "m1", "0-1-100"));
     let plan = scene.plan();
@@ -89,9 +89,9 @@ fn an_old_primary_that_neither_freezes_nor_can_be_bounded_is_killed() {
 }
 
 #[test]
-fn one_that_does_not_answer_the_freeze_is_not_opened_in_place() {
+fn a_primary_that_does_not_answer_the_freeze_is_not_reopened_in_place() {
     let mut scene = Scene::handing_over();
-    scene.pass(700);
+    scene.advance(700);
     scene.refresh();
     let plan = scene.plan();
     assert_eq!(plan.elects(), None, "its clients may still write: nothing bounds that");
@@ -101,7 +101,7 @@ fn one_that_does_not_answer_the_freeze_is_not_opened_in_place() {
 #[test]
 fn a_late_successor_is_better_than_an_abort() {
     let mut scene = Scene::handing_over();
-    scene.pass(650);
+    scene.advance(650);
     scene.refresh();
     frozen(&mut scene, "0-1-130");
     scene.receive(following("m2", 1, "m1", "0-1-130"));
@@ -126,7 +126,7 @@ fn the_old_primary_dies_while_frozen() {
 fn a_restarted_old_primary_is_never_opened_in_place() {
     let mut scene = Scene::handing_over();
     scene.receive(revoked("m1", 2, "0-1-100"));
-    scene.pass(601);
+    scene.advance(601);
     scene.refresh();
     let plan = scene.plan();
     assert_eq!(plan.elects(), None, "it may have lost acknowledged rows at its restart");
@@ -136,7 +136,7 @@ fn a_restarted_old_primary_is_never_opened_in_place() {
 #[test]
 fn a_silent_old_primary_turns_it_into_a_failover() {
     let mut scene = Scene::handing_over();
-    scene.pass(700);
+    scene.advance(700);
     scene.refresh_except(&["m1"]);
     let plan = scene.plan();
     assert_eq!(plan.elects(), None);
@@ -144,10 +144,10 @@ fn a_silent_old_primary_turns_it_into_a_failover() {
 }
 
 #[test]
-fn after_an_abort_a_failover_still_needs_everyone_who_could_acknowledge() {
+fn after_an_abort_a_failover_still_needs_every_possible_acknowledger() {
     let mut scene = Scene::handing_over();
     frozen(&mut scene, "0-1-130");
-    scene.pass(601);
+    scene.advance(601);
     scene.refresh();
     scene.step();
     scene.crash("m1");

@@ -1,11 +1,12 @@
-//! Who may acknowledge: commit before admission, cut and barrier before removal.
+//! Changes of the ack set. A join is committed first; a removal waits until the member is disconnected and another has
+//! the whole binlog.
 
 use std::time::Duration;
 
 use quorate_model::mariadb::{EmptyAckSet, ServerState, Task};
 use quorate_model::{Change, Incarnation};
 
-use super::scene::{Ask, Scene, following, incarnation, node, serving};
+use super::scene::{PlanQueries, Scene, following, incarnation, node, serving};
 
 /// `m3` is out of the ack set and follows.
 fn two() -> Scene {
@@ -22,7 +23,7 @@ fn two() -> Scene {
 /// `m3` has been silent for longer than `replica_patience`; the primary still forwards its acknowledgements.
 fn failing() -> Scene {
     let mut scene = Scene::open();
-    scene.pass(1_200);
+    scene.advance(1_200);
     scene.refresh_except(&["m3"]);
     scene
 }
@@ -63,7 +64,7 @@ fn a_replica_of_another_primary_or_epoch_does_not_join() {
 }
 
 #[test]
-fn a_failed_member_is_cut_then_a_barrier_then_it_leaves() {
+fn a_failed_member_leaves_once_it_is_disconnected_and_another_has_caught_up() {
     let mut scene = failing();
     let plan = scene.plan();
     assert_eq!(plan.ack_set(), None);
@@ -83,16 +84,16 @@ fn a_failed_member_is_cut_then_a_barrier_then_it_leaves() {
 #[test]
 fn a_short_miss_is_tolerated() {
     let mut scene = Scene::open();
-    scene.pass(900);
+    scene.advance(900);
     scene.refresh_except(&["m3"]);
     assert_eq!(counted(&scene), ["m2", "m3"]);
     assert_eq!(scene.plan().ack_set(), None);
 }
 
 #[test]
-fn the_last_sound_member_never_leaves() {
+fn the_last_healthy_member_never_leaves() {
     let mut scene = Scene::open();
-    scene.pass(1_200);
+    scene.advance(1_200);
     scene.refresh_except(&["m2", "m3"]);
     assert_eq!(counted(&scene), ["m2", "m3"]);
     let plan = scene.plan();
@@ -100,31 +101,34 @@ fn the_last_sound_member_never_leaves() {
     assert!(plan.waits_for("the last one may hold the only copy"));
 }
 
-/// By declared policy `m1` goes on alone.
+/// `m1` continues with unprotected commits, as the policy allows.
 fn alone() -> Scene {
     let mut scene = Scene::open();
     scene.policy(|policy| policy.empty_ack_set = EmptyAckSet::Degrade);
-    scene.pass(1_200);
+    scene.advance(1_200);
     scene.refresh_except(&["m2", "m3"]);
     scene.receive(serving("m1", 1, "0-1-100", &["m3"]));
     let plan = scene.step();
     assert_eq!(plan.ack_set(), None, "m3 may still acknowledge");
     assert!(counted(&scene).is_empty());
     scene.receive(serving("m1", 1, "0-1-100", &[]));
-    assert!(!scene.plan().orders[&node("m1")].unprotected, "not before it is agreed");
+    assert!(
+        !scene.plan().orders[&node("m1")].unprotected,
+        "not before it is committed"
+    );
     assert_eq!(
         scene.step().ack_set(),
         Some(vec![]),
-        "all at once: the last one's word would be proof"
+        "all at once: the last member's position would count as proof"
     );
     assert!(scene.plan().orders[&node("m1")].unprotected);
     scene
 }
 
 #[test]
-fn by_declared_policy_commits_go_on_unprotected() {
+fn commits_continue_unprotected_if_the_policy_allows() {
     let mut scene = alone();
-    scene.pass(1_000);
+    scene.advance(1_000);
     scene.refresh_except(&["m2", "m3"]);
     assert!(scene.plan().changes.is_empty());
 }
@@ -142,7 +146,7 @@ fn unprotected_writes_are_on_a_replica_before_it_joins() {
     };
     scene.receive(lone(&scene, "0-1-150", false));
     scene.receive(following("m2", 1, "m1", "0-1-140"));
-    scene.pass(1_100);
+    scene.advance(1_100);
     scene.receive(lone(&scene, "0-1-150", false));
     scene.receive(following("m2", 1, "m1", "0-1-150"));
     let plan = scene.step();
@@ -170,7 +174,7 @@ fn members_that_all_lost_their_disks_rejoin_without_an_unprotected_commit() {
         report.incarnation = Incarnation::new(format!("{name}-new"));
         scene.receive(report);
     }
-    scene.pass(1_100);
+    scene.advance(1_100);
     scene.refresh();
     for (passed, left) in [(vec!["m3"], vec!["m3"]), (vec![], vec![])] {
         scene.receive(serving("m1", 1, "0-1-100", &passed));
@@ -184,7 +188,7 @@ fn members_that_all_lost_their_disks_rejoin_without_an_unprotected_commit() {
         let plan = scene.step();
         assert_eq!(plan.ack_set(), None, "ten rows are on m1 only");
     }
-    scene.again("m2", |report| {
+    scene.update_report("m2", |report| {
         let mut caught_up = following("m2", 1, "m1", "0-1-100");
         caught_up.incarnation = report.incarnation.clone();
         *report = caught_up;
@@ -193,15 +197,15 @@ fn members_that_all_lost_their_disks_rejoin_without_an_unprotected_commit() {
 }
 
 #[test]
-fn a_replica_that_falls_away_again_before_it_joined_lets_commits_go_on() {
+fn commits_continue_if_a_replica_fails_again_before_it_joins() {
     let mut scene = alone();
     scene.receive(following("m2", 1, "m1", "0-1-100"));
-    scene.pass(1_100);
+    scene.advance(1_100);
     scene.receive(serving("m1", 1, "0-1-100", &[]));
     scene.receive(following("m2", 1, "m1", "0-1-100"));
     scene.step();
     assert!(!scene.state.unprotected);
-    scene.pass(2_500);
+    scene.advance(2_500);
     scene.receive(serving("m1", 1, "0-1-100", &[]));
     scene.step();
     assert!(scene.state.unprotected);
@@ -211,10 +215,10 @@ fn a_replica_that_falls_away_again_before_it_joined_lets_commits_go_on() {
 fn a_stream_that_ended_counts_from_when_it_was_first_missed() {
     let mut scene = Scene::open();
     scene.streams_end(&["m3"]);
-    scene.pass(900);
+    scene.advance(900);
     scene.refresh();
     assert_eq!(counted(&scene), ["m2", "m3"]);
-    scene.pass(200);
+    scene.advance(200);
     scene.refresh();
     assert_eq!(counted(&scene), ["m2"]);
 }
@@ -222,9 +226,9 @@ fn a_stream_that_ended_counts_from_when_it_was_first_missed() {
 #[test]
 fn after_opening_replicas_have_time_to_attach() {
     let mut scene = Scene::open();
-    scene.seen.phase_since = scene.now;
+    scene.observed.phase_since = scene.now;
     scene.streams_end(&["m2", "m3"]);
-    scene.pass(500);
+    scene.advance(500);
     scene.refresh();
     assert_eq!(counted(&scene), ["m2", "m3"]);
 }
@@ -232,7 +236,7 @@ fn after_opening_replicas_have_time_to_attach() {
 #[test]
 fn a_member_that_lost_what_it_received_leaves() {
     let mut scene = Scene::open();
-    scene.again("m3", |report| report.vouch = false);
+    scene.update_report("m3", |report| report.vouch = false);
     assert_eq!(counted(&scene), ["m2"]);
     scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
     assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
@@ -293,22 +297,22 @@ fn a_change_computed_from_an_older_set_is_refused() {
 }
 
 fn stream(scene: &mut Scene, name: &str, silence_ms: u64) {
-    scene.again(name, |report| {
+    scene.update_report(name, |report| {
         report.source_silence = Some(Duration::from_millis(silence_ms));
     });
 }
 
-/// On a loaded machine `m3` left ("nothing received for 2282 ms") and joined ("0 transactions behind") twenty times a second.
+/// On a loaded machine, a member must not leave and join many times a second.
 #[test]
-fn a_member_whose_stream_stutters_does_not_come_and_go() {
+fn a_member_with_an_intermittent_stream_does_not_flap() {
     let mut scene = Scene::open();
     for _ in 0..50 {
-        scene.pass(30);
+        scene.advance(30);
         scene.refresh();
         stream(&mut scene, "m3", 2_282);
         assert_eq!(counted(&scene), ["m2", "m3"], "one report is no silence");
         assert_eq!(scene.plan().ack_set(), None);
-        scene.pass(30);
+        scene.advance(30);
         stream(&mut scene, "m3", 10);
         assert_eq!(scene.plan().ack_set(), None);
     }
@@ -318,7 +322,7 @@ fn a_member_whose_stream_stutters_does_not_come_and_go() {
 fn a_member_whose_received_position_moves_is_not_silent() {
     let mut scene = Scene::open();
     for seq in 101..150 {
-        scene.pass(100);
+        scene.advance(100);
         scene.refresh();
         stream(&mut scene, "m3", 2_282);
         scene.facts("m3", |facts| facts.received = format!("0-1-{seq}").parse().unwrap());
@@ -330,7 +334,7 @@ fn a_member_whose_received_position_moves_is_not_silent() {
 fn a_member_that_is_silent_in_several_reports_leaves_and_joins_once_it_is_steady() {
     let mut scene = Scene::open();
     for silence_ms in [700, 900, 1_100] {
-        scene.pass(200);
+        scene.advance(200);
         scene.refresh();
         stream(&mut scene, "m3", silence_ms);
     }
@@ -338,14 +342,14 @@ fn a_member_that_is_silent_in_several_reports_leaves_and_joins_once_it_is_steady
     scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
     assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
     for _ in 0..9 {
-        scene.pass(100);
+        scene.advance(100);
         scene.refresh();
         stream(&mut scene, "m3", 10);
         let plan = scene.plan();
         assert_eq!(plan.ack_set(), None);
         assert!(plan.waits_for("to be steady"));
     }
-    scene.pass(200);
+    scene.advance(200);
     scene.refresh();
     stream(&mut scene, "m3", 10);
     assert_eq!(scene.step().ack_set(), Some(vec!["m2", "m3"]));

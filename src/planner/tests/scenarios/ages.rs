@@ -7,11 +7,11 @@ use quorate_model::Change;
 use quorate_model::legacy::replication_error;
 use quorate_model::mariadb::{IoThread, NodeState, ServerState, Task};
 
-use super::scene::{Ask, Scene, following, incarnation, node, serving};
+use super::scene::{PlanQueries, Scene, following, incarnation, node, serving};
 
-/// The agent speaks, and its server gave the last answer so long ago.
+/// The agent reports, but its server last responded this long ago.
 fn hangs(scene: &mut Scene, name: &str, millis: u64) {
-    scene.again(name, |report| {
+    scene.update_report(name, |report| {
         if let ServerState::Running { facts, age } = &mut report.server {
             facts.lag_ms = Some(40);
             *age = Duration::from_millis(millis);
@@ -31,7 +31,7 @@ fn counted(scene: &Scene) -> Vec<String> {
     }
 }
 
-/// It was `healthy`, `replicating`, with the lag of its last answer, for as long as it hung, and stayed in the ack set.
+/// It must not appear as healthy with the lag of its last response, nor stay in the ack set.
 #[test]
 fn a_replica_whose_server_hangs_is_stuck_and_leaves_the_ack_set() {
     let mut scene = Scene::open();
@@ -53,7 +53,7 @@ fn a_replica_whose_server_hangs_is_stuck_and_leaves_the_ack_set() {
     scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
     assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
     let plan = scene.plan();
-    assert_eq!(plan.ack_set(), None, "it comes back only with an answer");
+    assert_eq!(plan.ack_set(), None, "it rejoins only once its server responds");
     assert!(plan.waits_for("a response from its server"), "{:#?}", plan.held_back);
     hangs(&mut scene, "m3", 0);
     assert_eq!(scene.plan().ack_set(), Some(vec!["m2", "m3"]));
@@ -68,7 +68,7 @@ fn the_last_member_stays_though_its_server_hangs() {
         evidence: Vec::new(),
     });
     scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
-    scene.pass(3_000);
+    scene.advance(3_000);
     scene.refresh_except(&["m3"]);
     hangs(&mut scene, "m2", 3_000);
     assert_eq!(counted(&scene), ["m2"]);
@@ -85,17 +85,17 @@ fn a_primary_whose_server_hangs_is_not_called_healthy() {
     assert_eq!(state(&scene, "m1").0, NodeState::Stuck);
 }
 
-/// It was `lagging`, as if it would come back by itself.
+/// It must not appear as `lagging`, which suggests that it recovers by itself.
 #[test]
 fn a_node_whose_disk_is_full_is_stuck() {
     let mut scene = Scene::open();
-    scene.again("m3", |report| report.probes.disk_stalled = Duration::from_secs(2));
+    scene.update_report("m3", |report| report.probes.disk_stalled = Duration::from_secs(2));
     let (found, note) = state(&scene, "m3");
     assert_eq!(found, NodeState::Stuck);
     assert!(note.contains("takes no writes"), "{note}");
 }
 
-/// Error 1236 and its kin stop the receiving thread; the node read `joining`, `connecting to m1`, for ever.
+/// Errors such as 1236 stop the I/O thread. The node must not appear as `joining` indefinitely.
 #[test]
 fn a_replica_that_stopped_with_an_error_is_stuck_and_names_it() {
     let mut scene = Scene::open();
@@ -112,7 +112,7 @@ fn a_replica_that_stopped_with_an_error_is_stuck_and_names_it() {
         NodeState::Joining,
         "every change of primary has such a moment"
     );
-    scene.pass(2_100);
+    scene.advance(2_100);
     scene.refresh();
     stop(&mut scene);
     assert_eq!(state(&scene, "m3"), (NodeState::Stuck, error.to_owned()));

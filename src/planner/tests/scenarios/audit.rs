@@ -9,7 +9,7 @@ use super::scene::{Scene, following, gated, incarnation, node, ready, revoked, s
 fn found(scene: &Scene, change: impl FnOnce(&mut Plan)) -> Vec<String> {
     let mut plan = scene.plan();
     change(&mut plan);
-    audit(&plan, &scene.state, &scene.seen, scene.now)
+    audit(&plan, &scene.state, &scene.observed, scene.now)
         .into_iter()
         .map(|violation| violation.invariant.to_string())
         .collect()
@@ -64,9 +64,9 @@ fn an_election_on_a_member_that_does_not_vouch_or_was_wiped() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-100"));
     scene.receive(revoked("m3", 2, "0-1-100"));
-    scene.again("m3", |report| report.vouch = false);
+    scene.update_report("m3", |report| report.vouch = false);
     assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m3"])).contains(&"I4".into()));
-    scene.again("m3", |report| {
+    scene.update_report("m3", |report| {
         report.vouch = true;
         report.incarnation = incarnation("other");
     });
@@ -74,7 +74,7 @@ fn an_election_on_a_member_that_does_not_vouch_or_was_wiped() {
 }
 
 #[test]
-fn an_election_below_the_agreed_position() {
+fn an_election_below_the_required_position() {
     let mut scene = Scene::elected();
     scene.crash("m2");
     scene.step();
@@ -83,7 +83,7 @@ fn an_election_below_the_agreed_position() {
 }
 
 #[test]
-fn an_election_in_the_wrong_phase_or_with_itself_as_witness() {
+fn an_election_in_the_wrong_phase_or_with_the_candidate_in_its_own_ack_set() {
     let scene = Scene::open();
     assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m3"])).contains(&"I1".into()));
     let mut scene = Scene::failed_over();
@@ -102,13 +102,13 @@ fn an_old_primary_opened_in_place_after_a_restart() {
 #[test]
 fn an_abort_that_drops_possible_ack_set_members() {
     let mut scene = Scene::handing_over();
-    scene.pass(601);
+    scene.advance(601);
     scene.refresh();
     assert!(
         with(&scene, elect(&scene, "m1", "0-1-100", &["m2", "m3"])).contains(&"I4".into()),
         "not frozen"
     );
-    scene.again("m1", |report| {
+    scene.update_report("m1", |report| {
         report.promised = Epoch(2);
         report.progress = quorate_model::mariadb::Progress::Frozen {
             epoch: Epoch(2),
@@ -162,8 +162,8 @@ fn an_opening_before_the_epoch_row_or_before_the_readers_are_gone() {
     };
     assert!(with(&scene, open.clone()).contains(&"I15".into()));
     scene.receive(ready("m2", 2, "0-2-101", &["m3"]));
-    scene.again("m1", |report| report.fenced = Epoch(1));
-    scene.seen.leader_since = scene.now;
+    scene.update_report("m1", |report| report.fenced = Epoch(1));
+    scene.observed.leader_since = scene.now;
     assert!(with(&scene, open.clone()).contains(&"I9".into()));
     scene.router("r1", 2);
     assert!(with(&scene, open).is_empty());
@@ -186,17 +186,21 @@ fn a_member_removed_while_it_can_acknowledge_or_without_a_barrier() {
         })
     };
     assert!(with_its_order(&scene).contains(&"I3".into()));
-    scene.again("m1", |report| {
+    scene.update_report("m1", |report| {
         report.accepts_acks_from.remove(&node("m3"));
     });
     assert!(with_its_order(&scene).is_empty());
-    assert_eq!(with(&scene, removal(&scene)), ["I3"], "the order lets it in again");
+    assert_eq!(
+        with(&scene, removal(&scene)),
+        ["I3"],
+        "the order accepts its acknowledgements again"
+    );
     scene.facts("m1", |facts| facts.binlog_pos = set("0-1-101"));
     assert!(with_its_order(&scene).contains(&"I5".into()));
 }
 
 #[test]
-fn acknowledgements_from_outside_the_agreed_set() {
+fn acknowledgements_from_outside_the_committed_ack_set() {
     let scene = Scene::open();
     let task = Task::Serve {
         ack_set: [node("m2"), node("m9")].into(),
@@ -259,8 +263,8 @@ fn orders_of_another_epoch_or_below_a_promise() {
     });
     assert!(stale.contains(&"I16".into()));
     let plan = scene.plan();
-    scene.again("m2", |report| report.promised = Epoch(9));
-    let found = audit(&plan, &scene.state, &scene.seen, scene.now);
+    scene.update_report("m2", |report| report.promised = Epoch(9));
+    let found = audit(&plan, &scene.state, &scene.observed, scene.now);
     assert!(found.iter().any(|violation| violation.invariant.to_string() == "I2"));
 }
 

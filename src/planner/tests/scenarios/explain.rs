@@ -1,4 +1,4 @@
-//! The words: what an operator reads when nothing is promoted, and when something is.
+//! Snapshots of the explanations that an operator reads, with and without a promotion.
 
 use quorate_model::mariadb::Plan;
 

@@ -3,7 +3,7 @@
 use quorate_model::mariadb::{Phase, Progress, ServerState, Task};
 use quorate_model::{Change, Incarnation};
 
-use super::scene::{Ask, Scene, following, node, revoked, set};
+use super::scene::{PlanQueries, Scene, following, node, revoked, set};
 
 #[test]
 fn all_nodes_are_revoked_first() {
@@ -22,7 +22,7 @@ fn all_nodes_are_revoked_first() {
 }
 
 #[test]
-fn the_most_advanced_leads_when_the_whole_ack_set_has_reported() {
+fn the_most_advanced_node_is_elected_once_the_whole_ack_set_has_reported() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-100"));
     assert_eq!(scene.plan().elects(), None, "m3 may have acknowledged more");
@@ -34,7 +34,7 @@ fn the_most_advanced_leads_when_the_whole_ack_set_has_reported() {
 }
 
 #[test]
-fn at_equal_positions_the_shorter_backlog_leads() {
+fn at_equal_positions_the_shorter_backlog_wins() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-100"));
     scene.facts("m2", |facts| facts.applied = set("0-1-60"));
@@ -43,7 +43,7 @@ fn at_equal_positions_the_shorter_backlog_leads() {
 }
 
 #[test]
-fn a_confirmation_of_a_lower_epoch_is_none() {
+fn a_confirmation_of_a_lower_epoch_does_not_count() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-100"));
     scene.receive(revoked("m3", 1, "0-1-100"));
@@ -57,7 +57,7 @@ fn a_member_that_does_not_vouch_blocks() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-100"));
     scene.receive(revoked("m3", 2, "0-1-40"));
-    scene.again("m3", |report| report.vouch = false);
+    scene.update_report("m3", |report| report.vouch = false);
     let plan = scene.plan();
     assert_eq!(plan.elects(), None);
     assert!(plan.waits_for("m3, which cannot confirm"));
@@ -88,9 +88,9 @@ fn a_wiped_member_blocks() {
 fn the_report_of_a_member_that_died_afterwards_counts() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m3", 2, "0-1-100"));
-    scene.pass(3_000);
+    scene.advance(3_000);
     scene.receive(revoked("m2", 2, "0-1-100"));
-    scene.again("m1", |_| {});
+    scene.update_report("m1", |_| {});
     assert_eq!(scene.plan().elects(), None, "m1 is booting, and may hold more");
     scene.receive(revoked("m1", 2, "0-1-100"));
     let plan = scene.plan();
@@ -102,7 +102,7 @@ fn the_report_of_a_member_that_died_afterwards_counts() {
 fn a_silent_candidate_is_not_elected() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m3", 2, "0-1-101"));
-    scene.pass(3_000);
+    scene.advance(3_000);
     scene.receive(revoked("m2", 2, "0-1-100"));
     let plan = scene.plan();
     assert_eq!(plan.elects(), None, "m3 has more, and it is gone");
@@ -113,15 +113,15 @@ fn a_silent_candidate_is_not_elected() {
 fn proof_of_death_with_the_whole_binlog_replaces_a_lost_member() {
     let mut scene = Scene::failed_over();
     let end = Some(set("0-1-100"));
-    scene.again("m1", |report| {
+    scene.update_report("m1", |report| {
         report.promised = scene_epoch(2);
         report.fenced = scene_epoch(2);
         report.final_binlog = end.clone();
     });
     scene.receive(revoked("m2", 2, "0-1-100"));
-    assert_eq!(scene.plan().elects(), None, "nobody to acknowledge yet");
+    assert_eq!(scene.plan().elects(), None, "no replica can acknowledge yet");
     scene.receive(revoked("m1", 2, "0-1-98"));
-    scene.again("m1", |report| report.final_binlog = end);
+    scene.update_report("m1", |report| report.final_binlog = end);
     let plan = scene.plan();
     assert_eq!(
         plan.elects(),
@@ -134,7 +134,7 @@ fn proof_of_death_with_the_whole_binlog_replaces_a_lost_member() {
 #[test]
 fn proof_of_death_does_not_help_a_node_that_lacks_the_tail() {
     let mut scene = Scene::failed_over();
-    scene.again("m1", |report| {
+    scene.update_report("m1", |report| {
         report.promised = quorate_model::Epoch(2);
         report.final_binlog = Some(set("0-1-101"));
     });
@@ -151,9 +151,9 @@ fn an_empty_binlog_of_a_wiped_primary_proves_nothing() {
     scene.receive(super::scene::serving("m2", 2, "0-2-120", &["m3"]));
     scene.step();
     scene.crash("m2");
-    scene.again("m2", |report| report.incarnation = Incarnation::new("new"));
+    scene.update_report("m2", |report| report.incarnation = Incarnation::new("new"));
     scene.step();
-    scene.again("m2", |report| {
+    scene.update_report("m2", |report| {
         report.promised = scene_epoch(3);
         report.fenced = scene_epoch(3);
         report.final_binlog = Some(set(""));
@@ -167,11 +167,11 @@ const fn scene_epoch(epoch: u64) -> quorate_model::Epoch {
 }
 
 #[test]
-fn the_old_primary_may_lead_again_after_the_gate() {
+fn the_old_primary_may_be_elected_again_after_the_boot_gate() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m1", 2, "0-1-103"));
     scene.receive(revoked("m2", 2, "0-1-100"));
-    assert_eq!(scene.plan().elects(), None, "m3 has not spoken");
+    assert_eq!(scene.plan().elects(), None, "m3 has not reported");
     scene.receive(revoked("m3", 2, "0-1-101"));
     assert_eq!(scene.plan().elects(), Some(&node("m1")));
 }
@@ -189,7 +189,7 @@ fn a_replica_is_preferred_to_the_one_that_just_failed() {
 fn no_node_is_elected_without_a_replica_to_acknowledge() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m3", 2, "0-1-100"));
-    scene.pass(3_000);
+    scene.advance(3_000);
     scene.receive(revoked("m2", 2, "0-1-100"));
     let plan = scene.plan();
     assert_eq!(plan.elects(), None, "m1 and m3 are silent");
@@ -231,9 +231,9 @@ fn an_errant_tail_excludes_a_candidate() {
 }
 
 #[test]
-fn a_new_leader_continues_where_its_predecessor_fell() {
+fn a_new_leader_continues_its_predecessors_failover() {
     let mut scene = Scene::failed_over();
-    scene.seen = quorate_model::mariadb::Observations::new("s2".into(), scene.now);
+    scene.observed = quorate_model::mariadb::Observations::new("s2".into(), scene.now);
     let plan = scene.plan();
     assert!(plan.changes.is_empty());
     scene.receive(revoked("m2", 2, "0-1-100"));
@@ -264,7 +264,7 @@ fn an_empty_ack_set_is_never_a_proof() {
     let plan = scene.plan();
     assert_eq!(plan.elects(), None);
     assert!(plan.waits_for("the old primary: the ack set was empty"));
-    scene.again("m1", |report| {
+    scene.update_report("m1", |report| {
         report.promised = scene_epoch(2);
         report.final_binlog = Some(set("0-1-100"));
     });
@@ -276,7 +276,7 @@ fn an_empty_ack_set_is_never_a_proof() {
 }
 
 #[test]
-fn priority_zero_never_leads() {
+fn priority_zero_is_never_elected() {
     let mut scene = Scene::failed_over();
     let mut spec = scene.state.spec.clone().unwrap();
     spec.nodes.get_mut(&node("m2")).unwrap().priority = 0;
@@ -301,7 +301,7 @@ fn a_hung_or_dead_server_of_a_member_has_no_position() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-100"));
     scene.receive(revoked("m3", 2, "0-1-100"));
-    scene.again("m3", |report| {
+    scene.update_report("m3", |report| {
         report.server = ServerState::Starting;
         report.progress = Progress::Revoked { epoch: scene_epoch(2) };
     });
@@ -331,15 +331,15 @@ fn a_member_that_diverged_before_it_could_acknowledge_does_not_block_failover() 
 }
 
 #[test]
-fn a_node_on_its_way_is_waited_for_if_there_is_no_other_witness() {
+fn a_restarting_node_is_waited_for_if_there_is_no_other_acknowledger() {
     let mut scene = Scene::open();
     scene.commit(Change::AckSetChanged {
         epoch: scene.state.epoch,
         ack_set: [(node("m3"), super::scene::incarnation("m3"))].into(),
         evidence: Vec::new(),
     });
-    scene.pass(3_000);
-    scene.again("m3", |_| {});
+    scene.advance(3_000);
+    scene.update_report("m3", |_| {});
     scene.crash("m1");
     scene.step();
     scene.receive(revoked("m3", 2, "0-1-100"));
@@ -347,13 +347,13 @@ fn a_node_on_its_way_is_waited_for_if_there_is_no_other_witness() {
     assert_eq!(
         plan.elects(),
         None,
-        "m1 may come back with rows that nobody acknowledged, and m2 may hold them too"
+        "m1 may return with unacknowledged rows, and m2 may have them too"
     );
     scene.receive(revoked("m1", 2, "0-1-101"));
     assert_eq!(scene.plan().elects(), Some(&node("m1")));
 }
 
-/// Pods are rescheduled by the very loss that killed the primary.
+/// The failure that killed the primary also reschedules router pods.
 #[test]
 fn routers_that_come_meanwhile_do_not_delay_the_successor() {
     let mut scene = Scene::open();
@@ -366,9 +366,9 @@ fn routers_that_come_meanwhile_do_not_delay_the_successor() {
     assert!(matches!(plan.changes[0], Change::Begin { .. }), "{:#?}", plan.changes);
 }
 
-/// Its agent died with it and never read the end of its binlog. The election waited for ever.
+/// Its agent died with it and never read the end of its binlog. The election must not wait for that.
 #[test]
-fn a_primary_that_led_alone_is_its_own_proof_after_a_power_cut() {
+fn an_unprotected_primary_is_its_own_proof_after_a_power_cut() {
     let elected = |is_alone: bool| {
         let mut scene = Scene::open();
         if is_alone {

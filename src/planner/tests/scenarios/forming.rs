@@ -3,7 +3,7 @@
 use quorate_model::mariadb::{Phase, Progress, ServerState, Task};
 use quorate_model::{Cause, Epoch};
 
-use super::scene::{Ask, Scene, gated, incarnation, node, revoked};
+use super::scene::{PlanQueries, Scene, gated, incarnation, node, revoked};
 
 #[test]
 fn nodes_are_registered_then_the_first_epoch_begins() {
@@ -28,7 +28,7 @@ fn a_node_that_is_down_is_booted_behind_the_gate_and_waited_for() {
 }
 
 #[test]
-fn data_without_memory_is_never_bootstrapped() {
+fn existing_data_is_never_bootstrapped_from_an_empty_log() {
     let mut scene = Scene::forming();
     scene.step();
     scene.receive(revoked("m3", 0, "0-3-7"));
@@ -40,7 +40,7 @@ fn data_without_memory_is_never_bootstrapped() {
 #[test]
 fn a_promise_beyond_the_log_stops_everything() {
     let mut scene = Scene::open();
-    scene.again("m3", |report| report.promised = Epoch(5));
+    scene.update_report("m3", |report| report.promised = Epoch(5));
     let plan = scene.plan();
     assert!(plan.changes.is_empty() && plan.orders.is_empty() && plan.lease.is_none() && plan.routes.is_none());
     assert!(plan.waits_for("restore the latest Raft logs"));
@@ -74,7 +74,7 @@ fn the_first_election_does_not_wait_for_ever() {
     let mut scene = Scene::forming();
     scene.step();
     scene.step();
-    scene.pass(2_100);
+    scene.advance(2_100);
     for name in ["m3", "m2"] {
         let mut report = gated(name);
         report.promised = Epoch(1);
@@ -97,10 +97,10 @@ fn a_copied_data_directory_is_not_registered() {
 }
 
 #[test]
-fn a_server_that_is_starting_is_not_untouched_yet() {
+fn a_server_that_is_starting_is_not_pristine_yet() {
     let mut scene = Scene::forming();
     scene.step();
-    scene.again("m1", |report| report.server = ServerState::Starting);
+    scene.update_report("m1", |report| report.server = ServerState::Starting);
     assert_eq!(scene.plan().begins(), None);
 }
 
@@ -109,7 +109,7 @@ fn a_node_that_dies_after_the_first_epoch_began_does_not_stop_it() {
     let mut scene = Scene::forming();
     scene.step();
     scene.step();
-    scene.pass(2_100);
+    scene.advance(2_100);
     for name in ["m1", "m2"] {
         let mut report = gated(name);
         report.promised = Epoch(1);
@@ -117,10 +117,10 @@ fn a_node_that_dies_after_the_first_epoch_began_does_not_stop_it() {
         scene.receive(report);
     }
     scene.crash("m3");
-    scene.again("m3", |report| report.pristine = false);
+    scene.update_report("m3", |report| report.pristine = false);
     assert_eq!(
         scene.plan().elects(),
         Some(&node("m1")),
-        "a server that is down says nothing about its data"
+        "the data of a server that is down is unknown"
     );
 }

@@ -5,23 +5,23 @@ use quorate_model::mariadb::{Phase, ServerState, Task};
 use quorate_model::{Cause, Change, Epoch, Incarnation};
 use quorate_planner::{Loss, loss_precheck};
 
-use super::scene::{Ask as _, Scene, gated, incarnation, node, ready, revoked, serving, set};
+use super::scene::{PlanQueries as _, Scene, gated, incarnation, node, ready, revoked, serving, set};
 
-/// The machines of `m1`, which led, and of `m3` are gone; `m2` has 100 transactions.
+/// The machines of the primary `m1` and of `m3` are lost; `m2` has 100 transactions.
 fn two_lost() -> Scene {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-100"));
-    scene.pass(12_000);
+    scene.advance(12_000);
     scene.refresh_except(&["m1", "m3"]);
     scene
 }
 
-fn ask(scene: &Scene, name: &str) -> Result<Loss, String> {
-    loss_precheck(&scene.state, &scene.seen, scene.now, &node(name)).map_err(|refused| refused.why)
+fn precheck(scene: &Scene, name: &str) -> Result<Loss, String> {
+    loss_precheck(&scene.state, &scene.observed, scene.now, &node(name)).map_err(|refused| refused.why)
 }
 
-fn give_up(scene: &mut Scene, name: &str) {
-    assert!(ask(scene, name).is_ok(), "{:?}", ask(scene, name));
+fn declare_lost(scene: &mut Scene, name: &str) {
+    assert!(precheck(scene, name).is_ok(), "{:?}", precheck(scene, name));
     scene.commit(Change::RebuildBegan {
         node: node(name),
         incarnation: incarnation(name),
@@ -32,9 +32,9 @@ fn give_up(scene: &mut Scene, name: &str) {
     });
 }
 
-/// There was no way out but a new cluster.
+/// The only alternative would be a new cluster.
 #[test]
-fn the_last_node_leads_once_an_operator_has_given_up_all_others() {
+fn the_last_node_is_elected_once_all_others_are_declared_lost() {
     let mut scene = two_lost();
     let plan = scene.plan();
     assert_eq!(plan.elects(), None);
@@ -42,13 +42,13 @@ fn the_last_node_leads_once_an_operator_has_given_up_all_others() {
     for name in ["m1", "m3"] {
         assert!(remedy.contains(&format!("rebuild {name} --accept-loss`")), "{remedy}");
     }
-    assert!(ask(&scene, "m2").unwrap_err().contains("is reachable"));
+    assert!(precheck(&scene, "m2").unwrap_err().contains("is reachable"));
 
-    give_up(&mut scene, "m3");
+    declare_lost(&mut scene, "m3");
     assert_eq!(scene.step().elects(), None, "m1 may have more, and comes back");
     let remedy = scene.plan().blocked.and_then(|blocked| blocked.remedy).unwrap();
     assert!(!remedy.contains("m3 --accept-loss"), "{remedy}");
-    give_up(&mut scene, "m1");
+    declare_lost(&mut scene, "m1");
     assert_eq!(scene.step().elects(), Some(&node("m2")));
     assert!(scene.state.unprotected);
     scene.receive(ready("m2", 2, "0-2-2000000000001", &[]));
@@ -56,9 +56,9 @@ fn the_last_node_leads_once_an_operator_has_given_up_all_others() {
     assert!(!scene.state.accepts_loss(), "consent is for one outage");
 }
 
-/// Its server was stopped for the copy, and the advice was to give it up. It had acknowledged writes that the other replica lacked.
+/// Its server is stopped for the rebuild, but it has acknowledged writes that the other replica lacks.
 #[test]
-fn a_node_that_waits_for_a_copy_of_the_lost_primary_is_not_given_up() {
+fn a_node_that_waits_for_a_copy_of_the_lost_primary_is_not_declared_lost() {
     let mut scene = two_lost();
     scene.commit(Change::RebuildBegan {
         node: node("m3"),
@@ -69,25 +69,25 @@ fn a_node_that_waits_for_a_copy_of_the_lost_primary_is_not_given_up() {
         why: "the only way to go on".to_owned(),
     });
     scene.state.rebuilds.get_mut(&node("m3")).unwrap().by = "an operator".to_owned();
-    scene.again("m3", |report| report.server = ServerState::Down { exit: None });
+    scene.update_report("m3", |report| report.server = ServerState::Down { exit: None });
     let remedy = scene.plan().blocked.and_then(|blocked| blocked.remedy).unwrap();
     assert!(remedy.starts_with("first `quorate rebuild m3 --cancel`"), "{remedy}");
     assert!(remedy.contains("get the servers of m1 running"), "{remedy}");
-    assert!(ask(&scene, "m3").unwrap_err().contains("its old data directory"));
+    assert!(precheck(&scene, "m3").unwrap_err().contains("its old data directory"));
     // Also when it is the only reachable node.
-    scene.pass(12_000);
+    scene.advance(12_000);
     scene.refresh_except(&["m1", "m2"]);
     let remedy = scene.plan().blocked.and_then(|blocked| blocked.remedy).unwrap();
     assert!(remedy.contains("`quorate rebuild m3 --cancel`"), "{remedy}");
 }
 
-/// The advice was to start the empty node, and the second of its two commands was refused: "nothing has to be given up".
+/// The remedy must not be to start the empty node, and each of its commands must be accepted.
 #[test]
 fn a_member_with_a_new_disk_is_not_waited_for_while_the_primary_is_silent() {
     let mut scene = Scene::open();
     scene.streams_end(&["m2", "m3"]);
-    scene.again("m3", |report| report.incarnation = Incarnation::new("new"));
-    scene.pass(15_000);
+    scene.update_report("m3", |report| report.incarnation = Incarnation::new("new"));
+    scene.advance(15_000);
     scene.refresh_except(&["m1"]);
     assert_eq!(scene.state.phase, Phase::Open);
     let remedy = scene.plan().blocked.and_then(|blocked| blocked.remedy).unwrap();
@@ -95,24 +95,24 @@ fn a_member_with_a_new_disk_is_not_waited_for_while_the_primary_is_silent() {
         remedy.starts_with("do not wait for m3") && remedy.contains("servers of m1"),
         "{remedy}"
     );
-    give_up(&mut scene, "m3");
+    declare_lost(&mut scene, "m3");
     scene.commit(Change::Begin {
         epoch: Epoch(2),
         cause: Cause::PrimarySilent,
         evidence: Vec::new(),
     });
-    give_up(&mut scene, "m1");
+    declare_lost(&mut scene, "m1");
 }
 
-/// The alarm only pointed to `explain`.
+/// The remedy must name the command, and not only refer to `explain`.
 #[test]
-fn a_replica_that_the_candidate_has_no_binlog_for_does_not_hide_the_way_to_go_on_alone() {
+fn a_replica_that_needs_a_purged_binlog_does_not_hide_the_unprotected_remedy() {
     let mut scene = Scene::elected();
     scene.facts("m3", |facts| {
         facts.replication_error = Some(replication_error("1236: Got fatal error 1236"));
     });
     for _ in 0..30 {
-        scene.pass(500);
+        scene.advance(500);
         scene.refresh_except(&["m1"]);
     }
     let remedy = scene.plan().blocked.and_then(|blocked| blocked.remedy).unwrap();
@@ -122,15 +122,15 @@ fn a_replica_that_the_candidate_has_no_binlog_for_does_not_hide_the_way_to_go_on
     );
 }
 
-/// The empty node was taken for one that could acknowledge, and there was no advice at all.
+/// An empty node cannot acknowledge, so a remedy is needed.
 #[test]
-fn an_old_primary_with_a_new_disk_does_not_hide_the_way_to_go_on_alone() {
+fn an_old_primary_with_a_new_disk_does_not_hide_the_unprotected_remedy() {
     let mut scene = Scene::failed_over();
     scene.state.ack_set.remove(&node("m3"));
     scene.receive(revoked("m2", 2, "0-1-100"));
     scene.receive(revoked("m1", 2, ""));
-    scene.again("m1", |report| report.incarnation = incarnation("new"));
-    scene.pass(15_000);
+    scene.update_report("m1", |report| report.incarnation = incarnation("new"));
+    scene.advance(15_000);
     scene.refresh_except(&["m3"]);
     let remedy = scene.plan().blocked.and_then(|blocked| blocked.remedy).unwrap();
     assert!(remedy.contains("--unprotected` lets m2 continue alone"), "{remedy}");
@@ -140,17 +140,17 @@ fn an_old_primary_with_a_new_disk_does_not_hide_the_way_to_go_on_alone() {
 #[test]
 fn a_node_that_returns_before_the_election_is_considered() {
     let mut scene = two_lost();
-    give_up(&mut scene, "m3");
+    declare_lost(&mut scene, "m3");
     scene.receive(revoked("m3", 2, "0-1-105"));
-    give_up(&mut scene, "m1");
+    declare_lost(&mut scene, "m1");
     assert_eq!(scene.step().elects(), Some(&node("m3")));
 }
 
 #[test]
 fn a_node_that_returns_after_the_election_has_diverged_and_is_rebuilt() {
     let mut scene = two_lost();
-    give_up(&mut scene, "m3");
-    give_up(&mut scene, "m1");
+    declare_lost(&mut scene, "m3");
+    declare_lost(&mut scene, "m1");
     scene.step();
     scene.receive(ready("m2", 2, "0-2-2000000000001", &[]));
     scene.step();
@@ -158,16 +158,16 @@ fn a_node_that_returns_after_the_election_has_diverged_and_is_rebuilt() {
     let mut late = revoked("m3", 2, "0-1-105");
     late.fenced = Epoch(2);
     scene.receive(late);
-    // The other one has its turn first, and stays away.
-    scene.pass(31_000);
+    // The other node's rebuild comes first, but that node stays silent.
+    scene.advance(31_000);
     scene.refresh_except(&["m1"]);
     assert!(matches!(scene.plan().task("m3"), Some(Task::Rebuild { .. })));
     assert_eq!(scene.state.timeline.errant(&set("0-1-105")).len(), 1);
 }
 
-/// It was away while the others went on: even what was agreed upon is missing there.
+/// It was down while the others continued, so it lacks even the required position.
 #[test]
-fn a_node_below_the_agreed_position_leads_if_no_other_is_left() {
+fn a_node_below_the_required_position_is_elected_if_no_other_is_left() {
     let mut scene = Scene::elected();
     scene.receive(ready("m2", 2, "0-2-2000000000001", &["m3"]));
     scene.step();
@@ -178,11 +178,11 @@ fn a_node_below_the_agreed_position_leads_if_no_other_is_left() {
     (old.promised, old.fenced) = (Epoch(3), Epoch(3));
     scene.receive(old);
     scene.receive(revoked("m1", 3, "0-1-90"));
-    scene.pass(12_000);
+    scene.advance(12_000);
     scene.refresh_except(&["m2", "m3"]);
-    assert_eq!(ask(&scene, "m3").map(|loss| loss.next_primary), Ok(node("m1")));
-    give_up(&mut scene, "m3");
-    give_up(&mut scene, "m2");
+    assert_eq!(precheck(&scene, "m3").map(|loss| loss.next_primary), Ok(node("m1")));
+    declare_lost(&mut scene, "m3");
+    declare_lost(&mut scene, "m2");
     assert_eq!(scene.step().elects(), Some(&node("m1")));
     scene.receive(ready("m1", 3, "0-1-3000000000001", &[]));
     assert!(scene.step().opens());
@@ -193,5 +193,5 @@ fn a_node_below_the_agreed_position_leads_if_no_other_is_left() {
 #[test]
 fn no_loss_is_accepted_while_there_is_a_primary() {
     let scene = Scene::open();
-    assert!(ask(&scene, "m3").unwrap_err().contains("writes continue"));
+    assert!(precheck(&scene, "m3").unwrap_err().contains("writes continue"));
 }

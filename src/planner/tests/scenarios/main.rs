@@ -9,11 +9,15 @@ mod ages;
 #[cfg(test)]
 mod audit;
 #[cfg(test)]
+mod disk_space;
+#[cfg(test)]
 mod explain;
 #[cfg(test)]
 mod failover;
 #[cfg(test)]
 mod forming;
+#[cfg(test)]
+mod local_changes;
 #[cfg(test)]
 mod loss;
 #[cfg(test)]
@@ -34,16 +38,12 @@ mod reasons;
 mod rebuild;
 #[cfg(test)]
 mod rejoin;
-#[cfg(test)]
-mod room;
 mod routing;
 #[cfg(test)]
 mod scene;
 mod seed;
 #[cfg(test)]
 mod service;
-#[cfg(test)]
-mod strayed;
 #[cfg(test)]
 mod suspicion;
 #[cfg(test)]

@@ -4,7 +4,7 @@ use quorate_model::mariadb::{EmptyAckSet, PLANNER, Plan, Progress, ReplicationEr
 use quorate_model::{Cause, Change, Epoch};
 use quorate_planner::{audit, maintenance_precheck, rebuild_precheck, switchover_precheck};
 
-use super::scene::{Ask, Scene, following, node, revoked, serving, set, spec};
+use super::scene::{PlanQueries, Scene, following, node, revoked, serving, set, spec};
 
 fn open() -> Scene {
     let mut scene = Scene::open();
@@ -13,7 +13,7 @@ fn open() -> Scene {
 }
 
 fn check(scene: &Scene, name: &str, on: bool) -> Result<String, String> {
-    maintenance_precheck(&scene.state, &scene.seen, scene.now, &node(name), on)
+    maintenance_precheck(&scene.state, &scene.observed, scene.now, &node(name), on)
         .map(|lines| lines.join("; "))
         .map_err(|refused| refused.why)
 }
@@ -39,7 +39,7 @@ fn readers(scene: &Scene) -> Vec<String> {
 }
 
 fn freeze(scene: &mut Scene, position: &str) {
-    scene.again("m1", |report| {
+    scene.update_report("m1", |report| {
         (report.promised, report.fenced) = (Epoch(2), Epoch(2));
         report.progress = Progress::Frozen {
             epoch: Epoch(2),
@@ -67,7 +67,7 @@ fn break_replication(scene: &mut Scene) {
         facts.replication_error = Some(ReplicationError::new(1146, "Table 'app.t' doesn't exist"));
         facts.applied = set("0-1-90");
     });
-    scene.pass(11_000);
+    scene.advance(11_000);
     scene.refresh();
 }
 
@@ -75,7 +75,7 @@ fn break_replication(scene: &mut Scene) {
 fn assert_rejected(scene: &Scene, plan: &Plan) {
     let mut state = scene.state.clone();
     state.maintenance = in_maintenance("m2").state.maintenance;
-    let violations = audit(plan, &state, &scene.seen, scene.now);
+    let violations = audit(plan, &state, &scene.observed, scene.now);
     assert_eq!(
         violations.iter().map(|it| it.invariant.to_string()).collect::<Vec<_>>(),
         ["I19"]
@@ -111,12 +111,12 @@ fn an_aborted_switchover_is_retried_after_a_delay() {
     let mut scene = in_maintenance("m1");
     scene.step();
     freeze(&mut scene, "0-1-130");
-    scene.pass(700);
+    scene.advance(700);
     scene.refresh();
     assert_eq!(scene.step().elects(), Some(&node("m1")));
     reopen(&mut scene, "m1", "0-1-131", ["m2", "m3"]);
     assert!(scene.plan().waits_for("retry delay"));
-    scene.pass(60_000);
+    scene.advance(60_000);
     scene.refresh();
     assert!(matches!(scene.plan().begins(), Some(Cause::Switchover { .. })));
 }
@@ -163,9 +163,9 @@ fn a_pause_prevents_the_switchover() {
 #[test]
 fn a_switchover_never_promotes_it() {
     let mut scene = in_maintenance("m2");
-    assert!(switchover_precheck(&scene.state, &scene.seen, scene.now, Some(&node("m2"))).is_err());
+    assert!(switchover_precheck(&scene.state, &scene.observed, scene.now, Some(&node("m2"))).is_err());
     assert_eq!(
-        switchover_precheck(&scene.state, &scene.seen, scene.now, None),
+        switchover_precheck(&scene.state, &scene.observed, scene.now, None),
         Ok(node("m3"))
     );
     scene.switchover(None);
@@ -200,7 +200,7 @@ fn it_is_not_rebuilt_automatically() {
     let mut scene = in_maintenance("m2");
     break_replication(&mut scene);
     assert_eq!(scene.plan().rebuilds(), None);
-    assert!(rebuild_precheck(&scene.state, &scene.seen, scene.now, &node("m2"), None, false).is_ok());
+    assert!(rebuild_precheck(&scene.state, &scene.observed, scene.now, &node("m2"), None, false).is_ok());
     maintain(&mut scene, "m2", false);
     assert_eq!(scene.plan().rebuilds(), Some("m2"));
     assert_rejected(&scene, &scene.plan());

@@ -3,19 +3,19 @@
 use quorate_model::Epoch;
 use quorate_model::mariadb::{Admission, Phase, ReadFence, Task};
 
-use super::scene::{Ask, Scene, following, node, ready, set};
+use super::scene::{PlanQueries, Scene, following, node, ready, set};
 
 /// Elected and ready, the old primary silent.
 fn ready_scene() -> Scene {
     let mut scene = Scene::elected();
-    scene.again("m1", |report| report.fenced = Epoch(1));
+    scene.update_report("m1", |report| report.fenced = Epoch(1));
     scene.receive(ready("m2", 2, "0-2-101", &["m3"]));
-    scene.seen.last_grant = Some((Epoch(1), scene.now));
+    scene.observed.last_grant = Some((Epoch(1), scene.now));
     scene
 }
 
 #[test]
-fn the_elected_node_is_promoted_and_asked_for_the_agreed_position() {
+fn the_elected_node_is_promoted_with_the_required_position() {
     let plan = Scene::elected().plan();
     let Some(Task::Promote { ack_set, required, .. }) = plan.task("m2") else {
         panic!("{plan:#?}");
@@ -23,7 +23,11 @@ fn the_elected_node_is_promoted_and_asked_for_the_agreed_position() {
     assert_eq!(ack_set.iter().collect::<Vec<_>>(), [&node("m3")]);
     assert_eq!(required, &set("0-1-100"));
     assert!(matches!(plan.task("m3"), Some(Task::Follow { source, .. }) if *source == node("m2")));
-    assert_eq!(plan.task("m1"), Some(&Task::Revoke), "dead: by way of the gate");
+    assert_eq!(
+        plan.task("m1"),
+        Some(&Task::Revoke),
+        "a dead server passes the boot gate first"
+    );
     assert!(plan.waits_for("acknowledged epoch row"));
 }
 
@@ -31,7 +35,7 @@ fn the_elected_node_is_promoted_and_asked_for_the_agreed_position() {
 fn confirmation_from_the_old_agent_fences_reads() {
     let mut scene = ready_scene();
     assert!(!scene.plan().opens());
-    scene.again("m1", |report| {
+    scene.update_report("m1", |report| {
         report.fenced = Epoch(2);
         report.promised = Epoch(2);
     });
@@ -52,7 +56,7 @@ fn confirmation_from_every_router_fences_reads() {
 }
 
 #[test]
-fn a_router_that_came_back_while_it_was_forgotten_counts_too() {
+fn a_router_that_returns_during_its_removal_counts_too() {
     let mut scene = ready_scene();
     scene.router("r1", 2);
     scene.router("r2", 0);
@@ -86,7 +90,7 @@ fn only_lease_expiry_proves_that_unnamed_routers_are_gone() {
     scene.router("r1", 2);
     assert!(!scene.plan().opens());
     assert!(scene.plan().waits_for("the end of the lease"));
-    scene.pass(1_600);
+    scene.advance(1_600);
     scene.refresh_except(&["m1"]);
     assert!(scene.plan().opens());
 }
@@ -94,12 +98,12 @@ fn only_lease_expiry_proves_that_unnamed_routers_are_gone() {
 #[test]
 fn a_new_leader_waits_a_whole_lease_from_its_own_start() {
     let mut scene = ready_scene();
-    scene.seen.last_grant = None;
-    scene.seen.leader_since = scene.now;
-    scene.pass(1_500);
+    scene.observed.last_grant = None;
+    scene.observed.leader_since = scene.now;
+    scene.advance(1_500);
     scene.refresh_except(&["m1"]);
     assert!(!scene.plan().opens());
-    scene.pass(100);
+    scene.advance(100);
     scene.refresh_except(&["m1"]);
     assert!(scene.plan().opens());
 }
@@ -107,7 +111,7 @@ fn a_new_leader_waits_a_whole_lease_from_its_own_start() {
 #[test]
 fn a_bounded_fence_waits_for_no_confirmation() {
     let mut scene = ready_scene();
-    scene.seen.leader_since = scene.now;
+    scene.observed.leader_since = scene.now;
     scene.policy(|policy| policy.read_fence = ReadFence::Bounded);
     assert!(scene.plan().opens());
 }
@@ -123,8 +127,8 @@ fn a_row_of_another_epoch_opens_nothing() {
 fn a_returning_node_helps_a_candidate_whose_ack_set_is_gone() {
     let mut scene = Scene::elected();
     assert_eq!(scene.state.ack_set.len(), 1);
-    scene.pass(3_000);
-    scene.again("m2", |_| {});
+    scene.advance(3_000);
+    scene.update_report("m2", |_| {});
     scene.receive(following("m1", 2, "m2", "0-1-100"));
     let plan = scene.step();
     assert_eq!(plan.ack_set(), Some(vec!["m1", "m3"]));

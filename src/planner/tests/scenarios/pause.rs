@@ -1,12 +1,12 @@
-//! What is done in a pause: nothing, but that a primary which comes back by itself opens again.
+//! A pause defers every action, except reopening a primary that has recovered by itself.
 
 use quorate_model::mariadb::{ExitKind, ExitReason, Progress, ServerState, Task};
 use quorate_model::{Cause, Change, Epoch, Incarnation};
 
-use super::scene::{Ask, Scene, node, ready, revoked, set};
+use super::scene::{PlanQueries, Scene, node, ready, revoked, set};
 
-/// Paused; then the server of `m1` was killed, and its agent started it again behind the gate.
-fn back() -> Scene {
+/// During a pause, the server of `m1` is killed, and its agent restarts it behind the boot gate.
+fn restarted_in_pause() -> Scene {
     let mut scene = Scene::open();
     scene.commit(Change::Paused {
         why: "maintenance".to_owned(),
@@ -23,21 +23,21 @@ fn back() -> Scene {
     scene
 }
 
-fn stays_closed(scene: &Scene, words: &str) {
+fn stays_closed(scene: &Scene, phrase: &str) {
     let plan = scene.plan();
     assert_eq!(plan.begins(), None);
-    assert!(plan.waits_for(words), "{:#?}", plan.held_back);
+    assert!(plan.waits_for(phrase), "{:#?}", plan.held_back);
 }
 
 /// The primary must not stay closed until an operator resumes.
 #[test]
 fn a_primary_that_comes_back_in_a_pause_opens_again() {
-    let mut scene = back();
+    let mut scene = restarted_in_pause();
     assert_eq!(scene.step().begins(), Some(&Cause::PrimaryDown));
     for name in ["m2", "m3"] {
         scene.receive(revoked(name, 2, "0-1-100"));
     }
-    assert_eq!(scene.plan().elects(), None, "in a pause nobody takes over from it");
+    assert_eq!(scene.plan().elects(), None, "no other node is elected during a pause");
     scene.receive(revoked("m1", 2, "0-1-100"));
     assert_eq!(scene.step().elects(), Some(&node("m1")));
     assert!(matches!(scene.plan().task("m1"), Some(Task::Promote { .. })));
@@ -47,7 +47,7 @@ fn a_primary_that_comes_back_in_a_pause_opens_again() {
 
 #[test]
 fn once_the_pause_is_over_any_node_may_take_over() {
-    let mut scene = back();
+    let mut scene = restarted_in_pause();
     scene.step();
     for name in ["m2", "m3"] {
         scene.receive(revoked(name, 2, "0-1-100"));
@@ -65,8 +65,8 @@ fn a_manually_stopped_primary_stays_closed_in_a_pause() {
             why: "maintenance".to_owned(),
             until: None,
         });
-        scene.again("m1", |report| report.wants_handover = !shut_down);
-        scene.again("m1", |report| {
+        scene.update_report("m1", |report| report.wants_handover = !shut_down);
+        scene.update_report("m1", |report| {
             report.wants_handover = false;
             report.progress = Progress::Idle;
             report.server = ServerState::Down {
@@ -84,15 +84,15 @@ fn a_manually_stopped_primary_stays_closed_in_a_pause() {
 
 #[test]
 fn a_primary_that_lacks_transactions_stays_closed_in_a_pause() {
-    let mut scene = back();
+    let mut scene = restarted_in_pause();
     scene.facts("m3", |facts| facts.received = set("0-1-101"));
     stays_closed(&scene, "m3 has received more");
-    let mut scene = back();
-    scene.pass(3_000);
+    let mut scene = restarted_in_pause();
+    scene.advance(3_000);
     scene.refresh_except(&["m3"]);
     stays_closed(&scene, "m3 may have received more");
-    let mut scene = back();
-    scene.again("m1", |report| report.incarnation = Incarnation::new("new"));
+    let mut scene = restarted_in_pause();
+    scene.update_report("m1", |report| report.incarnation = Incarnation::new("new"));
     stays_closed(&scene, "another data directory");
 }
 

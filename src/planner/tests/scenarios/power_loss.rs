@@ -1,19 +1,19 @@
-//! Everything goes dark and comes back, in any order.
+//! All nodes lose power and return, in any order.
 
 use quorate_model::mariadb::{Observations, Phase, Progress, ServerState, Task};
 use quorate_model::{Cause, Moment};
 
-use super::scene::{Ask, Scene, gated, node, revoked, serving, set};
+use super::scene::{PlanQueries, Scene, gated, node, revoked, serving, set};
 
 /// All three nodes lost power, and none has reported since.
-fn dark() -> Scene {
+fn all_powered_off() -> Scene {
     let mut scene = Scene::open();
-    scene.seen = Observations::new("s1".into(), scene.now);
+    scene.observed = Observations::new("s1".into(), scene.now);
     scene
 }
 
 /// The agent is back, its server is not.
-fn back(scene: &mut Scene, name: &str) {
+fn agent_returns(scene: &mut Scene, name: &str) {
     let mut report = gated(name);
     report.pristine = false;
     report.promised = scene.state.epoch;
@@ -25,8 +25,8 @@ fn back(scene: &mut Scene, name: &str) {
 
 #[test]
 fn replicas_that_return_first_boot_salvage_and_wait() {
-    let mut scene = dark();
-    back(&mut scene, "m2");
+    let mut scene = all_powered_off();
+    agent_returns(&mut scene, "m2");
     assert_eq!(scene.plan().task("m2"), Some(&Task::Revoke));
     scene.receive(revoked("m2", 1, "0-1-100"));
     let plan = scene.plan();
@@ -35,9 +35,9 @@ fn replicas_that_return_first_boot_salvage_and_wait() {
 }
 
 #[test]
-fn the_primary_returns_first_and_leads_nothing_by_itself() {
-    let mut scene = dark();
-    back(&mut scene, "m1");
+fn a_primary_that_returns_first_is_not_elected_alone() {
+    let mut scene = all_powered_off();
+    agent_returns(&mut scene, "m1");
     assert_eq!(scene.plan().begins(), Some(&Cause::PrimaryDown));
     scene.step();
     scene.receive(revoked("m1", 2, "0-1-100"));
@@ -45,7 +45,7 @@ fn the_primary_returns_first_and_leads_nothing_by_itself() {
 }
 
 #[test]
-fn in_any_order_the_most_advanced_leads_once_all_possible_ackers_have_reported() {
+fn in_any_order_the_most_advanced_node_is_elected_once_all_members_have_reported() {
     for order in [
         ["m1", "m2", "m3"],
         ["m1", "m3", "m2"],
@@ -54,10 +54,10 @@ fn in_any_order_the_most_advanced_leads_once_all_possible_ackers_have_reported()
         ["m3", "m1", "m2"],
         ["m3", "m2", "m1"],
     ] {
-        let mut scene = dark();
+        let mut scene = all_powered_off();
         for name in order {
-            scene.pass(100);
-            back(&mut scene, name);
+            scene.advance(100);
+            agent_returns(&mut scene, name);
             scene.step();
         }
         assert_eq!(scene.state.phase, Phase::Revoking, "{order:?}");
@@ -72,21 +72,21 @@ fn in_any_order_the_most_advanced_leads_once_all_possible_ackers_have_reported()
 
 #[test]
 fn both_replicas_return_and_the_primary_never_does() {
-    let mut scene = dark();
+    let mut scene = all_powered_off();
     for name in ["m2", "m3"] {
         scene.receive(revoked(name, 1, "0-1-100"));
     }
-    scene.pass(2_500);
+    scene.advance(2_500);
     scene.refresh();
     let plan = scene.plan();
     assert_eq!(plan.begins(), None);
     assert!(plan.waits_for("another supervisor to confirm"));
-    scene.witness("m1", 2_400);
+    scene.voter_reports_silence("m1", 2_400);
     assert_eq!(scene.plan().begins(), Some(&Cause::PrimarySilent));
 }
 
 #[test]
-fn a_led_it_dies_b_leads_it_dies_a_returns_alone_and_stays_blocked() {
+fn after_two_failovers_the_first_primary_returns_alone_and_stays_blocked() {
     let mut scene = Scene::elected();
     scene.receive(super::scene::ready("m2", 2, "0-2-101", &["m3"]));
     scene.router("r1", 2);
@@ -96,7 +96,7 @@ fn a_led_it_dies_b_leads_it_dies_a_returns_alone_and_stays_blocked() {
     scene.crash("m2");
     scene.step();
     assert_eq!(scene.state.epoch.0, 3);
-    scene.pass(60_000);
+    scene.advance(60_000);
     scene.receive(revoked("m1", 3, "0-1-100"));
     let plan = scene.plan();
     assert_eq!(plan.elects(), None, "101..150 are on m2 and m3 only");
@@ -108,15 +108,15 @@ fn a_led_it_dies_b_leads_it_dies_a_returns_alone_and_stays_blocked() {
 
 #[test]
 fn an_incomplete_salvage_blocks_with_a_reason() {
-    let mut scene = dark();
-    back(&mut scene, "m1");
+    let mut scene = all_powered_off();
+    agent_returns(&mut scene, "m1");
     scene.step();
     scene.receive(revoked("m1", 2, "0-1-100"));
     scene.receive(revoked("m2", 2, "0-1-100"));
     scene.receive(revoked("m3", 2, "0-1-70"));
-    scene.again("m3", |report| report.vouch = false);
+    scene.update_report("m3", |report| report.vouch = false);
     assert!(scene.plan().waits_for("m3, which cannot confirm"));
-    scene.again("m1", |report| report.final_binlog = Some(set("0-1-100")));
+    scene.update_report("m1", |report| report.final_binlog = Some(set("0-1-100")));
     assert_eq!(
         scene.plan().elects(),
         Some(&node("m2")),
@@ -126,9 +126,9 @@ fn an_incomplete_salvage_blocks_with_a_reason() {
 
 #[test]
 fn time_starts_anywhere() {
-    let mut scene = dark();
+    let mut scene = all_powered_off();
     scene.now = Moment::ZERO;
-    scene.seen = Observations::new("s1".into(), Moment::ZERO);
+    scene.observed = Observations::new("s1".into(), Moment::ZERO);
     let plan = scene.plan();
     assert!(plan.changes.is_empty());
 }

@@ -6,18 +6,18 @@ use quorate_model::Cause;
 use quorate_model::mariadb::{Link, Progress};
 use quorate_planner::switchover_precheck;
 
-use super::scene::{Ask, Scene, following, node, revoked};
+use super::scene::{PlanQueries, Scene, following, node, revoked};
 
 /// `status` must not report blocked writes while they succeed.
 #[test]
 fn a_primary_that_only_the_supervisors_miss_blocks_no_writes() {
     let mut scene = Scene::open();
-    scene.pass(15_000);
+    scene.advance(15_000);
     assert!(scene.plan().blocked.unwrap().why.starts_with("it is not known"));
     scene.refresh_except(&["m1"]);
     for (silence_ms, blocked) in [(100, false), (15_000, true)] {
         for replica in ["m2", "m3"] {
-            scene.again(replica, |report| {
+            scene.update_report(replica, |report| {
                 report.source_silence = Some(Duration::from_millis(silence_ms));
             });
         }
@@ -25,18 +25,18 @@ fn a_primary_that_only_the_supervisors_miss_blocks_no_writes() {
     }
 }
 
-/// A failover left the application of one router without a primary, though the other replica was as fit.
+/// An application must not be left without a primary when an equally good candidate is reachable for its router.
 #[test]
 fn the_node_that_the_fewest_routers_miss_is_preferred() {
     let mut scene = Scene::open();
-    scene.seen.routers.clear();
+    scene.observed.routers.clear();
     let routers = [("r1", "m2", "m3"), ("r2", "m3", "m2"), ("r3", "m2", "m3")];
     for (router, ..) in routers {
         scene.router(router, 1);
     }
     assert_eq!(scene.plan().forecast.successor, Some(node("m2")));
     for (router, missed, successor) in routers {
-        let report = &mut scene.seen.routers.get_mut(&router.into()).unwrap().value;
+        let report = &mut scene.observed.routers.get_mut(&router.into()).unwrap().value;
         report.unreachable.insert(node(missed), "refused".to_owned());
         assert_eq!(scene.plan().forecast.successor, Some(node(successor)), "{router}");
     }
@@ -44,17 +44,17 @@ fn the_node_that_the_fewest_routers_miss_is_preferred() {
 
 /// Advances time by `millis`, and has each router report that it cannot connect to the given nodes.
 fn routers_miss(scene: &mut Scene, millis: u64, routers: [&[&str]; 2]) {
-    scene.pass(millis);
+    scene.advance(millis);
     scene.refresh();
-    routers_say(scene, routers);
+    routers_report(scene, routers);
 }
 
-fn routers_say(scene: &mut Scene, routers: [&[&str]; 2]) {
+fn routers_report(scene: &mut Scene, routers: [&[&str]; 2]) {
     for (router, missed) in ["r1", "r2"].into_iter().zip(routers) {
         scene.router(router, 1);
-        let mut report = scene.seen.routers[&router.into()].value.clone();
+        let mut report = scene.observed.routers[&router.into()].value.clone();
         report.unreachable = missed.iter().map(|name| (node(name), "timed out".to_owned())).collect();
-        scene.seen.record_router_report(scene.now, report);
+        scene.observed.record_router_report(scene.now, report);
     }
 }
 
@@ -71,12 +71,12 @@ fn a_primary_that_no_router_reaches_hands_over() {
 }
 
 fn routers_probed(scene: &mut Scene, reached: &[&str]) {
-    for router in scene.seen.routers.values_mut() {
+    for router in scene.observed.routers.values_mut() {
         router.value.reachable_alternatives = Some(reached.iter().map(|name| node(name)).collect());
     }
 }
 
-/// Routers that could open no new connection at all reported only the primary, because they had not dialled the replicas.
+/// A router that cannot open any connection reports only the primary, because it has not dialled the replicas.
 #[test]
 fn a_handover_needs_a_replica_that_routers_have_connected_to() {
     let mut scene = Scene::open();
@@ -92,13 +92,13 @@ fn a_handover_needs_a_replica_that_routers_have_connected_to() {
 }
 
 #[test]
-fn a_silent_primary_that_feeds_its_replicas_stays_until_routers_connect_to_one() {
+fn a_silent_primary_that_streams_to_its_replicas_stays_until_routers_connect_to_one() {
     let mut scene = Scene::open();
     routers_miss(&mut scene, 0, [&["m1"]; 2]);
-    scene.pass(60_000);
+    scene.advance(60_000);
     scene.refresh_except(&["m1"]);
-    scene.witness("m1", 60_000);
-    routers_say(&mut scene, [&["m1"]; 2]);
+    scene.voter_reports_silence("m1", 60_000);
+    routers_report(&mut scene, [&["m1"]; 2]);
     routers_probed(&mut scene, &[]);
     assert_eq!(scene.plan().begins(), None);
     routers_probed(&mut scene, &["m2"]);
@@ -115,13 +115,13 @@ fn routers_learn_the_address_of_a_replica_that_serves_no_reads() {
 
 /// The wait can block writes for a minute, so `explain` must show it.
 #[test]
-fn a_handover_that_waits_for_a_silent_router_says_so() {
+fn a_handover_that_waits_for_a_silent_router_is_explained() {
     let mut scene = Scene::open();
     routers_miss(&mut scene, 0, [&["m1"], &[]]);
     assert!(!scene.plan().waits_for("router r2"), "it reaches the primary");
-    let last = scene.seen.routers[&"r2".into()].clone();
+    let last = scene.observed.routers[&"r2".into()].clone();
     routers_miss(&mut scene, 30_000, [&["m1"], &[]]);
-    scene.seen.routers.insert("r2".into(), last);
+    scene.observed.routers.insert("r2".into(), last);
     let plan = scene.plan();
     assert!(plan.begins().is_none() && plan.waits_for("router r2, which may still write there"));
 }
@@ -137,16 +137,16 @@ fn a_primary_stays_while_one_router_reaches_it_or_none_reaches_another() {
     }
 }
 
-/// Only its replicas still reached it. No application could write, for as long as it lasted, and there was no alarm.
+/// Only its replicas still reach it, so no application can write.
 #[test]
 fn a_primary_that_neither_supervisors_nor_routers_reach_is_replaced() {
     let plan = |millis: u64, routers: [&[&str]; 2]| {
         let mut scene = Scene::open();
         routers_miss(&mut scene, 0, routers);
-        scene.pass(millis);
+        scene.advance(millis);
         scene.refresh_except(&["m1"]);
-        scene.witness("m1", millis);
-        routers_say(&mut scene, routers);
+        scene.voter_reports_silence("m1", millis);
+        routers_report(&mut scene, routers);
         scene.plan()
     };
     let early = plan(9_000, [&["m1"]; 2]);
@@ -163,11 +163,11 @@ fn a_primary_that_neither_supervisors_nor_routers_reach_is_replaced() {
 fn unreached(scene: &mut Scene, candidate: &str, replica: &str, millis: u64) {
     let epoch = scene.state.epoch;
     let activity = "waits for the acknowledgement".to_owned();
-    scene.again(candidate, |report| report.progress = Progress::Busy { epoch, activity });
+    scene.update_report(candidate, |report| report.progress = Progress::Busy { epoch, activity });
     scene.facts(candidate, |facts| facts.waiting_commits = 1);
     scene.receive(following(replica, epoch.0, candidate, "0-1-100"));
     scene.streams_end(&[replica]);
-    scene.pass(millis);
+    scene.advance(millis);
     scene.refresh();
 }
 
@@ -188,7 +188,7 @@ fn candidates_that_no_replica_reaches_are_tried_once_each_and_then_rarely() {
 
 /// The forecast must not name a successor whose writes no replica could acknowledge.
 #[test]
-fn the_forecast_knows_of_a_cut_between_replicas() {
+fn the_forecast_considers_a_partition_between_replicas() {
     let mut scene = Scene::open();
     for name in ["m2", "m3"] {
         let link = Link {
@@ -196,13 +196,13 @@ fn the_forecast_knows_of_a_cut_between_replicas() {
             since: scene.now,
             reset: false,
         };
-        scene.seen.links.insert(node(name), link);
+        scene.observed.links.insert(node(name), link);
     }
-    scene.pass(10_000);
+    scene.advance(10_000);
     scene.refresh();
     assert_eq!(scene.plan().forecast.successor, Some(node("m2")));
     for (from, to, successor) in [("m3", "m2", Some("m3")), ("m2", "m3", None)] {
-        scene.again(from, |report| {
+        scene.update_report(from, |report| {
             report.unreachable = [(node(to), "timed out".to_owned())].into();
         });
         let forecast = scene.plan().forecast;
@@ -210,7 +210,7 @@ fn the_forecast_knows_of_a_cut_between_replicas() {
         assert!(forecast.note.contains("m3 cannot connect to m2"), "{}", forecast.note);
     }
     // It has only just come back.
-    scene.seen.links.get_mut(&node("m2")).unwrap().since = scene.now;
+    scene.observed.links.get_mut(&node("m2")).unwrap().since = scene.now;
     assert_eq!(scene.plan().forecast.successor, Some(node("m2")));
 }
 
@@ -218,8 +218,8 @@ fn the_forecast_knows_of_a_cut_between_replicas() {
 #[test]
 fn a_primary_that_does_not_report_is_marked_silent() {
     let mut scene = Scene::open();
-    scene.pass(5_000);
+    scene.advance(5_000);
     scene.refresh_except(&["m1"]);
-    let refused = switchover_precheck(&scene.state, &scene.seen, scene.now, None).unwrap_err();
+    let refused = switchover_precheck(&scene.state, &scene.observed, scene.now, None).unwrap_err();
     assert!(refused.why.contains("m1 is silent for"), "{}", refused.why);
 }

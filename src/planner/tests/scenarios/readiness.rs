@@ -8,16 +8,16 @@ use quorate_model::mariadb::{
 use quorate_model::{Cause, Epoch, Finding, Severity};
 use quorate_planner::switchover_precheck;
 
-use super::scene::{Ask, Scene, following, node, revoked, set};
+use super::scene::{PlanQueries, Scene, following, node, revoked, set};
 
-/// The node has received one transaction more than it has applied, and is at it for so long.
+/// The node has received one transaction more than it has applied, and has been applying it for this long.
 fn applies(scene: &mut Scene, names: &[&str], millis: u64) {
     for name in names {
         scene.facts(name, |facts| facts.applied = set("0-1-99"));
     }
-    scene.pass(millis);
+    scene.advance(millis);
     for name in names {
-        scene.again(name, |_| {});
+        scene.update_report(name, |_| {});
     }
 }
 
@@ -32,7 +32,7 @@ fn busy() -> Scene {
     assert_eq!(
         scene.state.primary,
         Some(node("m2")),
-        "nothing tells yet that it takes long"
+        "nothing shows yet that it takes long"
     );
     applies(&mut scene, &["m2", "m3"], 2_500);
     scene
@@ -40,21 +40,21 @@ fn busy() -> Scene {
 
 fn stuck(scene: &mut Scene, name: &str, why: impl Into<StuckReason>) {
     let (epoch, why) = (scene.state.epoch, why.into());
-    scene.again(name, |report| {
+    scene.update_report(name, |report| {
         report.promised = epoch;
         report.progress = Progress::Stuck {
             epoch,
             why: why.clone(),
         };
     });
-    // As the supervisor does with each report of the elected.
-    let report = scene.seen.report(&node(name)).unwrap().clone();
-    scene.seen.record_promotion_failure(&report, epoch, &why);
+    // The supervisor does this with each report of the elected node.
+    let report = scene.observed.report(&node(name)).unwrap().clone();
+    scene.observed.record_promotion_failure(&report, epoch, &why);
 }
 
 fn lacks(scene: &mut Scene, names: &[&str]) {
     for name in names {
-        scene.again(name, |report| {
+        scene.update_report(name, |report| {
             report.findings = vec![Finding {
                 code: "privilege.replication_master_admin".to_owned().into(),
                 severity: Severity::Critical,
@@ -66,19 +66,19 @@ fn lacks(scene: &mut Scene, names: &[&str]) {
     }
 }
 
-/// An UPDATE of 20,000 rows without a key: the replicas were elected again and again for minutes, while the old primary was back
-/// within seconds with everything.
+/// An UPDATE of 20,000 rows without a key keeps the replicas busy for minutes, while the old primary returns within
+/// seconds with every write.
 #[test]
-fn a_candidate_that_still_applies_is_given_up_for_one_that_is_ready() {
+fn a_candidate_that_still_applies_is_abandoned_for_a_ready_one() {
     let mut scene = busy();
-    assert_eq!(scene.plan().begins(), None, "nobody is ready");
+    assert_eq!(scene.plan().begins(), None, "no node is ready");
     scene.receive(following("m1", 2, "m2", "0-1-100"));
     let plan = scene.step();
     assert_eq!(plan.begins(), Some(&Cause::CandidateLost));
     assert_eq!(scene.state.epoch, Epoch(3));
 
     for name in ["m2", "m3"] {
-        scene.again(name, |report| {
+        scene.update_report(name, |report| {
             report.promised = Epoch(3);
             report.progress = Progress::Revoked { epoch: Epoch(3) };
         });
@@ -105,11 +105,11 @@ fn the_role_does_not_alternate_between_two_slow_candidates() {
     assert_eq!(scene.plan().begins(), Some(&Cause::CandidateLost), "m3 was done first");
 }
 
-/// Two replicas were elected one after the other, each for two seconds, though both had the same large transaction before them.
+/// Replicas that must apply the same large transaction must not be elected in turn.
 #[test]
 fn a_transaction_that_keeps_one_replica_busy_keeps_the_other_busy_too() {
     let mut scene = busy();
-    // Its applier began again.
+    // Its applier has restarted.
     scene.facts("m3", |facts| facts.applied = set("0-1-98"));
     scene.facts("m3", |facts| facts.applied = set("0-1-99"));
     assert_eq!(scene.plan().begins(), None, "m3 needs as long as m2");
@@ -121,7 +121,7 @@ fn a_transaction_that_keeps_one_replica_busy_keeps_the_other_busy_too() {
 fn a_backlog_that_moves_is_no_reason_to_wait() {
     let mut scene = Scene::failed_over();
     for applied in 40..60 {
-        scene.pass(200);
+        scene.advance(200);
         for name in ["m2", "m3"] {
             scene.receive(revoked(name, 2, "0-1-100"));
             scene.facts(name, |facts| facts.applied = set(&format!("0-1-{applied}")));
@@ -164,7 +164,7 @@ fn an_applier_that_stopped_by_an_error_never_gets_ready() {
 }
 
 #[test]
-fn the_forecast_says_beforehand_how_long_a_successor_would_need() {
+fn the_forecast_estimates_how_long_a_successor_would_need() {
     let mut scene = Scene::open();
     assert_eq!(scene.plan().forecast.applying, Duration::ZERO);
     applies(&mut scene, &["m2", "m3"], 40_000);
@@ -187,7 +187,7 @@ fn a_handover_to_a_replica_that_applies_for_minutes_is_refused() {
     applies(&mut scene, &["m2"], 10_000);
     scene.refresh();
     let check = |scene: &Scene, target: Option<&str>| {
-        switchover_precheck(&scene.state, &scene.seen, scene.now, target.map(node).as_ref())
+        switchover_precheck(&scene.state, &scene.observed, scene.now, target.map(node).as_ref())
     };
     assert!(check(&scene, Some("m2")).unwrap_err().why.contains("apply"));
     assert_eq!(check(&scene, None), Ok(node("m3")));
@@ -201,7 +201,7 @@ fn fail_every_promotion(scene: &mut Scene, reason: impl Fn(Epoch) -> StuckReason
         if let Some(elected) = scene.state.primary.clone() {
             stuck(scene, elected.as_str(), reason(scene.state.epoch));
         }
-        scene.pass(6_000);
+        scene.advance(6_000);
         scene.refresh();
         if scene.plan().begins().is_some() {
             epochs += 1;
@@ -236,7 +236,7 @@ fn failures_are_compared_by_error_and_not_by_message() {
     );
 }
 
-/// Without a privilege every candidate stopped at the same step: 36 epochs in three minutes, a server killed every five seconds.
+/// Without the privilege, every candidate fails at the same step, and each new epoch kills a server.
 #[test]
 fn a_step_that_fails_everywhere_for_one_reason_ends_the_epochs() {
     let mut scene = Scene::elected();
@@ -258,7 +258,7 @@ fn a_candidate_without_the_privileges_is_not_the_first_choice() {
     assert_eq!(
         scene.plan().elects(),
         Some(&node("m2")),
-        "it tries on until it is granted"
+        "it retries until the privilege is granted"
     );
 }
 
@@ -266,11 +266,11 @@ fn a_candidate_without_the_privileges_is_not_the_first_choice() {
 fn a_primary_that_may_live_is_not_replaced_by_one_that_could_not_open() {
     let mut scene = Scene::open();
     lacks(&mut scene, &["m2", "m3"]);
-    scene.again("m1", |report| report.probes.disk_stalled = Duration::from_secs(2));
+    scene.update_report("m1", |report| report.probes.disk_stalled = Duration::from_secs(2));
     let plan = scene.plan();
     assert_eq!(plan.begins(), None);
     assert!(plan.waits_for("REPLICATION MASTER ADMIN"));
-    scene.again("m3", |report| report.findings.clear());
+    scene.update_report("m3", |report| report.findings.clear());
     assert_eq!(scene.plan().begins(), Some(&Cause::DiskStalled));
 }
 
@@ -279,22 +279,22 @@ fn a_granted_privilege_is_a_reason_to_try_again() {
     let mut scene = Scene::elected();
     lacks(&mut scene, &["m2", "m3"]);
     stuck(&mut scene, "m2", "access denied");
-    scene.pass(6_000);
+    scene.advance(6_000);
     scene.refresh();
     scene.receive(revoked("m1", 2, "0-1-40"));
     assert_eq!(scene.plan().begins(), None);
-    scene.again("m3", |report| report.findings.clear());
+    scene.update_report("m3", |report| report.findings.clear());
     assert_eq!(scene.plan().begins(), Some(&Cause::CandidateLost));
 }
 
-/// The wait was forecast as work, and the advice for the switchover was to wait.
+/// The forecast must not count the lock wait as work, and the refusal must not advise waiting.
 #[test]
 fn a_lock_that_holds_up_the_applier_is_named_in_the_forecast_and_in_a_refusal() {
     let mut scene = Scene::open();
     applies(&mut scene, &["m2", "m3"], 9_000);
     scene.refresh();
     for name in ["m2", "m3"] {
-        scene.again(name, |report| {
+        scene.update_report(name, |report| {
             report.findings = vec![Finding {
                 code: quorate_model::FindingCode::ApplierLocked,
                 severity: Severity::Warning,
@@ -309,16 +309,16 @@ fn a_lock_that_holds_up_the_applier_is_named_in_the_forecast_and_in_a_refusal() 
         note.contains("connection 7") && !note.contains("as long again"),
         "{note}"
     );
-    let refused = switchover_precheck(&scene.state, &scene.seen, scene.now, Some(&node("m2"))).unwrap_err();
+    let refused = switchover_precheck(&scene.state, &scene.observed, scene.now, Some(&node("m2"))).unwrap_err();
     assert!(refused.why.contains("connection 7"), "{refused:?}");
     assert!(refused.hint.starts_with("KILL 7"), "{refused:?}");
 }
 
-/// It was shown as "joining", with the advice to wait a moment.
+/// It must not appear as `joining`, with the advice to wait.
 #[test]
 fn a_server_that_cannot_start_on_its_full_disk_is_stuck() {
     let mut scene = Scene::open();
-    scene.again("m3", |report| {
+    scene.update_report("m3", |report| {
         report.server = ServerState::Starting;
         report.probes.disk_stalled = Duration::from_secs(15);
     });
@@ -326,7 +326,7 @@ fn a_server_that_cannot_start_on_its_full_disk_is_stuck() {
     assert_eq!(verdict.state, NodeState::Stuck, "{}", verdict.note);
 }
 
-/// It was named as the successor, and as unable to become primary, in one status.
+/// One status must not name a node both as the successor and as unable to become primary.
 #[test]
 fn the_forecast_names_no_node_whose_applier_is_stuck() {
     let mut scene = Scene::open();

@@ -5,10 +5,10 @@ use quorate_model::mariadb::{
     ExitKind, ExitReason, IoThread, Progress, ReplicationError, ServerState, StuckCode, StuckReason,
 };
 
-use super::scene::{Ask, Scene, node, set};
+use super::scene::{PlanQueries, Scene, node, set};
 
 fn is_rebuilt_after(scene: &mut Scene, millis: u64) -> bool {
-    scene.pass(millis);
+    scene.advance(millis);
     scene.refresh();
     scene.plan().rebuilds() == Some("m2")
 }
@@ -23,7 +23,7 @@ fn the_code_decides_when_a_stuck_replica_is_rebuilt() {
         let mut scene = Scene::open();
         scene.facts("m2", |facts| facts.applied = set("0-1-90"));
         let why = StuckReason::new(code, "table rebuild_jobs is locked");
-        scene.again("m2", |report| {
+        scene.update_report("m2", |report| {
             report.progress = Progress::Stuck { epoch: Epoch(1), why }
         });
         assert_eq!(scene.plan().nodes[&node("m2")].stuck, Some(code));
@@ -41,7 +41,7 @@ fn the_code_decides_whether_the_data_is_missing() {
         let mut scene = Scene::open();
         scene.crash("m2");
         let exit = Some(ExitReason::new(code, text));
-        scene.again("m2", |report| report.server = ServerState::Down { exit });
+        scene.update_report("m2", |report| report.server = ServerState::Down { exit });
         assert_eq!(is_rebuilt_after(&mut scene, 11_000), rebuilt, "{code:?}");
     }
 }
@@ -60,7 +60,7 @@ fn the_error_number_decides_whether_the_replication_account_is_refused() {
             });
         };
         refuse(&mut scene);
-        scene.pass(2_500);
+        scene.advance(2_500);
         scene.refresh();
         refuse(&mut scene);
         assert_eq!(scene.plan().nodes[&node("m2")].stuck, code, "{number}");

@@ -9,7 +9,7 @@ use quorate_model::mariadb::{
 use quorate_model::{Change, DiskSpace, Epoch, Finding, Incarnation, OperationId, Severity};
 use quorate_planner::rebuild_precheck;
 
-use super::scene::{Ask, Scene, following, gated, incarnation, node, ready, revoked, serving, spec};
+use super::scene::{PlanQueries, Scene, following, gated, incarnation, node, ready, revoked, serving, spec};
 
 const MISSING_TABLE: &str = "Error 'Table 'app.t' doesn't exist' on query (error 1146)";
 const PURGED: &str = "Got fatal error 1236 from master: the binlog was purged (error 1236)";
@@ -28,12 +28,12 @@ fn stopped(names: &[&str], error: &str) -> Scene {
     for name in names {
         stops(&mut scene, name, error);
     }
-    scene.pass(11_000);
+    scene.advance(11_000);
     scene.refresh();
     scene
 }
 
-/// `m1` leads, `m3` acknowledges, the rebuild of `m2` is agreed, and it is out of the ack set.
+/// `m1` is the primary, and `m3` acknowledges. The rebuild of `m2` is committed, and it has left the ack set.
 fn rebuilding() -> Scene {
     let mut scene = stopped(&["m2"], MISSING_TABLE);
     assert_eq!(scene.step().rebuilds(), Some("m2"));
@@ -45,7 +45,7 @@ fn rebuilding() -> Scene {
 /// The agent reports a running copy.
 fn copying(scene: &mut Scene, name: &str, source: &str) {
     let operation = scene.state.rebuilds[&node(name)].operation.clone();
-    scene.again(name, |report| {
+    scene.update_report(name, |report| {
         report.server = ServerState::Down { exit: None };
         report.source_silence = None;
         report.vouch = false;
@@ -71,7 +71,7 @@ fn copying(scene: &mut Scene, name: &str, source: &str) {
 fn two_replicas_with_apply_errors_are_rebuilt_one_after_the_other() {
     let mut scene = stopped(&["m2", "m3"], MISSING_TABLE);
     for name in ["m2", "m3"] {
-        scene.again(name, |report| {
+        scene.update_report(name, |report| {
             report.progress = Progress::Stuck {
                 epoch: Epoch(1),
                 why: MISSING_TABLE.into(),
@@ -105,7 +105,7 @@ fn a_replica_with_an_apply_error_leaves_the_ack_set_and_is_rebuilt() {
         plan.held_back
     );
 
-    scene.pass(11_000);
+    scene.advance(11_000);
     scene.refresh();
     let plan = scene.step();
     assert_eq!(plan.rebuilds(), Some("m2"));
@@ -127,7 +127,7 @@ fn a_replica_with_an_apply_error_leaves_the_ack_set_and_is_rebuilt() {
 
 #[test]
 fn transient_errors_cause_no_rebuild_and_unknown_ones_only_after_a_long_wait() {
-    for (error, patience) in [
+    for (error, grace_ms) in [
         ("Lock wait timeout exceeded (error 1205)", None),
         ("error reconnecting to master (error 2003)", None),
         ("The table is full (error 1114)", None),
@@ -135,9 +135,9 @@ fn transient_errors_cause_no_rebuild_and_unknown_ones_only_after_a_long_wait() {
     ] {
         let mut scene = stopped(&["m2"], error);
         assert_eq!(scene.plan().rebuilds(), None, "{error}");
-        scene.pass(patience.unwrap_or(86_400_000));
+        scene.advance(grace_ms.unwrap_or(86_400_000));
         scene.refresh();
-        assert_eq!(scene.plan().rebuilds().is_some(), patience.is_some(), "{error}");
+        assert_eq!(scene.plan().rebuilds().is_some(), grace_ms.is_some(), "{error}");
     }
 }
 
@@ -146,11 +146,11 @@ fn a_running_retry_does_not_reset_the_wait_and_progress_ends_it() {
     let mut scene = Scene::open();
     for _ in 0..5 {
         stops(&mut scene, "m2", MISSING_TABLE);
-        scene.pass(2_000);
+        scene.advance(2_000);
         scene.facts("m2", |facts| {
             (facts.applier_running, facts.replication_error) = (true, None);
         });
-        scene.pass(400);
+        scene.advance(400);
         scene.refresh();
     }
     assert_eq!(scene.plan().rebuilds(), None, "it may succeed just now");
@@ -163,7 +163,11 @@ fn a_running_retry_does_not_reset_the_wait_and_progress_ends_it() {
     scene.facts("m2", |facts| {
         (facts.applier_running, facts.replication_error) = (false, Some(replication_error(MISSING_TABLE)));
     });
-    assert_eq!(scene.plan().rebuilds(), None, "it moved on: another trouble");
+    assert_eq!(
+        scene.plan().rebuilds(),
+        None,
+        "it has advanced, so this is another fault"
+    );
 }
 
 #[test]
@@ -186,7 +190,7 @@ fn two_stopped_replicas_are_rebuilt_one_after_the_other_the_first_from_the_prima
         scene.state.rebuilds.is_empty(),
         "over once the new directory is registered"
     );
-    scene.pass(2_000);
+    scene.advance(2_000);
     scene.refresh();
     while let Some(change) = scene.plan().changes.first().cloned() {
         scene.commit(change);
@@ -235,7 +239,7 @@ fn no_automatic_rebuild_in_a_pause_or_under_a_manual_policy() {
         why: "x".to_owned(),
         until: None,
     });
-    assert_eq!(scene.plan().copies("m1"), None, "agreed, but not begun");
+    assert_eq!(scene.plan().copies("m1"), None, "committed, but not begun");
 }
 
 #[test]
@@ -256,7 +260,7 @@ fn a_rebuild_cancelled_by_an_operator_is_not_restarted_automatically() {
 fn a_copy_from_a_silent_source_promises_no_end() {
     let mut scene = rebuilding();
     copying(&mut scene, "m2", "m3");
-    scene.pass(5_000);
+    scene.advance(5_000);
     scene.refresh_except(&["m3"]);
     assert_eq!(
         scene.plan().nodes[&node("m2")].note,
@@ -296,7 +300,7 @@ fn a_copy_stays_with_its_source_until_that_is_lost() {
     copying(&mut scene, "m2", "m1");
     assert_eq!(scene.plan().copies("m2"), Some("m1"));
     copying(&mut scene, "m2", "m3");
-    scene.pass(900);
+    scene.advance(900);
     scene.refresh_except(&["m3"]);
     assert_eq!(
         scene.plan().copies("m2"),
@@ -326,10 +330,10 @@ fn the_source_that_an_operator_named_is_kept() {
 }
 
 #[test]
-fn a_server_that_ends_at_every_start_is_rebuilt_and_one_that_was_killed_is_not() {
+fn a_server_that_exits_at_every_start_is_rebuilt_and_one_that_was_killed_is_not() {
     let mut scene = Scene::open();
     for start in 0..12 {
-        scene.again("m3", |report| {
+        scene.update_report("m3", |report| {
             report.boot_nonce += 1;
             report.vouch = false;
             report.source_silence = None;
@@ -340,8 +344,8 @@ fn a_server_that_ends_at_every_start_is_rebuilt_and_one_that_was_killed_is_not()
         scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
         scene.step();
         assert_eq!(scene.state.rebuilds.is_empty(), start < 10, "start {start}");
-        scene.again("m3", |report| report.server = ServerState::Starting);
-        scene.pass(6_500);
+        scene.update_report("m3", |report| report.server = ServerState::Starting);
+        scene.advance(6_500);
         scene.refresh();
     }
     assert_eq!(scene.plan().copies("m3"), Some("m2"));
@@ -351,11 +355,11 @@ fn a_server_that_ends_at_every_start_is_rebuilt_and_one_that_was_killed_is_not()
 fn a_replica_that_is_stuck_on_a_full_disk_is_not_rebuilt() {
     assert_eq!(stopped(&["m3"], MISSING_TABLE).plan().rebuilds(), Some("m3"));
     let mut scene = stopped(&["m3"], MISSING_TABLE);
-    scene.again("m3", |report| report.probes.disk_stalled = Duration::from_secs(15));
+    scene.update_report("m3", |report| report.probes.disk_stalled = Duration::from_secs(15));
     assert_eq!(scene.plan().rebuilds(), None);
 }
 
-/// It was given up after a minute, and then needed room for a second copy on that very disk.
+/// A rebuild would need space for a second copy on the same full disk.
 #[test]
 fn a_server_that_cannot_start_on_a_full_disk_is_not_rebuilt() {
     let mut scene = Scene::open();
@@ -368,15 +372,15 @@ fn a_server_that_cannot_start_on_a_full_disk_is_not_rebuilt() {
     };
     for start in 0..20 {
         scene.crash("m3");
-        scene.again("m3", |report| {
+        scene.update_report("m3", |report| {
             report.boot_nonce += 1;
-            // The last start fails although room was made.
+            // The last start fails although space was freed.
             report.findings = (start < 19).then(|| full.clone()).into_iter().collect();
         });
         scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
         scene.step();
         assert!(scene.state.rebuilds.is_empty(), "start {start}");
-        scene.pass(6_500);
+        scene.advance(6_500);
         scene.refresh();
     }
 }
@@ -392,21 +396,21 @@ fn an_empty_directory_is_filled_from_a_copy_when_the_history_is_purged_a_fourth_
     scene.receive(fresh);
     scene.step();
     assert!(matches!(scene.plan().task("m4"), Some(Task::Follow { .. })));
-    scene.again("m4", |report| {
+    scene.update_report("m4", |report| {
         report.progress = Progress::Stuck {
             epoch: Epoch(1),
             why: PURGED.into(),
         };
     });
     scene.facts("m4", |facts| facts.replication_error = Some(replication_error(PURGED)));
-    scene.pass(11_000);
+    scene.advance(11_000);
     scene.refresh();
     assert_eq!(scene.step().rebuilds(), Some("m4"));
     assert!(matches!(scene.plan().copies("m4"), Some("m2" | "m3")));
 }
 
 #[test]
-fn the_last_one_that_can_acknowledge_is_not_given_up() {
+fn the_last_acknowledger_is_not_rebuilt() {
     let mut scene = stopped(&["m2"], MISSING_TABLE);
     scene.commit(Change::AckSetChanged {
         epoch: Epoch(1),
@@ -421,23 +425,23 @@ fn the_last_one_that_can_acknowledge_is_not_given_up() {
         "{:#?}",
         plan.held_back
     );
-    let refused = rebuild_precheck(&scene.state, &scene.seen, scene.now, &node("m2"), None, false).unwrap_err();
+    let refused = rebuild_precheck(&scene.state, &scene.observed, scene.now, &node("m2"), None, false).unwrap_err();
     assert!(refused.why.contains("only second copy"), "{refused:?}");
     assert!(refused.hint.contains("--unprotected"), "{refused:?}");
 
-    // Commits would go on without protection while the copy waits for room.
+    // Commits would continue unprotected while the copy waits for disk space.
     let mut full = scene.clone();
-    full.again("m2", |report| {
+    full.update_report("m2", |report| {
         report.probes.space = Some(DiskSpace {
             size: 1 << 30,
             free: 100 << 20,
         });
     });
-    let refused = rebuild_precheck(&full.state, &full.seen, full.now, &node("m2"), None, true).unwrap_err();
+    let refused = rebuild_precheck(&full.state, &full.observed, full.now, &node("m2"), None, true).unwrap_err();
     assert!(refused.why.contains("no space"), "{refused:?}");
 
     // An operator lets the primary continue unprotected. The ack set is then emptied, and the copy can start.
-    let from = rebuild_precheck(&scene.state, &scene.seen, scene.now, &node("m2"), None, true);
+    let from = rebuild_precheck(&scene.state, &scene.observed, scene.now, &node("m2"), None, true);
     assert_eq!(from.ok(), Some(node("m1")));
     scene.commit(Change::RebuildBegan {
         node: node("m2"),
@@ -447,8 +451,8 @@ fn the_last_one_that_can_acknowledge_is_not_given_up() {
         accept_loss: false,
         why: "both replicas are gone".to_owned(),
     });
-    assert_eq!(scene.plan().copies("m2"), None, "its word is still proof");
-    // Its empty disk becomes known first; what was agreed to still holds.
+    assert_eq!(scene.plan().copies("m2"), None, "its position still counts as proof");
+    // Its empty disk is reported first; the committed consent still applies.
     let mut later = scene.state.clone();
     later.apply(
         99,
@@ -479,7 +483,7 @@ fn a_dead_member_leaves_before_one_that_is_to_be_rebuilt() {
             scene.policy(|policy| policy.empty_ack_set = EmptyAckSet::Degrade);
         }
         scene.step();
-        scene.pass(1_200);
+        scene.advance(1_200);
         scene.refresh_except(&["m3"]);
         scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
         assert_eq!(scene.step().ack_set(), Some(vec!["m2"]), "m2 still acknowledges");
@@ -498,15 +502,15 @@ fn a_node_that_fails_soon_after_its_rebuild_is_not_rebuilt_repeatedly() {
     scene.receive(made);
     scene.step();
     stops(&mut scene, "m2", MISSING_TABLE);
-    scene.pass(60_000);
+    scene.advance(60_000);
     scene.refresh();
     assert_eq!(scene.plan().rebuilds(), None);
-    scene.pass(900_000);
+    scene.advance(900_000);
     scene.refresh();
     assert_eq!(scene.plan().rebuilds(), Some("m2"));
 }
 
-/// It was copied every few seconds, for as long as an application wrote to it.
+/// Without a backoff, it would be rebuilt every few seconds for as long as an application writes to it.
 #[test]
 fn a_node_that_differs_after_every_copy_is_copied_less_and_less_often() {
     let mut scene = Scene::open();
@@ -518,7 +522,7 @@ fn a_node_that_differs_after_every_copy_is_copied_less_and_less_often() {
         let differs = scene.now;
         while scene.plan().rebuilds().is_none() {
             assert!(scene.now.since(differs).as_secs() < 1_000, "{:#?}", scene.plan());
-            scene.pass(10_000);
+            scene.advance(10_000);
             scene.refresh();
         }
         waits.push(scene.now.since(differs).as_secs());
@@ -555,10 +559,10 @@ fn a_node_that_became_primary_meanwhile_is_not_rebuilt() {
 #[test]
 fn an_operator_sees_the_rebuild_source_or_why_there_is_none() {
     let scene = Scene::open();
-    let ask = |name: &str, from: Option<&str>| {
+    let precheck = |name: &str, from: Option<&str>| {
         rebuild_precheck(
             &scene.state,
-            &scene.seen,
+            &scene.observed,
             scene.now,
             &node(name),
             from.map(node).as_ref(),
@@ -566,19 +570,19 @@ fn an_operator_sees_the_rebuild_source_or_why_there_is_none() {
         )
         .map_err(|refused| refused.why)
     };
-    assert_eq!(ask("m3", None), Ok(node("m2")));
-    assert_eq!(ask("m3", Some("m1")), Ok(node("m1")));
-    assert!(ask("m1", None).unwrap_err().contains("is the primary"));
-    assert!(ask("m3", Some("m3")).unwrap_err().contains("itself"));
-    assert!(ask("m3", Some("m9")).unwrap_err().contains("not declared"));
-    assert!(ask("m9", None).unwrap_err().contains("m9"));
+    assert_eq!(precheck("m3", None), Ok(node("m2")));
+    assert_eq!(precheck("m3", Some("m1")), Ok(node("m1")));
+    assert!(precheck("m1", None).unwrap_err().contains("is the primary"));
+    assert!(precheck("m3", Some("m3")).unwrap_err().contains("itself"));
+    assert!(precheck("m3", Some("m9")).unwrap_err().contains("not declared"));
+    assert!(precheck("m9", None).unwrap_err().contains("m9"));
 }
 
 #[test]
-fn the_second_reading_finds_a_directory_that_is_given_up_without_need() {
+fn the_audit_finds_a_directory_that_is_replaced_without_need() {
     let scene = Scene::open();
     let found = |plan: &quorate_model::mariadb::Plan| {
-        let violations = quorate_planner::audit(plan, &scene.state, &scene.seen, scene.now);
+        let violations = quorate_planner::audit(plan, &scene.state, &scene.observed, scene.now);
         violations
             .into_iter()
             .map(|it| it.what.to_string())
@@ -608,12 +612,12 @@ fn the_second_reading_finds_a_directory_that_is_given_up_without_need() {
 }
 
 #[test]
-fn when_every_replica_has_diverged_none_is_given_up_and_the_plan_says_why() {
+fn when_every_replica_has_diverged_none_is_rebuilt_and_the_plan_explains_why() {
     let mut scene = Scene::open();
     for name in ["m2", "m3"] {
         scene.receive(revoked(name, 1, "0-9-101"));
     }
-    scene.pass(1_500);
+    scene.advance(1_500);
     scene.refresh();
     let plan = scene.plan();
     assert_eq!((plan.rebuilds(), plan.ack_set()), (None, None));
@@ -624,24 +628,25 @@ fn when_every_replica_has_diverged_none_is_given_up_and_the_plan_says_why() {
     );
 }
 
-/// `m2` is elected and prepares; the only one that could acknowledge its epoch row is gone for good, and so is the old primary.
-fn nobody_acknowledges() -> Scene {
+/// `m2` is elected and being promoted. The old primary and the only replica that could acknowledge its epoch row are
+/// permanently lost.
+fn elected_without_acknowledger() -> Scene {
     let mut scene = Scene::elected();
-    scene.again("m2", |report| {
+    scene.update_report("m2", |report| {
         report.progress = Progress::Busy {
             epoch: Epoch(2),
             activity: "waiting for the epoch row to be acknowledged".to_owned(),
         };
     });
-    scene.pass(12_000);
+    scene.advance(12_000);
     scene.refresh_except(&["m1", "m3"]);
     scene
 }
 
-/// It waited for ever, and `quorate rebuild --unprotected` answered that a change of primary was under way.
+/// `quorate rebuild --unprotected` must be accepted, although a change of primary is in progress.
 #[test]
 fn an_elected_primary_opens_alone_once_an_operator_agrees_to_it() {
-    let mut scene = nobody_acknowledges();
+    let mut scene = elected_without_acknowledger();
     let plan = scene.plan();
     assert_eq!(
         (plan.ack_set(), plan.opens()),
@@ -651,12 +656,12 @@ fn an_elected_primary_opens_alone_once_an_operator_agrees_to_it() {
     let remedy = plan.blocked.and_then(|blocked| blocked.remedy).unwrap();
     assert!(remedy.contains("rebuild m1 --unprotected` lets m2"), "{remedy}");
 
-    let ask = |scene: &Scene, name: &str, unprotected: bool| {
-        rebuild_precheck(&scene.state, &scene.seen, scene.now, &node(name), None, unprotected)
+    let precheck = |scene: &Scene, name: &str, unprotected: bool| {
+        rebuild_precheck(&scene.state, &scene.observed, scene.now, &node(name), None, unprotected)
     };
-    assert!(ask(&scene, "m3", false).is_err());
-    assert!(ask(&scene, "m2", true).is_err(), "it is to lead");
-    assert_eq!(ask(&scene, "m3", true).ok(), Some(node("m2")));
+    assert!(precheck(&scene, "m3", false).is_err());
+    assert!(precheck(&scene, "m2", true).is_err(), "it is the next primary");
+    assert_eq!(precheck(&scene, "m3", true).ok(), Some(node("m2")));
     scene.commit(Change::RebuildBegan {
         node: node("m3"),
         incarnation: incarnation("m3"),
@@ -686,7 +691,7 @@ fn an_elected_primary_opens_alone_once_an_operator_agrees_to_it() {
 
 #[test]
 fn an_elected_primary_opens_alone_where_that_is_declared() {
-    let mut scene = nobody_acknowledges();
+    let mut scene = elected_without_acknowledger();
     scene.policy(|policy| policy.empty_ack_set = EmptyAckSet::Degrade);
     assert_eq!(scene.step().ack_set(), Some(vec![]));
     scene.receive(ready("m2", 2, "0-2-101", &[]));
@@ -698,9 +703,9 @@ fn an_elected_primary_opens_alone_where_that_is_declared() {
 fn a_node_that_may_lack_acknowledged_writes_never_opens_alone() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-100"));
-    scene.pass(12_000);
+    scene.advance(12_000);
     scene.refresh_except(&["m1", "m3"]);
-    let refused = rebuild_precheck(&scene.state, &scene.seen, scene.now, &node("m3"), None, true).unwrap_err();
+    let refused = rebuild_precheck(&scene.state, &scene.observed, scene.now, &node("m3"), None, true).unwrap_err();
     assert!(
         refused.why.contains("could be lost") && refused.why.contains("m3"),
         "{refused:?}"
@@ -712,19 +717,19 @@ fn a_node_that_may_lack_acknowledged_writes_never_opens_alone() {
 #[test]
 fn the_last_node_takes_over_from_a_lost_primary_once_an_operator_agrees() {
     let mut scene = Scene::open();
-    scene.pass(1_200);
+    scene.advance(1_200);
     scene.refresh_except(&["m3"]);
     scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
     assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
-    scene.pass(12_000);
+    scene.advance(12_000);
     scene.refresh_except(&["m1", "m3"]);
     scene.streams_end(&["m2"]);
-    scene.witness("m1", 12_000);
+    scene.voter_reports_silence("m1", 12_000);
     let plan = scene.plan();
     assert_eq!(plan.begins(), None);
     let remedy = plan.blocked.and_then(|blocked| blocked.remedy).unwrap();
     assert!(remedy.contains("rebuild m3 --unprotected` lets m2"), "{remedy}");
-    let from = rebuild_precheck(&scene.state, &scene.seen, scene.now, &node("m3"), None, true);
+    let from = rebuild_precheck(&scene.state, &scene.observed, scene.now, &node("m3"), None, true);
     assert_eq!(from.ok(), Some(node("m2")));
     scene.commit(Change::RebuildBegan {
         node: node("m3"),

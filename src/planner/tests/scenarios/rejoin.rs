@@ -1,9 +1,9 @@
-//! What a returning node shall be.
+//! The orders for a node that returns.
 
 use quorate_model::Epoch;
 use quorate_model::mariadb::{NodeState, Phase, ProxyState, Task};
 
-use super::scene::{Ask, Scene, following, node, ready, revoked, serving, set};
+use super::scene::{PlanQueries, Scene, following, node, ready, revoked, serving, set};
 
 /// Epoch 2 open on `m2` from 0-1-100 on; `m3` follows; `m1` is gone.
 fn opened() -> Scene {
@@ -50,7 +50,7 @@ fn a_tail_that_survived_the_gate_is_a_divergence() {
     let mut scene = opened();
     scene.receive(revoked("m1", 2, "0-1-104"));
     let plan = scene.plan();
-    assert_eq!(plan.task("m1"), Some(&Task::Revoke), "kept harmless");
+    assert_eq!(plan.task("m1"), Some(&Task::Revoke), "it stays behind the boot gate");
     assert_eq!(plan.nodes[&node("m1")].state, NodeState::Diverged);
     assert!(plan.waits_for("a rebuild: m1 holds 0-1-104"));
 }
@@ -71,7 +71,7 @@ fn a_replica_that_missed_the_failover_is_repointed() {
 }
 
 #[test]
-fn orders_carry_the_agreed_epoch_and_index() {
+fn orders_carry_the_committed_epoch_and_index() {
     let scene = opened();
     for order in scene.plan().orders.values() {
         assert_eq!((order.epoch, order.index), (Epoch(2), scene.state.index));

@@ -1,9 +1,9 @@
-//! Routers: admitted, confirmed, forgotten; and the table that they follow.
+//! The admission and removal of routers, and the route table.
 
 use quorate_model::mariadb::{Admission, Endpoint, Plan, ProxyState, ServerState, Task};
 use quorate_model::{Change, Epoch, RouterId};
 
-use super::scene::{Ask, Scene, node, revoked, serving, set};
+use super::scene::{PlanQueries, Scene, node, revoked, serving, set};
 
 #[test]
 fn a_router_that_reports_is_admitted_by_a_commit_first() {
@@ -19,13 +19,13 @@ fn a_router_that_reports_is_admitted_by_a_commit_first() {
 }
 
 #[test]
-fn a_router_is_forgotten_only_after_the_proxy_is_shut_to_it() {
+fn a_router_is_removed_only_after_the_proxy_stops_admitting_it() {
     let mut scene = Scene::open();
-    scene.pass(61_000);
+    scene.advance(61_000);
     for name in ["m2", "m3"] {
-        scene.again(name, |_| {});
+        scene.update_report(name, |_| {});
     }
-    scene.again("m1", |_| {});
+    scene.update_report("m1", |_| {});
     let plan = scene.plan();
     assert!(!is_about_routers(&plan));
     assert!(plan.waits_for("the primary's agent to stop admitting them"));
@@ -37,9 +37,9 @@ fn a_router_is_forgotten_only_after_the_proxy_is_shut_to_it() {
     assert_eq!(scene.state.routers, Admission::default());
 }
 
-/// A thousand pods with a router each are rescheduled: that was a thousand commits, twice.
+/// Rescheduling a thousand pods with a router each must not cause a commit for each join and removal.
 #[test]
-fn of_many_routers_none_is_an_event() {
+fn many_routers_cause_no_commit_each() {
     let mut scene = Scene::open();
     let many = |scene: &mut Scene, prefix: &str, count: usize| {
         (0..count).for_each(|nth| scene.router(&format!("{prefix}{nth}"), 1));
@@ -48,21 +48,24 @@ fn of_many_routers_none_is_an_event() {
     scene.step();
     assert_eq!(scene.state.routers, Admission::Any);
     assert!(scene.plan().routes.unwrap().lazy_confirmation);
-    scene.again("m1", |report| report.admitted = Admission::Any);
+    scene.update_report("m1", |report| report.admitted = Admission::Any);
     assert!(!is_about_routers(&scene.plan()));
     many(&mut scene, "b", 1000);
     assert!(!is_about_routers(&scene.plan()));
 
     // Only a few routers are left. They are admitted by name again once the primary admits no others.
-    scene.pass(61_000);
+    scene.advance(61_000);
     many(&mut scene, "c", 3);
     for name in ["m1", "m2", "m3"] {
-        scene.again(name, |_| {});
+        scene.update_report(name, |_| {});
     }
-    assert!(!is_about_routers(&scene.plan()), "a door still admits any");
+    assert!(
+        !is_about_routers(&scene.plan()),
+        "the primary's proxy still admits any router"
+    );
     let few = Admission::Named(["c0", "c1", "c2"].map(RouterId::new).into());
     assert!(matches!(scene.plan().task("m1"), Some(Task::Serve { routers, .. }) if *routers == few));
-    scene.again("m1", |report| report.admitted = few.clone());
+    scene.update_report("m1", |report| report.admitted = few.clone());
     scene.step();
     assert_eq!(scene.state.routers, few);
     assert!(!scene.plan().routes.unwrap().lazy_confirmation);
@@ -100,18 +103,18 @@ fn a_lagging_replica_serves_no_reads() {
     assert!(scene.plan().routes.unwrap().readable.is_empty());
 }
 
-/// Every other client of `ro` was sent there for as long as it hung.
+/// Otherwise clients of `ro` would be sent there for as long as it hangs.
 #[test]
 fn a_replica_whose_server_hangs_is_not_read_from() {
     let mut scene = Scene::open();
-    scene.again("m2", |report| {
+    scene.update_report("m2", |report| {
         if let ServerState::Running { age, .. } = &mut report.server {
             *age = std::time::Duration::from_secs(3);
         }
     });
     let readable = scene.plan().routes.unwrap().readable;
     assert_eq!(Vec::from_iter(readable.into_iter().map(|it| it.node)), [node("m3")]);
-    scene.again("m3", |report| {
+    scene.update_report("m3", |report| {
         report.probes.disk_stalled = std::time::Duration::from_secs(3);
     });
     assert_eq!(scene.plan().routes.unwrap().readable, []);
@@ -129,7 +132,7 @@ fn replicas_without_a_source_are_read_only_while_the_failover_is_held() {
         until: None,
     });
     for name in ["m2", "m3"] {
-        scene.again(name, |report| {
+        scene.update_report(name, |report| {
             report.proxy_state = ProxyState::ReadOnly { epoch: Epoch(1) }
         });
     }
@@ -153,7 +156,7 @@ fn revoked_replicas_are_read_unless_deposed_or_diverged() {
     }
     assert_eq!(scene.plan().routes.unwrap().readable, [], "older agents stay closed");
     for name in ["m1", "m2", "m3"] {
-        scene.again(name, |report| {
+        scene.update_report(name, |report| {
             report.proxy_state = ProxyState::ReadOnly { epoch: Epoch(2) }
         });
     }

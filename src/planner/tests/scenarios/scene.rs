@@ -15,7 +15,7 @@ use quorate_model::{
 };
 use quorate_planner::{audit, plan};
 
-pub(crate) use queries::Ask;
+pub(crate) use queries::PlanQueries;
 pub(crate) use reports::{following, gated, incarnation, ready, revoked, server_id, serving};
 
 pub(crate) fn set(text: &str) -> GtidSet {
@@ -26,22 +26,22 @@ pub(crate) fn node(name: &str) -> NodeId {
     NodeId::new(name)
 }
 
-/// Agreed state, what the leader `s1` has seen of it, and the time.
+/// The committed state, the observations of the leader `s1`, and the time.
 #[derive(Debug, Clone)]
 pub(crate) struct Scene {
     pub(crate) state: State,
-    pub(crate) seen: Observations,
+    pub(crate) observed: Observations,
     pub(crate) now: Moment,
     keys: u64,
 }
 
 impl Scene {
-    /// Three declared nodes `m1`, `m2`, `m3`, up behind the gate and untouched; nothing agreed but the declaration.
+    /// Three declared nodes `m1`, `m2` and `m3`, pristine and behind the boot gate. Only the declaration is committed.
     pub(crate) fn forming() -> Self {
         let now = Moment::from_micros(1_000_000_000);
         let mut scene = Self {
             state: State::default(),
-            seen: Observations::new(SupervisorId::new("s1"), now),
+            observed: Observations::new(SupervisorId::new("s1"), now),
             now,
             keys: 0,
         };
@@ -57,7 +57,7 @@ impl Scene {
     /// Epoch 1 open on `m1` at 0-1-100, `m2` and `m3` following and in the ack set, router `r1` admitted.
     pub(crate) fn open() -> Self {
         let mut scene = Self::forming();
-        scene.settle();
+        scene.register_all();
         scene.commit(Change::Begin {
             epoch: Epoch(1),
             cause: Cause::Bootstrap,
@@ -84,7 +84,7 @@ impl Scene {
             routers: Admission::Named([RouterId::new("r1")].into()),
         });
         scene.router("r1", 1);
-        scene.pass(10_000);
+        scene.advance(10_000);
         scene.refresh();
         scene
     }
@@ -108,7 +108,7 @@ impl Scene {
         scene
     }
 
-    /// As [`Self::open`], then a switchover to the best has begun.
+    /// As [`Self::open`], then a switchover without a named target has begun.
     pub(crate) fn handing_over() -> Self {
         let mut scene = Self::open();
         scene.switchover(None);
@@ -140,14 +140,14 @@ impl Scene {
         let reply = self.state.apply(self.state.index + 1, &command);
         assert!(matches!(reply, Reply::Applied { .. }), "{command:?}: {reply:?}");
         if before != (self.state.epoch, self.state.phase) {
-            self.seen.phase_changed(before.1, self.state.phase, self.now);
+            self.observed.phase_changed(before.1, self.state.phase, self.now);
         }
     }
 
     /// The plan; its audit must find nothing.
     pub(crate) fn plan(&self) -> Plan {
-        let plan = plan(&self.state, &self.seen, self.now);
-        let violations = audit(&plan, &self.state, &self.seen, self.now);
+        let plan = plan(&self.state, &self.observed, self.now);
+        let violations = audit(&plan, &self.state, &self.observed, self.now);
         assert_eq!(violations, [], "{plan:#?}");
         plan
     }
@@ -161,8 +161,8 @@ impl Scene {
         plan
     }
 
-    /// Commits registrations until nothing is left to register.
-    fn settle(&mut self) {
+    /// Commits the registration of each node.
+    fn register_all(&mut self) {
         for name in ["m1", "m2", "m3"] {
             self.commit(Change::NodeRegistered {
                 node: node(name),
@@ -178,27 +178,30 @@ impl Scene {
         if let Progress::Ready { epoch_row, .. } = &report.progress {
             let row: GtidSet = [*epoch_row].into_iter().collect();
             for member in &report.accepts_acks_from {
-                if let Some(ServerState::Running { facts, .. }) =
-                    self.seen.agents.get_mut(member).map(|seen| &mut seen.value.server)
+                if let Some(ServerState::Running { facts, .. }) = self
+                    .observed
+                    .agents
+                    .get_mut(member)
+                    .map(|observed| &mut observed.value.server)
                     && !facts.received.covers(&row)
                 {
                     facts.received.clone_from(&row);
                 }
             }
         }
-        self.seen.record_report(self.now, report);
+        self.observed.record_report(self.now, report);
     }
 
     /// The last report of a node arrives again, changed.
-    pub(crate) fn again(&mut self, name: &str, change: impl FnOnce(&mut AgentReport)) {
-        let mut report = self.seen.report(&node(name)).unwrap().clone();
+    pub(crate) fn update_report(&mut self, name: &str, change: impl FnOnce(&mut AgentReport)) {
+        let mut report = self.observed.report(&node(name)).unwrap().clone();
         change(&mut report);
         self.receive(report);
     }
 
     /// The facts of a running server change and are reported.
     pub(crate) fn facts(&mut self, name: &str, change: impl FnOnce(&mut ServerFacts)) {
-        self.again(name, |report| {
+        self.update_report(name, |report| {
             if let ServerState::Running { facts, .. } = &mut report.server {
                 change(facts);
             }
@@ -212,23 +215,23 @@ impl Scene {
 
     /// Every agent except `silent` repeats its last report now.
     pub(crate) fn refresh_except(&mut self, silent: &[&str]) {
-        for seen in self.seen.agents.values_mut() {
-            if !silent.contains(&seen.value.node.as_str()) {
-                seen.at = self.now;
+        for observed in self.observed.agents.values_mut() {
+            if !silent.contains(&observed.value.node.as_str()) {
+                observed.at = self.now;
             }
         }
-        for seen in self.seen.routers.values_mut() {
-            seen.at = self.now;
+        for observed in self.observed.routers.values_mut() {
+            observed.at = self.now;
         }
     }
 
-    pub(crate) fn pass(&mut self, millis: u64) {
+    pub(crate) fn advance(&mut self, millis: u64) {
         self.now = self.now.after(Duration::from_millis(millis));
     }
 
     /// The server dies, and its agent reports that immediately.
     pub(crate) fn crash(&mut self, name: &str) {
-        self.again(name, |report| {
+        self.update_report(name, |report| {
             report.server = ServerState::Down {
                 exit: Some("killed by signal 9".into()),
             };
@@ -244,13 +247,13 @@ impl Scene {
     /// The replicas lose their stream.
     pub(crate) fn streams_end(&mut self, names: &[&str]) {
         for name in names {
-            self.again(name, |report| report.source_silence = None);
+            self.update_report(name, |report| report.source_silence = None);
             self.facts(name, |facts| facts.io_thread = IoThread::Connecting);
         }
     }
 
     pub(crate) fn router(&mut self, name: &str, confirmed: u64) {
-        self.seen.routers.insert(
+        self.observed.routers.insert(
             RouterId::new(name),
             Timestamped {
                 at: self.now,
@@ -270,14 +273,14 @@ impl Scene {
     }
 
     /// Voter `s2` reports that the node has been silent for `silence_ms`.
-    pub(crate) fn witness(&mut self, name: &str, silence_ms: u64) {
+    pub(crate) fn voter_reports_silence(&mut self, name: &str, silence_ms: u64) {
         self.view(|view| {
             view.silence.insert(node(name), Duration::from_millis(silence_ms));
         });
     }
 
     /// Voter `s2` restarted `millis` ago, and only the nodes in `reporting` have reported to it since.
-    pub(crate) fn restarted_witness(&mut self, millis: u64, reporting: &[&str]) {
+    pub(crate) fn voter_restarted(&mut self, millis: u64, reporting: &[&str]) {
         let nodes: Vec<_> = self
             .state
             .spec
@@ -297,7 +300,7 @@ impl Scene {
 
     /// The link to the node is reset here and, if `there_too`, at voter `s2`.
     pub(crate) fn link_breaks(&mut self, name: &str, there_too: bool) {
-        self.seen.links.insert(
+        self.observed.links.insert(
             node(name),
             Link {
                 connected: false,
@@ -312,28 +315,32 @@ impl Scene {
 
     fn view(&mut self, change: impl FnOnce(&mut VoterView)) {
         let voter = SupervisorId::new("s2");
-        let seen = self.seen.voters.entry(voter.clone()).or_insert_with(|| Timestamped {
-            at: self.now,
-            value: VoterView {
-                voter,
-                silence: BTreeMap::new(),
-                disconnected: Vec::new(),
-                never_reported: BTreeMap::new(),
-                disk: None,
-                routers: None,
-                disk_hangs: false,
-                failover_blocker: None,
-                has_quorum: false,
-                lacks_vote: false,
-                lagging_voters: Vec::new(),
-                undecodable_from: None,
-                max_format: 0,
-                spec_digest: None,
-                cluster: "lab".into(),
-            },
-        });
-        seen.at = self.now;
-        change(&mut seen.value);
+        let observed = self
+            .observed
+            .voters
+            .entry(voter.clone())
+            .or_insert_with(|| Timestamped {
+                at: self.now,
+                value: VoterView {
+                    voter,
+                    silence: BTreeMap::new(),
+                    disconnected: Vec::new(),
+                    never_reported: BTreeMap::new(),
+                    disk: None,
+                    routers: None,
+                    disk_hangs: false,
+                    failover_blocker: None,
+                    has_quorum: false,
+                    lacks_vote: false,
+                    lagging_voters: Vec::new(),
+                    undecodable_from: None,
+                    max_format: 0,
+                    spec_digest: None,
+                    cluster: "lab".into(),
+                },
+            });
+        observed.at = self.now;
+        change(&mut observed.value);
     }
 
     /// The policy of the declaration changes.

@@ -3,7 +3,7 @@
 use quorate_model::mariadb::{AgentReport, Progress};
 use quorate_model::{Cause, Epoch, Incarnation};
 
-use super::scene::{Ask, Scene, gated, node, revoked, set};
+use super::scene::{PlanQueries, Scene, gated, node, revoked, set};
 
 const SEED: &str = "0-70000-999999999999";
 const OTHER_SEED: &str = "0-80000-999999999999";
@@ -39,7 +39,7 @@ fn distributed() -> Scene {
 
 fn revoke(scene: &mut Scene, names: &[&str]) {
     for name in names {
-        scene.again(name, |report| {
+        scene.update_report(name, |report| {
             report.promised = Epoch(1);
             report.progress = Progress::Revoked { epoch: Epoch(1) };
         });
@@ -76,7 +76,7 @@ fn empty_nodes_wait_while_the_seed_is_down_or_wiped() {
 #[test]
 fn nodes_that_are_wiped_before_the_first_election_are_not_elected() {
     let mut scene = distributed();
-    scene.pass(2_100);
+    scene.advance(2_100);
     scene.crash("m2");
     for name in ["m1", "m3"] {
         scene.receive(in_new_directory(gated(name), "wiped"));

@@ -6,11 +6,11 @@ use quorate_model::mariadb::{Phase, Progress, Task};
 use quorate_model::{Cause, Epoch};
 use quorate_planner::switchover_precheck;
 
-use super::scene::{Ask, Scene, following, node, set};
+use super::scene::{PlanQueries, Scene, following, node, set};
 
 fn frozen(scene: &mut Scene, position: &str) {
     let position = set(position);
-    scene.again("m1", |report| {
+    scene.update_report("m1", |report| {
         report.promised = Epoch(2);
         report.fenced = Epoch(2);
         report.progress = Progress::Frozen {
@@ -21,7 +21,7 @@ fn frozen(scene: &mut Scene, position: &str) {
 }
 
 fn check(scene: &Scene, target: Option<&str>) -> Result<String, String> {
-    switchover_precheck(&scene.state, &scene.seen, scene.now, target.map(node).as_ref())
+    switchover_precheck(&scene.state, &scene.observed, scene.now, target.map(node).as_ref())
         .map(|node| node.to_string())
         .map_err(|refused| format!("{} / {}", refused.why, refused.hint))
 }
@@ -40,14 +40,15 @@ fn the_dry_run_names_the_successor_or_the_obstacle() {
     assert!(check(&Scene::failed_over(), None).unwrap_err().contains("not open"));
 }
 
-/// The dry run promised a handover, and the real one left no primary at all.
+/// The dry run must refuse a switchover that would leave no primary.
 #[test]
 fn a_primary_on_a_full_disk_does_not_hand_over_to_the_last_replica() {
     let mut scene = Scene::open();
-    let full = |scene: &mut Scene| scene.again("m1", |report| report.probes.disk_stalled = Duration::from_secs(15));
+    let full =
+        |scene: &mut Scene| scene.update_report("m1", |report| report.probes.disk_stalled = Duration::from_secs(15));
     full(&mut scene);
     assert_eq!(check(&scene, Some("m2")).unwrap(), "m2", "m3 acknowledges");
-    scene.pass(8_000);
+    scene.advance(8_000);
     scene.refresh_except(&["m3"]);
     full(&mut scene);
     for target in [None, Some("m2")] {
@@ -82,7 +83,7 @@ fn the_successor_must_have_everything_up_to_the_frozen_position() {
     assert!(matches!(plan.task("m2"), Some(Task::Follow { .. })));
     assert!(
         matches!(plan.task("m1"), Some(Task::Follow { .. })),
-        "it is fenced: killed, gated, attached"
+        "it is fenced: killed, restarted behind the boot gate, and attached"
     );
 }
 
@@ -100,7 +101,7 @@ fn a_named_target_is_waited_for() {
 #[test]
 fn a_planned_stop_hands_over_first() {
     let mut scene = Scene::open();
-    scene.again("m1", |report| report.wants_handover = true);
+    scene.update_report("m1", |report| report.wants_handover = true);
     let plan = scene.step();
     assert!(matches!(plan.begins(), Some(Cause::Switchover { target: None, .. })));
     assert_eq!(scene.state.phase, Phase::Revoking);
@@ -110,10 +111,10 @@ fn a_planned_stop_hands_over_first() {
 fn a_planned_stop_of_everything_does_not_pass_the_role_around() {
     let mut scene = Scene::open();
     for name in ["m1", "m2"] {
-        scene.again(name, |report| report.wants_handover = true);
+        scene.update_report(name, |report| report.wants_handover = true);
     }
     assert!(scene.plan().begins().is_some(), "m3 stays");
-    scene.again("m3", |report| report.wants_handover = true);
+    scene.update_report("m3", |report| report.wants_handover = true);
     let plan = scene.plan();
     assert_eq!(plan.begins(), None);
     assert!(plan.waits_for("not shutting down itself"));
@@ -122,7 +123,7 @@ fn a_planned_stop_of_everything_does_not_pass_the_role_around() {
 #[test]
 fn a_planned_stop_without_a_successor_is_held_back() {
     let mut scene = Scene::open();
-    scene.again("m1", |report| report.wants_handover = true);
+    scene.update_report("m1", |report| report.wants_handover = true);
     scene.streams_end(&["m2", "m3"]);
     let plan = scene.plan();
     assert_eq!(plan.begins(), None);

@@ -1,26 +1,26 @@
-//! How much of its binlog a primary keeps that was killed.
+//! How much of its binlog a killed primary keeps.
 
 use quorate_model::mariadb::GtidSet;
 use quorate_model::{Change, Epoch, Incarnation, NodeId};
 
-use super::scene::{Ask as _, Scene, node, ready, revoked, set};
+use super::scene::{PlanQueries as _, Scene, node, ready, revoked, set};
 
-/// `m1` was killed with a binlog that ends there.
+/// `m1` is killed, with a binlog that ends at the given position.
 fn killed_at(end: &str) -> Scene {
     let mut scene = Scene::failed_over();
-    scene.again("m1", |report| report.final_binlog = Some(set(end)));
+    scene.update_report("m1", |report| report.final_binlog = Some(set(end)));
     scene
 }
 
-/// Once its successor has had its time.
+/// The truncation point after the delay that lets a successor open first.
 fn kept(scene: &Scene) -> Option<GtidSet> {
     let mut scene = scene.clone();
-    scene.pass(250);
+    scene.advance(250);
     scene.refresh();
-    told(&scene)
+    truncation_point(&scene)
 }
 
-fn told(scene: &Scene) -> Option<GtidSet> {
+fn truncation_point(scene: &Scene) -> Option<GtidSet> {
     scene
         .plan()
         .orders
@@ -30,16 +30,16 @@ fn told(scene: &Scene) -> Option<GtidSet> {
         .clone()
 }
 
-/// Its recovery would take the disk from those who take its place.
+/// Its crash recovery would compete for the disk with its successor.
 #[test]
 fn it_starts_after_its_successor_unless_it_is_needed() {
     let mut scene = killed_at("0-1-100");
-    assert_eq!(told(&scene), None);
+    assert_eq!(truncation_point(&scene), None);
     scene.crash("m3");
     assert_eq!(
-        told(&scene),
+        truncation_point(&scene),
         Some(set("0-1-100")),
-        "nobody else could acknowledge for m2"
+        "no other node could acknowledge for m2"
     );
 }
 
@@ -47,19 +47,19 @@ fn it_starts_after_its_successor_unless_it_is_needed() {
 fn it_starts_after_the_clients_of_its_successor_have_logged_in() {
     let mut scene = Scene::elected();
     scene.receive(ready("m2", 2, "0-2-101", &["m3"]));
-    scene.again("m1", |report| {
+    scene.update_report("m1", |report| {
         report.final_binlog = Some(set("0-1-100"));
         (report.fenced, report.promised) = (Epoch(2), Epoch(2));
     });
     assert!(scene.step().opens());
-    assert_eq!(told(&scene), None);
+    assert_eq!(truncation_point(&scene), None);
     assert_eq!(kept(&scene), Some(set("0-1-100")));
 }
 
 #[test]
 fn transactions_fully_received_by_one_replica_are_kept() {
     let mut scene = killed_at("0-1-105");
-    assert_eq!(kept(&scene), None, "nobody is known to have more than 100");
+    assert_eq!(kept(&scene), None, "no node is known to have more than 100");
     scene.receive(revoked("m3", 2, "0-1-105"));
     assert_eq!(kept(&scene), Some(set("0-1-105")));
 }
@@ -76,19 +76,19 @@ fn nothing_is_truncated_before_every_ack_set_member_has_reported() {
 
 /// A replica has lost its disk. If the tail were truncated and then required, no node could be elected.
 #[test]
-fn the_whole_tail_is_kept_if_all_witnesses_lost_their_disks() {
+fn the_whole_tail_is_kept_if_all_members_lost_their_disks() {
     let mut scene = killed_at("0-1-107");
     scene.receive(revoked("m2", 2, "0-1-103"));
-    scene.pass(4_000);
+    scene.advance(4_000);
     scene.refresh_except(&["m3"]);
-    // Seed 805 of the simulation: it came back, and the old primary had diverged.
-    assert_eq!(told(&scene), None, "m3 may come back");
-    scene.again("m3", |report| report.incarnation = Incarnation::new("new disk"));
-    assert_eq!(told(&scene), Some(set("0-1-107")));
+    // If the missing member returned after a truncation, the old primary would have diverged.
+    assert_eq!(truncation_point(&scene), None, "m3 may come back");
+    scene.update_report("m3", |report| report.incarnation = Incarnation::new("new disk"));
+    assert_eq!(truncation_point(&scene), Some(set("0-1-107")));
 }
 
 #[test]
-fn once_another_leads_everything_ends_where_that_began() {
+fn after_another_election_the_tail_ends_where_the_new_term_begins() {
     let mut scene = killed_at("0-1-107");
     scene.receive(revoked("m2", 2, "0-1-105"));
     scene.receive(revoked("m3", 2, "0-1-103"));
@@ -100,7 +100,7 @@ fn once_another_leads_everything_ends_where_that_began() {
     assert_eq!(kept(&scene), Some(set("0-1-105")));
 }
 
-/// It was elected with more than the only member of its ack set had, and died before that had received the rest.
+/// It is elected with more than the only member of its ack set has, and dies before that member receives the rest.
 #[test]
 fn transactions_that_an_elected_node_already_held_are_not_truncated() {
     let mut scene = Scene::failed_over();
@@ -108,7 +108,7 @@ fn transactions_that_an_elected_node_already_held_are_not_truncated() {
     scene.receive(revoked("m3", 2, "0-1-100"));
     scene.step();
     scene.crash("m2");
-    scene.again("m2", |report| report.final_binlog = Some(set("0-1-105")));
+    scene.update_report("m2", |report| report.final_binlog = Some(set("0-1-105")));
     scene.step();
     scene.receive(revoked("m3", 3, "0-1-100"));
     let plan = scene.plan();
@@ -128,10 +128,10 @@ fn a_primary_that_dies_in_a_pause_keeps_what_a_replica_has() {
         until: None,
     });
     scene.crash("m1");
-    scene.again("m1", |report| report.final_binlog = Some(set("0-1-100")));
+    scene.update_report("m1", |report| report.final_binlog = Some(set("0-1-100")));
     assert_eq!(kept(&scene), Some(set("0-1-100")));
-    scene.again("m1", |report| report.final_binlog = Some(set("0-1-101")));
-    assert_eq!(kept(&scene), None, "its last one may be on its way");
+    scene.update_report("m1", |report| report.final_binlog = Some(set("0-1-101")));
+    assert_eq!(kept(&scene), None, "its last transaction may be in transit");
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn a_dead_replica_gets_no_truncation_point() {
 /// Its agent gets no order in time, and truncates the waiting commits. Requiring the earlier binlog end would then
 /// block every election.
 #[test]
-fn with_an_empty_ack_set_it_keeps_everything_and_leads_also_if_that_was_cut() {
+fn with_an_empty_ack_set_it_keeps_everything_and_is_elected_even_if_truncated() {
     let mut scene = killed_at("0-1-102");
     scene.state.ack_set.clear();
     for name in ["m2", "m3"] {

@@ -4,7 +4,7 @@ use quorate_model::Change;
 use quorate_model::mariadb::{IoThread, Progress};
 use quorate_planner::rebuild_precheck;
 
-use super::scene::{Ask as _, Scene, incarnation, node};
+use super::scene::{PlanQueries as _, Scene, incarnation, node};
 
 /// The node has failed to attach for twelve seconds, during which the nodes in `silent` have not reported.
 fn cannot_be_attached(scene: &mut Scene, name: &str, silent: &[&str]) {
@@ -13,10 +13,10 @@ fn cannot_be_attached(scene: &mut Scene, name: &str, silent: &[&str]) {
     scene.facts(name, |facts| {
         (facts.io_thread, facts.applier_running) = (IoThread::No, false);
     });
-    scene.again(name, |report| report.progress = Progress::Stuck { epoch, why });
-    scene.pass(12_000);
+    scene.update_report(name, |report| report.progress = Progress::Stuck { epoch, why });
+    scene.advance(12_000);
     scene.refresh_except(silent);
-    scene.again(name, |_| {});
+    scene.update_report(name, |_| {});
 }
 
 /// The forecast must not name a successor whose writes no replica could acknowledge.
@@ -31,17 +31,17 @@ fn it_would_not_acknowledge_a_successor() {
 
 /// The alarm must not claim that the supervisors will resolve this.
 #[test]
-fn an_elected_primary_that_waits_for_it_has_a_way_out() {
+fn an_elected_primary_that_waits_for_it_has_a_remedy() {
     let mut scene = Scene::elected();
     let (epoch, activity) = (
         scene.state.epoch,
         "waiting for the epoch row to be acknowledged".to_owned(),
     );
-    scene.again("m2", |report| report.progress = Progress::Busy { epoch, activity });
+    scene.update_report("m2", |report| report.progress = Progress::Busy { epoch, activity });
     cannot_be_attached(&mut scene, "m3", &["m1"]);
     let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
     assert!(remedy.contains("`quorate rebuild m3 --unprotected`"), "{remedy}");
-    rebuild_precheck(&scene.state, &scene.seen, scene.now, &node("m3"), None, true).unwrap();
+    rebuild_precheck(&scene.state, &scene.observed, scene.now, &node("m3"), None, true).unwrap();
     scene.commit(Change::RebuildBegan {
         node: node("m3"),
         incarnation: incarnation("m3"),

@@ -4,7 +4,7 @@ use quorate_model::mariadb::{NodeState, ServerVersion, Task};
 use quorate_model::{Cause, Epoch};
 use quorate_planner::{rebuild_precheck, switchover_precheck};
 
-use super::scene::{Ask, Scene, following, node, ready, revoked, serving, set};
+use super::scene::{PlanQueries, Scene, following, node, ready, revoked, serving, set};
 
 const OLD: ServerVersion = ServerVersion::new(10, 11, 19);
 const NEW: ServerVersion = ServerVersion::new(11, 8, 9);
@@ -13,31 +13,32 @@ const NEW: ServerVersion = ServerVersion::new(11, 8, 9);
 fn upgraded(scene: &mut Scene, names: &[&str]) {
     for name in ["m1", "m2", "m3"] {
         let version = if names.contains(&name) { NEW } else { OLD };
-        scene.again(name, |report| report.version = Some(version));
+        scene.update_report(name, |report| report.version = Some(version));
     }
 }
 
 fn harmless(scene: &mut Scene, name: &str, epoch: u64) {
-    scene.again(name, |report| {
+    scene.update_report(name, |report| {
         report.promised = Epoch(epoch);
         report.fenced = Epoch(epoch);
     });
 }
 
-/// `m1` is dead, and what was acknowledged last is on `m2` alone: it leads, though its server is newer than that of `m3`.
-fn led_by_the_newer_one() -> Scene {
+/// `m1` is dead, and only `m2` has the last acknowledged write. It is elected although its server is newer than that of
+/// `m3`.
+fn newer_node_elected() -> Scene {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-101"));
     scene.receive(revoked("m3", 2, "0-1-100"));
     upgraded(&mut scene, &["m2"]);
     let plan = scene.step();
     assert_eq!(plan.elects(), Some(&node("m2")));
-    assert_eq!(plan.ack_set(), Some(vec!["m3"]), "nobody else could acknowledge");
+    assert_eq!(plan.ack_set(), Some(vec!["m3"]), "no other node could acknowledge");
     scene
 }
 
 #[test]
-fn the_older_one_leads_as_long_as_it_is_fit() {
+fn the_older_node_is_elected_as_long_as_it_is_eligible() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-100"));
     scene.receive(revoked("m3", 2, "0-1-100"));
@@ -67,8 +68,8 @@ fn an_older_one_waits_for_its_upgrade_while_others_can_acknowledge() {
 }
 
 #[test]
-fn nothing_acknowledged_is_given_up_for_an_older_version_and_the_role_goes_back_to_it() {
-    let mut scene = led_by_the_newer_one();
+fn no_acknowledged_write_is_lost_for_an_older_version_and_the_role_returns_to_it() {
+    let mut scene = newer_node_elected();
     assert!(matches!(scene.plan().task("m3"), Some(Task::Follow { .. })));
     scene.receive(ready("m2", 2, "0-2-102", &["m3"]));
     harmless(&mut scene, "m1", 2);
@@ -100,7 +101,7 @@ fn a_primary_chosen_by_switchover_keeps_the_role() {
 fn a_handover_goes_to_the_older_one_and_never_leaves_all_replicas_behind() {
     let mut scene = Scene::open();
     let check = |scene: &Scene, target: Option<&str>| {
-        switchover_precheck(&scene.state, &scene.seen, scene.now, target.map(node).as_ref())
+        switchover_precheck(&scene.state, &scene.observed, scene.now, target.map(node).as_ref())
     };
     upgraded(&mut scene, &["m2"]);
     assert_eq!(check(&scene, None), Ok(node("m3")));
@@ -118,12 +119,13 @@ fn a_handover_goes_to_the_older_one_and_never_leaves_all_replicas_behind() {
 fn data_are_copied_within_a_major_version_only() {
     let mut scene = Scene::open();
     upgraded(&mut scene, &["m2"]);
-    let check =
-        |scene: &Scene, name: &str| rebuild_precheck(&scene.state, &scene.seen, scene.now, &node(name), None, false);
+    let check = |scene: &Scene, name: &str| {
+        rebuild_precheck(&scene.state, &scene.observed, scene.now, &node(name), None, false)
+    };
     assert_eq!(check(&scene, "m3"), Ok(node("m1")));
     let refused = check(&scene, "m2").unwrap_err();
     assert!(refused.why.contains("same major version"), "{refused:?}");
-    scene.again("m3", |report| report.version = Some(ServerVersion::new(10, 11, 9)));
+    scene.update_report("m3", |report| report.version = Some(ServerVersion::new(10, 11, 9)));
     assert_eq!(
         check(&scene, "m3"),
         Ok(node("m1")),
@@ -134,7 +136,7 @@ fn data_are_copied_within_a_major_version_only() {
 #[test]
 fn agents_that_report_no_version_are_treated_as_before() {
     let mut scene = Scene::open();
-    scene.again("m2", |report| report.version = Some(NEW));
+    scene.update_report("m2", |report| report.version = Some(NEW));
     scene.facts("m1", |facts| facts.binlog_pos = set("0-1-101"));
     let plan = scene.plan();
     assert!(matches!(plan.task("m2"), Some(Task::Follow { .. })));

@@ -100,11 +100,11 @@ fn a_lack_of_free_slots_does_not_lower_buckets_that_are_writable() {
 }
 
 #[test]
-fn single_copies_are_topped_up_early_unless_an_operators_rule_asks_for_them() {
+fn single_copies_are_raised_early_unless_an_operators_rule_requires_them() {
     let mut topology = servers(&[1; 2], 5);
     put(&mut topology, 1, 0, &["1"]);
     let raises = |config| {
-        look(&topology, &default_policy(&config, None))
+        health_report(&topology, &default_policy(&config, None))
             .findings
             .iter()
             .flat_map(|it| &it.steps)

@@ -18,7 +18,7 @@ fn volumes_of_two_buckets_with_one_id_are_not_mixed_quarantined_or_copied() {
         let foreign = copy(&mut topology, 1, "2");
         (foreign.collection, foreign.size) = ("other".to_owned(), 7);
         assert_eq!(
-            look(&topology, &Policies::new()).findings[0].code.as_str(),
+            health_report(&topology, &Policies::new()).findings[0].code.as_str(),
             "volumes.duplicate"
         );
         assert_eq!(steps(&topology), [""; 0]);
@@ -28,7 +28,7 @@ fn volumes_of_two_buckets_with_one_id_are_not_mixed_quarantined_or_copied() {
     }
 }
 
-/// By the first server's word the volume was complete, or had a copy too many.
+/// By the first server's setting alone, the volume would be fully replicated or have a surplus copy.
 #[test]
 fn copies_that_disagree_on_their_replication_get_the_higher_one() {
     for (lower, higher) in [(10, 20), (0, 10)] {
@@ -42,14 +42,15 @@ fn copies_that_disagree_on_their_replication_get_the_higher_one() {
     }
 }
 
-/// One flipped bit made `002` of `010`. The good copy got it too, and no further one had a place ever again.
+/// One flipped bit turns `010` into `002`. If the intact copy got that setting too, no server could take a further
+/// copy.
 #[test]
-fn a_replication_that_has_no_place_is_not_passed_on() {
+fn a_replication_that_cannot_be_placed_is_not_propagated() {
     let mut topology = servers(&[1, 2, 3], 5);
     put(&mut topology, 1, 10, &["1"]);
     put(&mut topology, 1, 2, &["2"]);
     assert_eq!(
-        look(&topology, &Policies::new()).findings[0].code.as_str(),
+        health_report(&topology, &Policies::new()).findings[0].code.as_str(),
         "volumes.unsettled"
     );
     assert_eq!(steps(&topology), [""; 0]);
@@ -74,7 +75,7 @@ fn of_two_copies_in_one_rack_one_goes_after_a_third_is_there() {
     put(&mut topology, 2, 1, &["1", "4"]);
     assert_eq!(steps(&topology), ["copy volume 1 from 2 to 4 (0.0 MiB)"]);
     put(&mut topology, 1, 10, &["4"]);
-    let found = look(&topology, &Policies::new());
+    let found = health_report(&topology, &Policies::new());
     assert!(
         matches!(&found.findings[0].steps[..], [Step::Quarantine { candidate_servers, .. }] if *candidate_servers == ["1", "2"])
     );
@@ -85,10 +86,10 @@ fn of_two_copies_in_one_rack_one_goes_after_a_third_is_there() {
 fn poller() -> impl FnMut(&Topology, u64) -> Vec<VolumeId> {
     let (mut grace, length) = (GraceTimers::default(), Duration::from_secs(60));
     move |topology, seconds| {
-        let found = look(topology, &Policies::new());
+        let found = health_report(topology, &Policies::new());
         let now = Moment::ZERO.after(Duration::from_secs(seconds));
         grace.record(&found, topology, now);
-        let steps = found.findings.iter().flat_map(|trouble| &trouble.steps);
+        let steps = found.findings.iter().flat_map(|finding| &finding.steps);
         steps
             .filter(|step| grace.remaining(step, length, now).is_zero())
             .map(Step::volume)
@@ -99,10 +100,10 @@ fn poller() -> impl FnMut(&Topology, u64) -> Vec<VolumeId> {
 #[test]
 fn a_copy_that_never_existed_is_not_waited_for() {
     let (mut topology, mut due) = (servers(&[1, 2, 3], 5), poller());
-    let (raised, half_made, old, sound) = (1, 2, 3, 4);
+    let (raised, half_made, old, intact) = (1, 2, 3, 4);
     put(&mut topology, raised, 0, &["1"]);
     put(&mut topology, old, 10, &["1"]);
-    put(&mut topology, sound, 10, &["1", "3"]);
+    put(&mut topology, intact, 10, &["1", "3"]);
     assert!(due(&topology, 0).is_empty());
     put(&mut topology, raised, 10, &["1"]);
     put(&mut topology, half_made, 10, &["1"]);
@@ -132,7 +133,7 @@ fn a_restart_during_a_repair_has_its_own_grace() {
     assert_eq!(
         due(&topology, 162),
         [2, 1],
-        "a look without their sources gives no new grace"
+        "a poll without their sources does not restart the grace period"
     );
     let mut whole = topology.clone();
     put(&mut whole, 1, 10, &["3"]);
@@ -141,7 +142,7 @@ fn a_restart_during_a_repair_has_its_own_grace() {
 }
 
 #[test]
-fn of_five_hundred_volumes_the_rarest_and_smallest_come_first_on_all_servers_at_once() {
+fn of_five_hundred_volumes_the_most_endangered_and_smallest_come_first_on_all_servers_at_once() {
     let mut topology = servers(&[1, 2, 3, 4, 5, 6, 7, 8], 500);
     for id in 0..500 {
         let holders = [id % 8 + 1, (id + 3) % 8 + 1].map(|nth| nth.to_string());
@@ -151,7 +152,7 @@ fn of_five_hundred_volumes_the_rarest_and_smallest_come_first_on_all_servers_at_
             copy(&mut topology, id, at).size = u64::from(id * 37 % 100 + 1) << 20;
         }
     }
-    let found = look(&topology, &Policies::new());
+    let found = health_report(&topology, &Policies::new());
     let steps: Vec<&Step> = found.findings[0].steps.iter().collect();
     let order: Vec<_> = steps
         .iter()
@@ -164,7 +165,7 @@ fn of_five_hundred_volumes_the_rarest_and_smallest_come_first_on_all_servers_at_
     assert!((1.0..1.25).contains(&(takes / best)), "{takes} s instead of {best}");
 }
 
-/// A full volume counted as one that takes writes.
+/// A full volume must not count as writable.
 #[test]
 fn a_bucket_gets_a_volume_for_each_loss_while_slots_for_repairs_stay_free() {
     let mut topology = servers(&[1, 2, 3], 5);
@@ -178,7 +179,8 @@ fn a_bucket_gets_a_volume_for_each_loss_while_slots_for_repairs_stay_free() {
     assert_eq!(plan_growth(&topology, &Policies::new()), None);
 }
 
-/// A supervisor that had not made the new copy took the old pair for whole, and what was written meanwhile stayed on one server.
+/// A supervisor that did not create the new copy must still compare the old pair, or later writes would stay on one
+/// server.
 #[test]
 fn an_old_copy_that_returns_is_compared_by_any_supervisor() {
     let mut compared = AntiEntropyState::default();

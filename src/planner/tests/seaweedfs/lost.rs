@@ -4,7 +4,7 @@ use quorate_planner::seaweedfs::VolumeInventory;
 
 use super::*;
 
-/// The masters' own list just gets shorter.
+/// The masters simply stop listing such a volume.
 #[test]
 fn volumes_without_any_copy_are_remembered() {
     let at = |seconds: u64| Moment::from_micros(seconds * 1_000_000);
@@ -19,24 +19,32 @@ fn volumes_without_any_copy_are_remembered() {
     assert_eq!(memory.record(&topology, at(2)), None);
     let mut without = topology.clone();
     without.servers.remove("3");
-    let told = memory.record(&without, at(3)).unwrap();
+    let reported = memory.record(&without, at(3)).unwrap();
     assert!(
-        told.problem.starts_with("1 volume has no copy left, for example 2"),
+        reported.problem.starts_with("1 volume has no copy left, for example 2"),
         "{}",
-        told.problem
+        reported.problem
     );
-    assert!(told.remedy.starts_with("restart 3 with its data"), "{}", told.remedy);
+    assert!(
+        reported.remedy.starts_with("restart 3 with its data"),
+        "{}",
+        reported.remedy
+    );
     assert_eq!(
         memory.record(&Topology::default(), at(4)),
         None,
-        "after an election nobody is known"
+        "after an election no server is registered"
     );
     assert_eq!(memory.record(&topology, at(5)), None, "it is back");
     // It comes back on a new disk.
     assert!(memory.record(&without, at(6)).is_some());
     topology.servers.get_mut("3").unwrap().volumes.clear();
-    let told = memory.record(&topology, at(7)).unwrap();
-    assert!(told.remedy.contains("came back without them"), "{}", told.remedy);
+    let reported = memory.record(&topology, at(7)).unwrap();
+    assert!(
+        reported.remedy.contains("came back without them"),
+        "{}",
+        reported.remedy
+    );
     assert_eq!(memory.record(&topology, at(90_000)), None);
 }
 
@@ -72,8 +80,12 @@ fn an_empty_disk_and_a_dead_server_in_one_observation_are_a_loss() {
     memory.record(&topology, Moment::from_micros(1));
     topology.servers.get_mut("1").unwrap().volumes.clear();
     topology.servers.remove("2");
-    let told = memory.record(&topology, Moment::from_micros(2)).unwrap();
-    assert!(told.remedy.starts_with("restart 2 with its data"), "{}", told.remedy);
+    let reported = memory.record(&topology, Moment::from_micros(2)).unwrap();
+    assert!(
+        reported.remedy.starts_with("restart 2 with its data"),
+        "{}",
+        reported.remedy
+    );
     assert!(memory.maybe_deleted().contains("b"));
 }
 
@@ -93,8 +105,8 @@ fn a_volume_that_vanishes_from_running_servers_is_lost_only_if_an_entry_refers_t
     assert_eq!(memory.record(&empty, at(5)), None);
     assert!(memory.due_searches(at(5)).keys().eq(&[1, 2]));
     memory.record_search(&[(1, true), (2, false)].into(), at(5));
-    let told = memory.record(&empty, at(6)).unwrap();
-    assert!(told.problem.starts_with("1 volume has no copy left, for example 1"));
+    let reported = memory.record(&empty, at(6)).unwrap();
+    assert!(reported.problem.starts_with("1 volume has no copy left, for example 1"));
     assert!(memory.due_searches(at(6)).is_empty());
 
     // An answer that arrives after the volume has returned changes nothing.

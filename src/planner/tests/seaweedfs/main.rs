@@ -1,13 +1,13 @@
-//! SeaweedFS's volumes in words.
+//! Tests of the SeaweedFS planner: the findings and repairs that follow from a topology.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on stops")]
 
 mod control;
 mod default_policy;
+mod hang_detector;
 mod irregular;
 mod lost;
 mod scrub;
-mod silence;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,19 +56,19 @@ fn put(topology: &mut Topology, id: VolumeId, placement: u32, at: &[&str]) {
     }
 }
 
-fn look(topology: &Topology, policies: &Policies) -> HealthReport {
+fn health_report(topology: &Topology, policies: &Policies) -> HealthReport {
     examine(topology, policies, &AntiEntropyState::default())
 }
 
-/// What a round begins at once, if no rate is set.
+/// The steps that one round starts concurrently, if no rate is set.
 fn together(steps: impl Iterator<Item = Step>) -> Vec<Step> {
     let begun = RepairLimiter::default().begin_all(&mut steps.map(|step| (step, 0)).collect());
     begun.into_iter().map(|(step, _)| step).collect()
 }
 
 fn steps(topology: &Topology) -> Vec<String> {
-    let found = look(topology, &Policies::new());
-    let steps = found.findings.iter().flat_map(|trouble| &trouble.steps);
+    let found = health_report(topology, &Policies::new());
+    let steps = found.findings.iter().flat_map(|finding| &finding.steps);
     steps.map(ToString::to_string).collect()
 }
 
@@ -77,12 +77,12 @@ fn a_healthy_cluster_has_no_finding() {
     let mut topology = servers(&[1, 2, 3], 5);
     put(&mut topology, 1, 10, &["1", "2"]);
     put(&mut topology, 2, 10, &["2", "3"]);
-    let found = look(&topology, &Policies::new());
+    let found = health_report(&topology, &Policies::new());
     assert_eq!((found.volumes, found.fully_replicated, found.findings.len()), (2, 2, 0));
 }
 
 #[test]
-fn a_lost_copy_is_made_again_in_another_rack_the_rarest_first() {
+fn a_lost_copy_is_recreated_in_another_rack_the_most_endangered_first() {
     let mut topology = servers(&[1, 1, 2, 3], 5);
     put(&mut topology, 1, 20, &["1", "3"]);
     put(&mut topology, 2, 10, &["1"]);
@@ -104,11 +104,11 @@ fn the_last_slot_goes_to_a_volume_with_data() {
 fn without_space_in_the_right_place_nothing_is_copied_and_it_is_reported() {
     let mut topology = servers(&[1, 1], 5);
     put(&mut topology, 1, 10, &["1"]);
-    let found = look(&topology, &Policies::new());
+    let found = health_report(&topology, &Policies::new());
     let lacking = found
         .findings
         .iter()
-        .find(|trouble| trouble.code.as_str() == "volumes.copies")
+        .find(|finding| finding.code.as_str() == "volumes.copies")
         .unwrap();
     assert!(
         lacking.steps.is_empty() && lacking.remedy.contains("no server has room"),
@@ -121,11 +121,11 @@ fn a_server_that_is_back_has_its_old_copy_quarantined() {
     let mut topology = servers(&[1, 2, 3], 5);
     put(&mut topology, 1, 10, &["1", "2", "3"]);
     topology.servers.get_mut("2").unwrap().free = 1;
-    let found = look(&topology, &Policies::new());
+    let found = health_report(&topology, &Policies::new());
     let Step::Quarantine { candidate_servers, .. } = &found.findings[0].steps[0] else {
         panic!("{found:?}")
     };
-    // The one with the least room first.
+    // The server with the least free space comes first.
     assert_eq!(candidate_servers, &["2", "1", "3"]);
 }
 
@@ -135,24 +135,24 @@ fn a_loss_that_would_stop_writes_is_reported_in_advance() {
     topology.servers.get_mut("1").unwrap().free = 1;
     topology.servers.get_mut("2").unwrap().free = 1;
     put(&mut topology, 1, 10, &["1", "2"]);
-    let found = look(&topology, &Policies::new());
+    let found = health_report(&topology, &Policies::new());
     assert_eq!(found.findings.len(), 1);
     assert_eq!(found.findings[0].code.as_str(), "servers.room");
     put(&mut topology, 2, 10, &["1", "3"]);
     put(&mut topology, 3, 10, &["2", "3"]);
     assert_eq!(
-        look(&topology, &Policies::new()).findings[0].code.as_str(),
+        health_report(&topology, &Policies::new()).findings[0].code.as_str(),
         "servers.slots"
     );
     topology.servers.get_mut("3").unwrap().free = 1;
-    assert!(look(&topology, &Policies::new()).findings.is_empty());
+    assert!(health_report(&topology, &Policies::new()).findings.is_empty());
 }
 
 #[test]
 fn hung_filers_are_reported_and_without_any_there_is_no_s3() {
     let found = |answer: &[(&str, bool)], unread: Option<FilerReadError>| {
         let answer = answer.iter().map(|(name, answers)| ((*name).to_owned(), *answers));
-        filers_finding(&answer.collect(), unread.as_ref()).map(|trouble| (trouble.code.to_string(), trouble.severity))
+        filers_finding(&answer.collect(), unread.as_ref()).map(|finding| (finding.code.to_string(), finding.severity))
     };
     assert_eq!(found(&[("f1", true), ("f2", true)], None), None);
     assert_eq!(found(&[], None), Some(("filers.none".to_owned(), Severity::Critical)));
@@ -175,7 +175,7 @@ fn hung_filers_are_reported_and_without_any_there_is_no_s3() {
 fn gateways_that_hang_or_are_gone_are_reported() {
     let found = |answer: &[(&str, bool)], were| {
         let answer = answer.iter().map(|(name, answers)| ((*name).to_owned(), *answers));
-        gateways_finding(&answer.collect(), were).map(|trouble| (trouble.code.to_string(), trouble.severity))
+        gateways_finding(&answer.collect(), were).map(|finding| (finding.code.to_string(), finding.severity))
     };
     assert_eq!(found(&[], false), None, "there are clusters without S3");
     assert_eq!(found(&[], true), Some(("gateways.none".to_owned(), Severity::Critical)));
@@ -200,7 +200,7 @@ fn policy(copies: usize, minimum: usize) -> Policies {
     [("b".to_owned(), policy)].into()
 }
 
-/// What new data of the bucket gets.
+/// The replication of the bucket's new data.
 fn rule(topology: &Topology, policies: &Policies) -> String {
     rules(topology, policies)["b"].to_string()
 }
@@ -210,18 +210,21 @@ fn new_data_gets_as_many_copies_as_there_are_servers_for() {
     let wanted = policy(3, 2);
     let mut topology = servers(&[1, 2, 3], 5);
     assert_eq!(rule(&topology, &wanted), "020");
-    assert!(look(&topology, &wanted).findings.is_empty());
+    assert!(health_report(&topology, &wanted).findings.is_empty());
     // Two of the three that are left share a rack.
     topology.servers.get_mut("3").unwrap().place.rack = "1".to_owned();
     assert_eq!(rule(&topology, &wanted), "011");
     topology.servers.remove("3");
     assert_eq!(rule(&topology, &wanted), "010");
-    let found = look(&topology, &wanted);
+    let found = health_report(&topology, &wanted);
     assert_eq!(found.findings[0].code.as_str(), "bucket.fewer_copies");
     // With one server alone nothing is written, rather than with one copy.
     topology.servers.remove("2");
     assert_eq!(rule(&topology, &wanted), "010");
-    assert_eq!(look(&topology, &wanted).findings[0].code.as_str(), "bucket.unwritable");
+    assert_eq!(
+        health_report(&topology, &wanted).findings[0].code.as_str(),
+        "bucket.unwritable"
+    );
     assert_eq!(rule(&topology, &policy(3, 1)), "000");
 }
 
@@ -242,11 +245,11 @@ fn under_replicated_writes_are_completed_when_servers_are_back() {
     put(&mut topology, 1, 10, &["1", "2"]);
     put(&mut topology, 2, 0, &["2"]);
     let raises = |topology: &Topology| {
-        let found = look(topology, &wanted);
-        let steps = found.findings.iter().flat_map(|trouble| &trouble.steps);
+        let found = health_report(topology, &wanted);
+        let steps = found.findings.iter().flat_map(|finding| &finding.steps);
         steps.map(ToString::to_string).collect::<Vec<_>>()
     };
-    assert!(raises(&topology).is_empty(), "there is nowhere to");
+    assert!(raises(&topology).is_empty(), "no server can take a copy");
     topology
         .servers
         .extend(servers(&[1, 2, 3], 5).servers.into_iter().skip(2));
@@ -262,7 +265,7 @@ fn under_replicated_writes_are_completed_when_servers_are_back() {
     );
     // More copies than wanted are left as they are.
     put(&mut topology, 3, 20, &["1", "2", "3"]);
-    assert_eq!(look(&topology, &policy(2, 1)).findings.len(), 1);
+    assert_eq!(health_report(&topology, &policy(2, 1)).findings.len(), 1);
 }
 
 fn held(topology: &Topology, silent: &[&str], repaired: &[VolumeId]) -> Vec<VolumeId> {
@@ -281,7 +284,7 @@ fn a_silent_server_gets_no_new_data_as_long_as_others_can_take_it() {
     assert_eq!(
         held(&topology, &["1", "2", "3"], &[]),
         [0_u32; 0],
-        "all at once: rather our own network"
+        "all at once: more likely the supervisor's own network"
     );
     assert_eq!(held(&topology, &[], &[2]), [2]);
     assert_eq!(held(&topology, &["1"], &[2]), [1, 3], "nothing else would take writes");
@@ -289,7 +292,7 @@ fn a_silent_server_gets_no_new_data_as_long_as_others_can_take_it() {
     assert_eq!(
         held(&topology, &["1"], &[2]),
         [1, 3],
-        "one server is no place for two copies"
+        "one server cannot hold two copies"
     );
     topology.servers.get_mut("3").unwrap().free = 1;
     assert_eq!(held(&topology, &["1"], &[2]), [1, 2, 3]);
@@ -300,7 +303,7 @@ fn a_silent_server_gets_no_new_data_as_long_as_others_can_take_it() {
 
 #[test]
 fn a_leader_without_servers_is_still_waiting_for_their_heartbeats() {
-    let found = look(&Topology::default(), &policy(2, 1));
+    let found = health_report(&Topology::default(), &policy(2, 1));
     assert_eq!(found.findings.len(), 1);
     assert_eq!(found.findings[0].code.as_str(), "servers.unheard");
 }
@@ -326,13 +329,14 @@ fn any_topology() -> impl Strategy<Value = Topology> {
 }
 
 proptest! {
-    /// Whatever the state: repairs end, no volume ever loses its last copy or gets fewer than it should have, and no server gets a second one.
+    /// From any state, repairs end, no volume loses its last copy or drops below its required copies, and no server
+    /// gets a second copy of one.
     #[test]
-    fn repairs_end_and_never_take_too_much(mut topology in any_topology()) {
+    fn repairs_end_and_never_remove_a_required_copy(mut topology in any_topology()) {
         for round in 0.. {
             prop_assert!(round < 200, "no end: {topology:?}");
-            let found = look(&topology, &Policies::new());
-            let all = found.findings.iter().flat_map(|trouble| &trouble.steps);
+            let found = health_report(&topology, &Policies::new());
+            let all = found.findings.iter().flat_map(|finding| &finding.steps);
             let now: Vec<Step> = together(all.cloned());
             if now.is_empty() {
                 break;
@@ -361,12 +365,12 @@ proptest! {
     }
 }
 
-/// All were to go to one server, which had room for one of them.
+/// They must not all go to one server that has a slot for only one of them.
 #[test]
 fn further_copies_are_spread_over_the_slots_that_there_are() {
     let mut topology = servers(&[1, 2, 3, 4], 1);
     (1..=3).for_each(|id| put(&mut topology, id, 10, &["1", "2"]));
-    let found = look(&topology, &policy(3, 2)).findings;
+    let found = health_report(&topology, &policy(3, 2)).findings;
     let below = found
         .iter()
         .find(|it| it.code.as_str() == "volumes.below_policy")
@@ -380,17 +384,17 @@ fn further_copies_are_spread_over_the_slots_that_there_are() {
 #[test]
 fn too_few_slots_for_a_repair_are_reported_before_the_loss() {
     let mut topology = servers(&[1, 2, 3, 4], 2);
-    let said = |topology: &Topology| -> Vec<String> {
-        let found = look(topology, &Policies::new()).findings;
-        found.into_iter().map(|trouble| trouble.finding.problem).collect()
+    let problems = |topology: &Topology| -> Vec<String> {
+        let found = health_report(topology, &Policies::new()).findings;
+        found.into_iter().map(|finding| finding.finding.problem).collect()
     };
     (1..=9).for_each(|id| put(&mut topology, id, 30, &["1", "2", "3", "4"]));
     (10..=11).for_each(|id| put(&mut topology, id, 20, &["1", "2", "3"]));
     put(&mut topology, 20, 10, &["1", "4"]);
-    assert_eq!(said(&topology), [""; 0], "no slot would help the first nine");
+    assert_eq!(problems(&topology), [""; 0], "no slot would help the first nine");
     (12..=16).for_each(|id| put(&mut topology, id, 20, &["1", "2", "3"]));
     assert_eq!(
-        said(&topology),
+        problems(&topology),
         ["if 3 were lost, the other servers would lack the slots to repair 5 of its volumes"]
     );
 }
@@ -400,8 +404,8 @@ fn a_full_cluster_is_reported_before_a_bucket_is_created() {
     let mut topology = servers(&[1, 2, 3], 0);
     put(&mut topology, 1, 10, &["1", "2"]);
     let codes = |topology: &Topology| -> Vec<String> {
-        let found = look(topology, &Policies::new());
-        found.findings.iter().map(|trouble| trouble.code.to_string()).collect()
+        let found = health_report(topology, &Policies::new());
+        found.findings.iter().map(|finding| finding.code.to_string()).collect()
     };
     assert_eq!(codes(&topology), ["servers.full"]);
     topology.servers.get_mut("1").unwrap().free = 1;

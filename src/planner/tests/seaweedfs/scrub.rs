@@ -20,16 +20,16 @@ fn copies_that_stay_when_another_is_quarantined_are_scrubbed_first_and_once() {
             .for_each(|check| scrub.record(check, None, Moment::ZERO));
         urgent
     };
-    let put_aside = |gone: &[&str]| Step::Quarantine {
+    let quarantine = |gone: &[&str]| Step::Quarantine {
         volume: 1,
         holders: topology.holders(1),
         candidate_servers: gone.iter().map(ToString::to_string).collect(),
         protected: Vec::new(),
     };
     assert!(read(&mut scrub).is_empty());
-    scrub.record_repair(&put_aside(&[]));
+    scrub.record_repair(&quarantine(&[]));
     assert!(read(&mut scrub).is_empty());
-    scrub.record_repair(&put_aside(&["2"]));
+    scrub.record_repair(&quarantine(&["2"]));
     assert_eq!(read(&mut scrub), ["1 at 1", "1 at 3"]);
     assert!(scrub.due(&topology, CheckDepth::Objects, Moment::ZERO).is_empty());
 }

@@ -1,12 +1,12 @@
-//! Short questions about a plan.
+//! Accessors for the parts of a plan that the tests check.
 
 use quorate_model::mariadb::{Plan, Task};
 use quorate_model::{Cause, Change, NodeId};
 
 use super::node;
 
-/// Short questions about a plan.
-pub(crate) trait Ask {
+/// Extracts single changes, orders and deferred actions from a plan.
+pub(crate) trait PlanQueries {
     fn begins(&self) -> Option<&Cause>;
     fn elects(&self) -> Option<&NodeId>;
     fn opens(&self) -> bool;
@@ -14,10 +14,10 @@ pub(crate) trait Ask {
     fn task(&self, name: &str) -> Option<&Task>;
     fn rebuilds(&self) -> Option<&str>;
     fn copies(&self, name: &str) -> Option<&str>;
-    fn waits_for(&self, words: &str) -> bool;
+    fn waits_for(&self, phrase: &str) -> bool;
 }
 
-impl Ask for Plan {
+impl PlanQueries for Plan {
     fn begins(&self) -> Option<&Cause> {
         self.changes.iter().find_map(|change| match change {
             Change::Begin { cause, .. } => Some(cause),
@@ -64,7 +64,7 @@ impl Ask for Plan {
         }
     }
 
-    fn waits_for(&self, words: &str) -> bool {
-        self.held_back.iter().any(|held| held.waiting_for.contains(words))
+    fn waits_for(&self, phrase: &str) -> bool {
+        self.held_back.iter().any(|held| held.waiting_for.contains(phrase))
     }
 }

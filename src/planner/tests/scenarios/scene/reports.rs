@@ -62,7 +62,7 @@ fn report(name: &str, epoch: u64, progress: Progress, position: &str) -> AgentRe
     }
 }
 
-/// Untouched, up behind the gate.
+/// A pristine node whose server runs behind the boot gate.
 pub(crate) fn gated(name: &str) -> AgentReport {
     let mut report = report(name, 0, Progress::Revoked { epoch: Epoch(0) }, "");
     report.pristine = true;

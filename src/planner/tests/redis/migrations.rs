@@ -1,14 +1,14 @@
-//! What moves of slots leave behind.
+//! Repairs of interrupted slot migrations.
 
 use crate::scene::{Scene, id};
 use crate::{codes, steps};
 
-/// The slot went on to the successor and was then sent back: each of the two took it for the other's.
+/// Two repairs would migrate the slot to the successor and back, and each master would list the other as the owner.
 #[test]
 fn a_torn_slot_gets_one_repair() {
-    let mut scene = Scene::whole();
-    // 5 has taken over from 2, and inherited its part in the move.
-    scene.dies(2);
+    let mut scene = Scene::healthy();
+    // Node 5 has taken over from 2, and inherited its open migration.
+    scene.kill(2);
     scene.each(|view| {
         let slots = std::mem::take(&mut view.nodes.get_mut(&id(2)).unwrap().slots);
         let successor = view.nodes.get_mut(&id(5)).unwrap();
@@ -27,10 +27,10 @@ fn a_torn_slot_gets_one_repair() {
     assert_eq!(steps(&scene), expected);
 }
 
-/// Clients went back and forth between the two for ever, and `check` found nothing.
+/// Clients are redirected between the two indefinitely, so `check` must report it.
 #[test]
-fn a_slot_that_two_masters_take_for_each_others_goes_back_with_its_keys() {
-    let mut scene = Scene::whole();
+fn a_slot_that_two_masters_assign_to_each_other_returns_with_its_keys() {
+    let mut scene = Scene::healthy();
     scene.view(1, |view| {
         view.nodes.get_mut(&id(1)).unwrap().slots = "0-6 8-5460".parse().unwrap();
         view.nodes.get_mut(&id(2)).unwrap().slots.insert(7..=7);
@@ -41,17 +41,17 @@ fn a_slot_that_two_masters_take_for_each_others_goes_back_with_its_keys() {
         format!("keys of slot 7 go back from {} to {}", id(2), id(1)),
     ];
     assert_eq!(steps(&scene), expected);
-    // A receiver that is away may have taken it.
-    scene.dies(2);
+    // An unreachable target may own it by now.
+    scene.kill(2);
     assert!(!codes(&scene).contains(&"slots.given_up".to_owned()));
 }
 
-/// The move was ended and the receiver forgotten, with the keys that had left.
+/// Cancelling the migration and forgetting the target would lose the migrated keys.
 #[test]
-fn a_dead_receiver_without_slots_is_given_up_only_by_an_operator() {
-    let mut scene = Scene::whole();
+fn a_dead_target_without_slots_is_removed_only_by_an_operator() {
+    let mut scene = Scene::healthy();
     scene.others_report(5, |line| line.role = quorate_model::redis::Role::Master);
-    scene.dies(5);
+    scene.kill(5);
     scene.view(1, |view| {
         view.nodes.get_mut(&id(1)).unwrap().migrating = [(7, id(5)), (8, id(5))].into();
     });
@@ -73,21 +73,25 @@ fn a_dead_receiver_without_slots_is_given_up_only_by_an_operator() {
 }
 
 #[test]
-fn keys_that_their_owner_knows_nothing_of_go_back_at_once() {
-    let mut scene = Scene::whole();
+fn stranded_keys_return_to_their_owner_at_once() {
+    let mut scene = Scene::healthy();
     scene.view(2, |view| {
         view.nodes.get_mut(&id(2)).unwrap().importing.insert(7, id(1));
     });
-    assert_eq!(codes(&scene), ["slot.open"], "somebody may be about to begin a move");
+    assert_eq!(
+        codes(&scene),
+        ["slot.open"],
+        "a client may be about to begin a migration"
+    );
     scene.view(2, |view| view.stranded_slots = "7".parse().unwrap());
     assert_eq!(crate::due_after(&scene, 1000), ["slot.stranded"]);
 }
 
-/// A hundred keys that had had two copies for long were lost, while the dead master's disk had them.
+/// A takeover would lose keys that were replicated before their migration, although the dead master's disk has them.
 #[test]
-fn a_replica_that_lacks_moved_keys_does_not_take_over() {
-    let mut scene = Scene::whole();
-    scene.dies(2);
+fn a_replica_that_lacks_migrated_keys_does_not_take_over() {
+    let mut scene = Scene::healthy();
+    scene.kill(2);
     scene.view(5, |view| view.replication.behind_bytes = Some(10_000));
     assert_eq!(codes(&scene)[0], "master.dead");
     scene.view(1, |view| {
@@ -103,11 +107,11 @@ fn a_replica_that_lacks_moved_keys_does_not_take_over() {
 }
 
 #[test]
-fn a_movers_mark_holds_for_all_replicas_until_one_has_reached_it() {
+fn a_migrations_offset_binds_all_replicas_until_one_has_reached_it() {
     for (awaited, takes_over) in [(40, false), (0, true)] {
-        let mut scene = Scene::whole();
+        let mut scene = Scene::healthy();
         scene.each(|view| view.nodes.get_mut(&id(5)).unwrap().role = quorate_model::redis::Role::Replica { of: id(1) });
-        scene.dies(1);
+        scene.kill(1);
         let mut stream = quorate_model::redis::Replication::default();
         scene.view(4, |view| {
             view.replication.behind_bytes = Some(0);
@@ -120,9 +124,9 @@ fn a_movers_mark_holds_for_all_replicas_until_one_has_reached_it() {
 }
 
 #[test]
-fn a_slow_replica_stays_barred_unless_its_mark_is_of_a_former_history() {
+fn a_slow_replica_stays_barred_unless_its_offset_is_of_a_former_replication_id() {
     for (awaited, is_admitted) in [(0, true), (40, false), (101, true)] {
-        let mut scene = Scene::whole();
+        let mut scene = Scene::healthy();
         scene.view(1, |view| view.replication.offset += 100);
         scene.view(4, |view| {
             (view.replication.barred, view.replication.awaited_bytes) = (true, awaited);
