@@ -47,7 +47,7 @@ pub fn run(seed: u64, sabotage: Option<Sabotage>, trace: bool) -> Outcome {
         hash: world.trace.hash(),
         events: world.trace.events,
         span: world.now,
-        repairs: world.raft.agreed().epoch.0,
+        repairs: world.raft.committed_state().epoch.0,
         acknowledged_writes: world.oracle.acknowledged.len(),
         lines: world.trace.into_lines(),
     }

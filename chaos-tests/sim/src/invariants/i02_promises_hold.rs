@@ -30,7 +30,7 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
         Some(act) => Err(Breach::new(
             "I2",
             format!(
-                "{} carried out an order of epoch {} after promising {}",
+                "{} executed an order of epoch {} after promising {}",
                 act.node, act.order.epoch, act.promised
             ),
         )),

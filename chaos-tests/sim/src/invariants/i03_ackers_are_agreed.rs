@@ -15,15 +15,15 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
         let Some(epoch) = node.primary else {
             continue;
         };
-        let agreed = trace.ack_sets.get(&epoch);
+        let ack_set = trace.ack_sets.get(&epoch);
         let non_member = node
             .ackers
             .iter()
-            .find(|acker| agreed.is_none_or(|agreed| !agreed.contains(*acker)));
+            .find(|acker| ack_set.is_none_or(|ack_set| !ack_set.contains(*acker)));
         if let Some(acker) = non_member {
             return Err(Breach::new(
                 "I3",
-                format!("{acker} can acknowledge {name} in epoch {epoch}; agreed are {agreed:?}"),
+                format!("{acker} can acknowledge {name} in epoch {epoch}; the ack set is {ack_set:?}"),
             ));
         }
     }
@@ -52,6 +52,6 @@ mod tests {
         assert!(check(&trace).is_err());
         trace.ack_sets.clear();
         trace.nodes.insert("m1".into(), node(&["m2"]));
-        assert!(check(&trace).is_err(), "an epoch without an agreed set");
+        assert!(check(&trace).is_err(), "an epoch without a committed ack set");
     }
 }

@@ -30,7 +30,8 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
             .changes
             .iter()
             .any(|change| matches!(change, Change::Elect { .. }));
-        if elects && let Some(violation) = audit(&planned.plan, &planned.state, &planned.seen, planned.now).first() {
+        if elects && let Some(violation) = audit(&planned.plan, &planned.state, &planned.observed, planned.now).first()
+        {
             return Err(Breach::new(
                 "I4",
                 format!(

@@ -19,7 +19,7 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
         Some(write) => Err(Breach::new(
             "I6",
             format!(
-                "write {} was acknowledged by {} in epoch {} while nobody else held it",
+                "write {} was acknowledged by {} in epoch {} while no other node had it",
                 write.row, write.node, write.epoch
             ),
         )),

@@ -57,9 +57,12 @@ mod tests {
         assert_eq!(
             check(&trace(primary(1, true, &[]))),
             Ok(()),
-            "writable, and nobody answers"
+            "writable, but no replica acknowledges"
         );
         assert!(check(&trace(primary(1, true, &["m3"]))).is_err());
-        assert!(check(&trace(primary(1, false, &[]))).is_err(), "it waits for nobody");
+        assert!(
+            check(&trace(primary(1, false, &[]))).is_err(),
+            "it waits for no acknowledgement"
+        );
     }
 }

@@ -16,7 +16,7 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
             return Err(Breach::new(
                 "I12",
                 format!(
-                    "{} threw away acknowledged write {row}, which nobody else vouches for",
+                    "{} discarded acknowledged write {row}, for which no other node vouches",
                     discard.node
                 ),
             ));

@@ -38,7 +38,7 @@ mod tests {
             }],
             ..Trace::default()
         };
-        assert_eq!(check(&trace(0)), Ok(()), "nobody waited");
+        assert_eq!(check(&trace(0)), Ok(()), "no commit was waiting");
         assert!(check(&trace(3)).is_err());
     }
 }

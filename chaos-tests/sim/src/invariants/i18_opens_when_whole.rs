@@ -19,7 +19,7 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
             Err(Breach::new(
                 "I18",
                 format!(
-                    "still {:?} after {:?} with everybody there; held back: {}",
+                    "still {:?} after {:?} with all nodes available; deferred: {}",
                     ending.phase,
                     ending.fault_free_for,
                     ending.held_back.join("; ")
@@ -54,7 +54,7 @@ mod tests {
         assert_eq!(
             check(&trace(false, Phase::Revoking)),
             Ok(()),
-            "something is missing for good"
+            "something is permanently lost"
         );
         assert!(check(&trace(true, Phase::Revoking)).is_err());
     }

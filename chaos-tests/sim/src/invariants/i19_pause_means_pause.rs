@@ -95,7 +95,11 @@ mod tests {
     fn an_epoch_begun_in_a_pause_is_caught() {
         let silent = || begin(Cause::PrimarySilent);
         assert_eq!(checked(vec![decision(PLANNER, false, silent())]), Ok(()));
-        assert_eq!(checked(vec![decision("ann", true, silent())]), Ok(()), "a person asked");
+        assert_eq!(
+            checked(vec![decision("ann", true, silent())]),
+            Ok(()),
+            "an operator requested it"
+        );
         assert!(checked(vec![decision(PLANNER, true, silent())]).is_err());
     }
 

@@ -14,7 +14,7 @@ use super::{Breach, Trace};
 /// The first plan that differs.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     for planned in &trace.plans {
-        if plan(&planned.state, &planned.seen, planned.now) != planned.plan {
+        if plan(&planned.state, &planned.observed, planned.now) != planned.plan {
             return Err(Breach::new(
                 "I20",
                 format!(
@@ -37,15 +37,15 @@ mod tests {
 
     #[test]
     fn a_plan_that_does_not_follow_from_its_inputs_is_caught() {
-        let (state, seen, now) = (
+        let (state, observed, now) = (
             State::default(),
             Observations::new("s1".into(), Moment::ZERO),
             Moment::ZERO,
         );
         let mut planned = Planned {
-            plan: plan(&state, &seen, now),
+            plan: plan(&state, &observed, now),
             state,
-            seen,
+            observed,
             now,
         };
         let trace = |planned: &Planned| Trace {

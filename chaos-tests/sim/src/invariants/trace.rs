@@ -15,7 +15,7 @@ pub type Row = u64;
 #[derive(Debug, Clone, Default)]
 pub struct Trace {
     /// The latest committed state.
-    pub agreed: State,
+    pub committed: State,
     /// The current state of each node.
     pub nodes: BTreeMap<NodeId, Node>,
     /// The ack set of each epoch, as last committed.
@@ -239,7 +239,7 @@ pub struct Planned {
     /// The committed state.
     pub state: State,
     /// The observations.
-    pub seen: Observations,
+    pub observed: Observations,
     /// The leader's clock.
     pub now: Moment,
     /// The resulting plan.

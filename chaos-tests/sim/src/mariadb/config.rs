@@ -22,7 +22,7 @@ pub(crate) struct Config {
     /// The share of acknowledgements that are lost with their connection, in thousandths.
     pub(crate) lost_ack_permille: u64,
     /// The share of epoch and ack set changes that a fault follows within 300 ms, in thousandths.
-    pub(crate) ambush_permille: u64,
+    pub(crate) fault_after_change_permille: u64,
     /// The mean time between a client's requests.
     pub(crate) think_time: Micros,
     /// The fault-free time at the start of the run.
@@ -54,7 +54,7 @@ impl Config {
             link_timeout: rng.range(1_000_000, 3_500_000),
             duplicate_permille: if rng.chance(500) { rng.below(20) } else { 0 },
             lost_ack_permille: if rng.chance(400) { rng.below(60) } else { 0 },
-            ambush_permille: if rng.chance(500) { rng.below(400) } else { 0 },
+            fault_after_change_permille: if rng.chance(500) { rng.below(400) } else { 0 },
             think_time: rng.range(5_000, 60_000),
             warm_up: rng.range(1_500_000, 2_500_000),
             fault_window: rng.range(2_000_000, if is_severe { 14_000_000 } else { 8_000_000 }),

@@ -112,13 +112,13 @@ const AMBUSHES: [Fault; 12] = [
 
 impl World {
     /// Sometimes schedules a fault right after an epoch or ack set change, to hit the middle of a transition.
-    pub(crate) fn ambush(&mut self, change: &Change) {
+    pub(crate) fn fault_after_change(&mut self, change: &Change) {
         let matters = matches!(
             change,
             Change::Begin { .. } | Change::Elect { .. } | Change::Open { .. } | Change::AckSetChanged { .. }
         );
         let quiet = self.healed.is_some() || self.now < self.config.warm_up;
-        if !matters || quiet || !self.rng.chance(self.config.ambush_permille) {
+        if !matters || quiet || !self.rng.chance(self.config.fault_after_change_permille) {
             return;
         }
         let kind = AMBUSHES[self.rng.index(AMBUSHES.len())].clone();
@@ -132,7 +132,7 @@ impl World {
 
     /// Draws a target node: the primary in 70% of draws, otherwise any node.
     fn victim(&mut self) -> usize {
-        let primary = self.raft.agreed().primary.clone();
+        let primary = self.raft.committed_state().primary.clone();
         match primary.and_then(|id| self.node_of(&id)) {
             Some(primary) if self.rng.chance(700) => primary,
             _ => self.rng.index(self.nodes.len()),

@@ -44,7 +44,7 @@ impl Default for Raft {
 
 impl Raft {
     /// The latest committed state, whether or not any supervisor has applied it.
-    pub(crate) fn agreed(&self) -> &CommittedState {
+    pub(crate) fn committed_state(&self) -> &CommittedState {
         &self.states[self.states.len() - 1]
     }
 

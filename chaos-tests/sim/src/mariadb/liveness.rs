@@ -29,13 +29,13 @@ impl World {
     pub(crate) fn check(&mut self) {
         self.after(CHECK_INTERVAL, SimEvent::Check);
         let Some(healed) = self.healed else { return };
-        if self.raft.agreed().paused.is_some() {
+        if self.raft.committed_state().paused.is_some() {
             self.submit_request(&Request::Resume {
                 why: "the storm is over".to_owned(),
             });
             return;
         }
-        let in_maintenance = self.raft.agreed().maintenance.keys().next().cloned();
+        let in_maintenance = self.raft.committed_state().maintenance.keys().next().cloned();
         if let Some(node) = &in_maintenance {
             self.submit_request(&maintenance(node, false));
         }
@@ -75,7 +75,7 @@ impl World {
     /// The reason why the cluster has not recovered yet, if any. Also checks for unexplained divergence and lost
     /// writes.
     fn unfinished(&mut self) -> Option<String> {
-        let state = self.raft.agreed().clone();
+        let state = self.raft.committed_state().clone();
         let Some(primary) = state.primary.as_ref().and_then(|id| self.node_of(id)) else {
             return Some(self.with_wait_reasons("no primary"));
         };
@@ -97,7 +97,7 @@ impl World {
                 if !self.nodes[at].disk.received_outside_ack_set && self.errant_epochs(at, primary).any(has_opened) {
                     self.breach(
                         "rejoin",
-                        format!("m{} diverged, though it was never fed outside the ack set", at + 1),
+                        format!("m{} diverged, although it received nothing outside the ack set", at + 1),
                     );
                 }
                 return Some(self.with_wait_reasons(&format!("m{} has diverged and is not rebuilt yet", at + 1)));
@@ -108,7 +108,7 @@ impl World {
                     .as_ref()
                     .is_some_and(|server| server.io == IoThread::Yes);
             if !is_replicating {
-                return Some(self.with_wait_reasons(&format!("m{} is not fed by m{}", at + 1, primary + 1)));
+                return Some(self.with_wait_reasons(&format!("m{} does not replicate from m{}", at + 1, primary + 1)));
             }
             if !state.ack_set.contains_key(&self.nodes[at].id) {
                 return Some(self.with_wait_reasons(&format!("m{} is not in the ack set", at + 1)));

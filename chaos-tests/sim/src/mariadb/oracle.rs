@@ -32,7 +32,7 @@ impl World {
 
     /// I4, I5: the elected position includes every acknowledged write. Records the history that the epoch starts from.
     pub(crate) fn check_election(&mut self, before: &State, candidate: &NodeId) {
-        let required = self.raft.agreed().required.seq(0).unwrap_or(0);
+        let required = self.raft.committed_state().required.seq(0).unwrap_or(0);
         let Some(elected) = self.node_of(candidate) else { return };
         // The candidate may have restarted since its report and lost its last transactions. Another node then supplies
         // the history.
@@ -67,7 +67,7 @@ impl World {
 
     /// I5: the primary has every acknowledged write when its epoch opens.
     pub(crate) fn check_opening(&mut self) {
-        let state = self.raft.agreed().clone();
+        let state = self.raft.committed_state().clone();
         let Some(primary) = state.primary.as_ref().and_then(|id| self.node_of(id)) else {
             return;
         };
@@ -94,7 +94,7 @@ impl World {
         let Some(epoch) = self.nodes[primary].proxy_epoch() else {
             return;
         };
-        let state = self.raft.agreed().clone();
+        let state = self.raft.committed_state().clone();
         // The committed ack set belongs to this epoch until the next epoch's election.
         let deciding = state.epoch.0 == epoch || (state.epoch.0 == epoch + 1 && state.phase == Phase::Revoking);
         if deciding && !state.ack_set.contains_key(&self.nodes[replica].id) {
@@ -142,13 +142,16 @@ impl World {
         let Some(server) = node.server.as_ref().filter(|server| server.answering && !server.killed) else {
             return false;
         };
-        let fed = |replica: &usize, stream: &u64| {
+        let is_streaming = |replica: &usize, stream: &u64| {
             let other = &self.nodes[*replica].stream;
             other.source == Some(at)
                 && other.number == *stream
                 && node.agent.proxy.ack_set.contains(&self.nodes[*replica].id)
         };
-        let acker = node.tunnels.iter().any(|(replica, stream)| fed(replica, stream));
+        let acker = node
+            .tunnels
+            .iter()
+            .any(|(replica, stream)| is_streaming(replica, stream));
         !server.read_only && (acker || !server.armed)
     }
 
@@ -252,7 +255,7 @@ impl World {
             self.breach(
                 "I11",
                 format!(
-                    "the door of m{} opens before its server waits for acknowledgements",
+                    "the proxy port of m{} opens before its server waits for acknowledgements",
                     at + 1
                 ),
             );
@@ -263,20 +266,23 @@ impl World {
     pub(crate) fn check_boot(&mut self, at: usize) {
         self.record_boot(at);
         if self.nodes[at].agent.proxy.state != ProxyState::Closed {
-            self.breach("I11", format!("m{} starts with an open door", at + 1));
+            self.breach("I11", format!("m{} starts with an open proxy port", at + 1));
         }
     }
 
     /// I14: the elected node has the required position when it enables semi-sync as the primary.
     pub(crate) fn check_arming(&mut self, at: usize) {
-        let state = self.raft.agreed().clone();
+        let state = self.raft.committed_state().clone();
         let required = state.required.seq(0).unwrap_or(0);
         let end = self.nodes[at].disk.end();
         let elected = state.primary.as_ref() == Some(&self.nodes[at].id);
         if elected && end < required {
             self.breach(
                 "I14",
-                format!("m{} takes the role at {end}, below the agreed {required}", at + 1),
+                format!(
+                    "m{} becomes primary at {end}, below the required position {required}",
+                    at + 1
+                ),
             );
         }
     }
@@ -288,7 +294,7 @@ impl World {
             return;
         }
         self.record_discard(at);
-        let state = self.raft.agreed().clone();
+        let state = self.raft.committed_state().clone();
         let primary = state.primary.as_ref().and_then(|id| self.node_of(id));
         let lost = self.nodes[at].disk.unapplied().find(|txn| {
             primary

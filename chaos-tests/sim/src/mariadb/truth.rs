@@ -26,7 +26,7 @@ const fn moment(at: Micros) -> Moment {
 impl World {
     /// Records a committed command that took effect.
     pub(crate) fn record_decision(&mut self, before: &State, command: &Command) {
-        let after = self.raft.agreed().clone();
+        let after = self.raft.committed_state().clone();
         let truth = &mut self.truth;
         truth.decisions.push(Decision {
             index: after.index,
@@ -57,7 +57,7 @@ impl World {
     }
 
     fn record_opening(&mut self, epoch: Epoch, barrier: u64) {
-        let Some(id) = self.raft.agreed().primary.clone() else {
+        let Some(id) = self.raft.committed_state().primary.clone() else {
             return;
         };
         let Some(primary) = self.node_of(&id) else { return };
@@ -131,7 +131,7 @@ impl World {
             })
             .map(|acked| acked.uid)
             .collect();
-        let state = self.raft.agreed();
+        let state = self.raft.committed_state();
         let primary = state.primary.as_ref().and_then(|id| self.node_of(id));
         let covered = primary.map_or_else(BTreeSet::new, |primary| {
             let theirs = lost.keys().filter_map(|seq| self.nodes[primary].disk.find(*seq));
@@ -150,7 +150,7 @@ impl World {
         };
         self.truth.plans.push(Planned {
             state: (**machine.state()).clone(),
-            seen: machine.observations().clone(),
+            observed: machine.observations().clone(),
             now: host.clock.local(self.now),
             plan: plan.clone(),
         });
@@ -196,7 +196,7 @@ impl World {
 
     /// Checks the whole run after the cluster has recovered.
     pub(crate) fn check_history(&mut self) {
-        let state = self.raft.agreed().clone();
+        let state = self.raft.committed_state().clone();
         let calm = self.now.saturating_sub(self.healed.unwrap_or(self.now));
         self.truth.ending = Some(Ending {
             fault_free_for: Duration::from_micros(calm),
@@ -206,7 +206,7 @@ impl World {
             late_epoch_changes: 0,
             held_back: Vec::new(),
         });
-        self.truth.agreed = (*state).clone();
+        self.truth.committed = (*state).clone();
         self.check_instant();
         if let Err(breach) = invariants::history(&self.truth) {
             self.breach(breach.invariant, breach.what);

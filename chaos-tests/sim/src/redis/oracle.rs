@@ -140,7 +140,7 @@ impl Oracle {
         if tier.record().spec.policy == Policy::Store && (is_stale || step.loses_data()) {
             tier.fail(
                 "stale-promotion",
-                format!("{actor:?} gives up data under `store`: {step}"),
+                format!("{actor:?} discards data under `store`: {step}"),
             );
         }
     }

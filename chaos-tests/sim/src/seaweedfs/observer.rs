@@ -49,10 +49,10 @@ impl Observer {
         if std::mem::replace(&mut self.refresh, poll.refresh) != poll.refresh {
             self.survey_at = self.survey_at.min(now + SETTLING);
         }
-        let mut seen = Vec::new();
+        let mut observations = Vec::new();
         if is_due(&mut self.survey_at, now, SECOND) {
             let survey = reaches_master.then(|| self.survey(tier, servers, at, poll));
-            seen.push(Observation::Survey(
+            observations.push(Observation::Survey(
                 survey.ok_or_else(|| "no master answers".to_owned()),
             ));
         }
@@ -72,22 +72,22 @@ impl Observer {
                 .collect();
             if reaches_master && !missed.is_empty() && is_due(&mut self.topology_at, now, 500 * MS) {
                 self.topology = servers.master.topology.clone();
-                seen.push(Observation::Topology(started, self.topology.clone()));
+                observations.push(Observation::Topology(started, self.topology.clone()));
             }
-            seen.push(Observation::Pinged {
+            observations.push(Observation::Pinged {
                 missed,
                 missed_by_masters,
             });
         }
         if reaches_master && is_due(&mut self.filer_at, now, 2 * SECOND) {
             let masters = [("k:9333".to_owned(), true)].into();
-            seen.push(Observation::Frontends(Frontends {
+            observations.push(Observation::Frontends(Frontends {
                 masters,
                 ..Frontends::default()
             }));
-            seen.push(Observation::Filer(started, Ok(servers.filer.clone())));
+            observations.push(Observation::Filer(started, Ok(servers.filer.clone())));
         }
-        for observation in seen {
+        for observation in observations {
             let latency = tier.network.delay(&mut tier.rng);
             tier.observe(at, latency, observation);
         }

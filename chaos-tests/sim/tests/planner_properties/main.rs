@@ -5,6 +5,8 @@
 #[cfg(test)]
 mod node;
 #[cfg(test)]
+mod step;
+#[cfg(test)]
 mod world;
 
 #[cfg(test)]
@@ -16,77 +18,8 @@ mod histories {
     use quorate_sim::invariants::{history, i05_no_lost_ack, i18_opens_when_whole};
 
     use super::node::Server;
+    use super::step::{Step, execute};
     use super::world::{Sabotage, World};
-
-    /// One step of a history: its kind, its target and an argument.
-    type Step = (u8, u8, u8);
-
-    fn step(world: &mut World, (what, which, how): Step, faults: bool) {
-        match what {
-            0..60 => {
-                world.send_report(which);
-                world.receive(which, usize::from(how), 3);
-            }
-            60..70 => world.send_report(which),
-            70..80 => world.receive(which, usize::from(how), 1),
-            80..115 => {
-                world.plan();
-            }
-            115..135 => world.commit(),
-            135..165 => {
-                world.deliver(which, how.is_multiple_of(16), how % 16 == 1);
-            }
-            165..190 => world.work(which, how),
-            190..200 => world.write(which),
-            200..215 => {
-                let name = world.name(which);
-                world.stream(&name, usize::from(how % 4));
-            }
-            215..220 => world.node(which).apply(),
-            220..226 => world.pass(u64::from(how) * 4),
-            226..230 => {
-                for _ in 0..how % 16 {
-                    world.round();
-                }
-            }
-            230 => world.router(),
-            231..234 => world.change_leader(how.is_multiple_of(2)),
-            234..236 => world.run_deposed_leader(),
-            236 => {
-                let target = world.name(which);
-                world.switchover((!how.is_multiple_of(3)).then_some(target));
-            }
-            _ if faults => fault(world, what, which, how),
-            _ => {}
-        }
-    }
-
-    fn fault(world: &mut World, what: u8, which: u8, how: u8) {
-        let lose = usize::from(how % 6);
-        match what {
-            237..240 => world.node(which).crash(lose),
-            240 => world.node(which).applier_stopped = true,
-            241 => world.node(which).kill_agent(lose),
-            242..245 => world.node(which).alive = true,
-            245 => world.node(which).stopped = true,
-            246..248 => world.node(which).stopped = false,
-            248 => world.node(which).reachable = false,
-            249..251 => world.node(which).reachable = true,
-            251 => world.node(which).side = how % 2,
-            252 => world.node(which).boot_by_itself(),
-            253 => world.node(which).wants_handover = how.is_multiple_of(2),
-            254 => world.pause(),
-            _ if how < 24 => {
-                world.lossy = true;
-                if how.is_multiple_of(2) {
-                    world.node(which).damage();
-                } else {
-                    world.node(which).wipe();
-                }
-            }
-            _ => {}
-        }
-    }
 
     /// Opens a first epoch, runs the history, and then runs without faults.
     fn run(steps: &[Step], faults: bool) -> World {
@@ -98,10 +31,10 @@ mod histories {
         for _ in 0..40 {
             world.round();
         }
-        assert_eq!(world.state.phase, Phase::Open, "the world does not even start");
+        assert_eq!(world.state.phase, Phase::Open, "the first epoch did not open");
         world.sabotage = sabotage;
         for step in steps {
-            self::step(&mut world, *step, faults);
+            execute(&mut world, *step, faults);
             world.check();
         }
         world.recover(240);
@@ -118,7 +51,7 @@ mod histories {
         #![proptest_config(ProptestConfig { cases: cases(), ..ProptestConfig::default() })]
 
         #[test]
-        fn every_promise_holds(steps in prop::collection::vec(any::<Step>(), 20..400)) {
+        fn every_invariant_holds(steps in prop::collection::vec(any::<Step>(), 20..400)) {
             let world = run(&steps, true);
             prop_assert_eq!(history(&world.trace), Ok(()));
             prop_assert!(world.lossy || world.unhealthy_nodes().is_empty(), "{:#?}", world.unhealthy_nodes());
@@ -175,7 +108,7 @@ mod histories {
     }
 
     #[test]
-    fn a_removal_without_cut_and_barrier_is_caught() {
+    fn an_early_removal_from_the_ack_set_is_caught() {
         let found = caught(Sabotage::ShrinksAckSetEarly);
         assert!(found.contains("I3"), "{found:?}");
     }

@@ -18,7 +18,7 @@ use super::node::{Node, Server};
 
 /// One of the two leaders that take turns.
 struct Leader {
-    seen: Observations,
+    observed: Observations,
     /// The state that it has applied; the current leader has the whole log.
     applied: State,
     /// Reports in transit to it, in order for each node.
@@ -61,7 +61,7 @@ impl World {
     pub(crate) fn new() -> Self {
         let now = Moment::from_micros(1_000_000_000);
         let leader = |name: &str| Leader {
-            seen: Observations::new(SupervisorId::new(name), now),
+            observed: Observations::new(SupervisorId::new(name), now),
             applied: State::default(),
             inbox: BTreeMap::new(),
         };
@@ -151,14 +151,14 @@ impl World {
         };
         self.nodes
             .keys()
-            .filter(|replica| self.fed(replica).as_ref() == Some(name) && primary.ackable.contains(*replica))
+            .filter(|replica| self.stream_source(replica).as_ref() == Some(name) && primary.ackable.contains(*replica))
             .cloned()
             .collect()
     }
 
     /// Runs one round without faults: all nodes report, the leader plans, and its decisions are committed and executed.
     pub(crate) fn round(&mut self) -> Plan {
-        self.pass(50);
+        self.advance(50);
         for which in 0..3 {
             self.send_report(which);
             for leader in 0..2 {
@@ -182,7 +182,7 @@ impl World {
 
     /// Describes the nodes that the current plan does not consider healthy.
     pub(crate) fn unhealthy_nodes(&self) -> Vec<String> {
-        let plan = plan(&self.state, &self.leaders[self.leading].seen, self.now);
+        let plan = plan(&self.state, &self.leaders[self.leading].observed, self.now);
         let unhealthy_nodes = plan.nodes.iter().filter(|(_, node)| node.state != NodeState::Healthy);
         unhealthy_nodes
             .map(|(node, it)| format!("{node}: {:?}, {}", it.state, it.note))
@@ -210,7 +210,7 @@ impl World {
             last = Some(self.round());
         }
         let held_back = last.map(|plan| plan.held_back).unwrap_or_default();
-        self.trace.agreed = self.state.clone();
+        self.trace.committed = self.state.clone();
         self.trace.ending = Some(Ending {
             fault_free_for: Duration::from_millis(u64::from(rounds) * 50),
             bound: Duration::from_secs(10),

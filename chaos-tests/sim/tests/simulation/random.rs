@@ -19,7 +19,7 @@ fn a_seed_decides_everything() {
 }
 
 #[test]
-fn a_failing_seed_says_how_to_repeat_it() {
+fn a_failing_seed_prints_the_command_that_repeats_it() {
     assert_eq!(
         Engine::Redis.repeat_command(17),
         "cargo run -p quorate-sim -- --engine redis --seed 17 --trace"

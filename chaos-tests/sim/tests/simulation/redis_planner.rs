@@ -239,7 +239,7 @@ proptest! {
 proptest! {
     #![proptest_config(share_of(MOVED_CASES))]
 
-    /// Scenario: The same while slots move from master to master.
+    /// Scenario: The same during slot migrations.
     #[test]
     fn no_confirmed_write_is_lost_while_slots_move(events in vec(moved(), 1..80)) {
         play(&events)?;

@@ -13,7 +13,7 @@ impl World {
             return;
         }
         self.paused[host] = false;
-        self.trace.log(self.now, || format!("host {host} goes on"));
+        self.trace.log(self.now, || format!("host {host} resumes"));
         let backlog = std::mem::take(&mut self.backlog[host]);
         if host < self.nodes.len() && self.rng.chance(500) {
             self.deliver_stream_status(host);

@@ -118,7 +118,7 @@ impl World {
         let Some(server) = self.nodes[at].server.as_ref().filter(|server| server.boot == boot) else {
             return;
         };
-        if matches!(server.freeze, Freeze::Requested { step: asked, .. } if asked == step) {
+        if matches!(server.freeze, Freeze::Requested { step: requested, .. } if requested == step) {
             self.thaw_commits(at);
             self.step_done(at, step, Err("commits could not be frozen in time".to_owned()));
         }

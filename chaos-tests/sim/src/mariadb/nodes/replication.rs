@@ -217,7 +217,7 @@ impl World {
             return false;
         };
         let id = self.nodes[at].id.clone();
-        let member = self.raft.agreed().ack_set.contains_key(&id);
+        let member = self.raft.committed_state().ack_set.contains_key(&id);
         let node = &mut self.nodes[at];
         node.disk.received_outside_ack_set |= !member;
         node.disk.relay.extend(batch);

@@ -112,7 +112,7 @@ impl World {
         self.raft.election_timeout = 0;
         // The blank entry that every term begins with.
         self.raft.index += 1;
-        let mut state: State = (**self.raft.agreed()).clone();
+        let mut state: State = (**self.raft.committed_state()).clone();
         state.index = self.raft.index;
         self.raft.states.push(Arc::new(state));
         let (term, upto) = (self.raft.term, self.raft.committed());
@@ -244,7 +244,7 @@ impl World {
 
     fn commit(&mut self, command: &Command) -> Reply {
         self.raft.index += 1;
-        let before = self.raft.agreed().clone();
+        let before = self.raft.committed_state().clone();
         let mut state: State = (*before).clone();
         let reply = state.apply(self.raft.index, command);
         let index = self.raft.index;
@@ -255,14 +255,14 @@ impl World {
         if applied {
             self.check_commit(&before, command);
             self.record_decision(&before, command);
-            self.ambush(&command.change);
+            self.fault_after_change(&command.change);
         }
         reply
     }
 
     /// Checks a committed command against I1, I4, I5 and I19.
     fn check_commit(&mut self, before: &State, command: &Command) {
-        let after = self.raft.agreed().clone();
+        let after = self.raft.committed_state().clone();
         if after.epoch < before.epoch {
             self.breach("I1", format!("epoch {} after {}", after.epoch, before.epoch));
         }

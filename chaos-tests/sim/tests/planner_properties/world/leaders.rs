@@ -16,8 +16,8 @@ impl World {
     pub(crate) fn plan(&mut self) -> Plan {
         self.exchange_views();
         let leader = &self.leaders[self.leading];
-        let mut plan = self.checked(&self.state, &leader.seen);
-        if let Some(change) = self.sabotaged(&leader.seen) {
+        let mut plan = self.checked(&self.state, &leader.observed);
+        if let Some(change) = self.sabotaged(&leader.observed) {
             plan.changes.insert(0, change);
         }
         if self.pending.is_none()
@@ -26,7 +26,7 @@ impl World {
             if matches!(change, Change::Elect { .. }) && self.sabotage.is_none() {
                 self.trace.plans.push(Planned {
                     state: self.state.clone(),
-                    seen: leader.seen.clone(),
+                    observed: leader.observed.clone(),
                     now: self.now,
                     plan: plan.clone(),
                 });
@@ -36,18 +36,18 @@ impl World {
         let orders = self.restrict_to_pending_ack_set(&plan);
         self.send(self.leading, orders);
         if let Some((_, epoch)) = &plan.lease {
-            self.leaders[self.leading].seen.last_grant = Some((*epoch, self.now));
+            self.leaders[self.leading].observed.last_grant = Some((*epoch, self.now));
         }
         plan
     }
 
     /// The change that a sabotaged planner would propose instead.
-    fn sabotaged(&self, seen: &Observations) -> Option<Change> {
+    fn sabotaged(&self, observed: &Observations) -> Option<Change> {
         let epoch = self.state.epoch;
         match (self.sabotage?, self.state.phase) {
             (Sabotage::ElectsEarly, Phase::Revoking) if !self.state.timeline.terms().is_empty() => {
                 let revoked = |report: &&AgentReport| report.progress == Progress::Revoked { epoch };
-                let first = seen.agents.values().map(|seen| &seen.value).find(revoked)?;
+                let first = observed.agents.values().map(|observed| &observed.value).find(revoked)?;
                 let ServerState::Running { facts, .. } = &first.server else {
                     return None;
                 };
@@ -94,7 +94,7 @@ impl World {
     /// The deposed leader acts as if it still led: its orders are sent, but its proposals are lost.
     pub(crate) fn run_deposed_leader(&mut self) {
         let leader = &self.leaders[1 - self.leading];
-        let plan = self.checked(&leader.applied, &leader.seen);
+        let plan = self.checked(&leader.applied, &leader.observed);
         self.send(1 - self.leading, plan.orders.into_iter().collect());
     }
 
@@ -105,10 +105,10 @@ impl World {
     }
 
     /// Plans twice and audits.
-    fn checked(&self, state: &State, seen: &Observations) -> Plan {
-        let first = plan(state, seen, self.now);
-        assert_eq!(first, plan(state, seen, self.now), "I20");
-        let violations = audit(&first, state, seen, self.now);
+    fn checked(&self, state: &State, observed: &Observations) -> Plan {
+        let first = plan(state, observed, self.now);
+        assert_eq!(first, plan(state, observed, self.now), "I20");
+        let violations = audit(&first, state, observed, self.now);
         assert_eq!(violations, [], "{first:#?}");
         for held in &first.held_back {
             assert!(!held.what.is_empty() && !held.waiting_for.is_empty(), "{held:?}");
@@ -121,12 +121,12 @@ impl World {
             .leaders
             .iter()
             .map(|leader| VoterView {
-                voter: leader.seen.observer.clone(),
+                voter: leader.observed.observer.clone(),
                 silence: leader
-                    .seen
+                    .observed
                     .agents
                     .iter()
-                    .map(|(node, seen)| (node.clone(), self.now.since(seen.at)))
+                    .map(|(node, observed)| (node.clone(), self.now.since(observed.at)))
                     .collect(),
                 disconnected: Vec::new(),
                 never_reported: BTreeMap::new(),
@@ -146,7 +146,7 @@ impl World {
         for (leader, view) in self.leaders.iter_mut().rev().zip(views) {
             let at = self.now;
             leader
-                .seen
+                .observed
                 .voters
                 .insert(view.voter.clone(), Timestamped { at, value: view });
         }
@@ -162,8 +162,8 @@ impl World {
         self.leaders[self.leading].applied = self.state.clone();
         self.leading = 1 - self.leading;
         let now = self.now;
-        let seen = &mut self.leaders[self.leading].seen;
-        (seen.leader_since, seen.phase_since, seen.last_grant) = (now, now, None);
+        let observed = &mut self.leaders[self.leading].observed;
+        (observed.leader_since, observed.phase_since, observed.last_grant) = (now, now, None);
         self.propose(
             "raft",
             Change::Noted {
@@ -189,7 +189,7 @@ impl World {
         }
         if (before.epoch, before.phase) != (self.state.epoch, self.state.phase) {
             for leader in &mut self.leaders {
-                leader.seen.phase_since = self.now;
+                leader.observed.phase_since = self.now;
             }
         }
     }
@@ -247,8 +247,8 @@ impl World {
 
     /// Requests a switchover as an operator, if the dry run allows it.
     pub(crate) fn switchover(&mut self, target: Option<NodeId>) {
-        let seen = &self.leaders[self.leading].seen;
-        if self.pending.is_none() && switchover_precheck(&self.state, seen, self.now, target.as_ref()).is_ok() {
+        let observed = &self.leaders[self.leading].observed;
+        if self.pending.is_none() && switchover_precheck(&self.state, observed, self.now, target.as_ref()).is_ok() {
             self.propose(
                 "ann",
                 Change::Begin {

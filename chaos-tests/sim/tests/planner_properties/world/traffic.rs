@@ -25,7 +25,7 @@ impl World {
     }
 
     /// The source from which `replica` is streaming, if any, whether or not its acknowledgements are forwarded.
-    pub(super) fn fed(&self, replica: &NodeId) -> Option<NodeId> {
+    pub(super) fn stream_source(&self, replica: &NodeId) -> Option<NodeId> {
         let node = &self.nodes[replica];
         let Server::Replica { epoch, source } = &node.server else {
             return None;
@@ -42,7 +42,7 @@ impl World {
 
     /// A replica receives up to `most` transactions from its primary, and acknowledges them if it is allowed to.
     pub(crate) fn stream(&mut self, replica: &NodeId, most: usize) {
-        let Some(source) = self.fed(replica) else {
+        let Some(source) = self.stream_source(replica) else {
             return;
         };
         let len = self.nodes[replica].len();
@@ -69,7 +69,7 @@ impl World {
         let Some(primary) = self.nodes[source].primary().cloned() else {
             return;
         };
-        let told: Vec<Row> = self.nodes[source]
+        let acknowledged_rows: Vec<Row> = self.nodes[source]
             .binlog
             .iter()
             .take(upto)
@@ -77,7 +77,7 @@ impl World {
             .filter(|txn| txn.client && primary.unlocked)
             .map(|txn| txn.uid)
             .collect();
-        for row in told {
+        for row in acknowledged_rows {
             let held_by = self
                 .nodes
                 .values()
@@ -169,12 +169,12 @@ impl World {
     /// A node sends a report to both leaders.
     pub(crate) fn send_report(&mut self, which: u8) {
         let name = self.name(which);
-        let fed = self.fed(&name).is_some();
+        let is_replicating = self.stream_source(&name).is_some();
         let node = self.node(which);
         if !node.is_running() || !node.reachable {
             return;
         }
-        let report = node.report(fed);
+        let report = node.report(is_replicating);
         for leader in &mut self.leaders {
             leader.inbox.entry(name.clone()).or_default().push_back(report.clone());
         }
@@ -189,7 +189,7 @@ impl World {
             let Some(report) = leader.inbox.get_mut(&name).and_then(VecDeque::pop_front) else {
                 return;
             };
-            leader.seen.record_report(now, report);
+            leader.observed.record_report(now, report);
         }
     }
 
@@ -210,7 +210,10 @@ impl World {
         let at = self.now;
         for leader in &mut self.leaders {
             let value = report.clone();
-            leader.seen.routers.insert(router.clone(), Timestamped { at, value });
+            leader
+                .observed
+                .routers
+                .insert(router.clone(), Timestamped { at, value });
         }
     }
 
@@ -234,7 +237,7 @@ impl World {
         true
     }
 
-    pub(crate) fn pass(&mut self, millis: u64) {
+    pub(crate) fn advance(&mut self, millis: u64) {
         self.now = self.now.after(Duration::from_millis(millis));
     }
 }

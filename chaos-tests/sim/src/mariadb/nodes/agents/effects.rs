@@ -79,7 +79,7 @@ impl World {
     fn send_report(&mut self, at: usize, report: &AgentReport) {
         self.trace.log(self.now, || {
             format!(
-                "m{}: report {} promised {} door {:?} {:?} {:?} vouch {} ackable {:?} io {:?}",
+                "m{}: report {} promised {} proxy {:?} {:?} {:?} vouch {} ackable {:?} io {:?}",
                 at + 1,
                 report.seq,
                 report.promised,
@@ -101,7 +101,7 @@ impl World {
 
     fn set_proxy(&mut self, at: usize, proxy: ProxyPolicy) {
         self.trace.log(self.now, || {
-            format!("m{}: door {:?} acks {:?}", at + 1, proxy.state, proxy.ack_set)
+            format!("m{}: proxy {:?} acks {:?}", at + 1, proxy.state, proxy.ack_set)
         });
         let before = std::mem::replace(&mut self.nodes[at].agent.proxy, proxy);
         if self.sabotage == Some(Sabotage::ProxyIgnoresLease)

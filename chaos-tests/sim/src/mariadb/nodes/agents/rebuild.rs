@@ -91,7 +91,7 @@ impl World {
         });
         if let Some(seq) = only.map(|acked| acked.seq) {
             let what = format!(
-                "m{} gives up its directory with the only copy of the acknowledged write {seq}",
+                "m{} replaces its directory, which has the only copy of the acknowledged write {seq}",
                 at + 1
             );
             self.breach("I12", what);
