@@ -99,19 +99,19 @@ mod tests {
 
     /// A container that restarts while the supervisors are away.
     #[tokio::test]
-    async fn an_ended_certificate_is_better_than_none() {
+    async fn an_expired_certificate_is_better_than_none() {
         let dir = tempfile::tempdir().unwrap();
         let ended = Authority::create(dir.path(), "test")
             .unwrap()
             .with_cluster("prod")
             .with_days(0);
         let files = ended.issue(Role::Router, "apps-web-1", &[]).unwrap();
-        let nobody = Enrolment {
+        let unreachable_api = Enrolment {
             api: vec!["https://127.0.0.1:1".to_owned()],
             token_file: files.ca.clone(),
         };
-        assert_eq!(nobody.router("prod", &files).await.unwrap(), "apps-web-1");
+        assert_eq!(unreachable_api.router("prod", &files).await.unwrap(), "apps-web-1");
         fs::remove_file(&files.cert).unwrap();
-        nobody.router("prod", &files).await.unwrap_err();
+        unreachable_api.router("prod", &files).await.unwrap_err();
     }
 }

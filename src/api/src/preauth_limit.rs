@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_takes_the_place_of_the_oldest_of_its_own_address() {
+    fn the_newest_connection_evicts_the_oldest_of_its_own_address() {
         let limiter = limits(10, 2);
         let slots_by_address: Vec<_> = (0..4).map(|_| limiter.admit(from(1)).unwrap()).collect();
         let evicted: Vec<_> = slots_by_address.iter().map(|it| it.evicted.is_cancelled()).collect();
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_from_one_address_costs_no_other_its_place() {
+    fn a_flood_from_one_address_evicts_no_other() {
         let limiter = limits(6, 5);
         let honest = [limiter.admit(from(1)).unwrap(), limiter.admit(from(2)).unwrap()];
         let flood: Vec<_> = (0..1000).map(|_| limiter.admit(from(9)).unwrap()).collect();
@@ -261,7 +261,7 @@ mod tests {
         assert!(crowd.iter().all(|it| it.evicted.is_cancelled()));
         assert!(
             limiter.admit(from(200)).is_none(),
-            "nobody who is known leaves for a stranger"
+            "an unknown address never evicts a known one"
         );
         drop(third);
         assert!(limiter.admit(from(200)).is_some());
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_silent_stream_breaks_when_its_place_is_taken() {
+    async fn a_silent_stream_breaks_when_it_is_evicted() {
         let limiter = limits(1, 1);
         let (_silent, stream) = tokio::io::duplex(1);
         let permit = limiter.admit(from(1)).unwrap();

@@ -182,8 +182,8 @@ mod tests {
         for hidden in ["mine", "person", "GRANT", "0008", "app", "12345678"] {
             assert!(!seen.contains(hidden), "{hidden}: {seen}");
         }
-        for told in ["/*q:0000000000000000*/", "first", "other", "COMMIT"] {
-            assert!(seen.contains(told), "{told}: {seen}");
+        for revealed in ["/*q:0000000000000000*/", "first", "other", "COMMIT"] {
+            assert!(seen.contains(revealed), "{revealed}: {seen}");
         }
         assert_eq!(
             redactor.redaction(&event(163, b"a list of GTIDs"), true),

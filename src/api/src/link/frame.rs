@@ -146,7 +146,7 @@ mod tests {
         assert!(matches!(encode(&"x".repeat(FRAME_MAX)), Err(LinkError::TooLong { .. })));
     }
 
-    /// A router that did not know a new kind of frame ended its link and dialled for ever.
+    /// Otherwise an older router would close its link at each such frame, and redial indefinitely.
     #[tokio::test]
     async fn a_frame_of_a_newer_version_does_not_end_the_link() {
         let (mut a, mut b) = tokio::io::duplex(1024);

@@ -102,7 +102,7 @@ mod tests {
     use crate::pki::{Authority, CA_CERT, CA_KEY, RevocationTarget};
     use crate::tls::{Role, Tls};
 
-    /// An authority whose certificates have ended when they are issued.
+    /// An authority whose certificates are already expired when they are issued.
     fn site() -> (tempfile::TempDir, Authority, Renewer) {
         let dir = tempfile::tempdir().unwrap();
         let authority = Authority::create(dir.path(), "test")

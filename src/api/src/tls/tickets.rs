@@ -86,8 +86,8 @@ mod tests {
     use crate::pki::Authority;
     use crate::tls::{Role, Tls, server_name};
 
-    /// How a connection between the two begins.
-    fn meet(router: &Arc<ClientConfig>, agent: &Arc<ServerConfig>) -> HandshakeKind {
+    /// Connects the two, and returns the kind of handshake.
+    fn connect(router: &Arc<ClientConfig>, agent: &Arc<ServerConfig>) -> HandshakeKind {
         let name = server_name(Role::Agent, Some("m1")).unwrap();
         let mut client = ClientConnection::new(router.clone(), name).unwrap();
         let mut server = ServerConnection::new(agent.clone()).unwrap();
@@ -120,9 +120,9 @@ mod tests {
         let load = |role, name| Tls::load(&authority.issue(role, name, &[]).unwrap()).unwrap();
         let (router, agent) = (load(Role::Router, "r1"), load(Role::Agent, "m1"));
         let (dials, listens) = (router.client(), agent.server_mutual());
-        assert_eq!(meet(&dials, &listens), HandshakeKind::Full);
+        assert_eq!(connect(&dials, &listens), HandshakeKind::Full);
         for _ in 0..300 {
-            assert_eq!(meet(&dials, &listens), HandshakeKind::Resumed);
+            assert_eq!(connect(&dials, &listens), HandshakeKind::Resumed);
         }
         let name = server_name(Role::Agent, Some("m1")).unwrap();
         let cached = |tls: &Tls| {
@@ -137,17 +137,17 @@ mod tests {
         };
         assert_eq!(cached(&router), TICKETS_MAX);
 
-        // The agent's files change: it knows no ticket of before. Then the router's: it has none.
+        // After its files change, the agent rejects earlier tickets. After the router's change, it has no ticket.
         assert!(!agent.reload().unwrap());
-        assert_eq!(meet(&dials, &listens), HandshakeKind::Resumed);
+        assert_eq!(connect(&dials, &listens), HandshakeKind::Resumed);
         authority.issue(Role::Agent, "m1", &[]).unwrap();
         assert!(agent.reload().unwrap());
-        assert_eq!(meet(&dials, &listens), HandshakeKind::Full);
-        assert_eq!(meet(&dials, &listens), HandshakeKind::Resumed);
+        assert_eq!(connect(&dials, &listens), HandshakeKind::Full);
+        assert_eq!(connect(&dials, &listens), HandshakeKind::Resumed);
         authority.issue(Role::Router, "r1", &[]).unwrap();
         assert!(router.reload().unwrap());
         assert_eq!(cached(&router), 0);
-        assert_eq!(meet(&dials, &listens), HandshakeKind::Full);
+        assert_eq!(connect(&dials, &listens), HandshakeKind::Full);
     }
 
     #[test]

@@ -23,7 +23,7 @@ fn load(authority: &Authority, role: Role, name: &str) -> Arc<Tls> {
 }
 
 /// A router dials the agent m1 over TCP. Returns each side's verdict on the other.
-async fn meet(router: &Tls, agent: &Tls) -> (io::Result<()>, io::Result<PeerName>) {
+async fn connect_pair(router: &Tls, agent: &Tls) -> (io::Result<()>, io::Result<PeerName>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let dial = async {
@@ -45,7 +45,7 @@ async fn meet(router: &Tls, agent: &Tls) -> (io::Result<()>, io::Result<PeerName
 }
 
 async fn accepted(router: &Tls, agent: &Tls) -> bool {
-    let (dialled, listened) = meet(router, agent).await;
+    let (dialled, listened) = connect_pair(router, agent).await;
     assert_eq!(dialled.is_ok(), listened.is_ok(), "{dialled:?} {listened:?}");
     dialled.is_ok()
 }
@@ -57,15 +57,15 @@ async fn an_expired_certificate_is_accepted_but_all_other_checks_apply() {
     let (r1, m1) = (load(&ended, Role::Router, "r1"), load(&ended, Role::Agent, "m1"));
     let own = m1.own().unwrap();
     assert_eq!(own.validity.age(crate::clock::Clock.unix()), Age::Expired);
-    let (dialled, listened) = meet(&r1, &m1).await;
+    let (dialled, listened) = connect_pair(&r1, &m1).await;
     dialled.unwrap();
     assert_eq!(listened.unwrap().to_string(), "r1.router.quorate");
 
     let m2 = load(&ended, Role::Agent, "m2");
     assert!(!accepted(&r1, &m2).await, "another's name");
     let elsewhere = tempfile::tempdir().unwrap();
-    let stranger = load(&authority(elsewhere.path(), "prod").with_days(0), Role::Router, "r1");
-    assert!(!accepted(&stranger, &m1).await, "another authority");
+    let untrusted = load(&authority(elsewhere.path(), "prod").with_days(0), Role::Router, "r1");
+    assert!(!accepted(&untrusted, &m1).await, "another authority");
     ended.revoke(&RevocationTarget::Name(r1.own_name().unwrap())).unwrap();
     assert!(m1.reload().unwrap());
     assert!(!accepted(&r1, &m1).await, "revoked");
@@ -78,11 +78,11 @@ async fn components_of_two_clusters_refuse_each_other_under_one_authority() {
     let nameless = Authority::load(dir.path()).unwrap();
     let m1 = load(&prod, Role::Agent, "m1");
     let foreign = load(&test, Role::Router, "r1");
-    let (dialled, listened) = meet(&foreign, &m1).await;
-    let said = dialled.unwrap_err().to_string();
+    let (dialled, listened) = connect_pair(&foreign, &m1).await;
+    let message = dialled.unwrap_err().to_string();
     assert!(
-        said.contains("cluster `prod`") && said.contains("cluster `test`"),
-        "{said}"
+        message.contains("cluster `prod`") && message.contains("cluster `test`"),
+        "{message}"
     );
     listened.unwrap_err();
     let old = load(&nameless, Role::Router, "r1");
@@ -91,9 +91,9 @@ async fn components_of_two_clusters_refuse_each_other_under_one_authority() {
     let mut files = prod.issue(Role::Agent, "m1", &[]).unwrap();
     files.require_cluster = true;
     let strict = Tls::load(&files).unwrap();
-    let (_, listened) = meet(&old, &strict).await;
-    let said = listened.unwrap_err().to_string();
-    assert!(said.contains("for no cluster"), "{said}");
+    let (_, listened) = connect_pair(&old, &strict).await;
+    let message = listened.unwrap_err().to_string();
+    assert!(message.contains("for no cluster"), "{message}");
     assert!(accepted(&load(&prod, Role::Router, "r1"), &strict).await);
 }
 
@@ -104,21 +104,21 @@ fn a_clock_that_is_years_behind_keeps_no_peer_out() {
     let prod = authority(dir.path(), "prod");
     let (r1, m1) = (load(&prod, Role::Router, "r1"), load(&prod, Role::Agent, "m1"));
     let long_ago = UnixTime::since_unix_epoch(Duration::from_secs(946_684_800));
-    let judged = |judge: &Tls, shown: &Tls| {
-        let (judge, shown) = (judge.current.load(), shown.current.load());
-        judge
+    let verify = |verifier: &Tls, shown: &Tls| {
+        let (verifier, shown) = (verifier.current.load(), shown.current.load());
+        verifier
             .trust
             .verify_client((&shown.key.cert[0], &[]), long_ago)
             .map(|_| ())
     };
-    judged(&m1, &r1).unwrap();
+    verify(&m1, &r1).unwrap();
     let other = tempfile::tempdir().unwrap();
-    let stranger = load(&authority(other.path(), "prod"), Role::Router, "r1");
-    judged(&m1, &stranger).unwrap_err();
+    let untrusted = load(&authority(other.path(), "prod"), Role::Router, "r1");
+    verify(&m1, &untrusted).unwrap_err();
 }
 
 #[tokio::test]
-async fn connections_of_a_revoked_certificate_end_and_others_go_on() {
+async fn connections_of_a_revoked_certificate_end_and_others_continue() {
     let dir = tempfile::tempdir().unwrap();
     let prod = authority(dir.path(), "prod");
     let m1 = load(&prod, Role::Agent, "m1");
@@ -157,17 +157,20 @@ fn a_list_that_the_authority_did_not_sign_is_refused_and_the_old_one_stays() {
     let prod = authority(dir.path(), "prod");
     let m1 = load(&prod, Role::Agent, "m1");
     std::fs::write(dir.path().join("ca.crl"), "nonsense").unwrap();
-    let said = m1.reload().unwrap_err().to_string();
-    assert!(said.contains("ca.crl"), "{said}");
+    let message = m1.reload().unwrap_err().to_string();
+    assert!(message.contains("ca.crl"), "{message}");
     let another = authority(other.path(), "prod");
     load(&another, Role::Router, "r1");
     another.revoke(&RevocationTarget::Serial("0a".to_owned())).unwrap();
     std::fs::copy(other.path().join("ca.crl"), dir.path().join("ca.crl")).unwrap();
-    assert!(m1.reload().is_ok(), "a list of another authority says nothing of ours");
+    assert!(
+        m1.reload().is_ok(),
+        "a revocation list of another authority does not apply to ours"
+    );
 }
 
 #[tokio::test]
-async fn an_operator_reaches_a_supervisor_whose_certificate_has_ended() {
+async fn an_operator_reaches_a_supervisor_whose_certificate_has_expired() {
     let dir = tempfile::tempdir().unwrap();
     let s1 = load(&authority(dir.path(), "prod").with_days(0), Role::Supervisor, "s1");
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -207,20 +210,20 @@ async fn the_authority_of_routers_in_pods_can_sign_routers_only() {
         .unwrap()
     };
     // The request names more than the certificate will.
-    let asked = CertificateParams::new(vec!["m2.agent.quorate".to_owned()]).unwrap();
-    let request = asked.serialize_request(&own).unwrap().pem().unwrap();
+    let requested = CertificateParams::new(vec!["m2.agent.quorate".to_owned()]).unwrap();
+    let request = requested.serialize_request(&own).unwrap().pem().unwrap();
     let signer = RouterAuthority::load(&cert, &key).unwrap();
     let pod = shown(signer.sign(&request, "apps-web-1", "prod", 7).unwrap());
     assert_eq!(pod.own_name().unwrap().to_string(), "apps-web-1.router.quorate");
-    let (dialled, listened) = meet(&pod, &m1).await;
+    let (dialled, listened) = connect_pair(&pod, &m1).await;
     dialled.unwrap();
     assert_eq!(listened.unwrap().to_string(), "apps-web-1.router.quorate");
     let foreign = shown(signer.sign(&request, "apps-web-1", "test", 7).unwrap());
     assert!(!accepted(&foreign, &m1).await, "another cluster");
 
     let stolen = Issuer::from_ca_cert_pem(&read(&cert), KeyPair::from_pem(&read(&key)).unwrap()).unwrap();
-    let forged = asked.signed_by(&own, &stolen).unwrap().pem();
-    let (_, listened) = meet(&shown(forged), &m1).await;
-    let said = listened.unwrap_err().to_string();
-    assert!(said.contains("NameConstraint"), "{said}");
+    let forged = requested.signed_by(&own, &stolen).unwrap().pem();
+    let (_, listened) = connect_pair(&shown(forged), &m1).await;
+    let message = listened.unwrap_err().to_string();
+    assert!(message.contains("NameConstraint"), "{message}");
 }
