@@ -52,9 +52,9 @@ fn a_command_changes_its_own_cluster_only() {
     assert_eq!(tier.mariadb(&"main".into()).unwrap().index, 5);
 }
 
-/// An older supervisor stands still at an entry or a field that it does not know.
+/// An older supervisor stops applying the log at an entry or a field that it does not know.
 #[test]
-fn maps_are_written_only_once_their_format_is_agreed() {
+fn maps_are_written_only_once_their_format_is_committed() {
     let (mut tier, name) = (Tier::default(), ClusterId::from("cache"));
     declare(&mut tier, 1, "main");
     tier.apply(2, &command("main", "k", Change::FormatRaised { format: 1 }));
@@ -135,7 +135,7 @@ fn routers_that_came_one_by_one_are_known() {
     assert_eq!(tier.mariadb(&"main".into()).unwrap().routers, ["r2".into()].into());
 }
 
-/// Its replicas may still hold acknowledged writes of a later epoch than a new beginning would know.
+/// Its replicas may still have acknowledged writes of a later epoch than a newly formed cluster would know.
 #[test]
 fn a_removed_cluster_is_never_formed_again() {
     let mut tier = Tier::default();

@@ -112,7 +112,7 @@ mod tests {
     }
 
     /// A server whose tail was truncated can be elected again. If it reused those GTIDs, a node that still held the
-    /// original transactions would appear healthy (found by simulation seed 699).
+    /// original transactions would appear healthy.
     #[test]
     fn a_tail_of_a_former_term_of_the_same_server_is_errant() {
         let mut timeline = Timeline::default();
@@ -135,14 +135,14 @@ mod tests {
         assert!(timeline.errant(&state(again)).is_empty());
     }
 
-    /// `SET SESSION gtid_domain_id=5` before one insert on the primary made every node diverged.
+    /// `SET SESSION gtid_domain_id=5` before an insert on the primary must not make every node diverged.
     #[test]
     fn a_transaction_in_a_domain_set_by_a_session_is_not_divergence() {
         assert!(timeline().errant(&"0-10-22,5-11-1".parse().unwrap()).is_empty());
     }
 
-    /// `SET SESSION server_id=1` before one insert on the primary, or another cluster's binlog that was brought in there, made every node diverged,
-    /// and none could lead any more.
+    /// Neither `SET SESSION server_id=1` before an insert on the primary, nor replaying another cluster's binlog there,
+    /// may make every node diverged and unelectable.
     #[test]
     fn a_server_id_set_by_a_session_of_the_primary_is_not_divergence() {
         let mut timeline = Timeline::default();
@@ -171,7 +171,7 @@ mod tests {
 
         let (second, timeline) = lead(2, 12, brought_in);
         assert!(second > brought_in && !errant(&timeline, 12, brought_in) && !errant(&timeline, 11, second + 3));
-        assert!(errant(&timeline, 11, brought_in + 3), "a tail that nobody acknowledged");
+        assert!(errant(&timeline, 11, brought_in + 3), "an unacknowledged tail");
         let (third, timeline) = lead(3, 13, second + 9);
         assert!(errant(&timeline, 12, second + 10) && !errant(&timeline, 12, third + 1));
     }

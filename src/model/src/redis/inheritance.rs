@@ -116,7 +116,7 @@ mod tests {
         let replica = view_of("r", &[("r", "", 1), ("a", "0-3", 1), ("b", "4-5", 2), ("c", "6", 3)]);
         let mut b = view_of("b", &[("a", "0 3 5", 4), ("b", "1 4", 6), ("c", "2 6", 5)]);
         b.get_mut(&id("b")).unwrap().importing.insert(3, id("a"));
-        // Of these two only the first is still on its way.
+        // Of these two migrations, only the first is still open.
         b.get_mut(&id("b")).unwrap().migrating = [(4, id("a")), (5, id("a"))].into();
         let inheritance = inherit(&replica, &[b], &id("a"));
         assert_eq!(inheritance.slots.to_string(), "0 3 5");

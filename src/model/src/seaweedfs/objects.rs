@@ -293,7 +293,8 @@ mod tests {
         );
     }
 
-    /// The copy with the fewest objects went, and what it alone had was written to the torn one, again and again.
+    /// Otherwise the objects that only the surplus copy has would be written to the torn one, which fails at every
+    /// attempt.
     #[test]
     fn nothing_is_written_to_a_copy_that_takes_no_writes() {
         let holders = ["a", "b", "c"].map(ToOwned::to_owned);

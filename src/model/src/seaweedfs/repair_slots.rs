@@ -139,7 +139,7 @@ mod tests {
         assert_eq!(busy.begin_all(&mut waiting), [whole]);
     }
 
-    /// Volumes with a single copy waited for minutes behind one of a bucket with `--rate 1`.
+    /// Volumes with a single copy must not wait for minutes behind one of a bucket with `--rate 1`.
     #[test]
     fn a_slow_copy_holds_up_only_those_of_its_budget() {
         let mut busy = RepairLimiter::default();
