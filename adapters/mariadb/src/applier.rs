@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_statement_is_shown_in_one_line_and_without_marks_and_passwords() {
+    fn a_statement_is_shown_in_one_line_and_without_markers_and_passwords() {
         assert_eq!(
             display_statement("/*q:0123456789abcdef*/alter table t\n  add x int"),
             "alter table t add x int"

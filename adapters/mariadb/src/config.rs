@@ -215,7 +215,7 @@ mod tests {
         };
         assert!(at("!include") < at("server_id = 7"));
         assert!(at("server_id = 7") < at("relay_log_recovery = OFF"));
-        // An operator who sets it ON there would end replication without a word.
+        // An operator who sets it ON there would stop replication without an error.
         assert!(at("!include") < at("slave_compressed_protocol = OFF"));
     }
 

@@ -4,7 +4,7 @@
 //! action of the failover protocol. The supervisors decide *when* an action runs, and the agent calls it.
 //!
 //! ```text
-//!  binaries ─► install ─► config ─► process ──► connect ─► observe ─► Facts
+//!  binaries ─► install ─► config ─► process ──► connect ─► observe ─► Observation
 //!  (version)   (datadir)  (my.cnf)  (child,        │
 //!                                    SIGKILL)      ├─► act::{salvage, attach, stop_receiving, drain, arm_semi_sync,
 //!                                                  │         write_epoch_row, open_writes, freeze}
@@ -64,6 +64,6 @@ pub use connect::Connector;
 pub use error::SqlError;
 pub use layout::Layout;
 pub use local::{LOCAL_LOG_FILE, LocalLog};
-pub use observe::{Facts, Replication, SemiSync, ThreadError, observe};
+pub use observe::{Observation, Replication, SemiSync, ThreadError, observe};
 pub use relay_logs::RelayLogs;
 pub use session::Session;

@@ -32,9 +32,9 @@ const QUERY: &str = "SELECT @@server_id AS server_id, @@gtid_binlog_pos AS binlo
     'Rpl_semi_sync_master_wait_sessions', 'Rpl_semi_sync_slave_status'); \
     SHOW ALL SLAVES STATUS";
 
-/// The state of a server. Positions exclude the local GTID domain, which has its own fields.
+/// A server's state at one poll. Positions exclude the local GTID domain, which has its own fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Facts {
+pub struct Observation {
     /// `server_id`.
     pub server_id: u32,
     /// The time since the server started.
@@ -148,7 +148,7 @@ const TRANSIENT_ERRORS: [u32; 26] = [
     1213, 1317, 1927, 1964, 1969,
 ];
 
-impl Facts {
+impl Observation {
     /// The applied position: `gtid_slave_pos`, or the binlog position where that is ahead.
     #[must_use]
     pub fn applied(&self) -> GtidSet {
@@ -165,7 +165,7 @@ impl Facts {
         )
     }
 
-    /// Converts the facts to the form that agents report to the supervisors. The lag is passed in because it comes from
+    /// Converts this to the form that agents report to the supervisors. The lag is passed in because it comes from
     /// a table, which [`crate::probe::newest_heartbeat`] reads.
     #[must_use]
     pub fn report(&self, lag: Option<Duration>) -> quorate_model::mariadb::ServerFacts {
@@ -222,33 +222,36 @@ pub(crate) fn max_position(one: &GtidSet, other: &GtidSet) -> GtidSet {
 ///
 /// # Errors
 /// If the query fails or exceeds `limit`, the reply is malformed, or the logs cannot be synced or read.
-pub async fn observe(session: &mut Session, limit: Duration) -> Result<Facts, SqlError> {
+pub async fn observe(session: &mut Session, limit: Duration) -> Result<Observation, SqlError> {
     let sets = session.row_sets(OBSERVE, QUERY, limit).await?;
     let [variables, status, replication] = sets.as_slice() else {
         return Err(unexpected(&format!("{} result sets", sets.len())));
     };
     let variables = variables.first().ok_or_else(|| unexpected("no variables"))?;
-    let mut facts = from_variables(variables)?;
-    apply_status(&mut facts, status);
-    facts.replication = replication.first().map(from_replication).transpose()?;
+    let mut observation = from_variables(variables)?;
+    apply_status(&mut observation, status);
+    observation.replication = replication.first().map(from_replication).transpose()?;
     // Other nodes rely on a reported position, for example to delete their own copy of these relay logs. Applied
     // transactions are already durable.
-    if !facts.applied().covers(&facts.received()) {
+    if !observation.applied().covers(&observation.received()) {
         let durable = timeout(limit, session.relay_logs().make_durable()).await;
         durable
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
             .map_err(SqlError::NotDurable)?;
     }
-    facts.divergence = check_local_domain(session, &facts, limit).await?;
-    if facts.divergence.is_none() {
-        facts.divergence = check_filter(session, &facts).await?;
+    observation.divergence = check_local_domain(session, &observation, limit).await?;
+    if observation.divergence.is_none() {
+        observation.divergence = check_filter(session, &observation).await?;
     }
-    Ok(facts)
+    Ok(observation)
 }
 
 /// Marks the data as diverged if the applier runs with a filter, because positions do not reveal skipped transactions.
-async fn check_filter(session: &Session, facts: &Facts) -> Result<Option<String>, SqlError> {
-    let replication = facts.replication.as_ref().filter(|replication| replication.applier);
+async fn check_filter(session: &Session, observation: &Observation) -> Result<Option<String>, SqlError> {
+    let replication = observation
+        .replication
+        .as_ref()
+        .filter(|replication| replication.applier);
     let Some(filter) = replication.and_then(|replication| replication.filter.as_ref()) else {
         return Ok(None);
     };
@@ -261,8 +264,17 @@ async fn check_filter(session: &Session, facts: &Facts) -> Result<Option<String>
     Ok(Some(divergence))
 }
 
-async fn check_local_domain(session: &Session, facts: &Facts, limit: Duration) -> Result<Option<String>, SqlError> {
-    match timeout(limit, session.local_log().check(facts.server_id, &facts.local)).await {
+async fn check_local_domain(
+    session: &Session,
+    observation: &Observation,
+    limit: Duration,
+) -> Result<Option<String>, SqlError> {
+    match timeout(
+        limit,
+        session.local_log().check(observation.server_id, &observation.local),
+    )
+    .await
+    {
         Ok(Err(error @ (LogError::Damaged { .. } | LogError::NotALog { .. }))) => Ok(Some(error.to_string())),
         Ok(checked) => checked.map_err(SqlError::LocalLog),
         Err(_) => Err(SqlError::Timeout {
@@ -272,11 +284,11 @@ async fn check_local_domain(session: &Session, facts: &Facts, limit: Duration) -
     }
 }
 
-fn from_variables(row: &Row) -> Result<Facts, SqlError> {
+fn from_variables(row: &Row) -> Result<Observation, SqlError> {
     let flag = |name: &str| column::<u8>(row, name).unwrap_or_default() == 1;
     let (binlog_pos, local) = gtids(row, "binlog_pos")?;
     let (slave_pos, source_local) = gtids(row, "slave_pos")?;
-    Ok(Facts {
+    Ok(Observation {
         server_id: column(row, "server_id").ok_or_else(|| unexpected("no server_id"))?,
         binlog_pos,
         binlog_state: gtids(row, "binlog_state")?.0,
@@ -292,20 +304,20 @@ fn from_variables(row: &Row) -> Result<Facts, SqlError> {
             slave_enabled: flag("slave_enabled"),
             ..SemiSync::default()
         },
-        ..Facts::default()
+        ..Observation::default()
     })
 }
 
-fn apply_status(facts: &mut Facts, rows: &[Row]) {
+fn apply_status(observation: &mut Observation, rows: &[Row]) {
     for row in rows {
         let (Some(name), Some(value)) = (cell::<String>(row, 0), cell::<String>(row, 1)) else {
             continue;
         };
         let number = value.parse().unwrap_or_default();
-        let semi_sync = &mut facts.semi_sync;
+        let semi_sync = &mut observation.semi_sync;
         match name.as_str() {
-            "Uptime" => facts.uptime = Duration::from_secs(number),
-            "Threads_connected" => facts.threads_connected = number,
+            "Uptime" => observation.uptime = Duration::from_secs(number),
+            "Threads_connected" => observation.threads_connected = number,
             "Rpl_semi_sync_master_status" => semi_sync.master_on = value == "ON",
             "Rpl_semi_sync_slave_status" => semi_sync.slave_on = value == "ON",
             "Rpl_semi_sync_master_clients" => semi_sync.clients = number,

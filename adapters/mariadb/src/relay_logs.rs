@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn files_are_followed_as_they_come_go_and_come_again() {
+    async fn files_are_tracked_as_they_are_created_deleted_and_recreated() {
         let dir = tempfile::tempdir().unwrap();
         let at = |number: u32| dir.path().join(format!("relay.{number:06}"));
         let logs = RelayLogs::of(dir.path().to_owned());
@@ -222,7 +222,7 @@ mod tests {
         fs::write(at(2), "two").unwrap();
         logs.make_durable().await.unwrap();
         assert_eq!(complete(&logs), [(1, true), (2, false)]);
-        // Replication is started afresh. The old file is kept open elsewhere, so that its inode is not used again.
+        // Replication is reset. The old file is kept open elsewhere, so that its inode is not reused.
         let old = File::open(at(1)).unwrap();
         fs::remove_file(at(1)).unwrap();
         fs::remove_file(at(2)).unwrap();
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_directory_that_is_missing_is_an_error_and_no_verdict() {
+    async fn a_missing_directory_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
         let datadir = dir.path().join("data");
         let logs = RelayLogs::of(datadir.clone());
@@ -242,7 +242,7 @@ mod tests {
         logs.make_durable().await.unwrap();
     }
 
-    /// What cannot be flushed as a file, in the place of one.
+    /// A relay log is replaced by something that cannot be flushed.
     #[tokio::test]
     async fn after_a_flush_that_failed_nothing_is_durable_any_more() {
         let dir = tempfile::tempdir().unwrap();

@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_of_before_routers_had_an_account_are_read() {
+    fn secrets_without_a_router_account_are_read() {
         let dir = tempfile::tempdir().unwrap();
         for account in ["agent", "replication", "admin", "app"] {
             fs::write(dir.path().join(account), "long enough").unwrap();

@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_after_the_cut_is_seen_in_the_same_file_and_in_a_later_one() {
+    fn a_commit_after_the_truncation_point_is_found_in_the_same_file_and_in_a_later_one() {
         let end = location("/data/binlog.000009", 500);
         assert!(is_within(&location("./binlog.000009", 500), &end));
         assert!(is_within(&location("./binlog.000008", 9_000), &end));
@@ -238,7 +238,7 @@ mod tests {
         assert!(!is_within(&location("./binlog.000010", 4), &end));
         assert!(
             !is_within(&location("unnamed", 4), &end),
-            "what cannot be compared proves nothing"
+            "positions that cannot be compared prove nothing"
         );
     }
 }

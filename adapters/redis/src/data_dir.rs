@@ -281,10 +281,10 @@ mod tests {
     }
 
     #[test]
-    fn the_last_setting_counts_wherever_it_stands() {
-        let folder = std::env::temp_dir().join(format!("quorate-home-{}", std::process::id()));
-        fs::create_dir_all(&folder).unwrap();
-        let (file, more) = (folder.join("redis.conf"), folder.join("more.conf"));
+    fn the_last_setting_wins_wherever_it_is() {
+        let dir_path = std::env::temp_dir().join(format!("quorate-home-{}", std::process::id()));
+        fs::create_dir_all(&dir_path).unwrap();
+        let (file, more) = (dir_path.join("redis.conf"), dir_path.join("more.conf"));
         fs::write(&more, "port 7001\ndir \"/srv/more\"\nrepl-diskless-sync-delay 7\n").unwrap();
         fs::write(
             &file,
@@ -308,6 +308,6 @@ mod tests {
         );
         assert!(DataDir::of(&words("redis-server --cluster-enabled yes --dir /none")).is_unjoined());
         assert!(!home.has_data());
-        fs::remove_dir_all(&folder).unwrap();
+        fs::remove_dir_all(&dir_path).unwrap();
     }
 }

@@ -286,17 +286,17 @@ fn without_aliases(mut observations: Observations) -> Observations {
 mod tests {
     use super::*;
 
-    /// Two nodes as `CLUSTER NODES` shows them, the one that speaks without its own address.
-    fn replies(speaker: &str, address: &str) -> (String, Observation) {
+    /// Two nodes as `CLUSTER NODES` shows them, the reporting one without its own address.
+    fn replies(reporter: &str, address: &str) -> (String, Observation) {
         let line = |id: &str, ip: &str| {
-            let (ip, own) = if id == speaker { ("", "myself,") } else { (ip, "") };
+            let (ip, own) = if id == reporter { ("", "myself,") } else { (ip, "") };
             format!("{} {ip}:6379@16379 {own}master - 0 0 1 connected\n", id.repeat(40))
         };
         let listed = line("a", "10.1.0.4") + &line("b", "10.1.0.5");
         let replies = PollReplies {
-            id: NodeId::new(speaker.repeat(40)),
+            id: NodeId::new(reporter.repeat(40)),
             cluster: String::new(),
-            info: format!("run_id:process {speaker}"),
+            info: format!("run_id:process {reporter}"),
             keys: 0,
             at_unix_ms: 0,
         };

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //!   supervisors ──orders, leases──►┐                     ┌──► server: start, kill, SQL steps
-//!   server ──exit, facts, probes──►├─► machine::handle ──┼──► proxy: admitted connections, forwarded acks
+//!   server ──exit, state, probes──►├─► machine::handle ──┼──► proxy: admitted connections, forwarded acks
 //!   proxy, relay, failsafe ───────►┘    (event, time in) ├──► relay: the primary to replicate from
 //!                                                        ├──► rebuild: copy another node's data directory
 //!                                                        └──► disk: persist the promise first; then report

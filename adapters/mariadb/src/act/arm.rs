@@ -14,7 +14,7 @@ use super::attach::stop_and_check_backlog;
 use super::domain::switch_to_replicated_domain;
 use super::{ActError, Backlog};
 use crate::contract::ACK_TIMEOUT_MS;
-use crate::observe::{Facts, observe};
+use crate::observe::{Observation, observe};
 use crate::session::{Deadline, Session};
 
 /// Stops the IO thread, ends every session that logs in the local GTID domain, and enables semi-sync, in that order. If
@@ -27,7 +27,7 @@ use crate::session::{Deadline, Session};
 /// # Errors
 /// [`ActError::Unapplied`] if a received transaction is not applied, [`ActError::OldSessions`] if a session does not end,
 /// or [`ActError::NotArmed`] if semi-sync is not on afterwards.
-pub async fn arm_semi_sync(session: &mut Session, limit: Duration) -> Result<Facts, ActError> {
+pub async fn arm_semi_sync(session: &mut Session, limit: Duration) -> Result<Observation, ActError> {
     let deadline = Deadline::after(limit);
     let before = stop_and_check_backlog(session, &Backlog::Refuse, deadline).await?;
     // Sessions can be killed safely only before semi-sync is on, while no commit waits for an acknowledgement.
@@ -44,9 +44,9 @@ pub async fn arm_semi_sync(session: &mut Session, limit: Duration) -> Result<Fac
             )
             .await?;
     }
-    let facts = observe(session, deadline.left()).await?;
-    require_semi_sync(&facts, true)?;
-    Ok(facts)
+    let observation = observe(session, deadline.left()).await?;
+    require_semi_sync(&observation, true)?;
+    Ok(observation)
 }
 
 /// Enables or disables semi-sync on a primary. Disabling it reports all waiting commits as successful, so it is allowed
@@ -75,8 +75,8 @@ pub async fn set_semi_sync(session: &mut Session, on: bool, limit: Duration) -> 
 
 /// Checks that writes go to the replicated GTID domain (`HISTORY_DOMAIN`) and, if `protected`, that semi-sync is
 /// enabled and has not fallen back to asynchronous replication.
-pub(super) fn require_semi_sync(facts: &Facts, protected: bool) -> Result<(), ActError> {
-    if facts.domain != HISTORY_DOMAIN {
+pub(super) fn require_semi_sync(observation: &Observation, protected: bool) -> Result<(), ActError> {
+    if observation.domain != HISTORY_DOMAIN {
         return Err(ActError::NotArmed {
             detail: "gtid_domain_id is not 0, and replicas acknowledge other domains without keeping them",
         });
@@ -84,12 +84,12 @@ pub(super) fn require_semi_sync(facts: &Facts, protected: bool) -> Result<(), Ac
     if !protected {
         return Ok(());
     }
-    if !facts.semi_sync.master_enabled {
+    if !observation.semi_sync.master_enabled {
         return Err(ActError::NotArmed {
             detail: "rpl_semi_sync_master_enabled is 0",
         });
     }
-    if !facts.semi_sync.master_on {
+    if !observation.semi_sync.master_on {
         return Err(ActError::NotArmed {
             detail: "Rpl_semi_sync_master_status is OFF",
         });

@@ -15,7 +15,7 @@ use quorate_model::mariadb::{GtidSet, LOCAL_DOMAIN};
 use super::position::set_position;
 use super::relay::unapplied;
 use super::{ActError, stop_receiving};
-use crate::observe::{Facts, max_position, observe};
+use crate::observe::{Observation, max_position, observe};
 use crate::secrets::Account;
 use crate::session::{Deadline, Session};
 use crate::sql::literal;
@@ -69,8 +69,8 @@ pub async fn attach(
     session
         .execute("stop replication", "STOP ALL SLAVES", deadline.left())
         .await?;
-    let facts = observe(session, deadline.left()).await?;
-    let was_primary = !facts.slave_pos.covers(&facts.binlog_pos);
+    let observation = observe(session, deadline.left()).await?;
+    let was_primary = !observation.slave_pos.covers(&observation.binlog_pos);
     let demote = if was_primary { ", MASTER_DEMOTE_TO_SLAVE=1" } else { "" };
     flush_redo_log(session, deadline).await?;
     // The tunnel is already encrypted. With TLS inside it, the agent's proxy could not recognise acknowledgements.
@@ -114,11 +114,11 @@ async fn skip_local_domain(session: &mut Session, local: &GtidSet, deadline: Dea
     if local.is_empty() {
         return Ok(());
     }
-    let facts = observe(session, deadline.left()).await?;
-    if facts.source_local == *local {
+    let observation = observe(session, deadline.left()).await?;
+    if observation.source_local == *local {
         return Ok(());
     }
-    let position: GtidSet = facts.slave_pos.iter().chain(local.iter()).collect();
+    let position: GtidSet = observation.slave_pos.iter().chain(local.iter()).collect();
     set_position(session, &position, deadline).await
 }
 
@@ -164,7 +164,7 @@ pub(super) async fn stop_and_check_backlog(
     session: &mut Session,
     backlog: &Backlog,
     deadline: Deadline,
-) -> Result<Facts, ActError> {
+) -> Result<Observation, ActError> {
     let stopped = stop_receiving(session, deadline.left()).await?;
     let mut received = stopped.received;
     // After a restart the server reports no received position, so it is read from the relay log files.
@@ -179,7 +179,7 @@ pub(super) async fn stop_and_check_backlog(
         Backlog::CoveredBy(elsewhere) => elsewhere.covers(&received),
     };
     if covered {
-        Ok(stopped.facts)
+        Ok(stopped.observation)
     } else {
         Err(ActError::Unapplied {
             received,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_model::mariadb::GtidSet;
 
 use super::ActError;
-use crate::observe::{Facts, observe};
+use crate::observe::{Observation, observe};
 use crate::session::{Deadline, Session, cell};
 use crate::sql::literal;
 
@@ -21,12 +21,12 @@ const REPLY_MARGIN: Duration = Duration::from_secs(1);
 pub async fn drain(session: &mut Session, until: &GtidSet, limit: Duration) -> Result<GtidSet, ActError> {
     let deadline = Deadline::after(limit);
     loop {
-        let facts = observe(session, deadline.left().max(REPLY_MARGIN)).await?;
-        let applied = facts.applied();
+        let observation = observe(session, deadline.left().max(REPLY_MARGIN)).await?;
+        let applied = observation.applied();
         if applied.covers(until) {
             return Ok(applied);
         }
-        if let Err(stopped) = require_applier(&facts, until) {
+        if let Err(stopped) = require_applier(&observation, until) {
             // The position is read before the thread state. In between, the applier may have finished and then stopped
             // at a torn relay log tail.
             let applied = observe(session, deadline.left().max(REPLY_MARGIN)).await?.applied();
@@ -52,14 +52,14 @@ pub async fn drain(session: &mut Session, until: &GtidSet, limit: Duration) -> R
     }
 }
 
-fn require_applier(facts: &Facts, until: &GtidSet) -> Result<(), ActError> {
+fn require_applier(observation: &Observation, until: &GtidSet) -> Result<(), ActError> {
     let stopped = |why: String| {
         Err(ActError::ApplierStopped {
             until: until.clone(),
             why,
         })
     };
-    match &facts.replication {
+    match &observation.replication {
         Some(replication) if replication.applier => Ok(()),
         Some(replication) => stopped(
             replication

@@ -15,15 +15,15 @@ use crate::session::{Deadline, Session};
 /// If a statement fails, for example because replication was started meanwhile.
 pub async fn reset_replication(session: &mut Session, limit: Duration) -> Result<(), ActError> {
     let deadline = Deadline::after(limit);
-    let facts = observe(session, deadline.left()).await?;
-    let semi_sync_enabled = facts.semi_sync.master_enabled;
+    let observation = observe(session, deadline.left()).await?;
+    let semi_sync_enabled = observation.semi_sync.master_enabled;
     // An unprotected primary is writable without semi-sync.
-    if facts.replication.is_some() && (semi_sync_enabled || !facts.read_only) {
+    if observation.replication.is_some() && (semi_sync_enabled || !observation.read_only) {
         session
             .execute("stop replication", "STOP ALL SLAVES", deadline.left())
             .await?;
     }
-    if facts.replication.is_some() && semi_sync_enabled {
+    if observation.replication.is_some() && semi_sync_enabled {
         flush_redo_log(session, deadline).await?;
         session
             .execute("forget the source", "RESET SLAVE ALL", deadline.left())

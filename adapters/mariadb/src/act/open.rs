@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::ActError;
 use super::arm::require_semi_sync;
-use crate::observe::{Facts, observe};
+use crate::observe::{Observation, observe};
 use crate::session::{Deadline, Session};
 
 /// Whether the event scheduler runs. Only one node of a cluster may run it.
@@ -26,14 +26,14 @@ pub async fn open_writes(
     events: EventScheduler,
     protected: bool,
     limit: Duration,
-) -> Result<Facts, ActError> {
+) -> Result<Observation, ActError> {
     let deadline = Deadline::after(limit);
-    let mut facts = observe(session, deadline.left()).await?;
-    require_semi_sync(&facts, protected)?;
+    let mut observation = observe(session, deadline.left()).await?;
+    require_semi_sync(&observation, protected)?;
     session
         .execute("open writes", "SET GLOBAL read_only=0", deadline.left())
         .await?;
-    facts.read_only = false;
+    observation.read_only = false;
     // The primary's data is authoritative, so an earlier local change no longer counts as divergence.
     session.local_log().clear_divergence().await?;
     if events == EventScheduler::On {
@@ -45,5 +45,5 @@ pub async fn open_writes(
             )
             .await?;
     }
-    Ok(facts)
+    Ok(observation)
 }

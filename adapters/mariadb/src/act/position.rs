@@ -20,13 +20,21 @@ use crate::sql::literal;
 /// If a statement fails.
 pub async fn repair_slave_position(session: &mut Session, limit: Duration) -> Result<(), ActError> {
     let deadline = Deadline::after(limit);
-    let facts = observe(session, deadline.left()).await?;
-    if facts.binlog_pos.is_empty() || facts.binlog_pos.covers(&facts.slave_pos) {
+    let observation = observe(session, deadline.left()).await?;
+    if observation.binlog_pos.is_empty() || observation.binlog_pos.covers(&observation.slave_pos) {
         return Ok(());
     }
     // `source_local` is the part of `gtid_slave_pos` in the local GTID domain. It is kept.
-    let binlog_position: GtidSet = facts.binlog_pos.iter().chain(facts.source_local.iter()).collect();
-    tracing::warn!(noted = %facts.slave_pos, binlog = %facts.binlog_pos, "the recorded position is not this server's; using the binlog position");
+    let binlog_position: GtidSet = observation
+        .binlog_pos
+        .iter()
+        .chain(observation.source_local.iter())
+        .collect();
+    tracing::warn!(
+        noted = %observation.slave_pos,
+        binlog = %observation.binlog_pos,
+        "the recorded position is not this server's; using the binlog position"
+    );
     set_position(session, &binlog_position, deadline).await
 }
 

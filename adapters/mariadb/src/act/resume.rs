@@ -18,8 +18,8 @@ use crate::session::{Deadline, Session};
 /// If a statement fails.
 pub async fn resume(session: &mut Session, source: &Source, limit: Duration) -> Result<bool, ActError> {
     let deadline = Deadline::after(limit);
-    let facts = observe(session, deadline.left()).await?;
-    let can_resume = facts.replication.as_ref().is_some_and(|replication| {
+    let observation = observe(session, deadline.left()).await?;
+    let can_resume = observation.replication.as_ref().is_some_and(|replication| {
         replication.by_gtid
             && replication.applier
             && replication.io == IoThread::No

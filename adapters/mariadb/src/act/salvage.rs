@@ -39,9 +39,9 @@ pub struct Salvage {
 /// If the relay logs are damaged, the applier stops with an error, or `limit` expires. A timeout can be retried.
 pub async fn salvage(session: &mut Session, limit: Duration) -> Result<Salvage, ActError> {
     let deadline = Deadline::after(limit);
-    let facts = observe(session, deadline.left()).await?;
-    let applied = facts.applied();
-    let Some(state) = facts.replication else {
+    let observation = observe(session, deadline.left()).await?;
+    let applied = observation.applied();
+    let Some(state) = observation.replication else {
         // A server that has lost its `master.info` knows of no relay logs, and cannot apply them.
         return match unapplied(session, applied.clone(), deadline).await? {
             Unapplied { count: 0, .. } => Ok(Salvage::default()),
@@ -72,9 +72,9 @@ pub async fn salvage(session: &mut Session, limit: Duration) -> Result<Salvage, 
 /// As [`salvage`].
 pub async fn apply_delayed(session: &mut Session, limit: Duration) -> Result<(), ActError> {
     let deadline = Deadline::after(limit);
-    let facts = observe(session, deadline.left()).await?;
+    let observation = observe(session, deadline.left()).await?;
     let delayed = |state: &Replication| !state.delay.is_zero() && state.io == IoThread::No;
-    let Some(state) = facts.replication.filter(delayed) else {
+    let Some(state) = observation.replication.filter(delayed) else {
         return Ok(());
     };
     tracing::warn!(delay = ?state.delay, "MASTER_DELAY is set; applying the delayed transactions now");

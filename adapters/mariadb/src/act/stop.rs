@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_model::mariadb::{GtidSet, IoThread};
 
 use super::ActError;
-use crate::observe::{Facts, observe};
+use crate::observe::{Observation, observe};
 use crate::session::{Deadline, Session};
 
 /// How often the thread's state is read until it is `No`.
@@ -25,7 +25,7 @@ pub struct StoppedPositions {
     /// more than it reports.
     pub has_streamed: bool,
     /// The complete observation.
-    pub facts: Facts,
+    pub observation: Observation,
 }
 
 /// Stops the IO thread and waits until its state is `No`. In state `Connecting` it could still connect.
@@ -43,13 +43,13 @@ pub async fn stop_receiving(session: &mut Session, limit: Duration) -> Result<St
         .await
         .or_else(ignore_not_a_replica)?;
     loop {
-        let facts = observe(session, deadline.left()).await?;
-        if facts
+        let observation = observe(session, deadline.left()).await?;
+        if observation
             .replication
             .as_ref()
             .is_none_or(|replication| replication.io == IoThread::No)
         {
-            return Ok(positions(facts));
+            return Ok(positions(observation));
         }
         if deadline.has_expired() {
             return Err(ActError::StillReceiving { after: limit });
@@ -58,14 +58,14 @@ pub async fn stop_receiving(session: &mut Session, limit: Duration) -> Result<St
     }
 }
 
-fn positions(facts: Facts) -> StoppedPositions {
-    let replication = facts.replication.as_ref();
+fn positions(observation: Observation) -> StoppedPositions {
+    let replication = observation.replication.as_ref();
     StoppedPositions {
-        received: facts.received(),
-        applied: facts.applied(),
+        received: observation.received(),
+        applied: observation.applied(),
         applier: replication.is_some_and(|replication| replication.applier),
         has_streamed: replication.is_none_or(|replication| !replication.io_pos.is_empty()),
-        facts,
+        observation,
     }
 }
 

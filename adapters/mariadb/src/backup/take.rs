@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn locks_are_known_from_the_messages() {
+    fn locks_are_detected_from_the_program_output() {
         let stages: Vec<_> = [
             "[00] 2026-12-17 19:05:12 Started BACKUP STAGE BLOCK_DDL",
             "[00] 2026-12-17 19:05:13 Starting BACKUP STAGE BLOCK_COMMIT",

@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn the_routers_account_is_missed_with_the_statements_that_make_it() {
+    fn a_missing_router_account_is_reported_with_the_statements_that_create_it() {
         let check_account = |json: &str| check_router_privileges(Some(&serde_json::from_str(json).unwrap()));
         assert_eq!(check_account(r#"{"access":1050880}"#), None);
         assert_eq!(
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn the_replicas_account_is_missed_before_a_replica_needs_it() {
+    fn a_missing_replication_account_is_reported_before_a_replica_needs_it() {
         let expected = account("password");
         let check_account = |access: u64, account_locked: bool, password: &str| {
             let found = Privileges {

@@ -3,20 +3,20 @@
 use quorate_model::{Finding, FindingCode, Severity};
 
 use crate::error::SqlError;
-use crate::observe::{Facts, observe};
+use crate::observe::{Observation, observe};
 use crate::session::{Deadline, Session};
 
 pub(super) async fn check(session: &mut Session, deadline: Deadline) -> Result<Vec<Finding>, SqlError> {
-    let facts = observe(session, deadline.left()).await?;
-    Ok(apply_error_finding(&facts)
+    let observation = observe(session, deadline.left()).await?;
+    Ok(apply_error_finding(&observation)
         .into_iter()
-        .chain(divergence(&facts))
+        .chain(divergence(&observation))
         .collect())
 }
 
 /// Reports a replication error that no retry can resolve.
-fn apply_error_finding(facts: &Facts) -> Option<Finding> {
-    let error = facts.permanent_apply_error()?;
+fn apply_error_finding(observation: &Observation) -> Option<Finding> {
+    let error = observation.permanent_apply_error()?;
     Some(Finding {
         code: FindingCode::ReplicationStuck,
         severity: Severity::Critical,
@@ -31,8 +31,8 @@ fn apply_error_finding(facts: &Facts) -> Option<Finding> {
 }
 
 /// Reports diverged data. Its finding code calls that "strayed".
-fn divergence(facts: &Facts) -> Option<Finding> {
-    let divergence = facts.divergence.as_ref()?;
+fn divergence(observation: &Observation) -> Option<Finding> {
+    let divergence = observation.divergence.as_ref()?;
     Some(Finding {
         code: FindingCode::DataStrayed,
         severity: Severity::Critical,

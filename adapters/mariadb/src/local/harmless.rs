@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_else_is_a_difference() {
+    fn every_other_statement_counts_as_divergence() {
         for text in [
             "TRUNCATE TABLE `app`.`t`",
             "repair table t",

@@ -1,4 +1,4 @@
-//! The verdict when the binlog or the data directory fails.
+//! The divergence check when the binlog or the data directory fails.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! The locks are as a server showed them.
+//! The locks in these tests were recorded from a real server.
 
 use super::*;
 
@@ -37,8 +37,8 @@ pub(crate) fn applier(lock: Lock) -> Lock {
 /// The blocker reported for the last of these locks. Older transactions that block no session are present too; `o` is a
 /// letter in most statements.
 fn named(locks: &[Lock]) -> Option<u64> {
-    let bystanders = [has(90, 99, "SHARED_READ app.o"), has(91, 98, "SHARED_WRITE app.o")];
-    let all = [&bystanders, locks].concat();
+    let unrelated = [has(90, 99, "SHARED_READ app.o"), has(91, 98, "SHARED_WRITE app.o")];
+    let all = [&unrelated, locks].concat();
     holder(&all, locks.last().unwrap(), "quorate_agent").map(|culprit| culprit.connection)
 }
 
@@ -123,7 +123,7 @@ fn an_engine_lock_is_traced_to_a_holder_of_the_same_table() {
 }
 
 #[test]
-fn behind_a_lock_of_everything_no_user_of_a_table_is_named() {
+fn a_global_lock_is_not_attributed_to_a_user_of_a_table() {
     let mut writer = applier(waits(3, 5, "SHARED_WRITE app.t", INSERT));
     writer.state = "Waiting for backup lock".to_owned();
     assert_eq!(named(&[has(1, 9, "SHARED_READ app.t"), writer]), None);
@@ -145,7 +145,7 @@ fn a_lock_holder_is_named_when_clients_have_waited_long() {
         waits(51, 10, "SHARED_UPGRADABLE app.t", alter),
         waits(52, 9, "", INSERT),
     ];
-    let found = |patience| find_blocker(&locks, "quorate_agent", Duration::from_secs(patience));
+    let found = |threshold| find_blocker(&locks, "quorate_agent", Duration::from_secs(threshold));
     assert_eq!(found(5).unwrap().description, "has locked app.t");
     assert_eq!(found(5).unwrap().connection, 50);
     assert_eq!(found(11), None);

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_is_enabled_unless_its_own_clause_says_otherwise() {
+    fn an_event_is_enabled_unless_its_own_clause_disables_it() {
         for (text, expected) in [
             (
                 "CREATE DEFINER=`o`@`localhost` EVENT `e` ON SCHEDULE EVERY 1 SECOND DO SELECT 1",
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn events_go_with_their_schema() {
+    fn events_are_dropped_with_their_schema() {
         assert_eq!(
             change("DROP EVENT IF EXISTS e", "app"),
             Some(Change::Dropped(name("app", "e")))

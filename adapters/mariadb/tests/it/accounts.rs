@@ -1,13 +1,13 @@
-//! Quorate's own accounts are as they should be after every start of the server.
+//! Quorate's own accounts are restored at every start of the server.
 
 use mysql_async::prelude::Queryable;
 use quorate_mariadb::doctor::{Role, run_checks};
 
 use crate::support::{LIMIT, Node, secrets};
 
-/// What a statement on the primary can do to all nodes at once.
+/// Damage that statements on the primary replicate to all nodes at once.
 const DAMAGES: [&str; 8] = [
-    // What routers had before agents read the binlog and checked passwords for them.
+    // The routers' privileges before agents read the binlog and checked passwords for them.
     "GRANT SELECT ON mysql.global_priv TO quorate_router@localhost",
     "GRANT REPLICATION SLAVE, BINLOG MONITOR ON *.* TO quorate_router@localhost",
     "REVOKE ALL PRIVILEGES, GRANT OPTION FROM quorate_agent@localhost",
@@ -39,17 +39,17 @@ async fn an_account_that_all_nodes_lack_is_back_at_the_next_start() {
         for excess in ["REPLICATION SLAVE", "BINLOG MONITOR", "global_priv"] {
             assert!(!grants.concat().contains(excess), "{grants:?}");
         }
-        let facts = node.facts().await;
+        let observation = node.observe().await;
         assert!(
-            facts.binlog_state.is_empty() && facts.local.is_empty(),
-            "it is in no history: {facts:?}"
+            observation.binlog_state.is_empty() && observation.local.is_empty(),
+            "the restoration is not logged: {observation:?}"
         );
     }
 }
 
 /// A password validation policy rejects hashes, because it cannot judge their strength.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rule_for_passwords_does_not_keep_an_account_from_coming_back() {
+async fn a_password_policy_does_not_prevent_restoring_an_account() {
     let mut node = Node::prepared("m1", 1);
     let rule = node.layout.home().join("rule.cnf");
     std::fs::write(&rule, "[mariadbd]\nplugin_load_add = simple_password_check\n").unwrap();
@@ -68,5 +68,5 @@ async fn a_rule_for_passwords_does_not_keep_an_account_from_coming_back() {
         .query_first("SELECT @@strict_password_validation")
         .await
         .unwrap();
-    assert_eq!(strict, Some(true), "the rule holds for everybody else");
+    assert_eq!(strict, Some(true), "the policy still applies to other accounts");
 }

@@ -1,4 +1,4 @@
-//! A copy of another node's data is taken into use.
+//! A copy of another node's data becomes a data directory.
 
 use std::fs;
 use std::time::Duration;

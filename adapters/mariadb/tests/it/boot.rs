@@ -1,4 +1,4 @@
-//! A booted server stands behind the gate.
+//! A server starts behind the boot gate.
 
 use quorate_mariadb::doctor::{Role, run_checks};
 use quorate_model::mariadb::GtidSet;
@@ -8,15 +8,15 @@ use crate::support::{LIMIT, Node, secrets};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_booted_server_is_behind_the_gate() {
     let mut node = Node::started("m1", 11).await;
-    let facts = node.facts().await;
-    assert_eq!(facts.server_id, 11);
-    assert!(facts.read_only);
-    assert!(!facts.event_scheduler);
-    assert!(!facts.semi_sync.master_enabled);
-    assert!(facts.semi_sync.slave_enabled);
-    assert!(facts.replication.is_none());
+    let observation = node.observe().await;
+    assert_eq!(observation.server_id, 11);
+    assert!(observation.read_only);
+    assert!(!observation.event_scheduler);
+    assert!(!observation.semi_sync.master_enabled);
+    assert!(observation.semi_sync.slave_enabled);
+    assert!(observation.replication.is_none());
     // Initialised with the binlog off: a fresh node has no history that another could lack.
-    assert_eq!(facts.binlog_state, GtidSet::new());
+    assert_eq!(observation.binlog_state, GtidSet::new());
     let findings = run_checks(node.session(), Role::Replica, &secrets(), LIMIT)
         .await
         .unwrap();

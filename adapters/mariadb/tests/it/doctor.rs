@@ -1,4 +1,4 @@
-//! What is wrong is found, and the lost guarantee is named.
+//! Each fault is reported with the guarantee that it breaks.
 
 use mysql_async::prelude::Queryable;
 use quorate_mariadb::doctor::{Role, restore, run_checks, settings};
@@ -68,7 +68,7 @@ async fn dangerous_accounts_are_found() {
         .query_drop("CREATE USER ops@localhost IDENTIFIED VIA unix_socket")
         .await
         .unwrap();
-    // The admin cannot hand out what it does not hold.
+    // The admin cannot grant a privilege that it lacks.
     assert!(
         admin
             .query_drop("GRANT READ ONLY ADMIN ON *.* TO ops@localhost")
@@ -240,7 +240,7 @@ async fn the_router_account_is_read_only_and_its_absence_is_reported() {
         .iter()
         .find(|it| it.code.as_str() == "account.router_missing")
         .unwrap();
-    // The remedy, taken at its word.
+    // Run the remedy exactly as printed.
     for sql in found.remedy.trim_start_matches("on the primary: ").split("; ") {
         let sql = match sql.split_once(" IDENTIFIED BY ") {
             Some((create, _)) => format!("{create} IDENTIFIED BY 'router-secret'"),

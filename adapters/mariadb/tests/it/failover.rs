@@ -1,4 +1,4 @@
-//! The protocol's steps by hand: acknowledged writes, revocation, promotion, truncation, rejoin.
+//! The protocol's steps without an agent: acknowledged writes, revocation, promotion, truncation, rejoin.
 
 use std::time::Duration;
 
@@ -21,13 +21,13 @@ async fn writes_are_acknowledged_and_reach_every_replica() {
     )
     .await
     .unwrap();
-    let facts = cluster.nodes[0].facts().await;
-    assert_eq!((facts.semi_sync.clients, facts.semi_sync.no_tx), (2, 0));
-    assert!(facts.semi_sync.yes_tx > 0);
+    let observation = cluster.nodes[0].observe().await;
+    assert_eq!((observation.semi_sync.clients, observation.semi_sync.no_tx), (2, 0));
+    assert!(observation.semi_sync.yes_tx > 0);
     for node in &mut cluster.nodes[1..] {
-        node.caught_up(&facts).await;
+        node.caught_up(&observation).await;
         assert_eq!(node.rows().await, [1]);
-        let replication = node.facts().await.replication.unwrap();
+        let replication = node.observe().await.replication.unwrap();
         assert_eq!((replication.io, replication.source_server_id), (IoThread::Yes, 1));
     }
     // Behind the gate even the human administrator cannot write.
@@ -59,7 +59,7 @@ async fn writes_stay_closed_without_semi_sync() {
         .await
         .unwrap_err();
     assert!(matches!(error, ActError::NotArmed { .. }));
-    assert!(node.facts().await.read_only);
+    assert!(node.observe().await.read_only);
 }
 
 /// Scenario: A replaced primary comes back with an unacknowledged write.
@@ -73,14 +73,14 @@ async fn a_primary_whose_replicas_are_revoked_acknowledges_nothing_and_rejoins_w
         .await
         .unwrap();
     // One acknowledgement is enough for the client; the one to be promoted must hold what any of them received.
-    let facts = cluster.nodes[0].facts().await;
+    let observation = cluster.nodes[0].observe().await;
     let mut received = Vec::new();
     for node in &mut cluster.nodes[1..] {
-        node.caught_up(&facts).await;
+        node.caught_up(&observation).await;
         let stopped = timed(&format!("{}: revoke", node.name), stop_receiving(node.session(), LIMIT))
             .await
             .unwrap();
-        assert_eq!(node.facts().await.replication.unwrap().io, IoThread::No);
+        assert_eq!(node.observe().await.replication.unwrap().io, IoThread::No);
         received.push(stopped.received);
     }
     let waiting = cluster.unacknowledged(2).await;
@@ -105,21 +105,21 @@ async fn a_primary_whose_replicas_are_revoked_acknowledges_nothing_and_rejoins_w
     drop(relays);
 
     // The old primary is fenced; its binlog still has the unacknowledged row.
-    let before = nodes[0].facts().await.binlog_pos;
+    let before = nodes[0].observe().await.binlog_pos;
     nodes[0].kill().await;
     assert!(waiting.await.unwrap().is_err());
     let end = binlog_end(&nodes[0].layout.binlog_index()).unwrap();
     assert!(end.covers(&before) && !received[0].covers(&end), "{end} {before}");
     nodes[0].start().await;
     assert_eq!(nodes[0].rows().await, [1]);
-    assert_eq!(nodes[0].facts().await.binlog_pos, received[0]);
+    assert_eq!(nodes[0].observe().await.binlog_pos, received[0]);
     nodes[0].follow(&to_m2).await;
-    let facts = nodes[1].facts().await;
-    timed("m1: caught up after rejoin", nodes[0].caught_up(&facts)).await;
+    let observation = nodes[1].observe().await;
+    timed("m1: caught up after rejoin", nodes[0].caught_up(&observation)).await;
     for node in &nodes {
         assert_eq!(node.rows().await, [1, 3], "{}", node.name);
     }
-    assert_eq!(nodes[1].facts().await.semi_sync.clients, 2);
+    assert_eq!(nodes[1].observe().await.semi_sync.clients, 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -162,7 +162,7 @@ async fn a_server_that_never_wrote_has_an_empty_binlog() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn revoking_is_bounded_whatever_became_of_the_primary() {
+async fn revoking_is_bounded_whatever_the_state_of_the_primary() {
     let mut cluster = Cluster::of(3).await;
     // The tunnel is cut first, as an agent does, so that the port refuses connections.
     cluster.relays.remove(0);
@@ -187,20 +187,20 @@ async fn revoking_is_bounded_whatever_became_of_the_primary() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_that_cannot_truncate_says_so() {
+async fn a_server_that_cannot_truncate_reports_it() {
     let mut cluster = Cluster::of(2).await;
     let mut app = cluster.nodes[0].app().await;
     app.query_drop("CREATE TABLE app.m (id INT) ENGINE=MyISAM")
         .await
         .unwrap();
-    let facts = cluster.nodes[0].facts().await;
-    cluster.nodes[1].caught_up(&facts).await;
+    let observation = cluster.nodes[0].observe().await;
+    cluster.nodes[1].caught_up(&observation).await;
     stop_receiving(cluster.nodes[1].session(), LIMIT).await.unwrap();
     let first = cluster.unacknowledged(1).await;
-    // What a non-transactional table holds cannot be taken back.
+    // A write to a non-transactional table cannot be rolled back.
     let second = TaskTracker::new().spawn(async move { app.query_drop("INSERT INTO app.m VALUES (1)").await });
     // The second is in the binlog behind the first; it is not even counted as waiting for its acknowledgement yet.
-    let expected = facts.binlog_pos.seq(0).unwrap() + 2;
+    let expected = observation.binlog_pos.seq(0).unwrap() + 2;
     let node = &cluster.nodes[0];
     until("both are logged", || async {
         let rows: Vec<String> = node.query("SELECT @@gtid_binlog_pos").await;

@@ -1,4 +1,4 @@
-//! Commits can be frozen and thawed, and a freeze that cannot be had leaves nothing behind.
+//! Commits can be frozen and thawed, and a freeze that times out leaves no lock behind.
 
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ async fn dropping_a_freeze_thaws_it() {
 
 /// Scenario: A switchover is requested while a commit hangs.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_freeze_behind_an_unacknowledged_commit_gives_up_and_frees_the_others() {
+async fn a_freeze_behind_an_unacknowledged_commit_times_out_and_unblocks_other_sessions() {
     let mut cluster = Cluster::of(2).await;
     stop_receiving(cluster.nodes[1].session(), LIMIT).await.unwrap();
     let waiting = cluster.unacknowledged(1).await;
@@ -67,7 +67,7 @@ async fn a_freeze_behind_an_unacknowledged_commit_gives_up_and_frees_the_others(
         .query_drop("INSERT INTO app.t VALUES (2)")
         .await
         .unwrap();
-    assert_eq!(cluster.nodes[0].facts().await.semi_sync.no_tx, 0);
+    assert_eq!(cluster.nodes[0].observe().await.semi_sync.no_tx, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -81,8 +81,8 @@ async fn probes_write_and_hang_where_they_should() {
             ProbeResult::Written
         ));
     }
-    let facts = cluster.nodes[0].facts().await;
-    cluster.nodes[1].caught_up(&facts).await;
+    let observation = cluster.nodes[0].observe().await;
+    cluster.nodes[1].caught_up(&observation).await;
     assert_eq!(
         newest_heartbeat(cluster.nodes[1].session(), LIMIT).await.unwrap(),
         Some((1, 3))
@@ -92,13 +92,13 @@ async fn probes_write_and_hang_where_they_should() {
     let short = Duration::from_millis(200);
     assert!(matches!(commit.beat(4, short).await, ProbeResult::Hanging));
     assert!(matches!(commit.beat(5, short).await, ProbeResult::Hanging));
-    crate::support::until("the beat waits", || async {
+    crate::support::until("the heartbeat waits", || async {
         let sql = "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_master_wait_sessions'";
         cluster.nodes[0].query::<(String, u64)>(sql).await[0].1 > 0
     })
     .await;
-    // Two hanging beats are one waiting commit.
-    assert_eq!(cluster.nodes[0].facts().await.semi_sync.wait_sessions, 1);
+    // Two hanging heartbeats are one waiting commit.
+    assert_eq!(cluster.nodes[0].observe().await.semi_sync.wait_sessions, 1);
     cluster.nodes[1]
         .admin()
         .await

@@ -46,7 +46,7 @@ async fn preparing_twice_keeps_the_first_identity() {
 
 /// Scenario: A node loses power while its data directory is made.
 #[tokio::test]
-async fn an_interrupted_creation_is_swept_and_never_mistaken_for_a_whole_one() {
+async fn an_interrupted_creation_is_removed_and_never_mistaken_for_a_complete_one() {
     let dir = scratch().unwrap();
     let datadir = dir.path().join("data");
     let leftover = dir.path().join("data.new-crashed");

@@ -1,4 +1,4 @@
-//! What a server logs for itself while it is not the primary: it stops no replication, and it is read.
+//! Local changes, which a server logs while it is not the primary: they stop no replication, and they are checked.
 
 use std::time::Duration;
 
@@ -10,19 +10,19 @@ use quorate_model::mariadb::{GtidSet, HISTORY_DOMAIN};
 use crate::support::{Cluster, LIMIT, Node, Relay, secrets, until};
 
 /// The other nodes replicate `id`, written on the first.
-async fn reaches_everybody(nodes: &mut [Node], id: u64) {
+async fn replicates_to_all(nodes: &mut [Node], id: u64) {
     let insert = format!("INSERT INTO app.t VALUES ({id})");
     nodes[0].app().await.query_drop(insert).await.unwrap();
-    let facts = nodes[0].facts().await;
+    let observation = nodes[0].observe().await;
     for node in &mut nodes[1..] {
-        node.caught_up(&facts).await;
+        node.caught_up(&observation).await;
         assert!(node.rows().await.contains(&id), "{}", node.name);
     }
 }
 
-/// Each replica restarted one after the other, as an upgrade does, and the table read on it.
+/// The replicas are restarted in turn, as in an upgrade, and the table is read on each.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_memory_table_that_is_read_after_a_restart_costs_no_replica() {
+async fn reading_a_memory_table_after_a_restart_breaks_no_replica() {
     let Cluster { mut nodes, relays } = Cluster::of(3).await;
     let mut app = nodes[0].app().await;
     for sql in [
@@ -31,24 +31,27 @@ async fn a_memory_table_that_is_read_after_a_restart_costs_no_replica() {
     ] {
         app.query_drop(sql).await.unwrap();
     }
-    let facts = nodes[0].facts().await;
+    let observation = nodes[0].observe().await;
     for (at, relay) in relays.iter().enumerate() {
         let node = &mut nodes[at + 1];
-        node.caught_up(&facts).await;
+        node.caught_up(&observation).await;
         node.kill().await;
         node.start().await;
         salvage(node.session(), LIMIT).await.unwrap();
         node.follow(relay).await;
         assert!(node.query::<u32>("SELECT id FROM app.m").await.is_empty());
-        let facts = node.facts().await;
-        assert!(!facts.local.is_empty(), "{facts:?}");
-        assert_eq!((facts.divergence, facts.binlog_state), (None, facts.binlog_pos));
+        let observation = node.observe().await;
+        assert!(!observation.local.is_empty(), "{observation:?}");
+        assert_eq!(
+            (observation.divergence, observation.binlog_state),
+            (None, observation.binlog_pos)
+        );
     }
-    reaches_everybody(&mut nodes, 1).await;
+    replicates_to_all(&mut nodes, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_report_on_temporary_tables_costs_no_replica() {
+async fn a_report_on_temporary_tables_breaks_no_replica() {
     let Cluster {
         mut nodes,
         relays: _relays,
@@ -69,15 +72,15 @@ async fn a_report_on_temporary_tables_costs_no_replica() {
     for sql in ["FLUSH TABLES", "FLUSH PRIVILEGES", "FLUSH STATUS"] {
         admin.query_drop(sql).await.unwrap();
     }
-    let facts = nodes[1].facts().await;
-    assert!(facts.local.iter().any(|gtid| gtid.seq >= 7), "{facts:?}");
-    assert_eq!(facts.divergence, None);
-    reaches_everybody(&mut nodes, 1).await;
+    let observation = nodes[1].observe().await;
+    assert!(observation.local.iter().any(|gtid| gtid.seq >= 7), "{observation:?}");
+    assert_eq!(observation.divergence, None);
+    replicates_to_all(&mut nodes, 1).await;
 }
 
-/// The server finishes a definition at its next start, under a number of its own. It takes a few kills to meet the moment.
+/// Crash recovery completes an interrupted DDL statement under a local GTID. It takes a few kills to interrupt one.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_definition_that_only_this_server_finished_is_named() {
+async fn ddl_that_only_this_server_completed_is_reported() {
     let mut node = Node::started("m1", 1).await;
     open_alone(&node).await;
     let mut app = node.app().await;
@@ -99,7 +102,7 @@ async fn a_definition_that_only_this_server_finished_is_named() {
                     "ALTER TABLE app.f DROP COLUMN c",
                 ] {
                     match app.query_drop(sql).await {
-                        // Refused because of what the kill before left over.
+                        // Refused because of leftovers from the previous kill.
                         Ok(()) | Err(mysql_async::Error::Server(_)) => {}
                         Err(_) => return,
                     }
@@ -110,28 +113,28 @@ async fn a_definition_that_only_this_server_finished_is_named() {
         node.kill().await;
         alter.await.unwrap();
         node.start().await;
-        let facts = node.facts().await;
-        if let Some(strayed) = facts.divergence {
-            println!("finished at kill {kill}: {strayed}");
+        let observation = node.observe().await;
+        if let Some(divergence) = observation.divergence {
+            println!("finished at kill {kill}: {divergence}");
             assert!(
-                strayed.starts_with("carried out 1000000000-1-") && strayed.contains("ALTER TABLE app.f"),
-                "{strayed}"
+                divergence.starts_with("carried out 1000000000-1-") && divergence.contains("ALTER TABLE app.f"),
+                "{divergence}"
             );
-            assert_eq!(facts.binlog_state.iter().next().unwrap().domain, HISTORY_DOMAIN);
-            // Still known when it is in no binlog any more.
+            assert_eq!(observation.binlog_state.iter().next().unwrap().domain, HISTORY_DOMAIN);
+            // Still reported after its binlog is purged.
             node.admin().await.query_drop("FLUSH BINARY LOGS").await.unwrap();
             node.kill().await;
             node.start().await;
-            assert_eq!(node.facts().await.divergence, Some(strayed));
+            assert_eq!(node.observe().await.divergence, Some(divergence));
             return;
         }
-        assert!(facts.local.is_empty(), "{facts:?}");
+        assert!(observation.local.is_empty(), "{observation:?}");
         open_alone(&node).await;
     }
-    panic!("no definition was ever finished by a start");
+    panic!("no DDL statement was completed by crash recovery");
 }
 
-/// As a primary that needs no replica.
+/// Opens the server as an unprotected primary.
 async fn open_alone(node: &Node) {
     node.open_for_test().await;
     let mut agent = node.client("quorate_agent", "agent-secret").await;
@@ -159,7 +162,7 @@ async fn no_session_that_is_older_than_the_promotion_writes_on_the_primary() {
     assert_eq!(domains, [HISTORY_DOMAIN]);
 }
 
-/// It stopped for good with error 1595, now and then: not yet a reader of the binlog, it was taken for a client.
+/// A replica that is not yet reading the binlog looks like a client. Killing its session would stop it with error 1595.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_promotion_does_not_cut_off_a_replica_that_is_just_connecting() {
     let mut node = Node::started("m1", 1).await;
@@ -168,7 +171,7 @@ async fn a_promotion_does_not_cut_off_a_replica_that_is_just_connecting() {
     connecting.query_drop("SELECT 1").await.unwrap();
 }
 
-/// A new primary that once logged something for itself, in a binlog that is purged by now, and an old one that did so too.
+/// Both the old and the new primary have local changes, and the new one has purged the binlog that held its own.
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_skip_the_local_changes_of_a_new_primary() {
     let Cluster { mut nodes, relays } = Cluster::of(3).await;
@@ -189,7 +192,10 @@ async fn replicas_skip_the_local_changes_of_a_new_primary() {
     nodes[0].start().await;
     nodes[0].admin().await.query_drop("FLUSH STATUS").await.unwrap();
 
-    let (to_m2, local) = (Relay::to(nodes[1].layout.socket()).await, nodes[1].facts().await.local);
+    let (to_m2, local) = (
+        Relay::to(nodes[1].layout.socket()).await,
+        nodes[1].observe().await.local,
+    );
     assert_eq!(local.to_string(), "1000000000-2-2");
     for at in [0, 2] {
         nodes[at].follow_after(&to_m2, local.clone()).await;
@@ -197,7 +203,7 @@ async fn replicas_skip_the_local_changes_of_a_new_primary() {
     nodes[1].promote(2).await;
     nodes[1].open().await;
     nodes.swap(0, 1);
-    reaches_everybody(&mut nodes, 1).await;
+    replicates_to_all(&mut nodes, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -208,15 +214,15 @@ async fn rows_that_only_this_server_has_are_named_without_passwords() {
         .query_drop("INSERT INTO quorate.epoch VALUES (1, 'identified by', 'geheim', '', 1)")
         .await
         .unwrap();
-    let facts = node.facts().await;
+    let observation = node.observe().await;
     assert_eq!(
-        (&facts.binlog_pos, &facts.applied()),
+        (&observation.binlog_pos, &observation.applied()),
         (&GtidSet::new(), &GtidSet::new())
     );
-    let strayed = facts.divergence.unwrap();
+    let divergence = observation.divergence.unwrap();
     assert!(
-        strayed.contains("INSERT INTO quorate.epoch") && !strayed.contains("geheim"),
-        "{strayed}"
+        divergence.contains("INSERT INTO quorate.epoch") && !divergence.contains("geheim"),
+        "{divergence}"
     );
     let findings = run_checks(node.session(), Role::Replica, &secrets(), LIMIT)
         .await
@@ -274,9 +280,9 @@ fn unreplicable_statements() -> [(u32, &'static str, Vec<String>); 4] {
     ]
 }
 
-/// Statements that the primary carries out and no replica can: doctor found nothing.
+/// Statements that succeed on the primary and fail on every replica must produce a finding.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_statement_that_replicas_cannot_carry_out_is_found_with_its_text() {
+async fn a_statement_that_replicas_cannot_apply_is_reported_with_its_text() {
     let mut cluster = Cluster::of(2).await;
     for (code, text, statements) in unreplicable_statements() {
         let mut admin = cluster.nodes[0].admin().await;
@@ -302,8 +308,8 @@ async fn a_statement_that_replicas_cannot_carry_out_is_found_with_its_text() {
         let found = found.unwrap_or_else(|_| panic!("error {code} is not found"));
         assert!(found.problem.contains(&format!("error {code}")), "{found:?}");
         assert!(found.problem.contains(text), "{found:?}");
-        assert!(replica.facts().await.report(None).apply_failure.is_some());
-        let end = cluster.nodes[0].facts().await.binlog_pos;
+        assert!(replica.observe().await.report(None).apply_failure.is_some());
+        let end = cluster.nodes[0].observe().await.binlog_pos;
         let skip = format!("STOP SLAVE; SET GLOBAL gtid_slave_pos='{end}'; START SLAVE");
         // Only the agent may set a position behind the gate.
         let mut agent = cluster.nodes[1].client("quorate_agent", "agent-secret").await;

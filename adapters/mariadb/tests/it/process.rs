@@ -10,26 +10,26 @@ use quorate_testkit::{require_root, scratch};
 
 use crate::support::{LIMIT, Node, binaries, secrets, spec, timed, until};
 
-/// Not a test: the parent that the next one kills. It is this same program, started again.
+/// Not a test: the stand-in for an agent that the next test kills. It is this same program, started again.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "started by killing_the_parent_kills_the_server"]
-async fn parent_to_be_killed() {
+#[ignore = "started by killing_the_agent_kills_the_server"]
+async fn agent_to_be_killed() {
     let node = Node::started("m1", 1).await;
     println!("SERVER {}", node.server.as_ref().unwrap().pid());
     std::future::pending::<()>().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn killing_the_parent_kills_the_server() {
-    // The killed parent cannot remove its directory, so it gets one inside ours.
+async fn killing_the_agent_kills_the_server() {
+    // The killed agent cannot remove its directory, so it gets one inside ours.
     let dir = scratch().unwrap();
-    let mut parent = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "process::parent_to_be_killed", "--ignored", "--nocapture"])
+    let mut agent = Command::new(std::env::current_exe().unwrap())
+        .args(["--exact", "process::agent_to_be_killed", "--ignored", "--nocapture"])
         .env("TMPDIR", dir.path())
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    let mut lines = BufReader::new(parent.stdout.take().unwrap()).lines();
+    let mut lines = BufReader::new(agent.stdout.take().unwrap()).lines();
     let pid = lines
         .find_map(|line| {
             line.unwrap()
@@ -39,10 +39,10 @@ async fn killing_the_parent_kills_the_server() {
         .unwrap();
     let alive = || std::fs::read_to_string(format!("/proc/{pid}/cmdline")).is_ok_and(|text| text.contains("mariadbd"));
     assert!(alive());
-    parent.kill().unwrap();
-    parent.wait().unwrap();
+    agent.kill().unwrap();
+    agent.wait().unwrap();
     timed(
-        "parent SIGKILLed to server gone",
+        "agent SIGKILLed to server exit",
         until("the server is gone", || async { !alive() }),
     )
     .await;
@@ -59,7 +59,7 @@ async fn an_exit_is_reported_at_once_with_its_status() {
         .await
         .unwrap();
     assert_eq!(server.exit().unwrap().to_string(), "killed by signal 9");
-    // Killing the dead is harmless.
+    // Killing a server that has exited is harmless.
     server.kill().unwrap();
 }
 

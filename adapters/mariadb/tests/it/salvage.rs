@@ -30,7 +30,7 @@ async fn acknowledged_but_unapplied_transactions_survive_a_killed_replica() {
         .unwrap();
     app.query_drop("COMMIT").await.unwrap();
     app.query_drop("CREATE TABLE app.u (id INT)").await.unwrap();
-    let primary = cluster.nodes[0].facts().await;
+    let primary = cluster.nodes[0].observe().await;
     cluster.nodes[1].kill().await;
     cluster.nodes[0].kill().await;
 
@@ -43,11 +43,11 @@ async fn acknowledged_but_unapplied_transactions_survive_a_killed_replica() {
         .await
         .unwrap();
     assert_eq!((done.applied, done.received), (22, primary.binlog_pos.clone()));
-    assert_eq!(replica.facts().await.slave_pos, primary.binlog_pos);
+    assert_eq!(replica.observe().await.slave_pos, primary.binlog_pos);
     let mut expected: Vec<u64> = (1..=21).collect();
     expected.push(122);
     assert_eq!(replica.rows().await, expected);
-    // Again is harmless, before and after another restart.
+    // Repeating the salvage is harmless, before and after another restart.
     assert_eq!(salvage(replica.session(), LIMIT).await.unwrap().applied, 0);
     replica.kill().await;
     replica.start().await;
@@ -57,7 +57,7 @@ async fn acknowledged_but_unapplied_transactions_survive_a_killed_replica() {
 
 /// Scenario: A replica crashes again while it recovers.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_salvage_can_go_on_after_a_crash_in_its_middle() {
+async fn a_salvage_resumes_after_a_crash() {
     let mut cluster = Cluster::of(2).await;
     cluster.nodes[1]
         .admin()
@@ -115,9 +115,9 @@ async fn a_torn_relay_log_yields_its_complete_transactions() {
     assert_eq!(replica.rows().await, [1, 2]);
     // The torn one is fetched again, and nothing is applied twice.
     let relay = Relay::to(cluster.nodes[0].layout.socket()).await;
-    let facts = cluster.nodes[0].facts().await;
+    let observation = cluster.nodes[0].observe().await;
     cluster.nodes[1].follow(&relay).await;
-    cluster.nodes[1].caught_up(&facts).await;
+    cluster.nodes[1].caught_up(&observation).await;
     assert_eq!(cluster.nodes[1].rows().await, [1, 2, 3]);
 }
 
@@ -150,7 +150,7 @@ async fn a_restarted_replica_cannot_be_attached_over_its_relay_logs() {
         .unwrap_err();
     assert!(matches!(error, ActError::Unapplied { .. }), "{error}");
     // The caller may continue if another node has the transaction.
-    let elsewhere = cluster.nodes[0].facts().await;
+    let elsewhere = cluster.nodes[0].observe().await;
     repoint(
         cluster.nodes[1].session(),
         &Backlog::CoveredBy(elsewhere.binlog_pos.clone()),
@@ -171,31 +171,36 @@ async fn a_nodes_own_transactions_that_came_back_are_salvaged_too() {
             .await
             .unwrap();
     }
-    let facts = cluster.nodes[0].facts().await;
-    cluster.nodes[1].caught_up(&facts).await;
+    let observation = cluster.nodes[0].observe().await;
+    cluster.nodes[1].caught_up(&observation).await;
     // A node with the primary's server id but without its transactions fetches them back, and is killed before it applied them.
-    let mut reborn = Node::started("m1", 1).await;
+    let mut replacement = Node::started("m1", 1).await;
     let relay = Relay::to(cluster.nodes[1].layout.socket()).await;
-    reborn.follow(&relay).await;
-    reborn.admin().await.query_drop("STOP SLAVE SQL_THREAD").await.unwrap();
+    replacement.follow(&relay).await;
+    replacement
+        .admin()
+        .await
+        .query_drop("STOP SLAVE SQL_THREAD")
+        .await
+        .unwrap();
     for _ in 0..1_000 {
-        if reborn.facts().await.received().covers(&facts.binlog_pos) {
+        if replacement.observe().await.received().covers(&observation.binlog_pos) {
             break;
         }
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }
-    let applied = reborn.facts().await.applied();
-    println!("applied {applied} of {}", facts.binlog_pos);
-    reborn.kill().await;
-    reborn.start().await;
-    let done = salvage(reborn.session(), LIMIT).await.unwrap();
+    let applied = replacement.observe().await.applied();
+    println!("applied {applied} of {}", observation.binlog_pos);
+    replacement.kill().await;
+    replacement.start().await;
+    let done = salvage(replacement.session(), LIMIT).await.unwrap();
     println!("{done:?}");
-    assert_eq!(reborn.facts().await.applied(), facts.binlog_pos);
-    assert_eq!(reborn.rows().await, [1, 2, 3]);
+    assert_eq!(replacement.observe().await.applied(), observation.binlog_pos);
+    assert_eq!(replacement.rows().await, [1, 2, 3]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_log_cut_anywhere_gives_a_true_prefix_and_a_flipped_bit_is_never_passed_over() {
+async fn a_log_truncated_anywhere_yields_a_valid_prefix_and_a_flipped_bit_is_never_skipped() {
     let mut cluster = Cluster::of(2).await;
     let mut app = cluster.nodes[0].app().await;
     for id in 1..=3 {
@@ -203,7 +208,7 @@ async fn a_log_cut_anywhere_gives_a_true_prefix_and_a_flipped_bit_is_never_passe
             .await
             .unwrap();
     }
-    let end = cluster.nodes[0].facts().await.binlog_pos;
+    let end = cluster.nodes[0].observe().await.binlog_pos;
     let layout = cluster.nodes[0].layout.clone();
     cluster.nodes[0].kill().await;
     let file = log_files(&layout.binlog_index()).unwrap().pop().unwrap();
@@ -227,7 +232,8 @@ async fn a_log_cut_anywhere_gives_a_true_prefix_and_a_flipped_bit_is_never_passe
         zeroes.resize(whole.len() + 4096, 0);
         assert!(position(&zeroes).map_or(true, |found| found <= last), "{length}");
     }
-    // Any bit: either noticed, or only the end is given up; never a wrong position, never a silent hole.
+    // Each flipped bit is either reported or loses only the tail; it never causes a wrong position or an undetected
+    // gap.
     let mut noticed = 0;
     for at in (0..whole.len()).step_by(5) {
         let mut flipped = whole.clone();
@@ -244,7 +250,7 @@ async fn a_log_cut_anywhere_gives_a_true_prefix_and_a_flipped_bit_is_never_passe
     assert!(noticed > whole.len() / 10);
 }
 
-/// The server refused to be attached for ever (1201), and was rebuilt after ten minutes.
+/// With these files empty, the server refuses every attempt to attach it (error 1201).
 ///
 /// Scenario: A full disk has left the files empty in which a replica notes its source and its relay logs. It follows again.
 #[tokio::test(flavor = "multi_thread")]
@@ -264,8 +270,8 @@ async fn a_replica_with_an_empty_master_info_is_attached() {
     replica.follow(&cluster.relays[0]).await;
     let mut app = cluster.nodes[0].app().await;
     app.query_drop("INSERT INTO app.t VALUES (1)").await.unwrap();
-    let facts = cluster.nodes[0].facts().await;
-    cluster.nodes[1].caught_up(&facts).await;
+    let observation = cluster.nodes[0].observe().await;
+    cluster.nodes[1].caught_up(&observation).await;
     assert_eq!(cluster.nodes[1].rows().await, [1]);
 }
 

@@ -1,4 +1,4 @@
-//! Scheduled events on the server that leads next.
+//! Scheduled events on the next primary.
 
 use mysql_async::prelude::Queryable;
 use quorate_mariadb::schedule::resume_events;
@@ -20,8 +20,8 @@ async fn without_a_record_the_binlog_shows_which_events_were_enabled() {
     ] {
         admin.query_drop(sql).await.unwrap();
     }
-    let facts = nodes[0].facts().await;
-    nodes[1].caught_up(&facts).await;
+    let observation = nodes[0].observe().await;
+    nodes[1].caught_up(&observation).await;
     let index = nodes[1].layout.binlog_index();
     let resumed = resume_events(&nodes[1].connector, &index, LIMIT).await.unwrap();
     assert_eq!((resumed.enabled, resumed.skipped), (1, Vec::new()));

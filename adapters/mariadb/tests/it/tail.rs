@@ -1,4 +1,4 @@
-//! The end of a dead server's binlog is cut.
+//! Truncating a stopped server's binlog.
 
 use std::fs;
 
@@ -10,7 +10,7 @@ use quorate_model::mariadb::GtidSet;
 
 use crate::support::Node;
 
-/// Carries the statements out, one after the other, and kills the server; the position before each, and after the last.
+/// Executes the statements in order and kills the server. Returns the position before each, and after the last.
 async fn killed_after(statements: &[&str]) -> (Node, Vec<GtidSet>) {
     let mut node = Node::started("m1", 1).await;
     node.open_for_test().await;
@@ -46,9 +46,9 @@ async fn the_binlog_ends_with_the_last_transaction_that_others_have() {
     assert_eq!(cut(&index, &ends[3]).unwrap(), Tail::NothingToTruncate);
 }
 
-/// The engine does not undo a definition.
+/// The storage engine cannot roll back DDL.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_definition_is_not_cut_off() {
+async fn ddl_is_not_truncated() {
     let (node, ends) = killed_after(&[
         "CREATE DATABASE test",
         "CREATE TABLE test.t (id INT)",
@@ -58,7 +58,7 @@ async fn a_definition_is_not_cut_off() {
     .await;
     let index = node.layout.binlog_index();
     assert_eq!(cut(&index, &ends[2]).unwrap(), Tail::NonTransactional);
-    assert_eq!(binlog_end(&index).unwrap(), ends[4], "nothing was taken away");
+    assert_eq!(binlog_end(&index).unwrap(), ends[4], "nothing was truncated");
 }
 
 #[tokio::test(flavor = "multi_thread")]

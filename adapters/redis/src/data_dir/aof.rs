@@ -37,18 +37,18 @@ pub(super) struct AofFile {
 impl DataDir {
     /// The files that the server would load. Those that the manifest does not list are ignored.
     pub(super) fn aof_files(&self) -> Vec<AofFile> {
-        let folder = self.dir.join(&self.aof_dirname);
+        let aof_dir = self.dir.join(&self.aof_dirname);
         let manifest = self
             .aof_name
             .as_ref()
-            .map(|name| folder.join(format!("{name}.manifest")));
+            .map(|name| aof_dir.join(format!("{name}.manifest")));
         let text = manifest.and_then(|it| fs::read_to_string(it).ok()).unwrap_or_default();
         let file = |line: &str| {
             let words: Vec<&str> = line.split_ascii_whitespace().collect();
             let value = |key: &str| Some(words.chunks_exact(2).find(|pair| pair[0] == key)?[1]);
             let is_increment = value("type")? == "i";
             Some(AofFile {
-                path: folder.join(value("file")?),
+                path: aof_dir.join(value("file")?),
                 increment: value("seq")?.parse().ok().filter(|_| is_increment),
             })
         };
@@ -140,19 +140,19 @@ pub(super) mod tests {
         DataDir::of(&words.map(str::to_owned))
     }
 
-    pub(in crate::data_dir) fn write_log(dir: &tempfile::TempDir, sequence: u64, bytes: usize) {
-        let (folder, name) = (dir.path().join("appendonlydir"), format!("a.{sequence}.incr.aof"));
-        fs::create_dir_all(&folder).unwrap();
+    pub(in crate::data_dir) fn write_aof(dir: &tempfile::TempDir, sequence: u64, bytes: usize) {
+        let (aof_dir, name) = (dir.path().join("appendonlydir"), format!("a.{sequence}.incr.aof"));
+        fs::create_dir_all(&aof_dir).unwrap();
         let manifest = format!("file a.9.base.rdb seq 9 type b\nfile {name} seq {sequence} type i\n");
-        fs::write(folder.join("appendonly.aof.manifest"), manifest).unwrap();
-        fs::write(folder.join(name), vec![0; bytes]).unwrap();
+        fs::write(aof_dir.join("appendonly.aof.manifest"), manifest).unwrap();
+        fs::write(aof_dir.join(name), vec![0; bytes]).unwrap();
     }
 
     #[test]
     fn only_files_that_the_server_would_load_count_as_data() {
         let dir = tempfile::tempdir().unwrap();
         let has_data = || ["yes", "no"].map(|log| data_dir(&dir, log).has_data());
-        write_log(&dir, 1, 500);
+        write_aof(&dir, 1, 500);
         assert_eq!(has_data(), [true, false]);
         fs::write(dir.path().join("dump.rdb"), [0; 500]).unwrap();
         fs::remove_file(dir.path().join("appendonlydir/appendonly.aof.manifest")).unwrap();
@@ -162,14 +162,14 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_log_is_short_if_it_was_cut_or_is_an_older_one_and_not_after_a_rewrite() {
+    fn an_aof_is_short_if_truncated_or_older_but_not_after_a_rewrite() {
         let dir = tempfile::tempdir().unwrap();
         let home = data_dir(&dir, "yes");
-        write_log(&dir, 2, 500);
+        write_aof(&dir, 2, 500);
         assert!(!home.is_aof_truncated());
         home.record_aof_end(home.aof_end().unwrap()).unwrap();
         for (sequence, bytes, is_short) in [(2, 500, false), (3, 0, false), (2, 499, true), (1, 900, true)] {
-            write_log(&dir, sequence, bytes);
+            write_aof(&dir, sequence, bytes);
             assert_eq!(home.is_aof_truncated(), is_short, "{sequence} {bytes}");
         }
         home.clear_aof_end();
@@ -177,17 +177,17 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_log_that_took_no_writes_is_short_until_it_is_rewritten() {
+    fn an_aof_that_took_no_writes_is_short_until_it_is_rewritten() {
         let dir = tempfile::tempdir().unwrap();
         let home = data_dir(&dir, "yes");
-        write_log(&dir, 2, 500);
+        write_aof(&dir, 2, 500);
         fs::write(dir.path().join("appendonlydir/temp-appendonly.aof.incr"), []).unwrap();
         assert!(home.is_aof_truncated());
         home.clear_aof_end();
         assert!(!home.is_aof_truncated());
         home.record_aof_end(home.aof_end().unwrap().rewritten()).unwrap();
         assert!(home.is_aof_truncated());
-        write_log(&dir, 3, 0);
+        write_aof(&dir, 3, 0);
         assert!(!home.is_aof_truncated());
     }
 }

@@ -169,7 +169,7 @@ impl DataDir {
 
 #[cfg(test)]
 mod tests {
-    use super::super::aof::tests::{data_dir, write_log};
+    use super::super::aof::tests::{data_dir, write_aof};
     use super::*;
 
     #[test]
@@ -177,7 +177,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (home, mut checkpoints) = (data_dir(&dir, "yes"), Checkpoints::default());
         let mut observe = |offset, buffered_bytes, file_bytes| {
-            write_log(&dir, 1, file_bytes);
+            write_aof(&dir, 1, file_bytes);
             let position = WritePosition {
                 replication_id: "h".to_owned(),
                 offset,
@@ -199,7 +199,7 @@ mod tests {
             (2, 0, Some(1500)),
             (2, 10_000, grown),
         ] {
-            write_log(&dir, sequence, bytes);
+            write_aof(&dir, sequence, bytes);
             assert_eq!(home.covered_offset(&checkpoint), covered);
         }
     }

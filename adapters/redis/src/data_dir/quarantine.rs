@@ -145,7 +145,7 @@ fn size(files: impl Iterator<Item = impl AsRef<Path>>) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::aof::tests::{data_dir, write_log};
+    use super::super::aof::tests::{data_dir, write_aof};
     use super::Divergence::{Known, Possible};
     use super::*;
 
@@ -153,7 +153,7 @@ mod tests {
     fn the_limit_removes_only_writes_that_the_new_master_has() {
         let dir = tempfile::tempdir().unwrap();
         let home = data_dir(&dir, "yes");
-        write_log(&dir, 1, 1000);
+        write_aof(&dir, 1, 1000);
         let preserve =
             |(kind, replicated, second): (_, _, u64)| home.preserve_aof(kind, replicated, UnixMillis(second * 1000));
         let kept =

@@ -108,15 +108,15 @@ mod tests {
     /// The incremental files after the repair.
     fn repaired<const N: usize>(files: [&str; N]) -> [String; N] {
         let dir = tempfile::tempdir().unwrap();
-        let (folder, mut manifest) = (dir.path().join("appendonlydir"), String::new());
-        fs::create_dir(&folder).unwrap();
+        let (aof_dir, mut manifest) = (dir.path().join("appendonlydir"), String::new());
+        fs::create_dir(&aof_dir).unwrap();
         for (nth, content) in files.iter().enumerate() {
             manifest += &format!("file {nth}.aof seq {nth} type i\n");
-            fs::write(folder.join(format!("{nth}.aof")), content).unwrap();
+            fs::write(aof_dir.join(format!("{nth}.aof")), content).unwrap();
         }
-        fs::write(folder.join("appendonly.aof.manifest"), manifest).unwrap();
+        fs::write(aof_dir.join("appendonly.aof.manifest"), manifest).unwrap();
         data_dir(&dir, "yes").cut_torn_tail().unwrap();
-        std::array::from_fn(|nth| fs::read_to_string(folder.join(format!("{nth}.aof"))).unwrap())
+        std::array::from_fn(|nth| fs::read_to_string(aof_dir.join(format!("{nth}.aof"))).unwrap())
     }
 
     #[test]

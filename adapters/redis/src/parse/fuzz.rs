@@ -48,12 +48,15 @@ fn damaged(valid: impl Strategy<Value = String>) -> impl Strategy<Value = String
     let removed = prop_oneof![4 => 0_usize..3, 1 => 0_usize..200];
     let change = (any::<Index>(), removed, option::weighted(0.8, select(&TOKENS[..])));
     (valid, vec(change, 1..4)).prop_map(|(text, changes)| {
-        let mut letters: Vec<char> = text.chars().collect();
+        let mut characters: Vec<char> = text.chars().collect();
         for (at, removed, token) in changes {
-            let at = at.index(letters.len() + 1);
-            letters.splice(at..(at + removed).min(letters.len()), token.unwrap_or_default().chars());
+            let at = at.index(characters.len() + 1);
+            characters.splice(
+                at..(at + removed).min(characters.len()),
+                token.unwrap_or_default().chars(),
+            );
         }
-        letters.into_iter().collect()
+        characters.into_iter().collect()
     })
 }
 

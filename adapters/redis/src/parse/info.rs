@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_server_says_why_it_refuses_writes() {
+    fn a_full_server_reports_why_it_refuses_writes() {
         let full = "used_memory:3145728\r\nmaxmemory:1048576\r\nmaxmemory_policy:noeviction\r\nmem_not_counted_for_evict:0\r\n";
         let why = write_refusal(&Info::of(full)).unwrap();
         assert!(why.contains("3 MiB") && why.contains("1 MiB"), "{why}");
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_are_known_by_where_they_listen() {
+    fn replicas_are_identified_by_their_listening_address() {
         let text = "role:master\r\nconnected_slaves:3\r\nslave0:ip=10.0.0.4,port=6379,state=online,offset=14,lag=0\r\n\
                     slave1:ip=10.0.0.5,port=7001,state=wait_bgsave,offset=0,lag=0\r\nslave2:ip=10.0.0.6,port=0,state=online,offset=0,lag=0\r\n";
         assert_eq!(replica_addresses(&Info::of(text)), ["10.0.0.4:6379", "10.0.0.5:7001"]);
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_lost_its_master_says_since_when() {
+    fn a_replica_reports_since_when_its_master_link_is_down() {
         let text = "# Replication\r\nrole:slave\r\nmaster_host:127.0.0.1\r\nmaster_port:27001\r\nmaster_link_status:down\r\n\
                     master_last_io_seconds_ago:-1\r\nmaster_sync_in_progress:0\r\nslave_repl_offset:84\r\n\
                     master_link_down_since_seconds:7\r\nmaster_replid:4d2f\r\n";

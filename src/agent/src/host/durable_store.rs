@@ -236,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_survives_and_every_kind_of_damage_is_refused_by_name() {
+    fn the_state_survives_a_restart_and_every_kind_of_damage_is_reported() {
         let home = tempfile::tempdir().unwrap();
         let state = DurableStore::new(home.path(), "c".into(), "m1".into());
         assert!(matches!(
@@ -265,12 +265,12 @@ mod tests {
             let error = state.load_or_create(true).unwrap_err();
             assert!(matches!(error, DurableStoreError::Damaged { .. }), "{error}");
         }
-        let mut spoiled = whole;
+        let mut corrupted = whole;
         for at in [60, COPY_BYTES + 60] {
-            spoiled[at] ^= 1;
-            fs::write(&path, &spoiled).unwrap();
+            corrupted[at] ^= 1;
+            fs::write(&path, &corrupted).unwrap();
             let damaged = matches!(state.load_or_create(true), Err(DurableStoreError::Damaged { .. }));
-            assert_eq!(damaged, at > COPY_BYTES, "only when both copies are spoiled");
+            assert_eq!(damaged, at > COPY_BYTES, "only when both copies are damaged");
         }
     }
 
@@ -309,19 +309,19 @@ mod tests {
             ..DurableState::default()
         };
         let (want, wanted) = watch::channel(None);
-        let (events, mut told) = mpsc::channel(1);
+        let (events, mut reported) = mpsc::channel(1);
         let stop = CancellationToken::new();
-        let keeper = run_writer(state.clone(), wanted, events, stop.clone());
-        let witness = async {
+        let writer = run_writer(state.clone(), wanted, events, stop.clone());
+        let observer = async {
             want.send(Some(durable)).unwrap();
-            let early = tokio::time::timeout(RETRY_AFTER * 2, told.recv()).await;
-            assert!(early.is_err(), "told while it could not be written: {early:?}");
+            let early = tokio::time::timeout(RETRY_AFTER * 2, reported.recv()).await;
+            assert!(early.is_err(), "reported while it could not be written: {early:?}");
             fs::rename(&away, &path).unwrap();
-            assert!(matches!(told.recv().await, Some(Event::Persisted(kept)) if kept == durable));
+            assert!(matches!(reported.recv().await, Some(Event::Persisted(kept)) if kept == durable));
             assert_eq!(state.load_or_create(true).unwrap(), durable);
             stop.cancel();
         };
-        tokio::join!(keeper, witness);
+        tokio::join!(writer, observer);
     }
 
     #[tokio::test]

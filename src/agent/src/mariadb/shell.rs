@@ -73,7 +73,7 @@ impl EffectExecutor {
         // Update the stream status first, because any event can trigger a report. A queued stream event is older than
         // this reading and is dropped.
         self.local_events.push(Event::Stream(self.stream.last_byte()));
-        if matches!(event, Event::Facts { .. }) {
+        if matches!(event, Event::Observed { .. }) {
             let (_, replicas) = self.gate.count();
             self.local_events
                 .push(Event::ReplicaCount(u64::try_from(replicas).unwrap_or(u64::MAX)));

@@ -14,9 +14,10 @@ const FILE: &str = "quorate-takeovers.json";
 /// The number of promotions that are kept. Every report repeats them all.
 const KEPT_MAX: usize = 16;
 
+/// This agent's latest promotions, kept on disk.
 pub(super) struct Takeovers {
     node: Arc<Node<AgentReport>>,
-    /// A standalone agent keeps none.
+    /// An agent that is configured without supervisors keeps none.
     file: Option<StateFile<Vec<Takeover>>>,
 }
 

@@ -7,7 +7,7 @@
 //!   files     the data, index and settings of one copy
 //!   links     makes the links follow the server's files, and finds the copies that it has deleted
 //!   verdict   decides whether a deleted copy is restored or discarded
-//!   recovery  gathers the facts for that, and acts
+//!   recovery  gathers the inputs for that, and acts
 //!   restore   returns a copy to its server
 //! ```
 

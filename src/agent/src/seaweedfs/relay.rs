@@ -162,7 +162,7 @@ mod tests {
     #[tokio::test]
     async fn bytes_pass_both_ways_and_a_failure_is_reported() {
         let (relay, Relay(remote)) = (Relay::bind().await.unwrap(), Relay::bind().await.unwrap());
-        let ask = async |request: String| {
+        let send_request = async |request: String| {
             let (mut local, mut answer) = (
                 TcpStream::connect(relay.0.local_addr().unwrap()).await.unwrap(),
                 String::new(),
@@ -176,23 +176,23 @@ mod tests {
             let byte = stream.read_u8().await.unwrap();
             stream.write_u8(byte).await.unwrap();
         };
-        let asked = async {
+        let requests = async {
             let request = format!(
                 "CONNECT {} HTTP/1.1\r\nHost: far\r\n\r\nx",
                 remote.local_addr().unwrap()
             );
-            assert_eq!(tokio::join!(ask(request), echo).0, "HTTP/1.1 200 OK\r\n\r\nx");
+            assert_eq!(tokio::join!(send_request(request), echo).0, "HTTP/1.1 200 OK\r\n\r\nx");
             assert!(
-                ask("CONNECT nowhere HTTP/1.1\r\n\r\n".to_owned())
+                send_request("CONNECT nowhere HTTP/1.1\r\n\r\n".to_owned())
                     .await
                     .starts_with("HTTP/1.1 502 ")
             );
-            assert_eq!(ask("GET / HTTP/1.1\r\n\r\n".to_owned()).await, "");
+            assert_eq!(send_request("GET / HTTP/1.1\r\n\r\n".to_owned()).await, "");
         };
         let (_, blocklist) = watch::channel(BTreeSet::new());
         tokio::select! {
             never = relay.serve(Duration::from_secs(60), &blocklist) => match never {},
-            () = asked => {}
+            () = requests => {}
         }
     }
 
@@ -201,7 +201,7 @@ mod tests {
         let (relay, Relay(frozen)) = (Relay::bind().await.unwrap(), Relay::bind().await.unwrap());
         let (block, blocklist) = watch::channel(BTreeSet::new());
         let peer = frozen.local_addr().unwrap();
-        let asked = async {
+        let requests = async {
             let mut local = TcpStream::connect(relay.0.local_addr().unwrap()).await.unwrap();
             let request = format!("CONNECT {peer} HTTP/1.1\r\n\r\n");
             local.write_all(request.as_bytes()).await.unwrap();
@@ -211,7 +211,7 @@ mod tests {
         };
         tokio::select! {
             never = relay.serve(Duration::from_secs(60), &blocklist) => match never {},
-            ended = timeout(Duration::from_secs(50), asked) => ended.unwrap(),
+            ended = timeout(Duration::from_secs(50), requests) => ended.unwrap(),
         }
     }
 }

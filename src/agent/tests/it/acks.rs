@@ -4,7 +4,7 @@ use mysql_async::prelude::Queryable as _;
 use quorate_model::mariadb::AgentReport;
 use tokio_util::task::TaskTracker;
 
-use crate::support::{Cluster, facts, timed};
+use crate::support::{Cluster, observation, timed};
 
 /// Scenario: A replica that is not agreed to acknowledge commits receives them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -21,7 +21,7 @@ async fn only_the_ack_set_acknowledges_and_joining_it_acknowledges_what_was_rece
     let port = cluster.port("m1", 1).await;
     let mut client = port.app().await.unwrap();
     let write = TaskTracker::new().spawn(async move { client.query_drop("INSERT INTO app.t VALUES (1)").await });
-    let waits = |report: &AgentReport| facts(report).filter(|facts| facts.waiting_commits > 0);
+    let waits = |report: &AgentReport| observation(report).filter(|observed| observed.waiting_commits > 0);
     cluster.supervisor.until("m1", "the commit waits", waits).await;
     cluster.until_rows("m2", &[1]).await;
     tokio::time::sleep(Duration::from_millis(300)).await;
@@ -29,7 +29,7 @@ async fn only_the_ack_set_acknowledges_and_joining_it_acknowledges_what_was_rece
         !write.is_finished(),
         "m2 holds the row, but its acknowledgement does not count"
     );
-    assert!(cluster.rows("m1").await.is_empty(), "and nobody sees it");
+    assert!(cluster.rows("m1").await.is_empty(), "and no client sees it");
 
     cluster.serve("m1", 1, &["m2"]).await;
     timed("m1: Serve with m2 → the commit completes", write)
@@ -38,7 +38,7 @@ async fn only_the_ack_set_acknowledges_and_joining_it_acknowledges_what_was_rece
         .unwrap();
     assert_eq!(cluster.rows("m1").await, [1]);
     assert_eq!(
-        facts(&cluster.supervisor.last("m1").unwrap())
+        observation(&cluster.supervisor.last("m1").unwrap())
             .unwrap()
             .unprotected_commits,
         0
@@ -53,7 +53,7 @@ async fn a_promotion_is_ready_only_when_the_ack_set_has_the_epoch_row() {
         .await;
     cluster.follow("m2", 1, "m1").await;
     cluster.attached("m2").await;
-    let waits = |report: &AgentReport| facts(report).filter(|facts| facts.waiting_commits > 0);
+    let waits = |report: &AgentReport| observation(report).filter(|observed| observed.waiting_commits > 0);
     cluster.supervisor.until("m1", "the epoch row waits", waits).await;
     tokio::time::sleep(Duration::from_millis(300)).await;
     assert!(matches!(

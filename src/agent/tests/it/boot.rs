@@ -25,7 +25,7 @@ async fn a_killed_replica_comes_back_by_itself_and_vouches_after_its_salvage() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
     let boot = cluster.supervisor.last("m2").unwrap().boot_nonce;
     crate::support::kill(cluster.pid("m2"));
-    // A level, not an edge: a slow reader may find it started again.
+    // A slow test may see the server only after its restart.
     let died = |report: &quorate_model::mariadb::AgentReport| {
         (report.boot_nonce > boot || matches!(report.server, ServerState::Down { .. })).then_some(())
     };
@@ -51,8 +51,10 @@ async fn the_promise_outlives_the_agent() {
     let mut cluster = Cluster::gated(&["m1"]).await;
     cluster.supervisor.order("m1", 5, Task::Revoke).await;
     timed("m1: Revoke ordered → Revoked reported", cluster.revoked("m1", 5)).await;
-    cluster.ask_to_stop("m1");
-    timed("m1: asked to stop → ended", cluster.stopped("m1")).await.unwrap();
+    cluster.request_stop("m1");
+    timed("m1: stop requested → exited", cluster.stopped("m1"))
+        .await
+        .unwrap();
     let boot = cluster.supervisor.last("m1").unwrap().boot_nonce;
     let config = cluster.agents["m1"].config.clone();
     cluster.start(config);
@@ -68,9 +70,9 @@ async fn the_promise_outlives_the_agent() {
 
 /// Scenario: The primary's pod or service is stopped in good order.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_primary_that_is_asked_to_stop_hands_over_first() {
+async fn a_primary_hands_over_before_a_planned_stop() {
     let mut cluster = Cluster::open(&["m1", "m2", "m3"]).await;
-    cluster.ask_to_stop("m1");
+    cluster.request_stop("m1");
     cluster
         .supervisor
         .until("m1", "wants a handover", |report| report.wants_handover.then_some(()))
@@ -90,7 +92,7 @@ async fn a_primary_that_is_asked_to_stop_hands_over_first() {
     )
     .await;
     let reached = |report: &quorate_model::mariadb::AgentReport| {
-        crate::support::facts(report).filter(|facts| facts.received.covers(&position))
+        crate::support::observation(report).filter(|observed| observed.received.covers(&position))
     };
     timed(
         "m2: has what was frozen",

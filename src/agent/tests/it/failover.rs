@@ -3,7 +3,7 @@ use quorate_model::Epoch;
 use quorate_model::mariadb::{AgentReport, Progress, ProxyState, ServerState, Task};
 use tokio::time::Instant;
 
-use crate::support::{Cluster, facts, kill, timed};
+use crate::support::{Cluster, kill, observation, timed};
 
 /// Covers the time from SIGKILL of the primary's server to the first acknowledged write on its successor, with scripted
 /// orders.
@@ -27,7 +27,7 @@ async fn a_killed_primary_is_replaced_and_comes_back_as_a_replica() {
     };
     let boot = cluster.supervisor.last("m1").unwrap().boot_nonce;
     kill(cluster.pid("m1"));
-    // A level, not an edge: a slow reader may find it started again.
+    // A slow test may see the server only after its restart.
     let died = |report: &AgentReport| {
         (report.boot_nonce > boot || matches!(report.server, ServerState::Down { .. })).then_some(())
     };
@@ -82,8 +82,8 @@ async fn a_running_primary_is_fenced_by_a_kill_and_its_clients_are_disconnected(
     .await;
     assert_eq!(report.proxy_state, ProxyState::Closed);
     assert!(client.query_drop("SELECT 1").await.is_err());
-    let facts = timed("m1: fenced → Revoked behind the gate", cluster.revoked("m1", 2)).await;
-    assert!(facts.read_only && !facts.semi_sync_primary_on);
+    let observed = timed("m1: fenced → Revoked behind the gate", cluster.revoked("m1", 2)).await;
+    assert!(observed.read_only && !observed.semi_sync_primary_on);
     assert!(cluster.supervisor.last("m1").unwrap().boot_nonce > boot);
 }
 
@@ -103,7 +103,7 @@ async fn an_aborted_handover_reopens_under_the_new_epoch() {
     let mut client = cluster.port("m1", 2).await.app().await.unwrap();
     client.query_drop("INSERT INTO app.t VALUES (1)").await.unwrap();
     let report = cluster.supervisor.last("m1").unwrap();
-    assert_eq!(report.boot_nonce, boot, "the same server goes on");
-    assert!(facts(&report).is_some_and(|facts| facts.semi_sync_primary_on));
+    assert_eq!(report.boot_nonce, boot, "the server was not restarted");
+    assert!(observation(&report).is_some_and(|observed| observed.semi_sync_primary_on));
     cluster.until_rows("m2", &[1]).await;
 }

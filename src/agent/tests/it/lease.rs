@@ -6,18 +6,18 @@ use crate::support::{Cluster, timed};
 
 /// Scenario: The primary can reach neither supervisors nor replicas.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_any_authority_clients_are_put_out_and_replication_goes_on() {
+async fn without_a_lease_clients_are_disconnected_and_replication_continues() {
     let mut cluster = Cluster::open(&["m1", "m2"]).await;
     let port = cluster.port("m1", 1).await;
     let mut client = port.app().await.unwrap();
     // The only ack set member stops, so no node can grant a failsafe lease.
-    cluster.ask_to_stop("m2");
+    cluster.request_stop("m2");
     cluster.stopped("m2").await.unwrap();
     cluster.supervisor.no_lease();
     let closed =
         |report: &AgentReport| (report.proxy_state == ProxyState::Replicas { epoch: Epoch(1) }).then_some(report.lease);
     let lease = timed(
-        "m1: last lease → clients put out",
+        "m1: last lease → clients disconnected",
         cluster.supervisor.until("m1", "closed", closed),
     )
     .await;
@@ -70,7 +70,7 @@ async fn a_replica_keeps_the_proxy_open_and_then_delays_its_revocation() {
     .await;
     assert!(
         client.query_drop("SELECT 1").await.is_err(),
-        "out before the grantor confirms"
+        "clients are disconnected before the grantor confirms"
     );
     assert_eq!(revoked.io_thread, quorate_model::mariadb::IoThread::No);
     // Its own report takes another link, and may come later.

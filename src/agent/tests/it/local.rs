@@ -1,7 +1,7 @@
 use mysql_async::prelude::Queryable as _;
 use quorate_model::mariadb::AgentReport;
 
-use crate::support::{Cluster, facts, timed};
+use crate::support::{Cluster, observation, timed};
 
 /// Such an insert returns OK although no replica has the row, and no replication check shows a fault.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -17,18 +17,18 @@ async fn a_write_that_replicas_acknowledge_and_ignore_ends_the_term() {
             .iter()
             .any(|finding| finding.code.as_str() == "primary.local_write");
         (report.boot_nonce > boot && alarm)
-            .then(|| facts(report)?.local_change)
+            .then(|| observation(report)?.local_change)
             .flatten()
     };
     let what = "m1: local write → killed, booted behind the gate, the statement named";
-    let strayed = timed(what, cluster.supervisor.until("m1", "named", named)).await;
-    assert!(strayed.contains("INSERT INTO app.t"), "{strayed}");
+    let divergence = timed(what, cluster.supervisor.until("m1", "named", named)).await;
+    assert!(divergence.contains("INSERT INTO app.t"), "{divergence}");
     assert!(cluster.rows("m2").await.is_empty());
 }
 
-/// Both replicas stopped for good and had to be rebuilt.
+/// Otherwise the statement would stop both replicas permanently.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_definition_that_strict_mode_refuses_reaches_the_replicas() {
+async fn ddl_that_strict_mode_refuses_reaches_the_replicas() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
     let port = cluster.port("m1", 1).await;
     let mut app = port.app().await.unwrap();

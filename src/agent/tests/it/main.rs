@@ -10,12 +10,12 @@
 
 mod acks;
 mod boot;
-mod door;
 mod failover;
 mod lease;
 mod local;
 mod passwords;
 mod process;
+mod proxy;
 mod rate;
 mod rebuild;
 mod refusals;

@@ -15,8 +15,8 @@ use crate::support::Cluster;
 async fn a_router_gets_no_hash_and_few_guesses() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
     let mut admin = cluster.admin("m1").await;
-    let twins = "CREATE USER ann@localhost IDENTIFIED BY 'same', bob@localhost IDENTIFIED BY 'same'";
-    admin.query_drop(twins).await.unwrap();
+    let same_passwords = "CREATE USER ann@localhost IDENTIFIED BY 'same', bob@localhost IDENTIFIED BY 'same'";
+    admin.query_drop(same_passwords).await.unwrap();
     let before = list(&cluster).await;
     assert!(before.iter().all(|it| !it.privileges.contains('*')), "{before:?}");
     let version = |all: &[ListedAccount], user: &str| all.iter().find(|it| it.user == user).unwrap().version;
@@ -48,13 +48,13 @@ async fn a_router_gets_no_hash_and_few_guesses() {
 }
 
 async fn list(cluster: &Cluster) -> Vec<ListedAccount> {
-    match ask(cluster, &AccountRequest::List).await {
+    match send_request(cluster, &AccountRequest::List).await {
         AccountReply::Accounts(all) => all,
         other => panic!("{other:?}"),
     }
 }
 
-/// Sends many guesses at once, on connections that stand already.
+/// Sends many guesses at once, on connections that are already established.
 async fn is_limited(cluster: &Cluster) -> bool {
     let mut streams = Vec::new();
     for _ in 0..210 {
@@ -73,7 +73,7 @@ async fn is_limited(cluster: &Cluster) -> bool {
 }
 
 async fn check(cluster: &Cluster, user: &str, password: &str) -> AccountReply {
-    ask(cluster, &guess(user, password)).await
+    send_request(cluster, &guess(user, password)).await
 }
 
 fn guess(user: &str, password: &str) -> AccountRequest {
@@ -86,7 +86,7 @@ fn guess(user: &str, password: &str) -> AccountRequest {
     }
 }
 
-async fn ask(cluster: &Cluster, question: &AccountRequest) -> AccountReply {
+async fn send_request(cluster: &Cluster, question: &AccountRequest) -> AccountReply {
     let mut stream = dial(cluster).await;
     send(&mut stream, question).await.unwrap();
     receive(&mut stream).await.unwrap()
@@ -97,7 +97,7 @@ async fn dial(cluster: &Cluster) -> impl AsyncRead + AsyncWrite + Unpin + use<> 
     if let Purpose::Client { wants_accounts, .. } = &mut hello.purpose {
         *wants_accounts = true;
     }
-    let (stream, welcome) = cluster.router.dial("m1", &cluster.door("m1"), &hello).await;
+    let (stream, welcome) = cluster.router.dial("m1", &cluster.proxy_address("m1"), &hello).await;
     assert!(matches!(welcome, ProxyWelcome::Accounts { .. }), "{welcome:?}");
     stream
 }

@@ -75,7 +75,7 @@ impl Process {
         signal_to(self.pid(), signal);
     }
 
-    /// Returns when all its threads stand still. They go on working until the one that got the signal has its turn.
+    /// Returns when all its threads have stopped. They keep running until the one that got the signal is scheduled.
     fn freeze(&self) {
         self.signal(Signal::STOP);
         let (_, status) = waitpid(Some(Pid::from_child(&self.0)), WaitOptions::UNTRACED)
@@ -102,14 +102,14 @@ fn alive(pid: i32) -> bool {
         .is_ok_and(|stat| !stat.rsplit_once(')').unwrap().1.trim_start().starts_with('Z'))
 }
 
-async fn gone(pid: i32) {
+async fn until_exited(pid: i32) {
     for _ in 0..1000 {
         if !alive(pid) {
             return;
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    panic!("process {pid} lives on");
+    panic!("process {pid} is still running");
 }
 
 fn boot(nonce: u64) -> impl FnMut(&AgentReport) -> Option<AgentReport> {
@@ -118,7 +118,7 @@ fn boot(nonce: u64) -> impl FnMut(&AgentReport) -> Option<AgentReport> {
 
 /// Scenario: An agent is killed and started again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_agent_takes_its_server_along_and_keeps_its_promise() {
+async fn killing_an_agent_kills_its_server_and_keeps_its_promise() {
     let cluster = Cluster::gated(&[]).await;
     let config = cluster.config("m1", 1);
     let server = |config: &Config| -> i32 {
@@ -140,7 +140,7 @@ async fn a_killed_agent_takes_its_server_along_and_keeps_its_promise() {
     let mariadbd = server(&config);
     assert!(alive(mariadbd));
     kill(agent.pid());
-    timed("SIGKILL of the agent → its server is gone", gone(mariadbd)).await;
+    timed("SIGKILL of the agent → its server is gone", until_exited(mariadbd)).await;
     drop(agent);
 
     let mut agent = Process::start(&cluster, &config);
@@ -174,21 +174,21 @@ async fn an_agent_frozen_past_its_lease_serves_no_stale_reads() {
     cluster.supervisor.no_lease();
     // This query is sent while the agent is frozen.
     let read = TaskTracker::new().spawn(async move { reader.query_drop("SELECT 1").await });
-    // Its replica is taken from it meanwhile, which could otherwise give it a lease after the supervisors' has ended.
+    // Its replica is revoked meanwhile, because it could otherwise grant a lease after the supervisors' has expired.
     cluster.supervisor.order("m2", 2, Task::Revoke).await;
     cluster.revoked("m2", 2).await;
     tokio::time::sleep(Duration::from_millis(2000)).await;
     agent.signal(Signal::CONT);
     assert!(
         read.await.unwrap().is_err(),
-        "the lease was over when the agent woke up"
+        "the lease had expired when the agent resumed"
     );
     assert!(late.query_drop("SELECT 1").await.is_err());
     assert!(port.app().await.is_err());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn as_the_first_process_of_a_container_it_collects_orphans_and_stops_in_order() {
+async fn as_pid_1_of_a_container_it_reaps_orphans_and_stops_gracefully() {
     require_root("create a PID namespace").unwrap();
     let trial = Command::new("unshare")
         .args(["--pid", "--fork", "--mount-proc", "true"])

@@ -10,7 +10,7 @@ use mysql_async::prelude::Queryable as _;
 use quorate_model::mariadb::{GtidSet, RebuildStep, Task};
 use tokio::time::Instant;
 
-use crate::support::{Cluster, facts};
+use crate::support::{Cluster, observation};
 
 const ROW_BYTES: u64 = 400;
 const POLL: Duration = Duration::from_millis(5);
@@ -24,7 +24,7 @@ async fn the_cost_of_a_copy_between_agents() {
     let task = Task::Rebuild {
         operation: "op".into(),
         source: "m1".into(),
-        source_door: cluster.door("m1"),
+        source_door: cluster.proxy_address("m1"),
     };
     // A node leaves the ack set before it is rebuilt: commits would wait for it, and the backup for them.
     let serve = Task::Serve {
@@ -50,9 +50,9 @@ async fn the_cost_of_a_copy_between_agents() {
     until(&cluster, "m2", |report| report.rebuild.is_none() && report.vouch).await;
     let placed = Instant::now();
     cluster.follow("m2", 1, "m1").await;
-    let position = facts(&cluster.supervisor.last("m1").unwrap()).unwrap().binlog_pos;
+    let position = observation(&cluster.supervisor.last("m1").unwrap()).unwrap().binlog_pos;
     until(&cluster, "m2", |report| {
-        facts(report).is_some_and(|facts| facts.applied.covers(&position))
+        observation(report).is_some_and(|observed| observed.applied.covers(&position))
     })
     .await;
     let rate = |took: Duration| bytes as f64 / took.as_secs_f64() / 1048576.0;
@@ -98,10 +98,10 @@ async fn until(cluster: &Cluster, node: &str, holds: impl Fn(&quorate_model::mar
     let waiting = async {
         loop {
             let report = cluster.supervisor.last(node);
-            let trouble = report
+            let failure = report
                 .as_ref()
                 .and_then(|report| report.rebuild.as_ref()?.error.clone());
-            assert_eq!(trouble, None, "the copy began again");
+            assert_eq!(failure, None, "the copy began again");
             if report.is_some_and(|report| holds(&report)) {
                 return;
             }
@@ -127,7 +127,7 @@ async fn filled() -> Cluster {
     cluster.promote("m1", 1, &["m2"], &GtidSet::new()).await;
     cluster.follow("m2", 1, "m1").await;
     until(&cluster, "m2", |report| {
-        facts(report).is_some_and(|facts| facts.applier_running)
+        observation(report).is_some_and(|observed| observed.applier_running)
     })
     .await;
     cluster.open_under("m1", 1, &["m2"]).await;

@@ -1,4 +1,4 @@
-//! Nodes whose data directory is replaced by a copy of another node's, while clients go on writing.
+//! Nodes whose data directory is replaced by a copy of another node's, while clients keep writing.
 
 use std::fs;
 use std::io::{Seek as _, SeekFrom, Write as _};
@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::process::Process;
-use crate::support::{Cluster, facts, kill, timed};
+use crate::support::{Cluster, kill, observation, timed};
 
 /// Generous, because the machine is shared.
 const REBUILD_MAX: Duration = Duration::from_secs(400);
@@ -53,7 +53,7 @@ impl Writer {
         Self { stop, task }
     }
 
-    /// What was acknowledged.
+    /// Returns the acknowledged writes.
     async fn stop(self) -> Vec<u64> {
         self.stop.cancel();
         self.task.await.unwrap()
@@ -77,7 +77,7 @@ async fn order(cluster: &Cluster, node: &str, epoch: u64, operation: &str, sourc
     let task = Task::Rebuild {
         operation: operation.into(),
         source: source.into(),
-        source_door: cluster.door(source),
+        source_door: cluster.proxy_address(source),
     };
     cluster.supervisor.order(node, epoch, task).await;
 }
@@ -93,11 +93,14 @@ async fn seen<T>(cluster: &Cluster, node: &str, what: &str, holds: impl Fn(&Agen
     };
     match tokio::time::timeout(REBUILD_MAX, waiting).await {
         Ok(found) => found,
-        Err(_) => panic!("{node}: never came true: {what}; {:#?}", cluster.supervisor.last(node)),
+        Err(_) => panic!(
+            "{node}: timed out waiting for: {what}; {:#?}",
+            cluster.supervisor.last(node)
+        ),
     }
 }
 
-/// Copying, and this much has come.
+/// Whether the copy is running and has received this much.
 async fn midway(cluster: &Cluster, node: &str, source: &str) {
     let copying = |report: &AgentReport| {
         let rebuild = report.rebuild.as_ref()?;
@@ -122,8 +125,8 @@ async fn same_data(cluster: &Cluster, primary: &str, node: &str) {
     let position: GtidSet = position.unwrap().parse().unwrap();
     let position = position.split_local().0;
     let there = |report: &AgentReport| {
-        facts(report)
-            .filter(|facts| facts.applied.covers(&position))
+        observation(report)
+            .filter(|observed| observed.applied.covers(&position))
             .map(|_| ())
     };
     timed(&format!("{node}: catches up"), seen(cluster, node, "catches up", there)).await;
@@ -140,7 +143,7 @@ fn home(cluster: &Cluster, node: &str) -> PathBuf {
     cluster.agents[node].config.server.home.clone()
 }
 
-/// What the replaced directory was put into.
+/// The quarantine directory that holds the replaced data.
 fn quarantine(cluster: &Cluster, node: &str) -> PathBuf {
     let folder = home(cluster, node).join("quarantine");
     let kept: Vec<_> = fs::read_dir(folder)
@@ -250,7 +253,7 @@ async fn a_node_whose_server_cannot_start_is_rebuilt_from_the_primary() {
     cluster.attached("m3").await;
     assert!(
         writer.stop().await.len() > 10,
-        "the primary went on while it was copied"
+        "the primary kept serving while it was copied"
     );
     same_data(&cluster, "m1", "m3").await;
 }
@@ -282,9 +285,9 @@ async fn a_donor_that_dies_midway_is_replaced_and_a_failover_meanwhile_changes_n
     order(&cluster, "m3", 1, "op", "m2").await;
     midway(&cluster, "m3", "m2").await;
     kill(cluster.pid("m2"));
-    let troubled = |report: &AgentReport| report.rebuild.as_ref()?.error.clone();
-    let trouble = seen(&cluster, "m3", "the donor's death is told", troubled).await;
-    println!("trouble: {trouble}");
+    let failed = |report: &AgentReport| report.rebuild.as_ref()?.error.clone();
+    let error = seen(&cluster, "m3", "the donor's death is reported", failed).await;
+    println!("error: {error}");
     assert!(
         home(&cluster, "m3").join("data/ibdata1").exists(),
         "the old directory is untouched"
@@ -314,7 +317,7 @@ async fn a_donor_that_dies_midway_is_replaced_and_a_failover_meanwhile_changes_n
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_recipient_killed_at_any_moment_has_one_data_directory_and_goes_on() {
+async fn a_recipient_killed_at_any_moment_has_one_data_directory_and_resumes() {
     let mut cluster = Cluster::open(&["m1", "m2"]).await;
     fill(&cluster).await;
     let config = cluster.config("m3", 3);

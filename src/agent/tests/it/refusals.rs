@@ -1,4 +1,4 @@
-//! Bad input: each gets a clear error that names the thing and the remedy.
+//! Bad input: each gets an error that names the problem and the remedy.
 
 use mysql_async::prelude::Queryable as _;
 use quorate_agent::{Error, run};
@@ -24,7 +24,7 @@ async fn refused(config: quorate_agent::Config) -> (Error, String) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_agent_that_cannot_start_says_why() {
+async fn an_agent_that_cannot_start_reports_why() {
     let cluster = Cluster::gated(&[]).await;
     let good = cluster.config("m1", 1);
 
@@ -60,7 +60,7 @@ async fn an_agent_that_cannot_start_says_why() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_data_directory_with_foreign_or_bad_state_is_not_touched() {
     let mut cluster = Cluster::gated(&["m1"]).await;
-    cluster.ask_to_stop("m1");
+    cluster.request_stop("m1");
     cluster.stopped("m1").await.unwrap();
     let home = cluster.agents["m1"].config.server.home.clone();
 
@@ -82,9 +82,9 @@ async fn a_data_directory_with_foreign_or_bad_state_is_not_touched() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_proxy_refuses_unknown_peers_with_an_error_code() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
-    let door = cluster.door("m1");
+    let proxy_address = cluster.proxy_address("m1");
     let router = &cluster.router;
-    let stranger = MiniRouter::new(&cluster.authority, "r9");
+    let unknown_router = MiniRouter::new(&cluster.authority, "r9");
     let good = router.hello(1, true);
     let mut cases = vec![
         (
@@ -107,20 +107,22 @@ async fn the_proxy_refuses_unknown_peers_with_an_error_code() {
         ),
         (router, router.hello(0, true), RefusalCode::StaleEpoch),
         (router, router.hello(2, true), RefusalCode::NotOpen),
-        (router, stranger.hello(1, true), RefusalCode::WrongName),
+        (router, unknown_router.hello(1, true), RefusalCode::WrongName),
     ];
     let mut as_agent = good.clone();
     as_agent.purpose = Purpose::Replicate { node: "m2".into() };
     cases.push((router, as_agent, RefusalCode::WrongName));
     for (who, hello, wanted) in cases {
-        let (_, welcome) = who.dial("m1", &door, &hello).await;
+        let (_, welcome) = who.dial("m1", &proxy_address, &hello).await;
         let ProxyWelcome::Refused { code, epoch, why } = welcome else {
             panic!("{hello:?} was admitted")
         };
         println!("{code:?}: {why}");
         assert_eq!((code, epoch), (wanted, Epoch(1)));
     }
-    let (_, welcome) = stranger.dial("m1", &door, &stranger.hello(1, true)).await;
+    let (_, welcome) = unknown_router
+        .dial("m1", &proxy_address, &unknown_router.hello(1, true))
+        .await;
     assert!(matches!(
         welcome,
         ProxyWelcome::Refused {
@@ -133,7 +135,7 @@ async fn the_proxy_refuses_unknown_peers_with_an_error_code() {
 /// Scenario: A router's key is stolen, and its certificate is revoked at run time. Its connections close, a new one is
 /// refused, and other clients are unaffected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_revoked_router_is_shut_out_of_a_running_proxy() {
+async fn a_revoked_router_is_disconnected_from_a_running_proxy() {
     let mut cluster = Cluster::open(&["m1", "m2"]).await;
     let stolen = cluster.port("m1", 1).await;
     let mut app = stolen.app().await.unwrap();
@@ -152,7 +154,7 @@ async fn a_revoked_router_is_shut_out_of_a_running_proxy() {
     assert!(stolen.app().await.is_err());
 
     let renewed = std::sync::Arc::new(MiniRouter::new(&cluster.authority, "r1"));
-    let port = renewed.port("m1", &cluster.door("m1"), 1).await;
+    let port = renewed.port("m1", &cluster.proxy_address("m1"), 1).await;
     let mut app = port.app().await.unwrap();
     app.query_drop("INSERT INTO app.t VALUES (7)").await.unwrap();
     cluster.until_rows("m2", &[7]).await;
@@ -165,7 +167,9 @@ async fn a_revoked_router_is_shut_out_of_a_running_proxy() {
         .supervisor
         .until("m3", "vouches", |report| report.vouch.then_some(()))
         .await;
-    let (_, welcome) = renewed.dial("m3", &cluster.door("m3"), &renewed.hello(1, true)).await;
+    let (_, welcome) = renewed
+        .dial("m3", &cluster.proxy_address("m3"), &renewed.hello(1, true))
+        .await;
     let ProxyWelcome::Refused { code, why, .. } = welcome else {
         panic!("r1 was admitted")
     };
@@ -182,7 +186,7 @@ async fn clients_can_neither_exhaust_the_proxy_nor_impersonate_others() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
     let mut held = Vec::new();
     for _ in 0..700 {
-        held.push(TcpStream::connect(cluster.door("m1")).await.unwrap());
+        held.push(TcpStream::connect(cluster.proxy_address("m1")).await.unwrap());
     }
     let port = cluster.port("m1", 1).await;
     port.app().await.unwrap();
@@ -203,10 +207,10 @@ async fn clients_can_neither_exhaust_the_proxy_nor_impersonate_others() {
 
     let mut forger = port.raw().await;
     forger.write_all(b"PROXY TCP4 10.0.0.1 10.0.0.2 1 2\r\n").await.unwrap();
-    let mut said = Vec::new();
-    forger.read_to_end(&mut said).await.unwrap();
-    let said = String::from_utf8_lossy(&said);
-    assert!(said.contains("a PROXY header is accepted from"), "{said}");
+    let mut received = Vec::new();
+    forger.read_to_end(&mut received).await.unwrap();
+    let received = String::from_utf8_lossy(&received);
+    assert!(received.contains("a PROXY header is accepted from"), "{received}");
 }
 
 /// The relay leads to the primary past its other checks, and its port is open to every process of the host.
@@ -216,10 +220,10 @@ async fn clients_can_neither_exhaust_the_proxy_nor_impersonate_others() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_server_reaches_the_primary_through_a_replicas_relay() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
-    let mut stranger = TcpStream::connect(cluster.agents["m2"].config.relay.listen)
+    let mut other_process = TcpStream::connect(cluster.agents["m2"].config.relay.listen)
         .await
         .unwrap();
-    let greeting = stranger.read_u8().await;
+    let greeting = other_process.read_u8().await;
     assert!(greeting.is_err(), "the primary greets: {greeting:?}");
     let mut app = cluster.port("m1", 1).await.app().await.unwrap();
     app.query_drop("INSERT INTO app.t VALUES (1)").await.unwrap();

@@ -33,7 +33,7 @@ async fn a_router_is_shown_its_own_statements_only() {
         .await
         .unwrap();
 
-    let search = |after, keys| ask(&cluster, ("m1", 1), Search { after, keys });
+    let search = |after, keys| run_search(&cluster, ("m1", 1), Search { after, keys });
     let shown = timed("a search", search(after, vec![ours])).await;
     assert_eq!(shown.matches("our own").count(), 2, "its text and its row: {shown}");
     assert!(!shown.contains("secret"), "{shown}");
@@ -89,7 +89,7 @@ async fn a_search_needs_no_binlog_of_local_changes() {
     let sql = format!("/*q:{:016x}*/CREATE TABLE app.found (id INT)", key.marker());
     app.query_drop(sql).await.unwrap();
     let keys = vec![key];
-    let shown = ask(&cluster, (winner, 2), Search { after, keys }).await;
+    let shown = run_search(&cluster, (winner, 2), Search { after, keys }).await;
     assert!(shown.contains("app.found"), "{shown}");
 }
 
@@ -101,8 +101,8 @@ async fn last(conn: &mut Conn) -> Gtid {
     history.unwrap().parse().unwrap()
 }
 
-/// All that a search brings.
-async fn ask(cluster: &Cluster, (primary, epoch): (&str, u64), search: Search) -> String {
+/// Returns the complete result of a search.
+async fn run_search(cluster: &Cluster, (primary, epoch): (&str, u64), search: Search) -> String {
     let mut hello = cluster.router.hello(epoch, true);
     if let ProxyHello {
         purpose: Purpose::Client {
@@ -113,7 +113,10 @@ async fn ask(cluster: &Cluster, (primary, epoch): (&str, u64), search: Search) -
     {
         *wants_binlog_search = true;
     }
-    let (mut stream, welcome) = cluster.router.dial(primary, &cluster.door(primary), &hello).await;
+    let (mut stream, welcome) = cluster
+        .router
+        .dial(primary, &cluster.proxy_address(primary), &hello)
+        .await;
     assert!(matches!(welcome, ProxyWelcome::BinlogSearch { .. }), "{welcome:?}");
     send(&mut stream, &search).await.unwrap();
     let mut shown = Vec::new();

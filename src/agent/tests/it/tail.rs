@@ -1,4 +1,4 @@
-//! What a primary that was killed has in its binlog when it is back.
+//! A killed primary's binlog after its restart.
 
 use std::fs::OpenOptions;
 use std::io::Write as _;
@@ -13,7 +13,7 @@ use quorate_mariadb::tail::cut;
 use quorate_model::mariadb::{AgentReport, GtidSet, ServerState, Task};
 use tokio_util::task::TaskTracker;
 
-use crate::support::{Cluster, facts, kill};
+use crate::support::{Cluster, kill, observation};
 
 /// Row 1 is acknowledged, row 2 is on `m2` without an acknowledgement; what it received is returned. It receives nothing more.
 async fn one_received(writers: &TaskTracker) -> (Cluster, GtidSet) {
@@ -42,7 +42,7 @@ async fn comes_back(cluster: &Cluster, received: GtidSet) -> Option<String> {
         .order_as("m1", 2, Task::Revoke, |order| order.keep_binlog_until = Some(received))
         .await;
     cluster.revoked("m1", 2).await;
-    facts(&supervisor.last("m1").unwrap()).unwrap().local_change
+    observation(&supervisor.last("m1").unwrap()).unwrap().local_change
 }
 
 /// By itself the server would truncate row 2, and could not lead before its replicas had applied all that came before it.
@@ -66,7 +66,7 @@ async fn a_killed_primary_drops_transactions_that_no_replica_received() {
     let received = cluster.revoked("m2", 2).await.received;
     let writers = TaskTracker::new();
     writers.spawn(async move { app.query_drop("INSERT INTO app.t VALUES (2)").await });
-    let more = |report: &AgentReport| facts(report).filter(|facts| !received.covers(&facts.binlog_pos));
+    let more = |report: &AgentReport| observation(report).filter(|observed| !received.covers(&observed.binlog_pos));
     cluster.supervisor.until("m1", "has more than m2", more).await;
     assert_eq!(comes_back(&cluster, received.clone()).await, None);
     assert_eq!(cluster.rows("m1").await, [1]);
@@ -75,7 +75,7 @@ async fn a_killed_primary_drops_transactions_that_no_replica_received() {
         cluster
             .supervisor
             .last("m1")
-            .map(|report| facts(&report).unwrap().binlog_pos),
+            .map(|report| observation(&report).unwrap().binlog_pos),
         Some(received)
     );
 }
@@ -99,7 +99,7 @@ async fn a_killed_primary_starts_with_ddl_that_no_replica_received() {
     let writers = TaskTracker::new();
     let more_than = |than: GtidSet| {
         move |report: &AgentReport| {
-            let position = facts(report)?.binlog_pos;
+            let position = observation(report)?.binlog_pos;
             (!than.covers(&position)).then_some(position)
         }
     };
@@ -111,7 +111,7 @@ async fn a_killed_primary_starts_with_ddl_that_no_replica_received() {
     writers.spawn(async move { other.query_drop("CREATE TABLE app.later (id INT PRIMARY KEY)").await });
     let both = supervisor.until("m1", "has a table more", more_than(one)).await;
     comes_back(&cluster, received).await;
-    let kept = facts(&supervisor.last("m1").unwrap()).unwrap().binlog_pos;
+    let kept = observation(&supervisor.last("m1").unwrap()).unwrap().binlog_pos;
     assert!(kept.covers(&both), "{kept} of {both}");
     assert_eq!(cluster.rows("m1").await, [1, 2]);
 }
@@ -121,7 +121,7 @@ async fn a_killed_primary_starts_with_ddl_that_no_replica_received() {
 ///
 /// Scenario: An operator kills sessions whose commits wait for a replica, then the primary crashes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_commit_that_was_let_go_without_an_acknowledgement_marks_the_node() {
+async fn a_killed_commit_without_an_acknowledgement_marks_the_node_as_diverged() {
     let writers = TaskTracker::new();
     let (cluster, received) = one_received(&writers).await;
     let mut late = cluster.port("m1", 1).await.app().await.unwrap();
@@ -149,11 +149,11 @@ async fn a_commit_that_was_let_go_without_an_acknowledgement_marks_the_node() {
     assert!(sql.contains("VALUES (3)") && !sql.contains("VALUES (2)"), "{sql}");
 }
 
-/// The server kept the half event, and ended the stream of the replica there again and again. The epoch never opened.
+/// If the partial event stayed in the binlog, every replica's stream would end there, and the epoch would never open.
 ///
 /// Scenario: A primary ends amid a write to its binlog, as on a full disk, and leads again. A replica that is behind catches up.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_reads_past_a_transaction_that_was_written_in_part() {
+async fn a_replica_reads_past_a_partially_written_transaction() {
     let cluster = Cluster::open(&["m1", "m2", "m3"]).await;
     cluster.supervisor.order("m3", 2, Task::Revoke).await;
     cluster.revoked("m3", 2).await;

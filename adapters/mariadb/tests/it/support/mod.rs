@@ -79,7 +79,7 @@ pub(crate) async fn timed<T>(what: &str, work: impl Future<Output = T>) -> T {
     result
 }
 
-/// Waits for a level, not for a moment.
+/// Polls until the condition holds.
 pub(crate) async fn until<F: Future<Output = bool>>(what: &str, mut holds: impl FnMut() -> F) {
     let waiting = async {
         while !holds().await {
@@ -88,6 +88,6 @@ pub(crate) async fn until<F: Future<Output = bool>>(what: &str, mut holds: impl 
     };
     assert!(
         tokio::time::timeout(LIMIT, waiting).await.is_ok(),
-        "never came true: {what}"
+        "timed out waiting for: {what}"
     );
 }

@@ -10,7 +10,7 @@ use quorate_mariadb::act::{
 use quorate_mariadb::config::{ServerConfig, Tuning};
 use quorate_mariadb::install::{clone_initialised, init_file_sql};
 use quorate_mariadb::process::{Launch, ProcessError, Server};
-use quorate_mariadb::{Connector, Facts, Layout, Session, observe};
+use quorate_mariadb::{Connector, Layout, Observation, Session, observe};
 use quorate_model::Epoch;
 use quorate_model::mariadb::{Gtid, GtidSet};
 use tempfile::TempDir;
@@ -100,11 +100,11 @@ impl Node {
         self.session.as_mut().unwrap()
     }
 
-    pub(crate) async fn facts(&mut self) -> Facts {
+    pub(crate) async fn observe(&mut self) -> Observation {
         observe(self.session(), LIMIT).await.unwrap()
     }
 
-    /// Statements of a human with all rights but READ ONLY ADMIN.
+    /// Runs statements as an administrator with all privileges but READ ONLY ADMIN.
     pub(crate) async fn admin(&self) -> Conn {
         self.client("admin", "admin-secret").await
     }
@@ -135,7 +135,7 @@ impl Node {
         self.follow_after(relay, GtidSet::new()).await;
     }
 
-    /// Behind what the source once logged for itself.
+    /// Attaches, skipping the source's local changes.
     pub(crate) async fn follow_after(&mut self, relay: &Relay, local: GtidSet) {
         let source = Source {
             host: "127.0.0.1".to_owned(),
@@ -182,15 +182,15 @@ impl Node {
             .unwrap();
     }
 
-    pub(crate) async fn caught_up(&mut self, source: &Facts) {
+    pub(crate) async fn caught_up(&mut self, source: &Observation) {
         let what = format!("{} reaches {}", self.name, source.binlog_pos);
         for _ in 0..1_000 {
-            if self.facts().await.slave_pos.covers(&source.binlog_pos) {
+            if self.observe().await.slave_pos.covers(&source.binlog_pos) {
                 return;
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        panic!("never came true: {what}; {:?}", self.facts().await.replication);
+        panic!("timed out waiting for: {what}; {:?}", self.observe().await.replication);
     }
 }
 
@@ -220,9 +220,9 @@ impl Cluster {
         app.query_drop("CREATE TABLE app.t (id BIGINT UNSIGNED PRIMARY KEY)")
             .await
             .unwrap();
-        let facts = nodes[0].facts().await;
+        let observation = nodes[0].observe().await;
         for node in &mut nodes[1..] {
-            node.caught_up(&facts).await;
+            node.caught_up(&observation).await;
         }
         Self { nodes, relays }
     }

@@ -22,7 +22,8 @@ pub(crate) use replies::Replies;
 pub(crate) use statement::{CommitEffect, Scanner};
 pub(crate) use unlogged::{REFUSAL, UnloggedWrites};
 
-/// The state that all client connections of one server share.
+/// Keeps clients from seeing OK for a write that no replica has, where semi-sync does not ensure that. All client
+/// connections of one server share it.
 #[derive(Debug)]
 pub(crate) struct Durability {
     pub(crate) reply_barrier: ReplyBarrier,

@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_the_process_that_dialled_is_taken_for_it() {
+    async fn only_the_process_that_connected_is_identified_as_the_peer() {
         for loopback in ["127.0.0.1:0", "[::1]:0"] {
             let Ok(listener) = TcpListener::bind(loopback).await else {
                 continue;
@@ -141,17 +141,17 @@ mod tests {
             assert!(own.is_peer(&stream).await);
 
             let host = if loopback.starts_with('[') { "::1" } else { "127.0.0.1" };
-            let mut stranger = Command::new("bash")
+            let mut other_process = Command::new("bash")
                 .args(["-c", &format!("exec 3<>/dev/tcp/{host}/{port}; read -r")])
                 .stdin(Stdio::piped())
                 .spawn()
                 .unwrap();
             let (stream, _) = listener.accept().await.unwrap();
             assert!(!own.is_peer(&stream).await, "the same user, another process");
-            own.started(stranger.id());
+            own.started(other_process.id());
             assert!(own.is_peer(&stream).await);
-            drop(stranger.stdin.take());
-            stranger.wait().unwrap();
+            drop(other_process.stdin.take());
+            other_process.wait().unwrap();
         }
     }
 

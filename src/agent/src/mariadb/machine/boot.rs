@@ -148,7 +148,7 @@ impl Machine {
         });
     }
 
-    pub(super) fn on_server_up(&mut self, boot: u64, facts: ServerFacts) {
+    pub(super) fn on_server_up(&mut self, boot: u64, observation: ServerFacts) {
         if let Server::Starting { boot: starting, killed } = self.server
             && starting == boot
         {
@@ -156,7 +156,7 @@ impl Machine {
             self.server = Server::Up(Box::new(Up {
                 boot,
                 killed,
-                facts,
+                observation,
                 observed_at: self.now,
                 role,
             }));
@@ -216,7 +216,7 @@ impl Machine {
         }
     }
 
-    pub(super) fn on_facts(&mut self, boot: u64, mut facts: ServerFacts) {
+    pub(super) fn on_observed(&mut self, boot: u64, mut observation: ServerFacts) {
         let now = self.now;
         let is_salvaging = matches!(&self.step, Some(pending) if matches!(pending.step, Step::Salvage));
         if let Server::Up(up) = &mut self.server
@@ -224,34 +224,34 @@ impl Machine {
         {
             // A successful salvage can also end with this error, at the partial event that a full disk leaves. It is no
             // reason for a rebuild.
-            if (is_salvaging || now < self.salvage_observable_until) && up.facts.apply_failure.is_none() {
-                facts
+            if (is_salvaging || now < self.salvage_observable_until) && up.observation.apply_failure.is_none() {
+                observation
                     .apply_failure
                     .take_if(|error| error.kind() == ReplicationErrorKind::RelayLogUnreadable);
             }
-            if up.facts.received != facts.received {
+            if up.observation.received != observation.received {
                 self.last_received_at = up.observed_at;
             }
-            if facts.acknowledged_commits > up.facts.acknowledged_commits {
+            if observation.acknowledged_commits > up.observation.acknowledged_commits {
                 self.probes.acknowledged(now);
             }
-            self.unknown_semi_sync_clients.count(&facts, now);
+            self.unknown_semi_sync_clients.count(&observation, now);
             // Semi-sync was disabled outside the agent. Record that, so that it is enabled again unless the order
             // allows unprotected commits.
             if let Role::Primary(primary) = &mut up.role
                 && primary.writes_allowed
                 && primary.protected
-                && !facts.semi_sync_primary_on
+                && !observation.semi_sync_primary_on
             {
                 primary.protected = false;
                 self.retry_at = now.after(self.settings.retry_after);
             }
             // Require two consecutive observations, because the first may predate the unlock.
-            let stays_read_only = up.facts.read_only && facts.read_only;
+            let stays_read_only = up.observation.read_only && observation.read_only;
             if let Role::Primary(primary) = &mut up.role {
                 primary.read_only_reenabled = primary.writes_allowed && stays_read_only;
             }
-            merge(up, facts, now);
+            merge(up, observation, now);
             self.count_observation();
         }
     }
@@ -262,10 +262,10 @@ impl Machine {
         }
         let Some(pending) = self.step.take() else { return };
         let now = self.now;
-        if let StepResult::Done(facts) = &result
+        if let StepResult::Done(observation) = &result
             && let Some(up) = self.up_mut()
         {
-            merge(up, facts.clone(), now);
+            merge(up, observation.clone(), now);
         }
         match (pending.step, result) {
             (step, StepResult::Failed(why)) => {
@@ -278,7 +278,7 @@ impl Machine {
                 }
                 return;
             }
-            (Step::StopReceiving, StepResult::Done(facts)) if facts.io_thread != IoThread::No => {
+            (Step::StopReceiving, StepResult::Done(observation)) if observation.io_thread != IoThread::No => {
                 self.stuck_reason = Some("the replica I/O thread does not stop".into());
                 self.retry_at = now.after(self.settings.retry_after);
                 return;
@@ -289,13 +289,13 @@ impl Machine {
             }
             (Step::StopReceiving, StepResult::Done(_)) => self.set_role(Role::Detached),
             (Step::Attach { .. }, StepResult::Done(_)) => self.attached(),
-            (Step::ArmSemiSync, StepResult::Done(facts)) => {
+            (Step::ArmSemiSync, StepResult::Done(observation)) => {
                 // This finding says why the agent itself ended the server's last term as primary.
                 self.self_fence_finding = None;
                 self.edit_primary(|primary| {
                     primary.semi_sync_armed = true;
                     primary.protected = true;
-                    primary.local_domain_position = facts.local_position;
+                    primary.local_domain_position = observation.local_position;
                 });
             }
             (Step::SetProtection { on }, StepResult::Done(_)) => self.edit_primary(|primary| primary.protected = on),
@@ -324,17 +324,17 @@ impl Machine {
 
 /// Merges an observation. One that was read before a step ended can arrive after it. Positions never decrease within a
 /// boot, so a position that does not cover the known one is ignored.
-fn merge(up: &mut Up, mut facts: ServerFacts, now: Moment) {
+fn merge(up: &mut Up, mut observation: ServerFacts, now: Moment) {
     for (new, old) in [
-        (&mut facts.received, &up.facts.received),
-        (&mut facts.applied, &up.facts.applied),
-        (&mut facts.binlog_pos, &up.facts.binlog_pos),
-        (&mut facts.local_position, &up.facts.local_position),
+        (&mut observation.received, &up.observation.received),
+        (&mut observation.applied, &up.observation.applied),
+        (&mut observation.binlog_pos, &up.observation.binlog_pos),
+        (&mut observation.local_position, &up.observation.local_position),
     ] {
         if !new.covers(old) {
             new.clone_from(old);
         }
     }
-    up.facts = facts;
+    up.observation = observation;
     up.observed_at = now;
 }

@@ -131,7 +131,7 @@ pub enum Step {
     /// start.
     Salvage,
     /// Stop the I/O thread and wait until its state is `No`; the applier keeps running. The relay is already cut. The
-    /// facts in [`super::StepResult::Done`] are read afterwards, so the received position is final.
+    /// observation in [`super::StepResult::Done`] is read afterwards, so the received position is final.
     StopReceiving,
     /// Wait until the applier reaches a position.
     DrainRelayLog {

@@ -25,7 +25,7 @@ pub enum Event {
         /// The boot number, as in [`super::Effect::Start`].
         boot: u64,
         /// The first observation.
-        facts: ServerFacts,
+        observation: ServerFacts,
     },
     /// The server of this boot exited, for any reason. Sent immediately, before its files are examined.
     ServerExited {
@@ -43,11 +43,11 @@ pub enum Event {
         position: Option<GtidSet>,
     },
     /// The server was observed.
-    Facts {
+    Observed {
         /// The boot number.
         boot: u64,
-        /// The observation.
-        facts: ServerFacts,
+        /// The state read from the server.
+        observation: ServerFacts,
     },
     /// A step ended.
     StepDone {
@@ -65,7 +65,7 @@ pub enum Event {
         /// The boot number.
         boot: u64,
     },
-    /// The number of replicas connected through the proxy. Sent before each [`Event::Facts`].
+    /// The number of replicas connected through the proxy. Sent before each [`Event::Observed`].
     ReplicaCount(u64),
     /// The reason why commits are blocked although the disk works and replicas are connected, if they are.
     CommitsBlocked(Option<Finding>),
@@ -146,7 +146,7 @@ pub enum DiskStatus {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "one at a time, and mostly the large one")]
 pub enum StepResult {
-    /// The step succeeded. The facts were read after it.
+    /// The step succeeded. The observation was read after it.
     Done(ServerFacts),
     /// The epoch row was written and acknowledged.
     Written(Gtid),

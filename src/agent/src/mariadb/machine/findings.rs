@@ -23,8 +23,9 @@ pub(super) struct UnknownSemiSyncClients {
 }
 
 impl UnknownSemiSyncClients {
-    pub(super) fn count(&mut self, facts: &ServerFacts, now: Moment) {
-        let has_unknown_clients = facts.semi_sync_primary_on && facts.semi_sync_clients > self.proxied_replicas;
+    pub(super) fn count(&mut self, observation: &ServerFacts, now: Moment) {
+        let has_unknown_clients =
+            observation.semi_sync_primary_on && observation.semi_sync_clients > self.proxied_replicas;
         self.since = has_unknown_clients.then(|| self.since.unwrap_or(now));
     }
 
@@ -75,7 +76,7 @@ impl Machine {
     }
 
     fn disk_finding(&self) -> Option<Finding> {
-        let stalled = self.probes.facts(self.now).disk_stalled;
+        let stalled = self.probes.report(self.now).disk_stalled;
         let (code, problem, remedy) = match self.probes.disk_fault() {
             Some(DiskStatus::Full(why)) => (
                 FindingCode::DiskFull,

@@ -95,6 +95,7 @@ pub struct Machine {
     /// A lower bound on when the server last received a transaction. More data may be buffered between the relay and
     /// the server.
     last_received_at: Moment,
+    /// The position at which the binlog of the exited server ends.
     final_binlog: Option<GtidSet>,
     findings: Vec<Finding>,
     /// Why the agent itself ended this server's last term as primary.
@@ -216,10 +217,10 @@ impl Machine {
             Event::Order(order) => self.on_order(order),
             Event::Lease(grant) => self.on_lease(&grant),
             Event::Persisted(durable) => self.on_persisted(durable),
-            Event::ServerUp { boot, facts } => self.on_server_up(boot, facts),
+            Event::ServerUp { boot, observation } => self.on_server_up(boot, observation),
             Event::ServerExited { boot, exit } => self.on_server_exit(boot, exit),
             Event::FinalBinlog { boot, position } => self.on_final_binlog(boot, position),
-            Event::Facts { boot, facts } => self.on_facts(boot, facts),
+            Event::Observed { boot, observation } => self.on_observed(boot, observation),
             Event::StepDone { id, result } => self.on_step_done(id, result),
             Event::DiskSpace(space) => self.probes.space = Some(space),
             Event::DiskProbed(disk) => self.on_disk_probed(disk),

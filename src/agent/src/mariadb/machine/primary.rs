@@ -64,7 +64,7 @@ impl Machine {
 
     fn begin_promotion(&mut self, epoch: Epoch, required: &GtidSet) {
         let Some(up) = self.up() else { return };
-        let received = &up.facts.received;
+        let received = &up.observation.received;
         if !received.covers(required) {
             self.stuck_reason =
                 Some(format!("holds {received}, but the primary of epoch {epoch} must hold {required}").into());
@@ -110,12 +110,12 @@ impl Machine {
         let Some((up, primary)) = self.up().zip(self.primary()) else {
             return;
         };
-        if !primary.semi_sync_armed || primary.local_domain_position.covers(&up.facts.local_position) {
+        if !primary.semi_sync_armed || primary.local_domain_position.covers(&up.observation.local_position) {
             return;
         }
         let problem = format!(
             "as primary of epoch {} this server logged up to {} for itself; its term was ended",
-            primary.epoch, up.facts.local_position
+            primary.epoch, up.observation.local_position
         );
         self.self_fence_finding = Some(Finding {
             code: FindingCode::PrimaryLocalWrite,
@@ -134,7 +134,7 @@ impl Machine {
     fn stay_primary(&mut self, epoch: Epoch, required: &GtidSet) {
         let frozen = self.primary().and_then(|primary| primary.frozen.as_ref());
         let has_required = frozen.is_some_and(|position| position.covers(required))
-            || self.up().is_some_and(|up| up.facts.applied.covers(required));
+            || self.up().is_some_and(|up| up.observation.applied.covers(required));
         if !has_required {
             self.stuck_reason =
                 Some(format!("does not hold {required}, which the primary of epoch {epoch} must hold").into());

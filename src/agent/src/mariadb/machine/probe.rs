@@ -76,7 +76,7 @@ impl ProbeState {
     }
 }
 
-/// All probes.
+/// The results of the agent's test writes to the disk and the server, and the disk's free space.
 #[derive(Debug, Default)]
 pub(super) struct Probes {
     disk: ProbeState,
@@ -145,7 +145,7 @@ impl Probes {
         Some(next(&self.disk).min(next(&self.commit)))
     }
 
-    pub(super) fn facts(&self, now: Moment) -> ProbeFacts {
+    pub(super) fn report(&self, now: Moment) -> ProbeFacts {
         ProbeFacts {
             disk_stalled: self.disk.stuck(now),
             commit_stuck: self.commit.stuck(now),
@@ -174,8 +174,8 @@ impl Machine {
     #[must_use]
     pub fn may_be_waiting_for_space(&self) -> bool {
         let since = self.probes.space_freed_at.map(|since| self.now.since(since));
-        let probes = self.probes.facts(self.now);
-        let is_acknowledged = self.up().is_some_and(|up| up.facts.waiting_commits == 0);
+        let probes = self.probes.report(self.now);
+        let is_acknowledged = self.up().is_some_and(|up| up.observation.waiting_commits == 0);
         let disk_is_writable = self.probes.disk_fault.is_none() && probes.disk_stalled.is_zero();
         match since.filter(|since| *since < DISK_FULL_SLEEP_MAX) {
             Some(since) => since >= RETRY_GRACE,
@@ -187,7 +187,7 @@ impl Machine {
     /// primary is spared while it commits, since then only a query is sleeping. It is also spared without a lease from
     /// the supervisors, because only they could reopen it.
     pub(super) fn restart_if_waiting_for_space(&mut self, boot: u64) {
-        let is_committing = self.probes.facts(self.now).commit_stuck.is_zero();
+        let is_committing = self.probes.report(self.now).commit_stuck.is_zero();
         let is_spared = self
             .primary()
             .is_some_and(|primary| is_committing || !self.lease.is_valid(primary.epoch, self.now));
@@ -231,8 +231,8 @@ impl Machine {
             .primary()
             .filter(|primary| primary.semi_sync_armed && primary.frozen.is_none() && !freezing)
             .map(|primary| primary.epoch);
-        let blocked_server = self.up().filter(|up| up.facts.waiting_commits > 0);
-        let (Some(epoch), Some(end)) = (armed_epoch, blocked_server.map(|up| up.facts.binlog_pos.clone())) else {
+        let blocked_server = self.up().filter(|up| up.observation.waiting_commits > 0);
+        let (Some(epoch), Some(end)) = (armed_epoch, blocked_server.map(|up| up.observation.binlog_pos.clone())) else {
             self.probes.nudges.stall = None;
             return;
         };

@@ -150,7 +150,9 @@ impl Machine {
             && self.durable.promised >= highest_epoch
             && self.last_replica_epoch.is_some_and(|epoch| epoch < highest_epoch)
             && self.now >= self.order_at.after(FAILOVER_BLOCKED_AFTER)
-            && self.up().is_some_and(|up| up.facts.applied.covers(&up.facts.received))
+            && self
+                .up()
+                .is_some_and(|up| up.observation.applied.covers(&up.observation.received))
     }
 
     /// The relay's target: set only while a `Follow` order matches the server's role and its epoch is promised on disk.

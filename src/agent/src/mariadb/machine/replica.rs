@@ -65,9 +65,9 @@ impl Machine {
                 // Give up a relay log that cannot be applied if the source has all of it. Otherwise, if every replica
                 // were in this state, none could acknowledge the epoch row.
                 let discard_relay_log = self.up().is_some_and(|up| {
-                    up.facts.apply_failure.is_some()
-                        && !up.facts.applier_running
-                        && source_position.covers(&up.facts.received)
+                    up.observation.apply_failure.is_some()
+                        && !up.observation.applier_running
+                        && source_position.covers(&up.observation.received)
                 });
                 let discardable = if discard_relay_log {
                     source_position
@@ -108,18 +108,19 @@ impl Machine {
     /// Whether the applier is running and has a backlog. The I/O thread can then restart without discarding the relay
     /// log, so this node can acknowledge its new primary even while one transaction takes minutes to apply.
     fn applier_has_backlog(&self) -> bool {
-        self.up()
-            .is_some_and(|up| up.facts.applier_running && !up.facts.applied.covers(&up.facts.received))
+        self.up().is_some_and(|up| {
+            up.observation.applier_running && !up.observation.applied.covers(&up.observation.received)
+        })
     }
 
     /// Starts applying the relay log, because attaching would discard unapplied events (I12 in docs/protocol.md).
     /// Returns whether any remain.
     pub(super) fn drain_relay_log(&mut self) -> bool {
         let Some(up) = self.up() else { return false };
-        if up.facts.applied.covers(&up.facts.received) {
+        if up.observation.applied.covers(&up.observation.received) {
             return false;
         }
-        let received = up.facts.received.clone();
+        let received = up.observation.received.clone();
         if !self.replay_relay_log() {
             self.start_step(Step::DrainRelayLog { received });
         }
@@ -130,7 +131,8 @@ impl Machine {
     /// node may have the only copy of the rest, and restarting replication in GTID mode would delete them. Returns
     /// whether a replay started.
     fn replay_relay_log(&mut self) -> bool {
-        let stopped = |up: &Up| !up.facts.applier_running && !up.facts.applied.covers(&up.facts.received);
+        let stopped =
+            |up: &Up| !up.observation.applier_running && !up.observation.applied.covers(&up.observation.received);
         if self.step.is_some() || self.now < self.replay_at.max(self.retry_at) || !self.up().is_some_and(stopped) {
             return false;
         }
@@ -150,11 +152,13 @@ impl Machine {
     /// Restarts replication that has stopped, unless that would discard received transactions.
     fn keep_replicating(&mut self, since: Moment) {
         let Some(up) = self.up() else { return };
-        let facts = &up.facts;
-        if up.observed_at < since.after(ATTACH_GRACE) || (facts.applier_running && facts.io_thread != IoThread::No) {
-            let healthy = facts.applier_running && facts.io_thread == IoThread::Yes;
+        let observation = &up.observation;
+        if up.observed_at < since.after(ATTACH_GRACE)
+            || (observation.applier_running && observation.io_thread != IoThread::No)
+        {
+            let healthy = observation.applier_running && observation.io_thread == IoThread::Yes;
             let not_acknowledging =
-                healthy && facts.semi_sync_replica_off && up.observed_at >= since.after(REATTACH_AFTER);
+                healthy && observation.semi_sync_replica_off && up.observed_at >= since.after(REATTACH_AFTER);
             if healthy {
                 (self.stuck_reason, self.applier_stopped_at) = (None, None);
             }
@@ -164,14 +168,14 @@ impl Machine {
             }
             return;
         }
-        let error = facts.replication_error.as_ref();
-        if error.is_none() && !facts.applier_running && !facts.applied.covers(&facts.received) {
+        let error = observation.replication_error.as_ref();
+        if error.is_none() && !observation.applier_running && !observation.applied.covers(&observation.received) {
             self.wait_for_the_applier();
             return;
         }
         let why = error.map_or_else(|| "replication is stopped".to_owned(), ToString::to_string);
-        if !facts.applied.covers(&facts.received) {
-            let applied = facts.applied.clone();
+        if !observation.applied.covers(&observation.received) {
+            let applied = observation.applied.clone();
             // The server was killed between logging a DDL statement and recording its position. A salvage starts after
             // the binlog's end, which clears the error.
             let is_logged = error.map(ReplicationError::kind) == Some(ReplicationErrorKind::AlreadyLogged);

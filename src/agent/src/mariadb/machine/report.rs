@@ -86,11 +86,11 @@ impl Machine {
             order_index: self.order.as_ref().map_or(0, |order| order.index),
             progress: self.progress(),
             vouch: up.is_some_and(|up| !matches!(up.role, Role::AtBootGate)),
-            pristine: up.is_some_and(|up| has_no_transactions(&up.facts)),
+            pristine: up.is_some_and(|up| has_no_transactions(&up.observation)),
             source_silence: self
                 .stream_last_byte_at
                 .map(|last_byte| self.now.since(last_byte.max(self.last_received_at))),
-            probes: self.probes.facts(self.now),
+            probes: self.probes.report(self.now),
             lease,
             final_binlog: self.final_binlog.clone(),
             wants_handover: self.stop_deadline.is_some(),
@@ -125,13 +125,13 @@ impl Machine {
             },
             Server::Starting { .. } => ServerState::Starting,
             Server::Up(up) => {
-                let mut facts = up.facts.clone();
+                let mut observation = up.observation.clone();
                 // The observation may predate an attempt to disable protection.
-                facts.semi_sync_primary_on &= self
+                observation.semi_sync_primary_on &= self
                     .primary()
                     .is_none_or(|primary| !primary.semi_sync_armed || primary.protected);
                 ServerState::Running {
-                    facts,
+                    facts: observation,
                     age: self.now.since(up.observed_at),
                 }
             }
@@ -220,8 +220,8 @@ impl Machine {
     }
 }
 
-fn has_no_transactions(facts: &ServerFacts) -> bool {
-    facts.binlog_state.is_empty() && facts.applied.is_empty() && facts.received.is_empty()
+fn has_no_transactions(observation: &ServerFacts) -> bool {
+    observation.binlog_state.is_empty() && observation.applied.is_empty() && observation.received.is_empty()
 }
 
 /// The report without its continuously changing fields, for detecting state changes.

@@ -50,8 +50,8 @@ pub(super) struct Up {
     /// SIGKILL was sent.
     pub(super) killed: bool,
     /// The state last read from the server.
-    pub(super) facts: ServerFacts,
-    /// When it arrived.
+    pub(super) observation: ServerFacts,
+    /// When the observation arrived.
     pub(super) observed_at: Moment,
     /// The server's role.
     pub(super) role: Role,

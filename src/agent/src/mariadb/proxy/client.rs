@@ -257,13 +257,13 @@ mod tests {
     #[global_allocator]
     static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
-    /// Counts until it is given up: other tests allocate meanwhile, so one without any is enough.
+    /// The maximum number of measurements. Other tests allocate meanwhile, so one without an allocation is enough.
     const COUNTS_MAX: u32 = 5_000;
-    /// Commands of one count.
+    /// The number of commands in one measurement.
     const COMMANDS: u32 = 10;
 
     /// Sends `bytes` in two pieces at one end, and reads them at the other into `read`.
-    async fn carry(from: &mut UnixStream, to: &mut UnixStream, bytes: &[u8], cut: usize, read: &mut [u8]) {
+    async fn send_through(from: &mut UnixStream, to: &mut UnixStream, bytes: &[u8], cut: usize, read: &mut [u8]) {
         from.write_all(&bytes[..cut]).await.unwrap();
         tokio::task::yield_now().await;
         from.write_all(&bytes[cut..]).await.unwrap();
@@ -272,10 +272,10 @@ mod tests {
         assert!(read == bytes);
     }
 
-    async fn talk(mut client: UnixStream, mut server: UnixStream) {
+    async fn exchange_commands(mut client: UnixStream, mut server: UnixStream) {
         let mut read = vec![0; 64 * 1024];
-        carry(&mut server, &mut client, b"\x01\0\0\0\x09", 5, &mut read).await;
-        carry(&mut client, &mut server, b"\x04\0\0\x01\0\0\0\0", 8, &mut read).await;
+        send_through(&mut server, &mut client, b"\x01\0\0\0\x09", 5, &mut read).await;
+        send_through(&mut client, &mut server, b"\x04\0\0\x01\0\0\0\0", 8, &mut read).await;
         let short = b"\x09\0\0\0\x03SELECT 1";
         let mut long = vec![b' '; 4 + 40_000];
         long[..5].copy_from_slice(&[0x40, 0x9c, 0, 0, 3]);
@@ -283,8 +283,8 @@ mod tests {
             let region = Region::new(ALLOCATOR);
             for _ in 0..COMMANDS {
                 for (bytes, cut) in [(short.as_slice(), 2), (long.as_slice(), 4), (short.as_slice(), 13)] {
-                    carry(&mut client, &mut server, bytes, cut, &mut read).await;
-                    carry(&mut server, &mut client, bytes, cut, &mut read).await;
+                    send_through(&mut client, &mut server, bytes, cut, &mut read).await;
+                    send_through(&mut server, &mut client, bytes, cut, &mut read).await;
                 }
             }
             let change = region.change();
@@ -292,7 +292,7 @@ mod tests {
                 return;
             }
         }
-        panic!("the door allocates for each command");
+        panic!("the proxy allocates for each command");
     }
 
     #[tokio::test]
@@ -314,7 +314,7 @@ mod tests {
         let (client, outside) = UnixStream::pair().unwrap();
         let (inside, server) = UnixStream::pair().unwrap();
         tokio::select! {
-            () = talk(client, server) => {}
+            () = exchange_commands(client, server) => {}
             ended = relay(outside, inside, &permit, LoginPolicy::DIRECT, &durability) => panic!("{ended:?}"),
         }
     }
@@ -343,8 +343,8 @@ mod tests {
         packet.extend(user.bytes().chain([0]));
         let log_in = async {
             let mut read = [0; 128];
-            carry(&mut server, &mut client, b"\x01\0\0\0\x09", 5, &mut read).await;
-            carry(&mut client, &mut server, &packet, 8, &mut read).await;
+            send_through(&mut server, &mut client, b"\x01\0\0\0\x09", 5, &mut read).await;
+            send_through(&mut client, &mut server, &packet, 8, &mut read).await;
             gate.outdated_routers_finding()
         };
         tokio::select! {

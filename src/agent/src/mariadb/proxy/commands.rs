@@ -234,7 +234,7 @@ mod tests {
         packet
     }
 
-    /// What passed, and what came after it, whatever the pieces in which the bytes come.
+    /// The forwarded bytes and what followed them, which must not depend on how the input is split.
     fn under(login_policy: LoginPolicy, input: &[u8], piece: usize) -> (Vec<u8>, Remainder) {
         let (mut commands, mut passed, mut held) = (CommandScanner::new(login_policy), Vec::new(), Vec::new());
         for piece in input.chunks(piece) {
@@ -249,7 +249,7 @@ mod tests {
         (passed, Remainder::Incomplete)
     }
 
-    /// What passed, and whether a request for the binlog came after it.
+    /// The forwarded bytes, and whether a binlog request followed them.
     fn run(input: &[u8], piece: usize) -> (Vec<u8>, bool) {
         let (passed, rest) = under(LoginPolicy::of(None), input, piece);
         (passed, rest == Remainder::Dump)
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_for_the_binlog_is_found_in_whatever_pieces_it_comes() {
+    fn a_binlog_request_is_found_however_it_is_split() {
         let login = packet(1, b"\x00\x00\x00\x00 a login");
         dump_is_found_after(&login);
         let several = [

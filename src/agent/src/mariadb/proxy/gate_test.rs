@@ -46,7 +46,7 @@ fn the_proxy_accepts_only_its_epoch_and_admitted_routers() {
 }
 
 #[test]
-fn closing_for_clients_cuts_them_and_keeps_replicas() {
+fn closing_for_clients_disconnects_them_and_keeps_replicas() {
     let gate = AdmissionGate::new(10, Arc::default());
     gate.apply(open(2, &["m2"]));
     let inside = gate.admit(client("r1", 2), None).unwrap();
@@ -71,7 +71,7 @@ fn acknowledgements_follow_the_ack_set() {
 }
 
 #[tokio::test]
-async fn a_replica_that_comes_early_is_let_in_when_the_proxy_opens() {
+async fn an_early_replica_is_admitted_when_the_proxy_opens() {
     let gate = AdmissionGate::new(1, Arc::default());
     let early = gate.admit_within(replica("m2", 2), None, Duration::from_secs(60));
     let opening = async {
@@ -94,9 +94,9 @@ async fn a_client_that_comes_early_waits_and_one_that_comes_late_does_not() {
         tokio::task::yield_now().await;
         gate.apply(open(2, &[]));
         tokio::task::yield_now().await;
-        let mut door = open(2, &[]);
-        door.admitted = quorate_model::mariadb::Admission::Any;
-        gate.apply(door);
+        let mut policy = open(2, &[]);
+        policy.admitted = quorate_model::mariadb::Admission::Any;
+        gate.apply(policy);
     };
     let (pass, ()) = tokio::join!(early, opening);
     assert_eq!(pass.unwrap().epoch, Epoch(2));

@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_login_asks_for_neither_in_whatever_pieces_it_comes() {
+    fn a_login_requests_neither_however_it_is_split() {
         for piece in 1..6 {
             let mut login = [0xff; 8];
             for (i, part) in login.chunks_mut(piece).enumerate() {

@@ -174,7 +174,7 @@ mod tests {
         assert_eq!(
             LoginPolicy::of(None).denies(b"quorate_router", 1),
             None,
-            "routers of before go on"
+            "older routers keep working"
         );
     }
 

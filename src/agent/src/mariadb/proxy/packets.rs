@@ -154,7 +154,7 @@ mod tests {
         packet(0, &[ACK_MAGIC, n])
     }
 
-    /// Whatever the pieces in which the bytes come.
+    /// The result must not depend on how the input is split.
     fn run(input: &[u8], piece: usize, can_ack: bool) -> (Vec<u8>, AckFilter) {
         let (mut upstream, mut out) = (AckFilter::default(), Vec::new());
         for piece in input.chunks(piece) {
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_packet_that_passes_makes_the_one_that_waited_pointless() {
+    fn a_forwarded_acknowledgement_supersedes_a_withheld_one() {
         let (_, mut upstream) = run(&packet(0, b"\x12"), 99, false);
         let mut out = Vec::new();
         upstream.filter_packets(&ack(1), false, &mut out).unwrap();
@@ -191,7 +191,7 @@ mod tests {
         assert_eq!(upstream.release(), None);
     }
 
-    /// The ack set flaps; the last change lets the replica in, and what waited passes then.
+    /// The ack set flaps; the last change admits the replica, and its withheld acknowledgement is then forwarded.
     #[test]
     fn an_acknowledgement_that_waited_outlasts_changes_of_the_ack_set() {
         let (_, mut upstream) = run(&packet(0, b"\x12"), 99, true);
@@ -209,7 +209,7 @@ mod tests {
 
     /// With `slave_compressed_protocol`, the proxy could not see acknowledgements.
     #[test]
-    fn a_replica_cannot_ask_for_compression() {
+    fn a_replica_cannot_request_compression() {
         let mut login_bytes = packet(1, b"\xff\xff\xff\xff\xff");
         login_bytes.extend(packet(3, b"\xff\xff\xff\xff\xff"));
         for piece in [1, 2, 3, 1000] {

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_stream_comes_out_as_it_went_in() {
+    async fn a_stream_round_trips() {
         let data: Vec<u8> = (0..3 * CHUNK_BYTES as u32 + 77)
             .map(|at| (at.wrapping_mul(at) >> 9) as u8)
             .collect();
@@ -110,7 +110,7 @@ mod tests {
             out.read_to_end(&mut all).unwrap();
             all
         });
-        while let Some((chunk, _room)) = left.recv().await {
+        while let Some((chunk, _permit)) = left.recv().await {
             assert!(chunk.bytes.len() <= COMPRESSED_CHUNK_MAX);
             chunks.send(chunk).await.unwrap();
         }

@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_goes_first_when_there_is_too_much() {
+    fn the_oldest_directory_is_deleted_first_above_the_limit() {
         let home = tempfile::tempdir().unwrap();
         let now = Clock.unix();
         keep(home.path(), "a", UnixMillis(now.0 - 10), Some(0), 9000);

@@ -3,6 +3,8 @@
 //! Rule: the copy is prepared, given a new `server_id`, and marked complete with an identity file before it replaces
 //! the data directory. The replacement itself is never cancelled. Invariant: the old directory is quarantined, and is
 //! marked as deletable only if it is known to have no unique transactions.
+//!
+//! In this file `state` is the donor's binlog state, as a GTID set.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -274,6 +274,9 @@ mod tests {
         log.write_all(b"2026-12-24 12:13:44 40 [Note] something else\n")
             .unwrap();
         assert!(watch.is_enabled());
-        assert!(!watch.has_skipped.load(Ordering::Acquire), "the same words count once");
+        assert!(
+            !watch.has_skipped.load(Ordering::Acquire),
+            "the same message counts once"
+        );
     }
 }

@@ -132,9 +132,9 @@ mod tests {
     fn a_lowered_limit_is_distinguished_from_a_reached_one() {
         let of = |used, max| classify(Connections { used, max }, 500);
         assert_eq!(of(499, 500), ConnectionExhaustion::Available);
-        assert_eq!(of(9, 10), ConnectionExhaustion::Available, "nobody is kept out");
+        assert_eq!(of(9, 10), ConnectionExhaustion::Available, "no client is refused");
         assert_eq!(of(10, 10), ConnectionExhaustion::Lowered);
         assert!(matches!(of(501, 500), ConnectionExhaustion::Full(finding) if finding.problem.contains("500")));
-        assert!(matches!(of(800, 800), ConnectionExhaustion::Full(_)), "raised by hand");
+        assert!(matches!(of(800, 800), ConnectionExhaustion::Full(_)), "raised manually");
     }
 }

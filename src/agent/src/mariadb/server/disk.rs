@@ -97,7 +97,7 @@ mod tests {
         let home = tempfile::TempDir::new().unwrap();
         assert_eq!(probe(home.path(), 1), DiskStatus::Writable);
         let DiskStatus::Full(why) = probe(home.path(), u64::MAX) else {
-            panic!("no disk has so much room");
+            panic!("no disk has so much free space");
         };
         assert_eq!(why, format!("disk full: {}", home.path().display()));
         let gone = home.path().join("gone");

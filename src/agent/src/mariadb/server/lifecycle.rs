@@ -7,7 +7,7 @@ use quorate_mariadb::act::repair_slave_position;
 use quorate_mariadb::observe;
 use quorate_mariadb::parse::groups::binlog_end;
 use quorate_mariadb::process::{ProcessError, Server};
-use quorate_mariadb::{Facts, Session};
+use quorate_mariadb::{Observation, Session};
 use quorate_model::mariadb::ExitReason;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -95,8 +95,8 @@ impl Lifecycle {
                 if let Err(error) = repair_slave_position(&mut session, FIRST_QUERY_TIMEOUT).await {
                     tracing::error!(error = %chain(&error), "cannot read the replication position");
                 }
-                if let Ok(facts) = observe(&mut session, FIRST_QUERY_TIMEOUT).await {
-                    self.on_ready(facts, session, jobs, probe_requests, &tasks).await;
+                if let Ok(observation) = observe(&mut session, FIRST_QUERY_TIMEOUT).await {
+                    self.on_ready(observation, session, jobs, probe_requests, &tasks).await;
                 } else {
                     tracing::error!(
                         boot = self.boot,
@@ -126,7 +126,7 @@ impl Lifecycle {
 
     async fn on_ready(
         &self,
-        facts: Facts,
+        observation: Observation,
         session: Session,
         jobs: mpsc::Receiver<StepJob>,
         probe_requests: mpsc::Receiver<Probe>,
@@ -134,8 +134,8 @@ impl Lifecycle {
     ) {
         let (context, boot) = (&self.context, self.boot);
         context.durability.reply_barrier.reset();
-        let facts = facts.report(None);
-        self.send_event(Event::ServerUp { boot, facts }).await;
+        let observation = observation.report(None);
+        self.send_event(Event::ServerUp { boot, observation }).await;
         let spawn = |work: std::pin::Pin<Box<dyn Future<Output = ()> + Send>>| {
             let stop = tasks.clone();
             context.tasks.spawn(async move {
@@ -146,7 +146,7 @@ impl Lifecycle {
             });
         };
         spawn(Box::pin(steps::work(context.clone(), session, jobs)));
-        spawn(Box::pin(watching::facts(context.clone(), boot)));
+        spawn(Box::pin(watching::poll_server(context.clone(), boot)));
         spawn(Box::pin(poll_commits(context.clone())));
         spawn(Box::pin(watching::lag(context.clone())));
         spawn(Box::pin(binlog::work(context.clone(), self.kill.clone())));

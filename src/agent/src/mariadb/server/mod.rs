@@ -288,7 +288,7 @@ impl Drop for Boot {
 mod tests {
     use super::*;
 
-    /// A locked heartbeat table kept a replica at the lag that it had before, for a minute.
+    /// A locked heartbeat table must not keep a replica's lag at its last value.
     #[test]
     fn a_lag_that_is_not_read_any_more_grows() {
         let read = Moment::from_micros(1_000_000);

@@ -23,9 +23,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How often the newest heartbeat is read on a replica.
 const LAG_EVERY: Duration = Duration::from_millis(500);
 
-/// Reports the server's facts at the interval that the state machine sets, and soon after the replication stream
+/// Reports the server's state at the interval that the state machine sets, and soon after the replication stream
 /// becomes idle.
-pub(super) async fn facts(context: Arc<ServerContext>, boot: u64) {
+pub(super) async fn poll_server(context: Arc<ServerContext>, boot: u64) {
     let mut session: Option<Session> = None;
     let mut limit = QUERY_TIMEOUT;
     loop {
@@ -45,7 +45,7 @@ pub(super) async fn facts(context: Arc<ServerContext>, boot: u64) {
             Ok(found) => {
                 limit = QUERY_TIMEOUT;
                 context.snapshot.record_response();
-                let facts = found.report(context.snapshot.lag());
+                let observation = found.report(context.snapshot.lag());
                 let filter = found.replication.as_ref().filter(|replication| replication.applier);
                 if filter.is_some_and(|replication| replication.filter.is_some())
                     && let Err(error) = clear_while_replicating(&mut active_session, QUERY_TIMEOUT).await
@@ -59,7 +59,12 @@ pub(super) async fn facts(context: Arc<ServerContext>, boot: u64) {
                     tracing::warn!(error = %chain(&error), "the applier still skips conflicting changes");
                 }
                 session = Some(active_session);
-                if context.events.send(Event::Facts { boot, facts }).await.is_err() {
+                if context
+                    .events
+                    .send(Event::Observed { boot, observation })
+                    .await
+                    .is_err()
+                {
                     return;
                 }
             }

@@ -83,9 +83,9 @@ mod tests {
 
     use super::*;
 
-    /// A third rebuild in a row was refused for the room that the first two had left in quarantine.
+    /// With a stale measurement, a rebuild could be refused for space that earlier rebuilds use in quarantine.
     #[test]
-    fn a_measurement_ends_with_a_change_of_the_quarantine_or_of_the_free_space() {
+    fn a_measurement_expires_when_the_quarantine_or_the_free_space_changes() {
         let at = Moment::default();
         let last = Measured {
             at,

@@ -167,7 +167,9 @@ impl Worker {
             }
             Step::StopReceiving => {
                 let stopped = stop_receiving(self.session().await?, STOP_TIMEOUT).await?;
-                return Ok(StepResult::Done(stopped.facts.report(self.context.snapshot.lag())));
+                return Ok(StepResult::Done(
+                    stopped.observation.report(self.context.snapshot.lag()),
+                ));
             }
             Step::DrainRelayLog { received } => {
                 let session = self.session().await?;
@@ -184,8 +186,8 @@ impl Worker {
                 if self.strict {
                     set_innodb_strict_mode(self.session().await?, true, QUERY_TIMEOUT).await?;
                 }
-                let facts = arm_semi_sync(self.session().await?, QUERY_TIMEOUT).await?;
-                return Ok(StepResult::Done(facts.report(None)));
+                let observation = arm_semi_sync(self.session().await?, QUERY_TIMEOUT).await?;
+                return Ok(StepResult::Done(observation.report(None)));
             }
             Step::WriteEpoch { epoch, operation } => {
                 let node = self.context.node.clone();
@@ -206,8 +208,9 @@ impl Worker {
             Step::AllowWrites => {
                 let (protected, context) = (self.protected, self.context.clone());
                 refill::empty_before_open(&context, self.session().await?).await;
-                let facts = open_writes(self.session().await?, EventScheduler::On, protected, QUERY_TIMEOUT).await?;
-                return Ok(StepResult::Done(facts.report(None)));
+                let observation =
+                    open_writes(self.session().await?, EventScheduler::On, protected, QUERY_TIMEOUT).await?;
+                return Ok(StepResult::Done(observation.report(None)));
             }
             Step::Freeze { limit } => {
                 let frozen = act::freeze(&self.context.connector, limit).await?;
@@ -221,7 +224,7 @@ impl Worker {
                 }
             }
         }
-        Ok(StepResult::Done(self.facts().await?))
+        Ok(StepResult::Done(self.observe().await?))
     }
 
     /// Removes the former source's settings, the part of a promotion that can wait until clients are served.
@@ -242,7 +245,7 @@ impl Worker {
         }
     }
 
-    async fn facts(&mut self) -> Result<ServerFacts, SqlError> {
+    async fn observe(&mut self) -> Result<ServerFacts, SqlError> {
         let lag = self.context.snapshot.lag();
         Ok(observe(self.session().await?, QUERY_TIMEOUT).await?.report(lag))
     }

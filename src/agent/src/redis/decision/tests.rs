@@ -20,14 +20,14 @@ fn id(name: &str) -> NodeId {
     NodeId::new(name)
 }
 
-fn line(name: &str, speaker: &str) -> NodeLine {
+fn line(name: &str, reporter: &str) -> NodeLine {
     let is_master = name == "m";
     NodeLine {
         id: id(name),
         address: Some(format!("{name}:1")),
         host: None,
         bus_port: 2,
-        myself: name == speaker,
+        myself: name == reporter,
         role: if is_master {
             Role::Master
         } else {
@@ -145,13 +145,13 @@ fn a_pause_forbids_every_takeover_until_it_expires() {
     let mut scene = Scene::new(OFFSET + 1);
     scene.order.paused = Some(pause());
     let all = |scene: &Scene| {
-        let (rules, sights) = (scene.rules(), &scene.observations);
-        assert_eq!(scene.start(), rules.after_disk_loss(&id("m"), sights));
+        let (rules, polled) = (scene.rules(), &scene.observations);
+        assert_eq!(scene.start(), rules.after_disk_loss(&id("m"), polled));
         (
             scene.exit(Exit::Crashed),
             scene.frozen(),
             scene.start(),
-            rules.fall_back(&id("m"), &id("r"), "h", sights),
+            rules.fall_back(&id("m"), &id("r"), "h", polled),
         )
     };
     let forbidden_by = |blocker| {
@@ -279,7 +279,7 @@ fn an_ineligible_replica_is_barred_until_it_has_kept_up() {
 }
 
 #[test]
-fn a_master_asks_the_cluster_before_it_lifts_its_write_fence() {
+fn a_master_polls_the_cluster_before_it_lifts_its_write_fence() {
     let fence = |is_master, has_replica, needs_replica| {
         write_fence(&ReplicaRequirement {
             is_master,

@@ -1,4 +1,5 @@
-//! Gathers the facts about each deleted copy, and carries out the verdict. It needs the masters and filers, but no supervisor.
+//! Gathers the state of each deleted copy, and carries out the verdict. It needs the masters and filers, but no
+//! supervisor.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -18,7 +19,7 @@ use tracing::{info, warn};
 use super::files::Files;
 use super::links::{Deleted, Links};
 use super::restore::Volume;
-use super::verdict::{Answer, Content, Facts, SETTLE_TIME, Verdict, decide, retry_after};
+use super::verdict::{Answer, Content, CopyState, SETTLE_TIME, Verdict, decide, retry_after};
 use crate::host::node::Node;
 use crate::seaweedfs::unmounted;
 
@@ -254,7 +255,7 @@ impl Case {
     async fn decide(&mut self, volume: &Volume<'_>, node: &Node<AgentReport>) -> io::Result<()> {
         let (now, unix) = (Clock.now(), Duration::from_millis(Clock.unix().0));
         self.step = Step::DecideAt(now.after(retry_after(now.since(self.noticed))));
-        let facts = Facts {
+        let copy_state = CopyState {
             content: self.content(&volume.topology, unix).await,
             others: volume.others().await.map_err(io::Error::other)?,
             search: self.answer.map(|(answer, at)| (answer, now.since(at))),
@@ -262,12 +263,12 @@ impl Case {
             kept_for: unix.saturating_sub(self.copy.at),
             blocker: node.automation_blocker(),
         };
-        match (decide(&facts), facts.search) {
+        match (decide(&copy_state), copy_state.search) {
             (Verdict::Wait(time), search) => {
                 self.step = Step::DecideAt(now.after(time));
-                match (search, facts.blocker) {
+                match (search, copy_state.blocker) {
                     (Some((Answer::NoFiler, _)), _) => self.report("no filer can show whether it is needed".to_owned()),
-                    (Some((Answer::Referenced, _)), Some(blocker)) if facts.content != Content::Unreadable => {
+                    (Some((Answer::Referenced, _)), Some(blocker)) if copy_state.content != Content::Unreadable => {
                         self.report(format!("it is not restored, because {blocker}"));
                     }
                     _ => {}

@@ -60,8 +60,9 @@ pub(super) struct Others {
     pub(super) revision: u32,
 }
 
+/// What is known about one deleted copy.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Facts {
+pub(super) struct CopyState {
     pub(super) content: Content,
     pub(super) others: Option<Others>,
     /// The latest search, and the time since its end.
@@ -89,15 +90,15 @@ pub(super) fn retry_after(age: Duration) -> Duration {
     (age / 10).clamp(SETTLE_TIME, CONFIRM_AFTER)
 }
 
-pub(super) fn decide(facts: &Facts) -> Verdict {
-    let retry = retry_after(facts.age);
-    match facts.content {
+pub(super) fn decide(copy_state: &CopyState) -> Verdict {
+    let retry = retry_after(copy_state.age);
+    match copy_state.content {
         Content::Obsolete => return Verdict::Discard,
-        Content::Superseded if facts.kept_for >= SUPERSEDED_RETENTION => return Verdict::Discard,
+        Content::Superseded if copy_state.kept_for >= SUPERSEDED_RETENTION => return Verdict::Discard,
         Content::Superseded => return Verdict::Wait(UPLOAD_TIME),
         Content::Unreadable | Content::Readable { .. } => {}
     }
-    let Some((answer, since)) = facts.search else {
+    let Some((answer, since)) = copy_state.search else {
         return Verdict::Search;
     };
     let search_after = |interval: Duration| match interval.saturating_sub(since) {
@@ -105,18 +106,18 @@ pub(super) fn decide(facts: &Facts) -> Verdict {
         left => Verdict::Wait(left),
     };
     // A search can read every entry, so the intervals double.
-    let searched_at = facts.age.saturating_sub(since);
+    let searched_at = copy_state.age.saturating_sub(since);
     let backoff = searched_at.clamp(CONFIRM_AFTER, UPLOAD_TIME);
     match answer {
         // The agent's own time counts too, since a wrong clock must not end the retention while the filers start.
-        Answer::NoFiler if facts.others.is_none() => {
-            if facts.kept_for >= UNKNOWN_RETENTION && facts.age >= UPLOAD_TIME {
+        Answer::NoFiler if copy_state.others.is_none() => {
+            if copy_state.kept_for >= UNKNOWN_RETENTION && copy_state.age >= UPLOAD_TIME {
                 Verdict::Discard
             } else {
                 search_after(retry)
             }
         }
-        Answer::Referenced | Answer::NoFiler => match restoration(facts) {
+        Answer::Referenced | Answer::NoFiler => match restoration(copy_state) {
             Some(verdict) if since < ANSWER_TTL => verdict,
             None if since < backoff => Verdict::Wait(retry),
             Some(_) | None => Verdict::Search,
@@ -132,22 +133,24 @@ pub(super) fn decide(facts: &Facts) -> Verdict {
 
 /// How a needed copy is restored, if that is possible now. `repair: manual` does not defer it, since it only undoes the
 /// server's action.
-fn restoration(facts: &Facts) -> Option<Verdict> {
+fn restoration(copy_state: &CopyState) -> Option<Verdict> {
     let Content::Readable {
         revision,
         is_end_intact,
-    } = facts.content
+    } = copy_state.content
     else {
         return None;
     };
-    let is_allowed = matches!(facts.blocker, None | Some(AutomationBlocker::Manual));
-    let is_outdated = facts.others.is_some_and(|it| it.are_enough || it.revision > revision);
+    let is_allowed = matches!(copy_state.blocker, None | Some(AutomationBlocker::Manual));
+    let is_outdated = copy_state
+        .others
+        .is_some_and(|it| it.are_enough || it.revision > revision);
     let verdict = if is_outdated {
         Verdict::Quarantine
     } else {
         Verdict::Mount
     };
-    (is_allowed && (is_end_intact || facts.age >= END_TIMEOUT)).then_some(verdict)
+    (is_allowed && (is_end_intact || copy_state.age >= END_TIMEOUT)).then_some(verdict)
 }
 
 #[cfg(test)]
@@ -156,8 +159,8 @@ mod tests {
 
     const YEAR: Duration = Duration::from_hours(365 * 24);
 
-    fn after(answer: Answer, age: Duration) -> Facts {
-        Facts {
+    fn after(answer: Answer, age: Duration) -> CopyState {
+        CopyState {
             content: Content::Readable {
                 revision: 1,
                 is_end_intact: true,
@@ -170,8 +173,8 @@ mod tests {
         }
     }
 
-    fn waits(facts: &Facts) -> bool {
-        matches!(decide(facts), Verdict::Wait(_))
+    fn waits(copy_state: &CopyState) -> bool {
+        matches!(decide(copy_state), Verdict::Wait(_))
     }
 
     #[test]
@@ -179,21 +182,21 @@ mod tests {
         let needed = after(Answer::Referenced, SETTLE_TIME);
         let beside = |are_enough, revision| {
             let others = Some(Others { are_enough, revision });
-            decide(&Facts { others, ..needed })
+            decide(&CopyState { others, ..needed })
         };
         assert_eq!([decide(&needed), beside(false, 1)], [Verdict::Mount; 2]);
         assert_eq!([beside(true, 1), beside(false, 2)], [Verdict::Quarantine; 2]);
         let search = Some((Answer::Referenced, ANSWER_TTL));
-        assert_eq!(decide(&Facts { search, ..needed }), Verdict::Search);
+        assert_eq!(decide(&CopyState { search, ..needed }), Verdict::Search);
     }
 
     #[test]
     fn a_needed_copy_outlasts_a_pause_and_any_read_errors() {
         let needed = after(Answer::Referenced, YEAR);
         let (blocker, content) = (Some(AutomationBlocker::Paused), Content::Unreadable);
-        assert!(waits(&Facts { blocker, ..needed }) && waits(&Facts { content, ..needed }));
+        assert!(waits(&CopyState { blocker, ..needed }) && waits(&CopyState { content, ..needed }));
         let blocker = Some(AutomationBlocker::Manual);
-        assert_eq!(decide(&Facts { blocker, ..needed }), Verdict::Mount);
+        assert_eq!(decide(&CopyState { blocker, ..needed }), Verdict::Mount);
     }
 
     #[test]
@@ -209,28 +212,28 @@ mod tests {
         };
         assert!(waits(&after(Answer::Failed, YEAR)) && waits(&missed(1, true, YEAR)));
         assert!(waits(&missed(5, false, UPLOAD_TIME / 2)));
-        for facts in [missed(2, true, CONFIRM_AFTER), missed(2, false, UPLOAD_TIME)] {
+        for copy_state in [missed(2, true, CONFIRM_AFTER), missed(2, false, UPLOAD_TIME)] {
             let blocker = Some(AutomationBlocker::Paused);
-            assert_eq!(decide(&Facts { blocker, ..facts }), Verdict::Discard);
+            assert_eq!(decide(&CopyState { blocker, ..copy_state }), Verdict::Discard);
         }
     }
 
     #[test]
     fn copies_that_no_search_can_judge_are_kept_for_a_limited_time() {
-        let superseded = |age| Facts {
+        let superseded = |age| CopyState {
             content: Content::Superseded,
             ..after(Answer::Referenced, age)
         };
-        let wrong_clock = Facts {
+        let wrong_clock = CopyState {
             kept_for: YEAR,
             ..after(Answer::NoFiler, SETTLE_TIME)
         };
         assert!(waits(&superseded(UPLOAD_TIME)) && waits(&after(Answer::NoFiler, UPLOAD_TIME)) && waits(&wrong_clock));
-        for facts in [
+        for copy_state in [
             superseded(SUPERSEDED_RETENTION),
             after(Answer::NoFiler, UNKNOWN_RETENTION),
         ] {
-            assert_eq!(decide(&facts), Verdict::Discard);
+            assert_eq!(decide(&copy_state), Verdict::Discard);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Agents in this process, each with its own server, and the usual moves of a supervisor.
+//! Agents in this process, each with its own server, and the usual orders of a supervisor.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -154,13 +154,13 @@ impl Cluster {
         self.agents.insert(config.node.clone(), Agent { config, stop, task });
     }
 
-    /// Knows an agent that runs elsewhere.
+    /// Registers an agent that runs in another process.
     pub(crate) fn adopt(&mut self, config: Config) {
         let (stop, task) = (CancellationToken::new(), TaskTracker::new().spawn(async { Ok(()) }));
         self.agents.insert(config.node.clone(), Agent { config, stop, task });
     }
 
-    pub(crate) fn ask_to_stop(&self, node: &str) {
+    pub(crate) fn request_stop(&self, node: &str) {
         self.agents[node].stop.cancel();
     }
 
@@ -169,7 +169,7 @@ impl Cluster {
         tokio::time::timeout(LIMIT, &mut agent.task).await.unwrap().unwrap()
     }
 
-    pub(crate) fn door(&self, node: &str) -> String {
+    pub(crate) fn proxy_address(&self, node: &str) -> String {
         self.agents[node].config.door.listen.to_string()
     }
 
@@ -179,7 +179,7 @@ impl Cluster {
     }
 
     pub(crate) async fn follow(&self, node: &str, epoch: u64, source: &str) {
-        let source_door = self.door(source);
+        let source_door = self.proxy_address(source);
         self.supervisor
             .order(
                 node,
@@ -238,13 +238,13 @@ impl Cluster {
             matches!(report.proxy_state, quorate_model::mariadb::ProxyState::Open { epoch: of } if of.0 == epoch)
                 .then_some(())
         };
-        let what = format!("{node}: Serve ordered → door open, epoch {epoch}");
+        let what = format!("{node}: Serve ordered → proxy open, epoch {epoch}");
         timed(&what, self.supervisor.until(node, "open", open)).await;
     }
 
     pub(crate) async fn revoked(&self, node: &str, epoch: u64) -> ServerFacts {
         let done = |report: &AgentReport| match &report.progress {
-            Progress::Revoked { epoch: of } if of.0 == epoch => facts(report),
+            Progress::Revoked { epoch: of } if of.0 == epoch => observation(report),
             _ => None,
         };
         self.supervisor.until(node, "revoked", done).await
@@ -252,13 +252,13 @@ impl Cluster {
 
     pub(crate) async fn attached(&self, node: &str) {
         let streaming = |report: &AgentReport| {
-            facts(report).filter(|facts| facts.io_thread == IoThread::Yes && facts.applier_running)
+            observation(report).filter(|observed| observed.io_thread == IoThread::Yes && observed.applier_running)
         };
         self.supervisor.until(node, "streams", streaming).await;
     }
 
     pub(crate) async fn port(&self, node: &str, epoch: u64) -> Port {
-        self.router.port(node, &self.door(node), epoch).await
+        self.router.port(node, &self.proxy_address(node), epoch).await
     }
 
     /// Connects directly to the server, bypassing the proxy.
@@ -274,7 +274,7 @@ impl Cluster {
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        panic!("{node} lets nobody in");
+        panic!("{node} accepts no login");
     }
 
     pub(crate) async fn rows(&self, node: &str) -> Vec<u64> {
@@ -287,7 +287,7 @@ impl Cluster {
 
     pub(crate) async fn until_rows(&self, node: &str, wanted: &[u64]) {
         for _ in 0..1000 {
-            // The table itself may still be on its way.
+            // The table itself may not be replicated yet.
             let rows = self
                 .admin(node)
                 .await
@@ -306,7 +306,7 @@ pub(crate) fn names(nodes: &[&str]) -> BTreeSet<NodeId> {
     nodes.iter().map(|node| NodeId::from(*node)).collect()
 }
 
-pub(crate) fn facts(report: &AgentReport) -> Option<ServerFacts> {
+pub(crate) fn observation(report: &AgentReport) -> Option<ServerFacts> {
     match &report.server {
         ServerState::Running { facts, .. } => Some(facts.clone()),
         ServerState::Down { .. } | ServerState::Starting => None,

@@ -15,7 +15,7 @@ use quorate_mariadb::secrets::Secrets;
 use quorate_testkit::mariadb_template;
 use tokio::time::Instant;
 
-pub(crate) use cluster::{Cluster, facts, kill};
+pub(crate) use cluster::{Cluster, kill, observation};
 pub(crate) use router::MiniRouter;
 pub(crate) use supervisor::FakeSupervisor;
 

@@ -37,10 +37,10 @@ impl MiniRouter {
     pub(crate) async fn dial(
         &self,
         node: &str,
-        door: &str,
+        proxy_address: &str,
         hello: &ProxyHello,
     ) -> (TlsStream<TcpStream>, ProxyWelcome) {
-        let stream = TcpStream::connect(door).await.unwrap();
+        let stream = TcpStream::connect(proxy_address).await.unwrap();
         stream.set_nodelay(true).unwrap();
         let name = server_name(Role::Agent, Some(node)).unwrap();
         let mut tls = TlsConnector::from(self.tls.client())
@@ -71,12 +71,12 @@ impl MiniRouter {
         }
     }
 
-    pub(crate) async fn port(self: &Arc<Self>, node: &str, door: &str, epoch: u64) -> Port {
+    pub(crate) async fn port(self: &Arc<Self>, node: &str, proxy_address: &str, epoch: u64) -> Port {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let stop = CancellationToken::new();
         let (token, router) = (stop.clone(), self.clone());
-        let (node, door) = (node.to_owned(), door.to_owned());
+        let (node, proxy_address) = (node.to_owned(), proxy_address.to_owned());
         TaskTracker::new().spawn(async move {
             let tasks = TaskTracker::new();
             loop {
@@ -85,9 +85,9 @@ impl MiniRouter {
                     accepted = listener.accept() => accepted.unwrap().0,
                 };
                 client.set_nodelay(true).unwrap();
-                let (router, node, door) = (router.clone(), node.clone(), door.clone());
+                let (router, node, proxy_address) = (router.clone(), node.clone(), proxy_address.clone());
                 tasks.spawn(async move {
-                    let (mut server, welcome) = router.dial(&node, &door, &router.hello(epoch, true)).await;
+                    let (mut server, welcome) = router.dial(&node, &proxy_address, &router.hello(epoch, true)).await;
                     if !matches!(welcome, ProxyWelcome::Admitted { .. }) {
                         return;
                     }

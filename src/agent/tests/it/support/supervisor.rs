@@ -28,7 +28,7 @@ pub(crate) struct FakeSupervisor {
 struct Shared {
     reports: watch::Sender<HashMap<NodeId, AgentReport>>,
     links: Mutex<HashMap<NodeId, mpsc::Sender<FromSupervisor>>>,
-    /// Who is leased, for which epoch.
+    /// The node that gets leases, and their epoch.
     leased: Mutex<Option<(NodeId, Epoch)>>,
 }
 
@@ -128,7 +128,10 @@ impl FakeSupervisor {
         };
         match tokio::time::timeout(LIMIT, waiting).await {
             Ok(found) => found,
-            Err(_) => panic!("{node}: never came true: {what}; last report: {:#?}", self.last(node)),
+            Err(_) => panic!(
+                "{node}: timed out waiting for: {what}; last report: {:#?}",
+                self.last(node)
+            ),
         }
     }
 }

@@ -3,7 +3,7 @@ use quorate_model::mariadb::{ReplicationError, ServerFacts, ServerState, Task};
 use super::rig::Rig;
 use crate::mariadb::machine::{DiskStatus, Event, Probe};
 
-fn sleeps_on(rig: &mut Rig) {
+fn report_disk_wait(rig: &mut Rig) {
     let boot = rig.report.boot_nonce;
     rig.event(Event::StillWaitingForSpace { boot });
 }
@@ -12,24 +12,24 @@ fn was_full(rig: &mut Rig) {
     rig.event(Event::DiskProbed(DiskStatus::Full("disk full: /data".to_owned())));
     rig.tick(5_000);
     rig.log.clear();
-    sleeps_on(rig);
-    assert_eq!(rig.steps(), [""; 0], "there is no room yet");
+    report_disk_wait(rig);
+    assert_eq!(rig.steps(), [""; 0], "there is no free space yet");
     rig.event(Event::DiskProbed(DiskStatus::Writable));
     rig.tick(600);
 }
 
 #[test]
-fn a_replica_that_sleeps_on_after_its_disk_was_full_is_started_again() {
+fn a_replica_that_keeps_sleeping_after_a_full_disk_is_restarted() {
     let mut rig = Rig::booted();
     rig.follow(1, "m2");
     rig.log.clear();
-    sleeps_on(&mut rig);
+    report_disk_wait(&mut rig);
     assert_eq!(rig.steps(), [""; 0], "its disk never was full");
     was_full(&mut rig);
-    sleeps_on(&mut rig);
+    report_disk_wait(&mut rig);
     assert_eq!(rig.steps()[..2], ["KILL", "START"]);
     rig.log.clear();
-    sleeps_on(&mut rig);
+    report_disk_wait(&mut rig);
     assert_eq!(rig.steps(), [""; 0], "the next one has not slept");
 }
 
@@ -40,18 +40,18 @@ fn a_primary_that_commits_is_not_killed_for_a_thread_that_sleeps() {
     let epoch = quorate_model::Epoch(1);
     let probe = Probe::Commit { epoch };
     rig.event(Event::ProbeDone { probe, ok: true });
-    sleeps_on(&mut rig);
+    report_disk_wait(&mut rig);
     assert!(!rig.steps().contains(&"KILL".to_owned()), "{:?}", rig.steps());
     for _ in 0..3 {
         rig.lease(1, 1500);
         rig.tick(600);
     }
-    sleeps_on(&mut rig);
+    report_disk_wait(&mut rig);
     assert_eq!(rig.steps().last().unwrap(), "KILL");
 }
 
-/// Its commits hang, and every probe of the disk has written.
-fn hangs_with_room() -> Rig {
+/// A primary whose commits hang although every disk probe has succeeded.
+fn hangs_with_free_space() -> Rig {
     let mut rig = Rig::serving(1);
     for _ in 0..3 {
         rig.lease(1, 1500);
@@ -62,18 +62,18 @@ fn hangs_with_room() -> Rig {
     rig
 }
 
-/// Nothing was written for a minute.
+/// Otherwise writes would stop for the minute that the server sleeps.
 #[test]
-fn a_primary_that_sleeps_is_started_again_though_no_probe_met_the_full_disk() {
-    let mut rig = hangs_with_room();
-    sleeps_on(&mut rig);
+fn a_sleeping_primary_is_restarted_although_no_probe_saw_the_full_disk() {
+    let mut rig = hangs_with_free_space();
+    report_disk_wait(&mut rig);
     assert_eq!(rig.steps().last().unwrap(), "KILL");
 }
 
-/// Nothing was written until a majority of the supervisors was back.
+/// After a restart it could not serve writes until a majority of the supervisors is back.
 #[test]
 fn without_supervisors_a_primary_that_sleeps_is_left_to_wake_up() {
-    let mut rig = hangs_with_room();
+    let mut rig = hangs_with_free_space();
     rig.tick(2_000);
     let mut grant = |by: &str| {
         let (by, epoch, seq) = (quorate_model::NodeId::new(by), quorate_model::Epoch(1), rig.report.seq);
@@ -85,7 +85,7 @@ fn without_supervisors_a_primary_that_sleeps_is_left_to_wake_up() {
     rig.event(Event::DiskProbed(DiskStatus::Full("disk full: /data".to_owned())));
     rig.event(Event::DiskProbed(DiskStatus::Writable));
     rig.tick(600);
-    sleeps_on(&mut rig);
+    report_disk_wait(&mut rig);
     assert!(!rig.steps().contains(&"KILL".to_owned()), "{:?}", rig.steps());
     rig.tick(600);
     let findings = &rig.report.findings;
@@ -106,9 +106,9 @@ fn a_server_is_not_attached_while_its_disk_is_full() {
     assert!(rig.steps().contains(&"Attach".to_owned()), "{:?}", rig.steps());
 }
 
-/// Writes waited for up to 13 s more.
+/// The backoff after failed starts would delay writes by up to 13 s more.
 #[test]
-fn a_server_that_found_no_room_is_started_as_soon_as_there_is_some() {
+fn a_server_that_failed_on_a_full_disk_starts_as_soon_as_space_is_free() {
     let mut rig = Rig::new();
     rig.hold_start = true;
     rig.event(Event::DiskProbed(DiskStatus::Full("disk full: /data".to_owned())));
@@ -137,22 +137,23 @@ fn a_server_that_hit_a_full_disk_during_startup_is_restarted() {
     assert_eq!(rig.steps(), ["KILL", "START"]);
 }
 
-/// A sound replica was rebuilt for it, on a disk without room for a second copy.
+/// Reporting it would make the supervisors rebuild a healthy replica, perhaps on a disk without space for a second
+/// copy.
 #[test]
-fn the_torn_end_of_a_relay_log_is_no_lasting_error_unless_it_outlasts_the_salvage() {
+fn a_torn_relay_log_is_a_permanent_error_only_if_it_outlasts_the_salvage() {
     let mut rig = Rig::booted();
-    for (ms, is_told) in [(300, false), (1_000, true)] {
+    for (ms, is_reported) in [(300, false), (1_000, true)] {
         rig.tick(ms);
-        let facts = ServerFacts {
+        let observation = ServerFacts {
             apply_failure: Some(ReplicationError::new(1594, "Relay log read failure")),
-            ..rig.facts.clone()
+            ..rig.observation.clone()
         };
         let boot = rig.report.boot_nonce;
-        rig.event(Event::Facts { boot, facts });
+        rig.event(Event::Observed { boot, observation });
         rig.tick(300);
         let ServerState::Running { facts, .. } = &rig.report.server else {
             panic!("{:?}", rig.report);
         };
-        assert_eq!(facts.apply_failure.is_some(), is_told);
+        assert_eq!(facts.apply_failure.is_some(), is_reported);
     }
 }

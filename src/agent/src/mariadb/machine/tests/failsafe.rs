@@ -8,7 +8,7 @@ use crate::mariadb::machine::{DurableState, Effect, Event};
 
 const TTL: Duration = Duration::from_millis(1500);
 
-fn asked(rig: &Rig, release: bool) -> Option<u64> {
+fn requested(rig: &Rig, release: bool) -> Option<u64> {
     rig.log.iter().rev().find_map(|effect| match effect {
         Effect::RequestFailsafe { seq, release: is, .. } if *is == release => Some(*seq),
         _ => None,
@@ -22,7 +22,7 @@ fn answer(rig: &Rig) -> Option<Duration> {
     })
 }
 
-fn ask(rig: &mut Rig, seq: u64, release: bool) {
+fn request_lease(rig: &mut Rig, seq: u64, release: bool) {
     rig.event(Event::FailsafeRequested {
         from: "m2".into(),
         epoch: Epoch(1),
@@ -35,9 +35,9 @@ fn ask(rig: &mut Rig, seq: u64, release: bool) {
 fn one_member_keeps_the_proxy_open_while_the_supervisors_are_silent() {
     let mut rig = Rig::serving(1);
     rig.tick(499);
-    assert_eq!(asked(&rig, false), None);
+    assert_eq!(requested(&rig, false), None);
     rig.tick(1);
-    let seq = asked(&rig, false).unwrap();
+    let seq = requested(&rig, false).unwrap();
     let sent = rig.now;
     rig.tick(100);
     rig.event(Event::FailsafeGranted {
@@ -47,18 +47,18 @@ fn one_member_keeps_the_proxy_open_while_the_supervisors_are_silent() {
         ttl: TTL,
     });
     rig.tick(1399);
-    assert_eq!(rig.door.state, ProxyState::Open { epoch: Epoch(1) });
+    assert_eq!(rig.proxy.state, ProxyState::Open { epoch: Epoch(1) });
     assert_eq!(rig.report.lease, LeaseKind::Failsafe);
     assert!(rig.now < sent.after(TTL));
     rig.tick(1);
-    assert_eq!(rig.door.state, ProxyState::Replicas { epoch: Epoch(1) });
+    assert_eq!(rig.proxy.state, ProxyState::Replicas { epoch: Epoch(1) });
 }
 
 #[test]
-fn a_promise_of_a_node_outside_the_ack_set_is_worth_nothing() {
+fn a_grant_from_outside_the_ack_set_is_ignored() {
     let mut rig = Rig::serving(1);
     rig.tick(500);
-    let seq = asked(&rig, false).unwrap();
+    let seq = requested(&rig, false).unwrap();
     rig.event(Event::FailsafeGranted {
         by: "m9".into(),
         epoch: Epoch(1),
@@ -73,7 +73,7 @@ fn a_promise_of_a_node_outside_the_ack_set_is_worth_nothing() {
     });
     rig.serve(1, &["m2"]);
     rig.tick(1000);
-    assert_eq!(rig.door.state, ProxyState::Replicas { epoch: Epoch(1) });
+    assert_eq!(rig.proxy.state, ProxyState::Replicas { epoch: Epoch(1) });
 }
 
 #[test]
@@ -89,17 +89,17 @@ fn a_fenced_primary_releases_its_failsafe_lease_after_the_proxy_closes() {
     let closed = rig
         .log
         .iter()
-        .position(|effect| matches!(effect, Effect::ProxyPolicy(door) if door.state == ProxyState::Closed));
+        .position(|effect| matches!(effect, Effect::ProxyPolicy(proxy) if proxy.state == ProxyState::Closed));
     assert!(closed.unwrap() < released.unwrap());
 }
 
 #[test]
-fn a_grant_forbids_to_confirm_a_revocation_until_it_must_have_ended() {
+fn a_grant_delays_the_confirmation_of_a_revocation_until_it_has_expired() {
     let mut rig = Rig::booted();
     rig.follow(1, "m2");
-    ask(&mut rig, 1, false);
-    assert_eq!(answer(&rig), Some(Duration::ZERO), "the mark comes to the disk first");
-    ask(&mut rig, 2, false);
+    request_lease(&mut rig, 1, false);
+    assert_eq!(answer(&rig), Some(Duration::ZERO), "the grant is persisted first");
+    request_lease(&mut rig, 2, false);
     assert_eq!(answer(&rig), Some(TTL));
     rig.order(2, Task::Revoke);
     assert_eq!(rig.relay, None, "it receives nothing meanwhile");
@@ -110,15 +110,15 @@ fn a_grant_forbids_to_confirm_a_revocation_until_it_must_have_ended() {
 }
 
 #[test]
-fn a_release_ends_the_wait_and_a_late_question_does_not_begin_it_again() {
+fn a_release_ends_the_wait_and_a_late_request_does_not_restart_it() {
     let mut rig = Rig::booted();
     rig.follow(1, "m2");
-    ask(&mut rig, 1, false);
-    ask(&mut rig, 2, false);
+    request_lease(&mut rig, 1, false);
+    request_lease(&mut rig, 2, false);
     rig.order(2, Task::Revoke);
-    ask(&mut rig, 4, true);
+    request_lease(&mut rig, 4, true);
     assert_eq!(rig.report.progress, Progress::Revoked { epoch: Epoch(2) });
-    ask(&mut rig, 3, false);
+    request_lease(&mut rig, 3, false);
     assert_eq!(rig.report.progress, Progress::Revoked { epoch: Epoch(2) });
 }
 
@@ -126,11 +126,11 @@ fn a_release_ends_the_wait_and_a_late_question_does_not_begin_it_again() {
 fn no_lease_is_granted_to_an_unknown_node_or_under_a_promise_to_another_epoch() {
     let mut rig = Rig::booted();
     rig.follow(1, "m3");
-    ask(&mut rig, 1, false);
-    ask(&mut rig, 2, false);
+    request_lease(&mut rig, 1, false);
+    request_lease(&mut rig, 2, false);
     assert_eq!(answer(&rig), Some(Duration::ZERO));
     rig.order(2, Task::Revoke);
-    ask(&mut rig, 3, false);
+    request_lease(&mut rig, 3, false);
     assert_eq!(answer(&rig), Some(Duration::ZERO));
     assert_eq!(rig.report.progress, Progress::Revoked { epoch: Epoch(2) });
 }

@@ -16,10 +16,10 @@ fn freeze() -> Task {
 fn promotion_drains_arms_admits_replicas_and_writes_the_epoch_row_in_that_order() {
     let mut rig = Rig::booted();
     rig.follow(1, "m2");
-    rig.facts.received = set("0-2-9");
-    rig.event(Event::Facts {
+    rig.observation.received = set("0-2-9");
+    rig.event(Event::Observed {
         boot: 1,
-        facts: rig.facts.clone(),
+        observation: rig.observation.clone(),
     });
     rig.log.clear();
     rig.order(2, promote("0-2-9"));
@@ -30,14 +30,13 @@ fn promotion_drains_arms_admits_replicas_and_writes_the_epoch_row_in_that_order(
     let at = |wanted: &dyn Fn(&Effect) -> bool| rig.log.iter().position(wanted).unwrap();
     let led = at(&|effect| matches!(effect, Effect::Persist(durable) if durable.last_primary_epoch == Epoch(2)));
     let arm = at(&|effect| matches!(effect, Effect::Step { step, .. } if format!("{step:?}") == "ArmSemiSync"));
-    let door = at(
-        &|effect| matches!(effect, Effect::ProxyPolicy(door) if door.state == ProxyState::Replicas { epoch: Epoch(2) }),
-    );
+    let proxy =
+        at(&|effect| matches!(effect, Effect::ProxyPolicy(it) if it.state == ProxyState::Replicas { epoch: Epoch(2) }));
     let row =
         at(&|effect| matches!(effect, Effect::Step { step, .. } if format!("{step:?}").starts_with("WriteEpoch")));
-    assert!(arm < door && door < row && led < row);
+    assert!(arm < proxy && proxy < row && led < row);
     assert!(matches!(rig.report.progress, Progress::Ready { epoch: Epoch(2), .. }));
-    assert_eq!(rig.door.ack_set.len(), 2);
+    assert_eq!(rig.proxy.ack_set.len(), 2);
 }
 
 #[test]
@@ -84,8 +83,8 @@ fn the_fence_is_confirmed_only_when_the_server_is_reaped() {
         panic!("no promise in {effects:?}");
     };
     assert!(
-        matches!(&effects[0], Effect::ProxyPolicy(door) if door.state == ProxyState::Closed),
-        "clients out before anything"
+        matches!(&effects[0], Effect::ProxyPolicy(proxy) if proxy.state == ProxyState::Closed),
+        "clients are disconnected first"
     );
     let effects = rig.machine.handle(rig.now, Event::Persisted(*durable));
     let why = "its epoch as the primary was over";
@@ -118,12 +117,12 @@ fn a_restarted_server_does_not_resume_its_epoch() {
     assert!(matches!(rig.report.progress, Progress::Stuck { .. }));
     rig.promote(1);
     assert!(matches!(&rig.report.progress, Progress::Stuck { why, .. } if why.contains("new epoch")));
-    assert_eq!(rig.door.state, ProxyState::Closed);
+    assert_eq!(rig.proxy.state, ProxyState::Closed);
     rig.promote(2);
     assert!(matches!(rig.report.progress, Progress::Ready { epoch: Epoch(2), .. }));
 }
 
-/// Its successor is elected meanwhile, and only then is it known how much of the binlog others have.
+/// Its successor is elected meanwhile, and only then is it known how much of the binlog other nodes have.
 #[test]
 fn a_former_primary_waits_briefly_for_its_binlog_truncation_point() {
     let start = |rig: &Rig| {
@@ -134,7 +133,7 @@ fn a_former_primary_waits_briefly_for_its_binlog_truncation_point() {
     };
     let killed = || {
         let mut rig = Rig::serving(1);
-        rig.facts.binlog_pos = set("0-1-107");
+        rig.observation.binlog_pos = set("0-1-107");
         rig.died(1, "killed by signal 9");
         rig.order(2, Task::Revoke);
         assert_eq!(start(&rig), None);
@@ -153,20 +152,21 @@ fn a_former_primary_waits_briefly_for_its_binlog_truncation_point() {
     rig.tick(4000);
     assert_eq!(start(&rig), None, "this may be the only copy");
     rig.tick(1000);
-    assert_eq!(start(&rig), Some(BinlogRecovery::Truncated), "nobody could tell");
+    assert_eq!(start(&rig), Some(BinlogRecovery::Truncated), "no order gave a position");
 }
 
-/// What was to be cut off counted as kept by others from then on, and the node diverged.
+/// Otherwise the tail would count as received by other nodes from then on, and the node would diverge.
 #[test]
-fn a_start_that_failed_is_repeated_with_the_same_cut() {
+fn a_failed_start_is_repeated_with_the_same_truncation() {
     let mut rig = Rig::serving(1);
-    rig.facts.binlog_pos = set("0-1-107");
+    rig.observation.binlog_pos = set("0-1-107");
     rig.died(1, "killed by signal 9");
-    let told = |rig: &mut Rig| rig.order_as(2, Task::Revoke, |order| order.keep_binlog_until = Some(set("0-1-105")));
+    let revoke_with_position =
+        |rig: &mut Rig| rig.order_as(2, Task::Revoke, |order| order.keep_binlog_until = Some(set("0-1-105")));
     rig.hold_start = true;
-    told(&mut rig);
+    revoke_with_position(&mut rig);
     rig.died(2, "exit code 1");
-    told(&mut rig);
+    revoke_with_position(&mut rig);
     rig.tick(1000);
     let again = rig.log.iter().find_map(|effect| match effect {
         Effect::Start { boot: 3, binlog } => Some(binlog.clone()),
@@ -181,15 +181,15 @@ fn serve_without_promotion_is_refused() {
     rig.serve(1, &["m2"]);
     rig.lease(1, 1500);
     assert!(matches!(rig.report.progress, Progress::Stuck { .. }));
-    assert_eq!(rig.door.state, ProxyState::Closed);
+    assert_eq!(rig.proxy.state, ProxyState::Closed);
 }
 
 #[test]
-fn freeze_keeps_replicas_and_puts_clients_out() {
+fn a_freeze_keeps_replicas_and_disconnects_clients() {
     let mut rig = Rig::serving(1);
-    rig.facts.binlog_pos = set("0-1-77");
+    rig.observation.binlog_pos = set("0-1-77");
     rig.order(2, freeze());
-    assert_eq!(rig.door.state, ProxyState::Replicas { epoch: Epoch(1) });
+    assert_eq!(rig.proxy.state, ProxyState::Replicas { epoch: Epoch(1) });
     assert_eq!(
         rig.report.progress,
         Progress::Frozen {
@@ -200,7 +200,7 @@ fn freeze_keeps_replicas_and_puts_clients_out() {
     rig.lease(1, 1500);
     rig.tick(100);
     assert_eq!(
-        rig.door.state,
+        rig.proxy.state,
         ProxyState::Replicas { epoch: Epoch(1) },
         "the promise bars the old epoch"
     );
@@ -216,7 +216,7 @@ fn an_aborted_handover_thaws_and_opens_under_the_new_epoch() {
     assert!(matches!(rig.report.progress, Progress::Ready { epoch: Epoch(2), .. }));
     rig.serve(2, &["m2"]);
     rig.lease(2, 1500);
-    assert_eq!(rig.door.state, ProxyState::Open { epoch: Epoch(2) });
+    assert_eq!(rig.proxy.state, ProxyState::Open { epoch: Epoch(2) });
 }
 
 #[test]
@@ -238,9 +238,9 @@ fn a_freeze_that_times_out_is_abandoned_and_reported() {
             matches!(rig.report.progress, Progress::Busy { .. }),
             "not before the server was observed"
         );
-        rig.event(Event::Facts {
+        rig.event(Event::Observed {
             boot: 1,
-            facts: rig.facts.clone(),
+            observation: rig.observation.clone(),
         });
     }
     assert!(matches!(&rig.report.progress, Progress::Stuck { why, .. } if why.contains("500 ms")));
@@ -253,12 +253,12 @@ fn a_freeze_that_times_out_is_abandoned_and_reported() {
 fn manually_disabled_semi_sync_is_enabled_again() {
     let mut rig = Rig::serving(1);
     rig.log.clear();
-    rig.facts.semi_sync_primary_on = false;
-    rig.event(Event::Facts {
+    rig.observation.semi_sync_primary_on = false;
+    rig.event(Event::Observed {
         boot: 1,
-        facts: rig.facts.clone(),
+        observation: rig.observation.clone(),
     });
-    rig.facts.semi_sync_primary_on = true;
+    rig.observation.semi_sync_primary_on = true;
     rig.tick(2000);
     assert_eq!(rig.steps(), ["SetProtection"]);
 }
@@ -268,19 +268,19 @@ fn manually_disabled_semi_sync_is_enabled_again() {
 fn a_primary_manually_set_read_only_is_made_writable_again() {
     let mut rig = Rig::serving(1);
     rig.log.clear();
-    let facts = |read_only| Event::Facts {
+    let observation = |read_only| Event::Observed {
         boot: 1,
-        facts: ServerFacts {
+        observation: ServerFacts {
             read_only,
             semi_sync_primary_on: true,
-            ..rig.facts.clone()
+            ..rig.observation.clone()
         },
     };
-    let (locked, free) = (facts(true), facts(false));
+    let (locked, free) = (observation(true), observation(false));
     rig.event(locked.clone());
     rig.event(free);
     rig.event(locked.clone());
-    assert!(rig.steps().is_empty(), "one answer may be from before the unlocking");
+    assert!(rig.steps().is_empty(), "one observation may predate the unlocking");
     rig.event(locked);
     assert_eq!(rig.steps(), ["AllowWrites"]);
 }
@@ -288,10 +288,10 @@ fn a_primary_manually_set_read_only_is_made_writable_again() {
 #[test]
 fn only_a_dead_primary_reports_the_final_position_of_its_epoch() {
     let mut rig = Rig::serving(1);
-    rig.facts.binlog_pos = set("0-1-9");
+    rig.observation.binlog_pos = set("0-1-9");
     rig.died(1, "killed by signal 9");
     assert_eq!(rig.report.final_binlog, Some(set("0-1-9")));
-    rig.facts.binlog_pos = set("0-1-8");
+    rig.observation.binlog_pos = set("0-1-8");
     rig.tick(5000);
     rig.died(2, "killed by signal 9");
     assert_eq!(rig.report.final_binlog, Some(set("0-1-9")), "truncated since");
@@ -304,8 +304,8 @@ fn only_a_dead_primary_reports_the_final_position_of_its_epoch() {
 #[test]
 fn an_aborted_handover_needs_the_position_required_by_the_new_epoch() {
     let mut rig = Rig::serving(1);
-    rig.facts.binlog_pos = set("0-1-77");
-    rig.facts.applied = set("0-1-77");
+    rig.observation.binlog_pos = set("0-1-77");
+    rig.observation.applied = set("0-1-77");
     rig.order(2, freeze());
     rig.order(2, promote("0-1-78"));
     assert!(matches!(&rig.report.progress, Progress::Stuck { why, .. } if why.contains("0-1-78")));
@@ -314,7 +314,7 @@ fn an_aborted_handover_needs_the_position_required_by_the_new_epoch() {
 }
 
 #[test]
-fn a_server_that_does_not_come_up_is_started_again_ever_more_rarely() {
+fn failed_starts_are_retried_with_backoff() {
     let mut rig = Rig::booted();
     rig.died(1, "killed by signal 9");
     rig.log.clear();
@@ -333,12 +333,12 @@ fn a_server_that_does_not_come_up_is_started_again_ever_more_rarely() {
 fn a_member_that_leaves_is_reported_until_the_server_was_observed_after_the_cut() {
     let mut rig = Rig::serving(1);
     rig.serve(1, &["m2"]);
-    assert!(!rig.door.ack_set.contains(&"m3".into()));
+    assert!(!rig.proxy.ack_set.contains(&"m3".into()));
     assert!(rig.report.accepts_acks_from.contains(&"m3".into()));
     for still in [true, false] {
-        rig.event(Event::Facts {
+        rig.event(Event::Observed {
             boot: 1,
-            facts: rig.facts.clone(),
+            observation: rig.observation.clone(),
         });
         rig.tick(100);
         assert_eq!(rig.report.accepts_acks_from.contains(&"m3".into()), still);
@@ -367,23 +367,23 @@ fn a_commit_that_hangs_alone_is_followed_by_another_row() {
     rig.hold_steps.push("WriteEpoch");
     rig.promote(1);
     let boot = rig.machine.durable().boot;
-    rig.facts.binlog_pos = set("0-1-1");
-    rig.facts.waiting_commits = 1;
+    rig.observation.binlog_pos = set("0-1-1");
+    rig.observation.waiting_commits = 1;
     let mut nudges = Vec::new();
     for _ in 0..100 {
         rig.tick(100);
-        let facts = rig.facts.clone();
-        rig.event(Event::Facts { boot, facts });
-        let asked = rig.log.drain(..).filter_map(|effect| match effect {
+        let observation = rig.observation.clone();
+        rig.event(Event::Observed { boot, observation });
+        let requested = rig.log.drain(..).filter_map(|effect| match effect {
             Effect::Probe(Probe::Nudge { number, .. }) => Some(number),
             _ => None,
         });
-        nudges.extend(asked);
+        nudges.extend(requested);
     }
     assert_eq!(nudges, [2, 3, 4, 5, 6], "each on its own row, ever more rarely");
-    rig.facts.waiting_commits = 0;
-    let facts = rig.facts.clone();
-    rig.event(Event::Facts { boot, facts });
+    rig.observation.waiting_commits = 0;
+    let observation = rig.observation.clone();
+    rig.event(Event::Observed { boot, observation });
     rig.tick(10_000);
     assert!(
         !rig.log
@@ -392,36 +392,36 @@ fn a_commit_that_hangs_alone_is_followed_by_another_row() {
     );
 }
 
-/// Replicas acknowledge what they ignore: the write was confirmed and exists nowhere else.
+/// Replicas acknowledge the local domain and ignore it, so such a write succeeds and exists nowhere else.
 #[test]
 fn a_primary_that_logs_in_the_local_domain_is_killed_with_a_reason() {
     let mut rig = Rig::booted();
-    rig.facts.local_position = set("1000000000-1-3");
-    rig.event(Event::Facts {
+    rig.observation.local_position = set("1000000000-1-3");
+    rig.event(Event::Observed {
         boot: 1,
-        facts: rig.facts.clone(),
+        observation: rig.observation.clone(),
     });
     rig.promote(1);
     rig.serve(1, &["m2", "m3"]);
     rig.log.clear();
-    let mut look = |local: &str| {
-        rig.facts.local_position = set(local);
-        let facts = rig.facts.clone();
-        rig.event(Event::Facts { boot: 1, facts });
+    let mut observe_local = |local: &str| {
+        rig.observation.local_position = set(local);
+        let observation = rig.observation.clone();
+        rig.event(Event::Observed { boot: 1, observation });
         (rig.steps(), rig.report.findings.clone())
     };
-    // Logged before the promotion, and an answer from before that.
+    // Logged before the promotion, and an observation from before that.
     for old in ["1000000000-1-3", "1000000000-1-2"] {
-        assert_eq!(look(old), (vec![], vec![]));
+        assert_eq!(observe_local(old), (vec![], vec![]));
     }
-    let (steps, findings) = look("1000000000-1-4");
+    let (steps, findings) = observe_local("1000000000-1-4");
     assert_eq!(steps, ["KILL"]);
     assert_eq!(findings[0].code.as_str(), "primary.local_write");
 }
 
 /// An epoch row that is written without waiting for an acknowledgement proves nothing.
 #[test]
-fn a_primary_without_protection_that_leads_on_protects_commits_before_its_epoch_row() {
+fn an_unprotected_primary_that_is_reelected_protects_commits_before_its_epoch_row() {
     let mut rig = Rig::serving(1);
     rig.log.clear();
     let serve = Task::Serve {
@@ -446,7 +446,7 @@ fn a_primary_without_protection_that_leads_on_protects_commits_before_its_epoch_
 
 /// An epoch row that no replica can acknowledge would otherwise block every other step.
 #[test]
-fn a_primary_that_waits_for_its_epoch_row_opens_alone_once_that_is_agreed() {
+fn a_primary_that_waits_for_its_epoch_row_opens_unprotected_once_that_is_committed() {
     let mut rig = Rig::booted();
     rig.hold_steps.push("WriteEpoch");
     rig.promote(1);
@@ -474,10 +474,10 @@ fn a_primary_that_waits_for_its_epoch_row_opens_alone_once_that_is_agreed() {
 #[test]
 fn a_deposed_primary_that_still_runs_raises_no_false_alarm() {
     let mut rig = Rig::serving(1);
-    (rig.facts.semi_sync_primary_on, rig.facts.semi_sync_clients) = (true, 2);
-    rig.event(Event::Facts {
+    (rig.observation.semi_sync_primary_on, rig.observation.semi_sync_clients) = (true, 2);
+    rig.event(Event::Observed {
         boot: 1,
-        facts: rig.facts.clone(),
+        observation: rig.observation.clone(),
     });
     rig.event(Event::Findings(vec![quorate_model::Finding {
         code: "variable.read_only".to_owned().into(),

@@ -32,12 +32,12 @@ fn placed(operation: &str) -> Event {
     }
 }
 
-fn asked(rig: &Rig) -> Vec<Option<RebuildJob>> {
-    let asked = rig.log.iter().filter_map(|effect| match effect {
+fn requested(rig: &Rig) -> Vec<Option<RebuildJob>> {
+    let requested = rig.log.iter().filter_map(|effect| match effect {
         Effect::Rebuild(job) => Some(job.clone()),
         _ => None,
     });
-    asked.collect()
+    requested.collect()
 }
 
 #[test]
@@ -71,7 +71,11 @@ fn a_new_directory_is_reported_and_its_server_started_behind_the_gate() {
     // The supervisors have not seen the report yet.
     rig.order(3, task("op", "m2"));
     rig.order(4, task("op", "m3"));
-    assert!(asked(&rig).iter().all(Option::is_none), "done is done: {:?}", rig.log);
+    assert!(
+        requested(&rig).iter().all(Option::is_none),
+        "a finished rebuild is not repeated: {:?}",
+        rig.log
+    );
     assert!(matches!(rig.report.server, ServerState::Running { .. }));
 }
 
@@ -82,7 +86,7 @@ fn another_order_cancels_a_rebuild_and_waits_until_the_directory_is_unused() {
     rig.log.clear();
     rig.order(4, Task::Revoke);
     rig.tick(10_000);
-    assert_eq!(asked(&rig), [None]);
+    assert_eq!(requested(&rig), [None]);
     assert!(rig.steps().is_empty(), "a rename may be under way: {:?}", rig.steps());
     rig.event(Event::RebuildEnded { installed: None });
     rig.tick(1);
@@ -95,7 +99,7 @@ fn another_order_cancels_a_rebuild_and_waits_until_the_directory_is_unused() {
 }
 
 #[test]
-fn a_directory_that_was_in_place_before_the_rebuild_was_called_off_is_the_one_that_holds() {
+fn a_directory_installed_before_the_rebuild_was_cancelled_is_used() {
     let mut rig = Rig::booted();
     rig.order(3, task("op", "m2"));
     rig.order(4, Task::Revoke);
@@ -110,13 +114,13 @@ fn a_directory_that_was_in_place_before_the_rebuild_was_called_off_is_the_one_th
 }
 
 #[test]
-fn another_source_and_a_later_epoch_go_on_with_the_same_rebuild() {
+fn another_source_and_a_later_epoch_continue_the_same_rebuild() {
     let mut rig = Rig::booted();
     rig.order(3, task("op", "m2"));
     rig.order(4, task("op", "m2"));
-    assert_eq!(asked(&rig), [Some(job("op", "m2"))], "a new epoch changes nothing");
+    assert_eq!(requested(&rig), [Some(job("op", "m2"))], "a new epoch changes nothing");
     rig.order(4, task("op", "m3"));
-    assert_eq!(asked(&rig).last(), Some(&Some(job("op", "m3"))));
+    assert_eq!(requested(&rig).last(), Some(&Some(job("op", "m3"))));
     // The end of the work for m2 is not the end of the rebuild.
     rig.event(Event::RebuildEnded { installed: None });
     rig.tick(10_000);
@@ -142,10 +146,10 @@ fn a_waiting_rebuild_reports_the_reason() {
 }
 
 #[test]
-fn a_server_that_cannot_start_is_rebuilt_all_the_same() {
+fn a_server_that_cannot_start_is_still_rebuilt() {
     let mut rig = Rig::with(DurableState::default());
     rig.hold_start = true;
     rig.tick(1);
     rig.order(3, task("op", "m2"));
-    assert_eq!(asked(&rig), [Some(job("op", "m2"))]);
+    assert_eq!(requested(&rig), [Some(job("op", "m2"))]);
 }

@@ -10,16 +10,16 @@ use crate::mariadb::machine::{Effect, Event, StepResult};
 #[test]
 fn a_replica_applies_what_it_received_before_it_attaches() {
     let mut rig = Rig::booted();
-    rig.facts.received = set("0-2-9");
-    rig.facts.applied = set("0-2-5");
-    rig.event(Event::Facts {
+    rig.observation.received = set("0-2-9");
+    rig.observation.applied = set("0-2-5");
+    rig.event(Event::Observed {
         boot: 1,
-        facts: rig.facts.clone(),
+        observation: rig.observation.clone(),
     });
     rig.log.clear();
     rig.follow(3, "m2");
     assert_eq!(rig.steps(), ["Salvage", "Attach"]);
-    assert_eq!(rig.door.state, ProxyState::ReadOnly { epoch: Epoch(3) });
+    assert_eq!(rig.proxy.state, ProxyState::ReadOnly { epoch: Epoch(3) });
     assert_eq!(rig.relay.as_ref().unwrap().address, "m2:1");
 }
 
@@ -42,24 +42,24 @@ fn revoke_cuts_the_relay_then_stops_then_reports() {
     assert!(cut < stop);
     assert_eq!(rig.report.progress, Progress::Revoked { epoch: Epoch(2) });
     assert_eq!(rig.report.fenced, Epoch(2));
-    assert_eq!(rig.door.state, ProxyState::Closed);
+    assert_eq!(rig.proxy.state, ProxyState::Closed);
 }
 
 #[test]
-fn a_receiving_thread_that_only_retries_is_not_stopped() {
+fn an_io_thread_that_is_reconnecting_does_not_count_as_stopped() {
     let mut rig = Rig::booted();
     rig.follow(1, "m2");
     rig.hold_steps.push("StopReceiving");
     rig.order(2, Task::Revoke);
-    let mut facts = rig.facts.clone();
-    facts.io_thread = IoThread::Connecting;
+    let mut observation = rig.observation.clone();
+    observation.io_thread = IoThread::Connecting;
     let id = rig.log.iter().rev().find_map(|effect| match effect {
         Effect::Step { id, .. } => Some(*id),
         _ => None,
     });
     rig.event(Event::StepDone {
         id: id.unwrap(),
-        result: StepResult::Done(facts),
+        result: StepResult::Done(observation),
     });
     assert!(matches!(rig.report.progress, Progress::Stuck { .. }));
     rig.hold_steps.clear();
@@ -71,14 +71,17 @@ fn a_receiving_thread_that_only_retries_is_not_stopped() {
 fn a_position_read_before_the_cut_does_not_lower_the_one_read_after() {
     let mut rig = Rig::booted();
     rig.follow(1, "m2");
-    rig.facts.received = set("0-2-50");
+    rig.observation.received = set("0-2-50");
     let early = {
-        let mut facts = rig.facts.clone();
-        facts.received = set("0-2-40");
-        facts
+        let mut observation = rig.observation.clone();
+        observation.received = set("0-2-40");
+        observation
     };
     rig.order(2, Task::Revoke);
-    rig.event(Event::Facts { boot: 1, facts: early });
+    rig.event(Event::Observed {
+        boot: 1,
+        observation: early,
+    });
     rig.tick(100);
     let ServerState::Running { facts, .. } = &rig.report.server else {
         panic!("not running")
@@ -123,31 +126,32 @@ fn a_new_epoch_of_the_same_primary_attaches_again() {
 }
 
 #[test]
-fn stopped_replication_is_taken_up_again_but_never_over_a_backlog() {
+fn stopped_replication_is_restarted_but_never_over_a_backlog() {
     let mut rig = Rig::booted();
     rig.follow(1, "m2");
     rig.log.clear();
     rig.tick(1000);
-    rig.facts.io_thread = IoThread::No;
-    rig.facts.replication_error = Some(replication_error("lost"));
-    rig.facts.received = set("0-2-9");
-    rig.event(Event::Facts {
+    rig.observation.io_thread = IoThread::No;
+    rig.observation.replication_error = Some(replication_error("lost"));
+    rig.observation.received = set("0-2-9");
+    rig.event(Event::Observed {
         boot: 1,
-        facts: rig.facts.clone(),
+        observation: rig.observation.clone(),
     });
     assert!(matches!(&rig.report.progress, Progress::Stuck { why, .. } if why.contains("lost")));
     rig.tick(5000);
     assert!(rig.steps().is_empty(), "{:?}", rig.steps());
-    rig.facts.applied = set("0-2-9");
-    rig.event(Event::Facts {
+    rig.observation.applied = set("0-2-9");
+    rig.event(Event::Observed {
         boot: 1,
-        facts: rig.facts.clone(),
+        observation: rig.observation.clone(),
     });
     rig.tick(2500);
     assert_eq!(rig.steps(), ["StopReceiving", "Attach"]);
 }
 
-/// A replica that was killed amid a definition was stuck for good: the definition was in its binlog and not in its position.
+/// A replica that is killed during a DDL statement can have it in its binlog but not in its position, which stops the
+/// applier.
 #[test]
 fn a_replica_that_gets_a_transaction_twice_is_salvaged_once() {
     let mut rig = Rig::booted();
@@ -155,11 +159,12 @@ fn a_replica_that_gets_a_transaction_twice_is_salvaged_once() {
     rig.log.clear();
     for (boot, restarts) in [(1, true), (2, false)] {
         rig.tick(1000);
-        rig.facts.applier_running = false;
-        rig.facts.replication_error = Some(ReplicationError::new(1950, "An attempt was made to binlog GTID 0-2-4"));
-        (rig.facts.applied, rig.facts.received) = (set("0-2-4"), set("0-2-9"));
-        let facts = rig.facts.clone();
-        rig.event(Event::Facts { boot, facts });
+        rig.observation.applier_running = false;
+        rig.observation.replication_error =
+            Some(ReplicationError::new(1950, "An attempt was made to binlog GTID 0-2-4"));
+        (rig.observation.applied, rig.observation.received) = (set("0-2-4"), set("0-2-9"));
+        let observation = rig.observation.clone();
+        rig.event(Event::Observed { boot, observation });
         assert_eq!(rig.steps().contains(&"KILL".to_owned()), restarts, "{:?}", rig.steps());
         rig.log.clear();
     }
@@ -171,14 +176,14 @@ fn a_replica_that_gets_a_transaction_twice_is_salvaged_once() {
 fn a_replica_that_cannot_apply_its_relay_log_fetches_it_again() {
     let attached = |received: &str| {
         let mut rig = Rig::booted();
-        rig.facts.received = set(received);
-        rig.facts.applied = set("0-1-40");
-        rig.facts.applier_running = false;
-        rig.facts.apply_failure = Some(ReplicationError::new(1146, "Table 'a.b' doesn't exist"));
+        rig.observation.received = set(received);
+        rig.observation.applied = set("0-1-40");
+        rig.observation.applier_running = false;
+        rig.observation.apply_failure = Some(ReplicationError::new(1146, "Table 'a.b' doesn't exist"));
         rig.hold_steps = vec!["Salvage", "DrainRelayLog"];
-        rig.event(Event::Facts {
+        rig.event(Event::Observed {
             boot: 1,
-            facts: rig.facts.clone(),
+            observation: rig.observation.clone(),
         });
         rig.log.clear();
         rig.follow(2, "m2");
@@ -187,11 +192,11 @@ fn a_replica_that_cannot_apply_its_relay_log_fetches_it_again() {
     assert_eq!(attached("0-1-50"), ["Attach"]);
     assert!(
         !attached("0-1-51").contains(&"Attach".to_owned()),
-        "nobody else may have it"
+        "no other node may have it"
     );
 }
 
-/// The supervisors announced to rebuild a node with which nothing was wrong.
+/// Otherwise the supervisors would rebuild a healthy node.
 #[test]
 fn an_applier_left_stopped_resumes_automatically() {
     let mut rig = Rig::booted();
@@ -199,10 +204,10 @@ fn an_applier_left_stopped_resumes_automatically() {
     rig.log.clear();
     let stopped = |rig: &mut Rig| {
         rig.tick(1000);
-        rig.facts.applier_running = false;
-        (rig.facts.applied, rig.facts.received) = (set("0-2-4"), set("0-2-9"));
-        let facts = rig.facts.clone();
-        rig.event(Event::Facts { boot: 1, facts });
+        rig.observation.applier_running = false;
+        (rig.observation.applied, rig.observation.received) = (set("0-2-4"), set("0-2-9"));
+        let observation = rig.observation.clone();
+        rig.event(Event::Observed { boot: 1, observation });
     };
     stopped(&mut rig);
     assert!(matches!(&rig.report.progress, Progress::Stuck { why, .. } if why.contains("START SLAVE there")));
@@ -219,17 +224,17 @@ fn an_applier_left_stopped_resumes_automatically() {
 #[test]
 fn a_manually_stopped_applier_resumes_when_the_primary_is_gone() {
     let stopped_at = |rig: &mut Rig, received: &str| {
-        rig.facts.applier_running = false;
-        (rig.facts.applied, rig.facts.received) = (set("0-2-4"), set(received));
-        let facts = rig.facts.clone();
-        rig.event(Event::Facts { boot: 1, facts });
+        rig.observation.applier_running = false;
+        (rig.observation.applied, rig.observation.received) = (set("0-2-4"), set(received));
+        let observation = rig.observation.clone();
+        rig.event(Event::Observed { boot: 1, observation });
     };
     for promoted in [false, true] {
         let mut rig = Rig::booted();
         rig.follow(1, "m2");
         rig.log.clear();
         stopped_at(&mut rig, "0-2-9");
-        assert!(rig.steps().is_empty(), "a person's stop holds while there is a primary");
+        assert!(rig.steps().is_empty(), "a manual stop holds while there is a primary");
         if promoted {
             rig.promote(2);
         } else {
@@ -248,8 +253,8 @@ fn a_manually_stopped_applier_resumes_when_the_primary_is_gone() {
     }
 }
 
-/// A busy replica left the ack set and joined it again twenty times a second: its positions moved, and so reports went out
-/// before anything had looked at the stream.
+/// A busy replica's positions trigger reports before the stream is polled. If those showed a silent stream, it would
+/// leave and rejoin the ack set many times a second.
 #[test]
 fn a_stream_is_not_silent_while_the_received_position_moves() {
     let mut rig = Rig::booted();
@@ -257,34 +262,34 @@ fn a_stream_is_not_silent_while_the_received_position_moves() {
     rig.event(Event::Stream(Some(rig.now)));
     for seq in 1..100 {
         rig.now = rig.now.after(Duration::from_millis(25));
-        rig.facts.received = set(&format!("0-2-{seq}"));
-        rig.facts.applied = rig.facts.received.clone();
-        let facts = rig.facts.clone();
-        rig.event(Event::Facts { boot: 1, facts });
+        rig.observation.received = set(&format!("0-2-{seq}"));
+        rig.observation.applied = rig.observation.received.clone();
+        let observation = rig.observation.clone();
+        rig.event(Event::Observed { boot: 1, observation });
         let silence = rig.report.source_silence.unwrap();
         assert!(silence <= Duration::from_millis(100), "{silence:?}");
     }
-    let still = rig.facts.clone();
+    let still = rig.observation.clone();
     for _ in 0..10 {
         rig.now = rig.now.after(Duration::from_millis(100));
-        let facts = still.clone();
-        rig.event(Event::Facts { boot: 1, facts });
+        let observation = still.clone();
+        rig.event(Event::Observed { boot: 1, observation });
     }
     let silence = rig.report.source_silence.unwrap();
     assert!(silence >= Duration::from_secs(1), "{silence:?}");
 }
 
 #[test]
-fn a_revoked_replica_serves_routers_until_the_failover_goes_on() {
+fn a_revoked_replica_serves_routers_until_the_failover_proceeds() {
     let mut rig = Rig::booted();
     rig.order(1, Task::Revoke);
     rig.tick(1000);
-    assert_eq!(rig.door.state, ProxyState::Closed, "it never replicated");
+    assert_eq!(rig.proxy.state, ProxyState::Closed, "it never replicated");
     rig.follow(1, "m2");
     rig.order(2, Task::Revoke);
     rig.tick(1000);
-    assert_eq!(rig.door.state, ProxyState::ReadOnly { epoch: Epoch(2) });
-    assert!(rig.door.routers_only && rig.relay.is_none());
+    assert_eq!(rig.proxy.state, ProxyState::ReadOnly { epoch: Epoch(2) });
+    assert!(rig.proxy.routers_only && rig.relay.is_none());
     assert_eq!(rig.report.progress, Progress::Revoked { epoch: Epoch(2) });
     rig.log.clear();
     rig.follow(2, "m3");
@@ -292,5 +297,5 @@ fn a_revoked_replica_serves_routers_until_the_failover_goes_on() {
         .log
         .iter()
         .find(|effect| matches!(effect, Effect::ProxyPolicy(_) | Effect::Step { .. }));
-    assert!(matches!(first, Some(Effect::ProxyPolicy(door)) if door.state == ProxyState::Closed));
+    assert!(matches!(first, Some(Effect::ProxyPolicy(proxy)) if proxy.state == ProxyState::Closed));
 }

@@ -14,9 +14,9 @@ use crate::mariadb::machine::{
 pub(super) struct Rig {
     pub(super) machine: Machine,
     pub(super) now: Moment,
-    pub(super) facts: ServerFacts,
+    pub(super) observation: ServerFacts,
     pub(super) report: AgentReport,
-    pub(super) door: ProxyPolicy,
+    pub(super) proxy: ProxyPolicy,
     pub(super) relay: Option<SourceEndpoint>,
     /// Everything emitted, in order.
     pub(super) log: Vec<Effect>,
@@ -51,12 +51,12 @@ impl Rig {
         let mut rig = Self {
             machine,
             now,
-            facts: ServerFacts {
+            observation: ServerFacts {
                 read_only: true,
                 ..ServerFacts::default()
             },
             report,
-            door: ProxyPolicy::closed(),
+            proxy: ProxyPolicy::closed(),
             relay: None,
             log: Vec::new(),
             hold_persist: false,
@@ -91,7 +91,7 @@ impl Rig {
         rig
     }
 
-    /// Gives an event, then everything that comes of it, in order.
+    /// Handles an event, and then the events that its effects cause, in order.
     pub(super) fn event(&mut self, event: Event) {
         self.pending.push_back(event);
         self.run();
@@ -115,16 +115,16 @@ impl Rig {
             match effect {
                 Effect::Persist(durable) if !self.hold_persist => self.pending.push_back(Event::Persisted(durable)),
                 Effect::Start { boot, .. } if !self.hold_start => {
-                    self.facts.io_thread = IoThread::No;
-                    self.facts.applier_running = false;
+                    self.observation.io_thread = IoThread::No;
+                    self.observation.applier_running = false;
                     self.pending.push_back(Event::ServerUp {
                         boot,
-                        facts: self.facts.clone(),
+                        observation: self.observation.clone(),
                     });
                 }
                 Effect::Kill { boot, .. } => self.end(boot, "killed by signal 9"),
                 Effect::Step { id, step } => self.step(id, &step),
-                Effect::ProxyPolicy(door) => self.door = door,
+                Effect::ProxyPolicy(proxy) => self.proxy = proxy,
                 Effect::Relay(relay) => self.relay = relay,
                 Effect::Report(report) => self.report = *report,
                 _ => {}
@@ -142,7 +142,7 @@ impl Rig {
             boot,
             exit: exit.into(),
         });
-        let position = Some(self.facts.binlog_pos.clone());
+        let position = Some(self.observation.binlog_pos.clone());
         self.pending.push_back(Event::FinalBinlog { boot, position });
     }
 
@@ -153,21 +153,21 @@ impl Rig {
         }
         let result = match step {
             Step::StopReceiving => {
-                self.facts.io_thread = IoThread::No;
-                StepResult::Done(self.facts.clone())
+                self.observation.io_thread = IoThread::No;
+                StepResult::Done(self.observation.clone())
             }
             Step::Attach { .. } => {
-                self.facts.io_thread = IoThread::Yes;
-                self.facts.applier_running = true;
-                StepResult::Done(self.facts.clone())
+                self.observation.io_thread = IoThread::Yes;
+                self.observation.applier_running = true;
+                StepResult::Done(self.observation.clone())
             }
             Step::Salvage => {
-                self.facts.applied = self.facts.received.clone();
-                StepResult::Done(self.facts.clone())
+                self.observation.applied = self.observation.received.clone();
+                StepResult::Done(self.observation.clone())
             }
             Step::DrainRelayLog { received } => {
-                self.facts.applied = received.clone();
-                StepResult::Done(self.facts.clone())
+                self.observation.applied = received.clone();
+                StepResult::Done(self.observation.clone())
             }
             Step::WriteEpoch { epoch, .. } => StepResult::Written(Gtid {
                 domain: 0,
@@ -175,11 +175,11 @@ impl Rig {
                 seq: 100 + epoch.0,
             }),
             Step::AllowWrites => {
-                self.facts.read_only = false;
-                StepResult::Done(self.facts.clone())
+                self.observation.read_only = false;
+                StepResult::Done(self.observation.clone())
             }
-            Step::Freeze { .. } => StepResult::Frozen(self.facts.binlog_pos.clone()),
-            _ => StepResult::Done(self.facts.clone()),
+            Step::Freeze { .. } => StepResult::Frozen(self.observation.binlog_pos.clone()),
+            _ => StepResult::Done(self.observation.clone()),
         };
         self.pending.push_back(Event::StepDone { id, result });
     }

@@ -10,7 +10,7 @@ fn exits(rig: &Rig) -> usize {
 }
 
 #[test]
-fn a_primary_asks_for_a_handover_and_leaves_when_it_is_fenced() {
+fn a_primary_requests_a_handover_and_exits_when_it_is_fenced() {
     let mut rig = Rig::serving(1);
     rig.log.clear();
     rig.event(Event::Terminate);
@@ -30,7 +30,7 @@ fn a_primary_asks_for_a_handover_and_leaves_when_it_is_fenced() {
         .iter()
         .position(|effect| matches!(effect, Effect::Report(report) if report.fenced.0 == 2));
     let exit = rig.log.iter().position(|effect| *effect == Effect::Exit);
-    assert!(report.unwrap() < exit.unwrap(), "the fence is told first");
+    assert!(report.unwrap() < exit.unwrap(), "the fence is reported first");
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn a_second_request_is_not_waited_for() {
 }
 
 #[test]
-fn a_replica_leaves_at_once() {
+fn a_replica_exits_at_once() {
     let mut rig = Rig::booted();
     rig.follow(1, "m2");
     rig.event(Event::Terminate);
