@@ -101,7 +101,7 @@ fn main() {
     }
 }
 
-/// Hands the leadership around.
+/// Transfers the leadership repeatedly.
 fn transfers(lab: &Lab, count: u64, deadline: Instant) -> [Row; 2] {
     let mut handed = Row::new("planned transfer", "max < 50");
     let mut written = Row::new("planned transfer, then a write", "");

@@ -191,9 +191,9 @@ mod tests {
         Compatibility::default().command(&proposal).unwrap_err()
     }
 
-    /// It was dropped in silence, and the supervisors' states parted.
+    /// Dropping the field would make the supervisors' states diverge.
     #[test]
-    fn a_field_of_a_newer_build_is_not_passed_over() {
+    fn a_field_of_a_newer_build_is_not_ignored() {
         Compatibility::default().command(&begin()).unwrap();
         let why = refused(|it| it["urgency"] = json!(3));
         assert!(why.contains("`urgency`"), "{why}");

@@ -43,10 +43,10 @@ fn writes_survive_the_leader_and_a_restart_of_all() {
 }
 
 #[test]
-fn the_leader_proves_itself_and_hands_over() {
+fn the_leader_confirms_and_transfers_its_leadership() {
     let lab = Lab::formed();
     let index = lab.write("one");
-    lab.until("only the leader proves itself", |lab| {
+    lab.until("only the leader confirms its leadership", |lab| {
         let leader = lab.leader();
         let follower = (leader + 1) % 3;
         let read = lab.on(leader, lab.node(leader).read_index());
@@ -54,25 +54,25 @@ fn the_leader_proves_itself_and_hands_over() {
         let age = lab.node(follower).quorum_acked_age();
         read.is_ok_and(|read| read >= Some(index)) && refused.is_err() && age.is_none()
     });
-    lab.until("leadership is handed to a named voter", |lab| {
+    lab.until("leadership is transferred to a named voter", |lab| {
         let leader = lab.leader();
         let follower = (leader + 1) % 3;
         let target = lab.node(follower).identity().unwrap().node_id;
         let handed = lab.on(leader, lab.node(leader).transfer_leadership(target));
         handed.is_ok() && lab.leader() == follower
     });
-    lab.until("leadership is handed to whoever is best", |lab| {
+    lab.until("leadership is transferred to the best voter", |lab| {
         let leader = lab.leader();
         lab.on(leader, lab.node(leader).step_down()).is_ok() && lab.leader() != leader
     });
     lab.write("two");
 }
 
-/// It used to pass over what it did not understand, led all the same, and its snapshots had the hole in them.
+/// If it skipped unsupported entries, it could lead with an incomplete state and write that to its snapshots.
 ///
 /// Scenario: A supervisor of an older version runs beside newer ones.
 #[test]
-fn an_older_supervisor_votes_and_copies_and_neither_applies_nor_leads() {
+fn an_older_supervisor_votes_and_replicates_but_neither_applies_nor_leads() {
     let mut lab = Lab::formed();
     lab.snapshot_every = 16;
     let first = lab.write("one");
@@ -83,7 +83,7 @@ fn an_older_supervisor_votes_and_copies_and_neither_applies_nor_leads() {
     config.max_command_version = 0;
     let tls = lab.authority.tls(SUPERVISOR);
     lab.start_with(old, &config, &tls).unwrap();
-    lab.until("it says where it stopped", |lab| {
+    lab.until("it reports the unsupported entry", |lab| {
         let found = lab.node(old).unsupported_entry().borrow().clone();
         found.is_some_and(|found| found.index <= first && found.why.contains("newer"))
     });
@@ -97,7 +97,7 @@ fn an_older_supervisor_votes_and_copies_and_neither_applies_nor_leads() {
     for at in 0..20 {
         lab.write(&format!("more {at}"));
     }
-    assert_ne!(lab.leader(), old, "it gives its vote, or nobody would lead");
+    assert_ne!(lab.leader(), old, "it votes, or there would be no leader");
     assert_eq!(lab.keys(old), Vec::<String>::new());
     assert_eq!(lab.node(old).metrics().unwrap().snapshot, None);
 
@@ -110,7 +110,7 @@ fn an_older_supervisor_votes_and_copies_and_neither_applies_nor_leads() {
 
 /// Scenario: Two of three supervisors are gone.
 #[test]
-fn a_minority_commits_nothing_and_says_so() {
+fn a_minority_commits_nothing_and_reports_it() {
     let mut lab = Lab::formed();
     let leader = lab.leader();
     lab.crash((leader + 1) % 3);
@@ -145,7 +145,7 @@ fn no_group_is_formed_until_all_peers_agree() {
     let mut lab = Lab::new();
     lab.start(0);
     lab.start(1);
-    lab.until("s1 says for whom it waits", |lab| {
+    lab.until("s1 reports the missing peers", |lab| {
         match &*lab.node(0).formation().borrow() {
             Formation::Waiting { waiting_for } => waiting_for.keys().eq(["s3"]),
             _ => false,
@@ -157,7 +157,7 @@ fn no_group_is_formed_until_all_peers_agree() {
     other.peers[1].name = "other".to_owned();
     let tls = lab.authority.tls(SUPERVISOR);
     lab.start_with(2, &other, &tls).unwrap();
-    lab.until("s1 says that the lists differ", |lab| {
+    lab.until("s1 reports that the lists differ", |lab| {
         match &*lab.node(0).formation().borrow() {
             Formation::Waiting { waiting_for } => waiting_for.values().any(|why| why.contains("differs")),
             _ => false,
@@ -189,7 +189,7 @@ fn a_lost_disk_rejoins_under_a_new_id_and_replaces_the_old_voter() {
         assert_eq!(members.len(), 3, "{members:?}");
         assert!(members.iter().all(|(id, _, votes)| *id != old_id && *votes));
     }
-    // The new voters carry the group: it survives the loss of another one.
+    // The new voter counts towards the quorum: the group survives the loss of another one.
     lab.crash(lab.leader());
     lab.write("two");
 }
@@ -201,7 +201,7 @@ fn a_removed_disk_that_returns_learns_of_its_removal() {
     let host = (lab.leader() + 1) % 3;
     let old_id = lab.node(host).identity().unwrap().node_id;
     lab.crash(host);
-    let kept = lab.spare_folder("kept");
+    let kept = lab.spare_dir("kept");
     std::fs::rename(&lab.hosts[host].data_dir, &kept).unwrap();
     lab.start(host);
     lab.until("it is a member again", |lab| {
@@ -211,7 +211,7 @@ fn a_removed_disk_that_returns_learns_of_its_removal() {
     lab.wipe(host);
     std::fs::rename(&kept, &lab.hosts[host].data_dir).unwrap();
     lab.start(host);
-    lab.until("the old disk is told that it was removed", |lab| {
+    lab.until("the node with the old disk detects its removal", |lab| {
         *lab.node(host).formation().borrow() == Formation::Removed { id: old_id }
     });
     lab.write("two");
@@ -233,7 +233,7 @@ fn an_operator_removes_a_voter_and_adds_it_under_another_id() {
     lab.until("it is removed", |lab| {
         matches!(remove(lab, old_id), Ok(()) | Err(MemberError::UnknownId(_)))
     });
-    lab.until("it is told so", |lab| {
+    lab.until("it detects its removal", |lab| {
         *lab.node(host).formation().borrow() == Formation::Removed { id: old_id }
     });
     lab.until("two are left", |lab| lab.node(lab.leader()).members().len() == 2);

@@ -13,14 +13,14 @@ pub(crate) struct Disk(Arc<Mutex<Inner>>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// What a crash leaves for sure.
+    /// The data that survives any crash.
     durable: Vec<u8>,
     /// What the running process sees.
     current: Vec<u8>,
     /// Writes since the last sync.
     pending: Vec<(u64, Vec<u8>)>,
     /// Calls until the disk dies.
-    fuse: Option<u64>,
+    calls_until_failure: Option<u64>,
     /// A sync that does nothing.
     lies: bool,
 }
@@ -36,13 +36,13 @@ impl Disk {
     }
 
     /// From now on, a sync returns at once and does nothing.
-    pub(crate) fn lie(&self) {
+    pub(crate) fn ignore_syncs(&self) {
         self.0.lock().unwrap().lies = true;
     }
 
     /// The disk dies at the `calls`-th write or sync from now.
-    pub(crate) fn burn_after(&self, calls: u64) {
-        self.0.lock().unwrap().fuse = Some(calls);
+    pub(crate) fn fail_after(&self, calls: u64) {
+        self.0.lock().unwrap().calls_until_failure = Some(calls);
     }
 
     /// The contents after a crash that loses every unsynced write.
@@ -79,8 +79,8 @@ fn put(image: &mut Vec<u8>, offset: u64, data: &[u8]) {
 }
 
 impl Inner {
-    fn spark(&mut self) -> io::Result<()> {
-        match &mut self.fuse {
+    fn count_call(&mut self) -> io::Result<()> {
+        match &mut self.calls_until_failure {
             Some(0) => Err(io::Error::other("the disk is dead")),
             Some(left) => {
                 *left -= 1;
@@ -110,7 +110,7 @@ impl StorageBackend for Disk {
 
     fn set_len(&self, len: u64) -> Result<(), io::Error> {
         let mut inner = self.0.lock().unwrap();
-        inner.spark()?;
+        inner.count_call()?;
         // A file system journals its sizes: a new length survives on its own, its new bytes are zero.
         let len = usize::try_from(len).unwrap();
         inner.current.resize(len, 0);
@@ -120,7 +120,7 @@ impl StorageBackend for Disk {
 
     fn sync_data(&self) -> Result<(), io::Error> {
         let mut inner = self.0.lock().unwrap();
-        inner.spark()?;
+        inner.count_call()?;
         if inner.lies {
             return Ok(());
         }
@@ -133,7 +133,7 @@ impl StorageBackend for Disk {
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), io::Error> {
         let mut inner = self.0.lock().unwrap();
-        inner.spark()?;
+        inner.count_call()?;
         put(&mut inner.current, offset, data);
         inner.pending.push((offset, data.to_vec()));
         Ok(())

@@ -1,4 +1,4 @@
-//! What was acknowledged survives every crash; what was damaged is refused.
+//! Acknowledged data survives every crash, and a damaged log is refused.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -122,7 +122,7 @@ async fn run_until_death(disk: &Disk, rng: &mut StdRng) -> (Content, Content) {
     let mut log = open(disk.clone());
     let mut acked = content(&mut log).await;
     let mut term = acked.vote.map_or(0, |vote| vote.leader_id.term);
-    disk.burn_after(rng.random_range(1..120));
+    disk.fail_after(rng.random_range(1..120));
     loop {
         let step = acked.step(rng, &mut term);
         let mut attempted = acked.clone();
@@ -162,13 +162,13 @@ async fn acknowledged_votes_and_entries_survive_crashes() {
     }
 }
 
-/// The test above can fail: over a disk that lies about syncs, acknowledged data is lost and found missing.
+/// The test above can fail: on a disk that ignores syncs, it detects the loss of acknowledged data.
 #[tokio::test]
 async fn a_missing_sync_would_be_noticed() {
     let mut rng = StdRng::seed_from_u64(3);
     let disk = Disk::default();
     close(open(disk.clone())).await;
-    disk.lie();
+    disk.ignore_syncs();
     let (acked, attempted) = run_until_death(&disk, &mut rng).await;
     let mut log = open(Disk::of(disk.dropped()));
     let found = content(&mut log).await;
@@ -204,7 +204,7 @@ async fn a_flipped_bit_is_refused_or_harmless() {
         let mut rng = StdRng::seed_from_u64(1);
         let (mut refused, mut harmless) = (0, 0);
         for _ in 0..100 {
-            // Half of the flips go where data is for certain.
+            // Half of the flips hit bytes that certainly hold data.
             let at = if rng.random_bool(0.5) {
                 let used: Vec<usize> = (0..image.len()).filter(|&at| image[at] != 0).collect();
                 used[rng.random_range(0..used.len())]
@@ -240,14 +240,14 @@ async fn a_damaged_record_is_refused_with_its_position() {
         let (mut image, held) = sample(clean).await;
         let index = *held.entries.keys().nth(2).unwrap();
         let needle = format!(r#""at":"entry {index}""#);
-        let mut places = 0;
+        let mut occurrences = 0;
         for at in 0..image.len() - needle.len() {
             if image[at..].starts_with(needle.as_bytes()) {
                 image[at + 200] ^= 1;
-                places += 1;
+                occurrences += 1;
             }
         }
-        assert!(places > 0);
+        assert!(occurrences > 0);
         std::fs::write(&path, &image).unwrap();
         let error = LogStore::open(&path, 1).unwrap_err().to_string();
         assert!(error.contains("damaged at"), "{error}");

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::pki::{Authority, SUPERVISOR};
 
 /// Longest wait for anything in a test; reached only by a failure.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A group.
 pub(crate) struct Lab {
@@ -26,7 +26,7 @@ pub(crate) struct Lab {
     folder: TempDir,
 }
 
-/// One supervisor's place: its disk, and the process if it runs.
+/// One supervisor's host: its disk, and the process if it runs.
 pub(crate) struct Host {
     pub(crate) name: String,
     pub(crate) data_dir: PathBuf,
@@ -99,10 +99,10 @@ impl Lab {
             .enable_all()
             .build()
             .unwrap();
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let node = loop {
             match runtime.block_on(Node::start(config.clone(), tls.clone())) {
-                // A crashed process's threads let go of file and port a moment later.
+                // A crashed process's threads release its file and port a moment later.
                 Err(StartError::Log(LogError::Open { .. }) | StartError::Listen { .. })
                     if Instant::now() < deadline =>
                 {
@@ -115,7 +115,7 @@ impl Lab {
         Ok(())
     }
 
-    /// Ends the process in the middle of whatever it does.
+    /// Kills the process.
     pub(crate) fn crash(&mut self, host: usize) {
         if let Some((runtime, node)) = self.hosts[host].running.take() {
             drop(node);
@@ -123,7 +123,7 @@ impl Lab {
         }
     }
 
-    /// Ends the process in order.
+    /// Stops the process gracefully.
     pub(crate) fn stop(&mut self, host: usize) {
         if let Some((runtime, node)) = self.hosts[host].running.take() {
             runtime.block_on(node.shutdown());
@@ -163,11 +163,15 @@ impl Lab {
         found
     }
 
-    /// Waits for a level, by polling.
+    /// Polls until the condition holds.
     pub(crate) fn until(&self, what: &str, mut holds: impl FnMut(&Self) -> bool) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while !holds(self) {
-            assert!(Instant::now() < deadline, "not in time: {what}\n{}", self.describe());
+            assert!(
+                Instant::now() < deadline,
+                "timed out waiting for: {what}\n{}",
+                self.describe()
+            );
             std::thread::sleep(Duration::from_millis(2));
         }
     }
@@ -192,13 +196,13 @@ impl Lab {
         index
     }
 
-    /// Whether there is a cluster that the notes can be about; begins it if there is none.
+    /// Whether the cluster that the notes refer to is declared; proposes its declaration if not.
     fn declares(&self, host: usize) -> bool {
         let node = self.node(host);
         !node.state().clusters.is_empty() || self.on(host, node.propose(&declaration())).is_ok()
     }
 
-    /// Begins the cluster that the notes are about.
+    /// Declares the cluster that the notes refer to.
     pub(crate) fn declare(&self) {
         self.until("the cluster is declared", |lab| lab.declares(lab.leader()));
     }
@@ -220,8 +224,8 @@ impl Lab {
         notes.map(|entry| entry.key.as_str().to_owned()).collect()
     }
 
-    /// A folder for one more disk.
-    pub(crate) fn spare_folder(&self, name: &str) -> PathBuf {
+    /// A directory for one more disk.
+    pub(crate) fn spare_dir(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 
@@ -248,7 +252,7 @@ impl Drop for Lab {
     }
 }
 
-/// What begins the cluster that the notes are about.
+/// The command that declares the cluster that the notes refer to.
 pub(crate) fn declaration() -> Command {
     let spec = ClusterSpec {
         cluster: "lab".into(),

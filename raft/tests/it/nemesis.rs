@@ -114,7 +114,7 @@ fn behind_a_relay(lab: &mut Lab, host: usize, delay: Duration) -> (Proxy, Socket
     (Proxy::start(relay, target, delay), target)
 }
 
-/// Each call that ran out of time took its handshake with it, so that no connection was ever made.
+/// A call that times out must not cancel its handshake, or no connection would ever be established.
 ///
 /// Scenario: A TLS handshake between supervisors takes longer than a heartbeat, as on a busy machine: they have a leader that can prove it.
 #[test]
@@ -128,8 +128,8 @@ fn a_slow_handshake_is_completed() {
         lab.start_with(host, &config, &tls).unwrap();
     }
     lab.write("one");
-    // Only heartbeats prove it, and they have connections of their own.
-    lab.until("the leader proves that it leads", |lab| {
+    // Only heartbeats confirm the leadership, and they have connections of their own.
+    lab.until("the leader confirms its leadership", |lab| {
         let leader = lab.leader();
         (0..10).all(|_| lab.on(leader, lab.node(leader).read_index()).is_ok())
     });
@@ -157,7 +157,7 @@ fn a_follower_that_receives_nothing_does_not_disrupt_the_cluster() {
     let leader = lab.leader();
     let before = *lab.node(leader).leadership().borrow();
     proxy.stall();
-    lab.until("s3 hears no leader", |lab| {
+    lab.until("s3 has no leader", |lab| {
         lab.node(2).leadership().borrow().leader.is_none()
     });
     // Wait many election timeouts. The node requests pre-votes, which the others refuse because they have a leader.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// How soon a stalled stream notices that it may go on.
+/// How often a stalled stream checks whether it may resume.
 const POLL: Duration = Duration::from_millis(5);
 
 /// The relay. Its threads end with the test's process.
@@ -42,7 +42,7 @@ impl Proxy {
         self.stalled.store(true, Ordering::Relaxed);
     }
 
-    /// Everything passes again.
+    /// Resumes forwarding.
     pub(crate) fn flow(&self) {
         self.stalled.store(false, Ordering::Relaxed);
     }

@@ -1,4 +1,4 @@
-//! Who is refused, and how.
+//! Refused peers, requests and data directories.
 
 use std::time::Duration;
 
@@ -42,21 +42,26 @@ fn misdirected_and_malformed_calls_get_documented_codes() {
     let (cluster, id) = (identity.cluster_id.as_str(), identity.node_id.to_string());
     let protocol = ("x-quorate-protocol", "1");
     let target = ("x-quorate-target", id.as_str());
-    let mine = ("x-quorate-cluster", cluster);
+    let own_cluster = ("x-quorate-cluster", cluster);
     let vote = "/raft/v1/vote";
     type Case<'a> = (&'a [(&'a str, &'a str)], Vec<u8>, u16, &'a str);
     let cases: [Case<'_>; 6] = [
-        (&[mine, target], vec![], 426, "wrong_protocol"),
+        (&[own_cluster, target], vec![], 426, "wrong_protocol"),
         (
             &[protocol, ("x-quorate-cluster", "foreign"), target],
             vec![],
             409,
             "wrong_cluster",
         ),
-        (&[protocol, mine, ("x-quorate-target", "77")], vec![], 421, "wrong_node"),
-        (&[protocol, mine, target], b"{".to_vec(), 400, "bad_request"),
-        (&[protocol, mine, target], vec![b' '; 7 << 20], 413, ""),
-        (&[protocol, mine], vec![], 421, "wrong_node"),
+        (
+            &[protocol, own_cluster, ("x-quorate-target", "77")],
+            vec![],
+            421,
+            "wrong_node",
+        ),
+        (&[protocol, own_cluster, target], b"{".to_vec(), 400, "bad_request"),
+        (&[protocol, own_cluster, target], vec![b' '; 7 << 20], 413, ""),
+        (&[protocol, own_cluster], vec![], 421, "wrong_node"),
     ];
     for (headers, body, status, code) in cases {
         let (found, text) = call(&lab, &tls, vote, headers, body).unwrap();
@@ -64,10 +69,10 @@ fn misdirected_and_malformed_calls_get_documented_codes() {
         assert!(text.contains(code), "{text}");
     }
     let garbled = b"{\"format\":1}\nrest".to_vec();
-    let headers = [protocol, mine, target];
+    let headers = [protocol, own_cluster, target];
     let (status, text) = call(&lab, &tls, "/raft/v1/snapshot", &headers, garbled).unwrap();
     assert_eq!(status, 400, "{text}");
-    lab.write("all is well");
+    lab.write("the request is valid");
 }
 
 #[test]
@@ -85,7 +90,7 @@ fn certificates_of_others_are_refused() {
 }
 
 #[test]
-fn a_supervisor_with_a_wrong_certificate_takes_no_part() {
+fn a_supervisor_with_a_wrong_certificate_cannot_join() {
     let mut lab = Lab::formed();
     let host = (lab.leader() + 1) % 3;
     lab.stop(host);
@@ -114,7 +119,7 @@ fn a_disk_of_a_foreign_cluster_is_refused() {
     lab.wipe(host);
     std::fs::rename(&other.hosts[2].data_dir, &lab.hosts[host].data_dir).unwrap();
     lab.start(host);
-    lab.until("it says whose disk it has", |lab| {
+    lab.until("it reports the cluster of its disk", |lab| {
         matches!(&*lab.node(host).formation().borrow(),
             Formation::Refused { why } if why.contains(&foreign.cluster_id))
     });
@@ -123,12 +128,12 @@ fn a_disk_of_a_foreign_cluster_is_refused() {
 }
 
 #[test]
-fn a_taken_port_and_half_a_disk_are_refused_with_the_remedy() {
+fn a_port_in_use_and_an_incomplete_data_directory_are_refused_with_the_remedy() {
     let mut lab = Lab::formed();
     let taken = reserve();
     let mut config = lab.config(0);
     config.listen = taken.local_addr().unwrap();
-    config.data_dir = lab.spare_folder("spare");
+    config.data_dir = lab.spare_dir("spare");
     let tls = lab.authority.tls(SUPERVISOR);
     let refused = lab.on(1, quorate_raft::Node::start(config, tls.clone()));
     assert!(matches!(refused, Err(StartError::Listen { .. })));

@@ -90,15 +90,18 @@ fn main() {
 
     // A switch fails: a tenth of the primaries are gone at once.
     let mut deciding = Row::new("a tenth of the primaries die: all successions proposed", "");
-    let struck = options.clusters.div_ceil(10);
+    let failed_count = options.clusters.div_ceil(10);
     let begun = deciding.time(|| {
-        let dying = rigs.iter_mut().take(struck).map(|rig| {
+        let dying = rigs.iter_mut().take(failed_count).map(|rig| {
             let report = rig.dead("m1");
             proposed(&rig.report(report)).len()
         });
         dying.filter(|proposals| *proposals > 0).count()
     });
-    assert_eq!(begun, struck, "every cluster begins a new epoch at the first report");
+    assert_eq!(
+        begun, failed_count,
+        "every cluster begins a new epoch at the first report"
+    );
 
     println!("{} clusters of three nodes, {memory} MiB", options.clusters);
     println!(

@@ -221,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn certificates_that_end_soon_or_never_are_found() {
+    fn certificates_that_expire_soon_or_never_are_found() {
         const YEAR_S: u64 = 365 * 86_400;
         for (years, code) in [
             (1, Some("ended")),

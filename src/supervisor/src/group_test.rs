@@ -28,11 +28,11 @@ fn machine() -> Machine {
     Machine::new(settings, START)
 }
 
-fn hears(machine: &mut Machine, now: Moment, voter: &str) {
-    hears_of_disk(machine, now, voter, None);
+fn receive_view(machine: &mut Machine, now: Moment, voter: &str) {
+    receive_view_with_disk(machine, now, voter, None);
 }
 
-fn hears_of_disk(machine: &mut Machine, now: Moment, voter: &str, disk: Option<DiskSpace>) {
+fn receive_view_with_disk(machine: &mut Machine, now: Moment, voter: &str, disk: Option<DiskSpace>) {
     let view = VoterView {
         voter: voter.into(),
         silence: BTreeMap::new(),
@@ -88,18 +88,18 @@ fn group(leaderless: Duration) -> Group {
     }
 }
 
-/// Two dead supervisors read `follower`, and the forecast named a successor.
+/// Dead supervisors must not be shown as `follower`, and the forecast must not name a successor.
 #[test]
 fn supervisors_that_are_gone_are_unreachable_and_the_last_one_decides_nothing() {
     let mut machine = machine();
-    hears(&mut machine, START, "s2");
-    hears(&mut machine, START, "s3");
+    receive_view(&mut machine, START, "s2");
+    receive_view(&mut machine, START, "s3");
     let soon = START.after(Duration::from_millis(500));
     let (seen, voters) = group(Duration::ZERO).with_reachability(&machine, soon);
     assert_eq!((voters.reachable, seen.no_quorum_reason()), (3, None));
 
     let later = START.after(Duration::from_secs(5));
-    hears(&mut machine, later, "s2");
+    receive_view(&mut machine, later, "s2");
     let (seen, voters) = group(Duration::ZERO).with_reachability(&machine, later);
     assert_eq!((voters.all, voters.reachable, seen.no_quorum_reason()), (3, 2, None));
     assert_eq!(seen.view.members[2].role, MemberRole::Unreachable);
@@ -111,15 +111,15 @@ fn supervisors_that_are_gone_are_unreachable_and_the_last_one_decides_nothing() 
     assert!(seen.no_quorum_reason().unwrap().contains("missing: s2, s3"));
 }
 
-/// They ended and were started again all the time, and the forecast named a successor.
+/// Such supervisors exit and restart continually, so the forecast must not name a successor.
 #[test]
 fn a_supervisor_with_a_full_disk_makes_no_majority() {
     let (mut machine, now) = (machine(), START.after(SILENT_AFTER));
-    hears(&mut machine, now, "s2");
+    receive_view(&mut machine, now, "s2");
     machine.handle(now, Event::Disk(DiskSpace { size: 1000, free: 0 }));
     let (seen, _) = group(Duration::ZERO).with_reachability(&machine, now);
     assert!(seen.no_quorum_reason().unwrap().contains("s1 is full") && seen.only_disks_in_doubt);
-    hears(&mut machine, now, "s3");
+    receive_view(&mut machine, now, "s3");
     assert_eq!(
         group(Duration::ZERO)
             .with_reachability(&machine, now)
@@ -129,11 +129,11 @@ fn a_supervisor_with_a_full_disk_makes_no_majority() {
     );
 }
 
-/// The advice was to start them again, and they ended again.
+/// The remedy must not be a restart, after which they would exit again.
 #[test]
 fn supervisors_that_exited_with_a_full_disk_are_reported() {
     let mut machine = machine();
-    hears_of_disk(&mut machine, START, "s2", Some(DiskSpace { size: 1000, free: 0 }));
+    receive_view_with_disk(&mut machine, START, "s2", Some(DiskSpace { size: 1000, free: 0 }));
     let (seen, _) = group(Duration::ZERO).with_reachability(&machine, START.after(SILENT_AFTER));
     let why = seen.no_quorum_reason().unwrap();
     assert!(why.contains("missing: s2, s3") && why.contains("s2 is full"), "{why}");
@@ -162,19 +162,19 @@ fn a_leader_without_links_reports_that_and_not_a_lost_majority() {
 #[test]
 fn a_majority_without_a_leader_decides_nothing_either() {
     let mut machine = machine();
-    hears(&mut machine, START, "s2");
-    hears(&mut machine, START, "s3");
+    receive_view(&mut machine, START, "s2");
+    receive_view(&mut machine, START, "s3");
     let (seen, _) = group(Duration::from_secs(3)).with_reachability(&machine, START);
     assert!(seen.no_quorum_reason().unwrap().contains("have no leader"));
     let (seen, _) = group(Duration::from_millis(300)).with_reachability(&machine, START);
     assert_eq!(seen.no_quorum_reason(), None, "an election takes a moment");
 }
 
-/// A starved group elected leaders that never got an entry through, and each of them named a successor.
+/// A starved group elects leaders that never commit an entry. Their forecasts must not name a successor.
 #[test]
-fn the_title_of_leader_makes_no_quorum_before_it_is_proven() {
+fn a_leader_has_no_quorum_before_its_first_acknowledgement() {
     let mut machine = machine();
-    hears(&mut machine, START, "s2");
+    receive_view(&mut machine, START, "s2");
     let mut elected = group(Duration::ZERO);
     elected.view.members[0].role = MemberRole::Leader;
     elected.view.members[1].role = MemberRole::Follower;
@@ -186,14 +186,14 @@ fn the_title_of_leader_makes_no_quorum_before_it_is_proven() {
     assert!(elected.with_reachability(&machine, START).0.view.quorum);
 }
 
-/// Small packets passed and large ones did not: the forecast named a successor, and nothing named the cause.
+/// If the network passes only small packets, the cause must be reported, and the forecast must not name a successor.
 #[test]
-fn a_leader_that_commits_nothing_says_so_and_its_followers_too() {
+fn a_leader_that_commits_nothing_reports_it_and_so_do_its_followers() {
     let mut leader = machine();
     leader.handle(START, Event::Leadership { leading: true, term: 1 });
     let mut after = |seconds| {
         let now = START.after(Duration::from_secs(seconds));
-        hears(&mut leader, now, "s2");
+        receive_view(&mut leader, now, "s2");
         // It proposes the declaration at once.
         leader.handle(now, Event::QuorumAcked { age: Duration::ZERO });
         let mut follower = machine();
@@ -220,14 +220,14 @@ fn a_leader_that_commits_nothing_says_so_and_its_followers_too() {
 #[test]
 fn a_supervisor_without_a_leader_trusts_one_that_has_a_quorum() {
     let (mut other, mut apart) = (machine(), machine());
-    let standing = RaftStatus {
+    let raft_status = RaftStatus {
         has_quorum: true,
         has_vote: true,
         lagging_voters: Vec::new(),
     };
     let view = VoterView {
         voter: "s3".into(),
-        ..view_among(other.handle(START, Event::RaftStatusChanged(standing)))
+        ..view_among(other.handle(START, Event::RaftStatusChanged(raft_status)))
     };
     apart.handle(START, Event::VoterView(view));
     let why = |now| {
@@ -254,7 +254,7 @@ fn view_among(effects: Vec<Effect>) -> VoterView {
     view.unwrap()
 }
 
-/// It was a `follower` as soon as it ran. Who went by that and emptied the next disk lost the group.
+/// If it were shown as a `follower` at once, an operator might wipe the next disk and lose the group.
 #[test]
 fn a_supervisor_that_started_without_its_log_is_a_learner() {
     let (mut wiped, mut survivor) = (machine(), machine());
@@ -273,7 +273,7 @@ fn a_supervisor_that_started_without_its_log_is_a_learner() {
     );
 }
 
-/// For a second after each start a voter was shown as a learner.
+/// A voter must not be shown as a learner after each start.
 #[test]
 fn a_vote_is_reported_at_once_and_only_once() {
     let mut started = machine();

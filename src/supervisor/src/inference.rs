@@ -23,6 +23,7 @@ const ROUTERS_MAX: usize = 64;
 /// A change becomes an event when two checks in a row have seen it.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
+/// Combines the routers' reports on the Triton servers into a status and events.
 #[derive(Debug, Default)]
 pub(crate) struct Inference {
     reports: BTreeMap<RouterId, Timestamped<Vec<InferencePod>>>,

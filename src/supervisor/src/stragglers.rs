@@ -50,7 +50,7 @@ impl LaggingVoters {
 mod tests {
     use super::*;
 
-    /// Heartbeats passed and entries did not, and the supervisor was shown as sound.
+    /// A supervisor that receives heartbeats but no entries must not be shown as healthy.
     #[test]
     fn a_voter_is_lagging_once_it_lacks_an_entry_for_seconds() {
         let mut stragglers = LaggingVoters::default();

@@ -146,8 +146,8 @@ mod tests {
     async fn a_router_that_reads_nothing_holds_up_no_other_and_gets_the_newest_table() {
         let (tasks, (sender, tables)) = (TaskTracker::new(), watch::channel(table(1)));
         let subscribers = Fanout::new(tasks.clone()).of(&"main".into(), &tables);
-        let [mut slow, mut quick] = [(1, 8), (2, 4096)].map(|(id, room)| {
-            let (router, link) = duplex(room);
+        let [mut slow, mut quick] = [(1, 8), (2, 4096)].map(|(id, capacity)| {
+            let (router, link) = duplex(capacity);
             tasks.spawn(subscribers.clone().serve(id, Arc::new(FrameWriter::new(link))));
             router
         });

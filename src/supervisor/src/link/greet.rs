@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn only_declared_peers_under_their_own_name_are_let_in() {
+    fn only_declared_peers_under_their_own_name_are_admitted() {
         assert_eq!(answer(|_, _| {}), None);
         assert_eq!(answer(|hello, _| hello.protocol += 1), Some(RefusalCode::Protocol));
         assert_eq!(

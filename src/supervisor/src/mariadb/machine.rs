@@ -92,6 +92,7 @@ pub struct Machine {
     proposals: Proposals<Proposed>,
     queued_requests: VecDeque<OperatorRequest>,
     sent_orders: BTreeMap<NodeId, SentOrder>,
+    /// The route table that was last sent to the routers.
     published: Option<Published>,
     duplicate_ids: DuplicateIdDetector,
     /// Routers that have closed their link since their last report.

@@ -43,6 +43,7 @@ pub(super) enum Purpose {
     Save,
 }
 
+/// Collects the effects of one input. At most one background action runs for each `Purpose`.
 #[derive(Debug, Default)]
 pub(super) struct Effects {
     queued: Vec<Effect>,

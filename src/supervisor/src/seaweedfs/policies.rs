@@ -29,6 +29,7 @@ const WARM_UP: Duration = Duration::from_secs(15);
 /// Imported edits per commit.
 const IMPORTS_MAX: usize = 128;
 
+/// Writes the committed policies to the filers, and holds the settings last read from them.
 #[derive(Debug, Default)]
 pub(super) struct PolicySync {
     config: Option<FilerConfig>,

@@ -24,6 +24,7 @@ const VALID_FOR: Duration = Duration::from_secs(5);
 pub(super) struct ClusterView {
     /// When the topology was requested.
     pub(super) started: Moment,
+    /// The topology as the leading master reports it.
     pub(super) listed: Arc<Topology>,
     /// The topology without hung servers, and with damage and full disks marked.
     pub(super) usable: Arc<Topology>,

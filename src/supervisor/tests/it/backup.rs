@@ -1,4 +1,4 @@
-//! Backup jobs over real links, Raft and REST. The test plays the worker's side of the link.
+//! Backup jobs over real links, Raft and REST. The test acts as the worker on the link.
 
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::certificates::until;
-use crate::group::{Group, PATIENCE};
-use crate::played::greet;
+use crate::fake_agents::greet;
+use crate::group::{Group, TIMEOUT};
 
 const POLL: Duration = Duration::from_millis(100);
 
@@ -112,7 +112,7 @@ impl Worker {
         let found = self
             .order
             .wait_for(|order| matches!(&order.jobs[..], [job] if job.task.kind() == kind));
-        let found = timeout(PATIENCE, found).await.map(|order| order.unwrap().clone());
+        let found = timeout(TIMEOUT, found).await.map(|order| order.unwrap().clone());
         found.unwrap_or_else(|_| panic!("no {kind} job in {:?}", *self.order.borrow()))
     }
 
@@ -143,7 +143,7 @@ async fn ended(client: &Client, id: u64) -> JobView {
             }
         }
     };
-    timeout(PATIENCE, polling).await.unwrap()
+    timeout(TIMEOUT, polling).await.unwrap()
 }
 
 async fn refusal(group: &Group, token: &str, path: &str, mut body: Value) -> Option<ErrorCode> {
@@ -212,7 +212,7 @@ async fn a_new_tier_gets_its_policies_back_before_its_first_backup() {
     let cancel = from_value(json!({"why": "a test"})).unwrap();
     admin.cancel_job(order.jobs[0].id, &cancel).await.unwrap();
     drop(
-        timeout(PATIENCE, worker.order.wait_for(|order| order.jobs[0].cancel))
+        timeout(TIMEOUT, worker.order.wait_for(|order| order.jobs[0].cancel))
             .await
             .unwrap()
             .unwrap(),
@@ -267,7 +267,7 @@ async fn migration_steps_are_audited_in_a_tier_without_backups() {
             sleep(POLL).await;
         }
     };
-    timeout(PATIENCE, recording).await.unwrap();
+    timeout(TIMEOUT, recording).await.unwrap();
     let events = client.events(None, None).await.unwrap().events;
     assert!(
         events

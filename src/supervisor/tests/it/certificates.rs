@@ -1,4 +1,4 @@
-//! Certificates that end, are replaced or are revoked while supervisors run.
+//! Certificates that expire, are replaced or are revoked while supervisors run.
 
 use quorate_api::link::{FromSupervisor, Peer, Welcome, receive};
 use quorate_api::pki::{Authority, CA_KEY, RevocationTarget};
@@ -8,15 +8,15 @@ use quorate_supervisor::config::RenewalConfig;
 use tokio::io::AsyncReadExt as _;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::group::{Group, PATIENCE};
-use crate::played::{Agents, greet};
+use crate::fake_agents::{Agents, greet};
+use crate::group::{Group, TIMEOUT};
 
 fn router(id: &str) -> Peer {
     Peer::Router { router: id.into() }
 }
 
 /// The holders of expired certificates, according to the doctor.
-fn ended(doctor: &DoctorView) -> Vec<&str> {
+fn expired(doctor: &DoctorView) -> Vec<&str> {
     let found = doctor
         .cluster
         .iter()
@@ -30,7 +30,7 @@ pub(crate) async fn until(group: &Group, what: &str, wanted: impl Fn(&DoctorView
         let doctor = group.client("viewer").doctor().await;
         match doctor {
             Ok(doctor) if wanted(&doctor) => return doctor,
-            other => assert!(begin.elapsed() < PATIENCE, "{what}: {other:#?}"),
+            other => assert!(begin.elapsed() < TIMEOUT, "{what}: {other:#?}"),
         }
         sleep(std::time::Duration::from_millis(100)).await;
     }
@@ -38,7 +38,7 @@ pub(crate) async fn until(group: &Group, what: &str, wanted: impl Fn(&DoctorView
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tier_whose_certificates_have_all_expired_fails_over_and_reports_it() {
-    let mut group = Group::lasting(3, 0);
+    let mut group = Group::with_validity(3, 0);
     group.start();
     let agents = Agents::start(&group);
     let status = group.until_open(1).await;
@@ -54,8 +54,11 @@ async fn a_tier_whose_certificates_have_all_expired_fails_over_and_reports_it() 
         "s2.supervisor",
         "s3.supervisor",
     ];
-    let doctor = until(&group, "everybody is named", |doctor| ended(doctor).len() == all.len()).await;
-    let mut named = ended(&doctor);
+    let doctor = until(&group, "every holder is named", |doctor| {
+        expired(doctor).len() == all.len()
+    })
+    .await;
+    let mut named = expired(&doctor);
     named.sort_unstable();
     assert_eq!(named, all.map(|name| format!("{name}.quorate")));
     assert_eq!(doctor.worst, Some(SeverityView::Critical));
@@ -64,20 +67,20 @@ async fn a_tier_whose_certificates_have_all_expired_fails_over_and_reports_it() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replaced_certificates_are_in_use_and_shown_without_a_restart() {
-    let mut group = Group::lasting(2, 0);
+    let mut group = Group::with_validity(2, 0);
     group.start();
-    until(&group, "both have ended", |doctor| ended(doctor).len() == 2).await;
+    until(&group, "both have expired", |doctor| expired(doctor).len() == 2).await;
     let authority = Authority::load(&group.dir.path().join("pki")).unwrap();
     let renewed = authority.renew(false).unwrap();
     assert_eq!(renewed.len(), 2);
-    let doctor = until(&group, "both are new", |doctor| ended(doctor).is_empty()).await;
+    let doctor = until(&group, "both are new", |doctor| expired(doctor).is_empty()).await;
     let other = |it: &&quorate_api::rest::FindingView| it.code.as_str().starts_with("certificate.");
     assert!(doctor.cluster.iter().find(other).is_none(), "{doctor:#?}");
     group.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stolen_router_certificate_is_shut_out_without_a_restart() {
+async fn a_stolen_router_certificate_is_revoked_without_a_restart() {
     let mut group = Group::new(1);
     group.start();
     group.until("a leader", |_| true).await;
@@ -90,13 +93,13 @@ async fn a_stolen_router_certificate_is_shut_out_without_a_restart() {
     group.authority.revoke(&RevocationTarget::Name(name)).unwrap();
     // Silence alone would end it as well, but does not refuse a new one.
     let read = async { while open.read_u8().await.is_ok() {} };
-    timeout(PATIENCE, read).await.unwrap();
+    timeout(TIMEOUT, read).await.unwrap();
     let refused = async {
         while greet(&stolen, link, "test", router("r1")).await.is_ok() {
             sleep(std::time::Duration::from_millis(200)).await;
         }
     };
-    timeout(PATIENCE, refused).await.unwrap();
+    timeout(TIMEOUT, refused).await.unwrap();
     greet(&r2, link, "test", router("r2")).await.unwrap();
     let another = group.issue(Role::Router, "r1");
     greet(&another, link, "test", router("r1")).await.unwrap();
@@ -119,7 +122,7 @@ async fn a_component_of_another_cluster_is_refused_whatever_it_claims() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stolen_certificate_cannot_escape_revocation_by_renewal() {
-    let mut group = Group::lasting(1, 0);
+    let mut group = Group::with_validity(1, 0);
     let ca_key = group.dir.path().join("pki").join(CA_KEY);
     group.configs.get_mut("s1").unwrap().renewal = Some(RenewalConfig { ca_key });
     group.start();
@@ -141,6 +144,6 @@ async fn a_stolen_certificate_cannot_escape_revocation_by_renewal() {
             sleep(std::time::Duration::from_millis(200)).await;
         }
     };
-    timeout(PATIENCE, refused).await.unwrap();
+    timeout(TIMEOUT, refused).await.unwrap();
     group.stop().await;
 }

@@ -6,8 +6,8 @@ use quorate_api::tls::Role;
 use tokio::time::{sleep, timeout};
 
 use crate::certificates::until;
-use crate::group::{Group, PATIENCE, cluster};
-use crate::played::Agents;
+use crate::fake_agents::Agents;
+use crate::group::{Group, TIMEOUT, cluster};
 
 fn names(status: &StatusView) -> Vec<&str> {
     status.clusters.iter().map(|it| it.name.as_str()).collect()
@@ -48,7 +48,7 @@ async fn a_cluster_is_added_has_tokens_of_its_own_and_outlives_its_entry() {
             sleep(std::time::Duration::from_millis(50)).await;
         }
     };
-    timeout(PATIENCE, agreed).await.unwrap();
+    timeout(TIMEOUT, agreed).await.unwrap();
 
     assert_eq!(names(&limited().status().await.unwrap()), ["billing"]);
     let why = || serde_json::json!({"why": "a test"});
@@ -109,9 +109,9 @@ async fn a_configuration_that_is_not_applied_is_reported() {
         finds(doctor, "config.refused") && !finds(doctor, "config.differs")
     })
     .await;
-    let says = |alarm: &String| alarm.contains(&format!("leaves out {primary}"));
+    let is_expected = |alarm: &String| alarm.contains(&format!("leaves out {primary}"));
     group
-        .until("an alarm", |status| status.clusters[0].alarms.iter().any(says))
+        .until("an alarm", |status| status.clusters[0].alarms.iter().any(is_expected))
         .await;
     group.stop().await;
 }

@@ -5,7 +5,7 @@ use quorate_testkit::free_port;
 use serde_json::{from_value, json};
 use tokio::time::{Duration, sleep, timeout};
 
-use crate::group::{Group, PATIENCE};
+use crate::group::{Group, TIMEOUT};
 
 /// Supervises the Redis cluster `billing` and the SeaweedFS cluster `store`.
 async fn start() -> Group {
@@ -25,7 +25,7 @@ async fn start() -> Group {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(PATIENCE, declared).await.unwrap();
+    timeout(TIMEOUT, declared).await.unwrap();
     group
         .until("both outages", |it| it.redis.len() + it.seaweedfs.len() == 2)
         .await;
@@ -36,7 +36,7 @@ fn pause(cluster: Option<&str>) -> PauseRequest {
     from_value(json!({"cluster": cluster, "why": "rack move"})).unwrap()
 }
 
-/// A token for a Redis cluster alone got 403 from `doctor` and `explain`.
+/// Such a token must also be accepted by `doctor` and `explain`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_token_for_one_redis_cluster_reads_and_changes_only_that_one() {
     let group = start().await;
@@ -68,7 +68,7 @@ async fn a_token_for_one_redis_cluster_reads_and_changes_only_that_one() {
     for (client, expected) in [(operator, vec![store, billing]), (limited, vec![billing])] {
         let (mut stream, mut pauses) = (client.watch_events(Some(0)).await.unwrap(), Vec::new());
         while pauses.last() != Some(&billing) {
-            let event = timeout(PATIENCE, stream.next()).await.unwrap().unwrap().unwrap();
+            let event = timeout(TIMEOUT, stream.next()).await.unwrap().unwrap().unwrap();
             pauses.extend((event.kind == "paused").then_some(Some(event.index)));
         }
         assert_eq!(pauses, expected);
@@ -106,7 +106,7 @@ async fn events_and_idempotency_keys_survive_a_restart_and_removal_is_audited() 
     let removed = admin.remove_cluster(&remove(false)).await.unwrap().index;
     let (mut stream, mut audited) = (admin.watch_events(Some(0)).await.unwrap(), Vec::new());
     while audited.last() != Some(&removed) {
-        let event = timeout(PATIENCE, stream.next()).await.unwrap().unwrap().unwrap();
+        let event = timeout(TIMEOUT, stream.next()).await.unwrap().unwrap().unwrap();
         audited.extend((event.by != "planner").then_some(Some(event.index)));
     }
     assert_eq!(audited, [first, removed]);

@@ -11,8 +11,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::TaskTracker;
 
-use crate::group::{Group, PATIENCE};
-use crate::played::{Agents, route};
+use crate::fake_agents::{Agents, route};
+use crate::group::{Group, TIMEOUT};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_primary_is_replaced_and_comes_back_as_a_replica() {
@@ -83,7 +83,7 @@ async fn a_switchover_hands_over_and_a_pause_stops_it() {
 
     group.until_open(1).await;
     let client = group.client("operator");
-    let ask = |to: &str, dry_run| SwitchoverRequest {
+    let switchover_to = |to: &str, dry_run| SwitchoverRequest {
         to: Some(to.to_owned()),
         why: "test".to_owned(),
         dry_run,
@@ -93,12 +93,12 @@ async fn a_switchover_hands_over_and_a_pause_stops_it() {
         let mut nodes = status.clusters[0].nodes.iter();
         nodes.all(|node| node.state == NodeStateView::Healthy)
     };
-    group.until("everybody follows", follows).await;
+    group.until("all replicas follow", follows).await;
     let primary = client.status().await.unwrap().clusters[0].primary.clone().unwrap();
     let to = if primary == "m2" { "m3" } else { "m2" };
-    let preview = client.switchover(&ask(to, true)).await.unwrap();
+    let preview = client.switchover(&switchover_to(to, true)).await.unwrap();
     assert!(!preview.committed && preview.plan.unwrap().to == to);
-    let begun = client.switchover(&ask(to, false)).await.unwrap();
+    let begun = client.switchover(&switchover_to(to, false)).await.unwrap();
     assert!(begun.committed && begun.epoch == 2, "{begun:?}");
     let status = group.until_open(2).await;
     assert_eq!(status.clusters[0].primary.as_deref(), Some(to));
@@ -123,9 +123,9 @@ async fn a_switchover_hands_over_and_a_pause_stops_it() {
         for_ms: None,
     };
     client.pause(&pause).await.unwrap();
-    let error = client.switchover(&ask(&primary, false)).await.unwrap_err();
+    let error = client.switchover(&switchover_to(&primary, false)).await.unwrap_err();
     assert!(error.to_string().contains("paused by operator: maintenance"), "{error}");
-    // Paused: a death is not answered.
+    // During a pause, a failure causes no failover.
     agents.kill(to);
     sleep(Duration::from_millis(500)).await;
     assert_eq!(client.status().await.unwrap().clusters[0].epoch, 2);
@@ -136,7 +136,7 @@ async fn a_switchover_hands_over_and_a_pause_stops_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_next_leader_goes_on_where_the_last_one_stopped() {
+async fn the_next_leader_continues_where_the_last_one_stopped() {
     let mut group = Group::new(3);
     group.start();
     let agents = Agents::start(&group);
@@ -177,9 +177,9 @@ async fn a_supervisor_whose_disk_hangs_is_reported() {
             .success()
     );
     std::fs::rename(&made, &pipe.0).unwrap();
-    let says =
+    let is_expected =
         |doctor: &quorate_api::rest::DoctorView| doctor.cluster.iter().any(|it| it.problem.ends_with("s1 hangs"));
-    crate::certificates::until(&group, "the disk hangs", says).await;
+    crate::certificates::until(&group, "the disk hangs", is_expected).await;
     group
         .until("an alarm while the others still decide", |status| {
             let cluster = &status.clusters[0];
@@ -187,7 +187,7 @@ async fn a_supervisor_whose_disk_hangs_is_reported() {
         })
         .await;
     drop(pipe);
-    crate::certificates::until(&group, "it works again", |doctor| !says(doctor)).await;
+    crate::certificates::until(&group, "it works again", |doctor| !is_expected(doctor)).await;
     group.stop().await;
 }
 
@@ -209,7 +209,7 @@ async fn a_leader_without_agent_reports_steps_down() {
 /// With only Raft reachable, the leader cannot learn that a peer reaches the agents, so a crashed primary would stay
 /// down.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_no_link_reaches_gives_way() {
+async fn a_leader_that_no_link_reaches_steps_down() {
     let mut group = Group::new(3);
     let links: Vec<String> = group.links();
     let listen_at = |group: &mut Group, id: &str, host: u8| {
@@ -221,7 +221,7 @@ async fn a_leader_that_no_link_reaches_gives_way() {
     }
     group.start();
     let client = group.client("viewer");
-    let leader = timeout(PATIENCE, async {
+    let leader = timeout(TIMEOUT, async {
         loop {
             match client.raft().await.ok().and_then(|raft| raft.leader) {
                 Some(leader) => break leader,
@@ -238,7 +238,8 @@ async fn a_leader_that_no_link_reaches_gives_way() {
     group.stop().await;
 }
 
-/// It was shown as a follower, and the doctor found nothing. With the next supervisor the quorum was gone.
+/// It does not count towards the quorum, so the loss of one more supervisor would stop failovers. The doctor must
+/// report it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_supervisor_that_only_its_links_reach_is_no_follower() {
     let mut group = Group::new(3);
@@ -252,13 +253,13 @@ async fn a_supervisor_that_only_its_links_reach_is_no_follower() {
     let config = group.configs.get_mut("s1").unwrap();
     config.listen.raft.set_ip([127, 0, 0, 2].into());
     group.start_one("s1");
-    let is_heard = |status: &StatusView| status.clusters[0].supervisors[0].silent_ms.is_some_and(|ms| ms < 1000);
-    let is_unreachable = |status: &StatusView| role(status) == MemberRole::Unreachable && is_heard(status);
-    group.until("s1 is heard, and no follower", is_unreachable).await;
+    let is_reporting = |status: &StatusView| status.clusters[0].supervisors[0].silent_ms.is_some_and(|ms| ms < 1000);
+    let is_unreachable = |status: &StatusView| role(status) == MemberRole::Unreachable && is_reporting(status);
+    group.until("s1 reports, but is not a follower", is_unreachable).await;
     group.stop().await;
 }
 
-/// Its old view was the answer to every verb but `status`: a switchover that had worked ended with "there is no epoch".
+/// Its view is stale: it would answer a successful switchover with "there is no epoch".
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_supervisor_that_is_cut_off_does_not_answer_for_the_others() {
     let mut group = Group::new(3);
@@ -299,9 +300,9 @@ async fn a_supervisor_that_is_cut_off_does_not_answer_for_the_others() {
     group.stop().await;
 }
 
-/// It never learned of a new epoch, although it was linked to both other supervisors.
+/// Otherwise a router would never receive a new epoch, although it is linked to both other supervisors.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_no_router_reaches_gives_way() {
+async fn a_leader_that_no_router_reaches_steps_down() {
     let mut group = Group::new(3);
     group.start();
     let _agents = Agents::start(&group);
@@ -310,11 +311,11 @@ async fn a_leader_that_no_router_reaches_gives_way() {
     let (tables, mut seen) = watch::channel(None);
     let (tls, link) = (group.issue(Role::Router, "r1"), group.links().swap_remove(follower));
     let has_table = async { seen.wait_for(Option::is_some).await.is_ok() };
-    let told = tokio::select! {
+    let first_table = tokio::select! {
         () = route(tls, link, "r1".to_owned(), tables) => false,
         () = sleep(Duration::from_secs(60)) => false,
-        told = has_table => told,
+        first_table = has_table => first_table,
     };
-    assert!(told, "the router got no table");
+    assert!(first_table, "the router got no table");
     group.stop().await;
 }

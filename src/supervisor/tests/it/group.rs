@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 /// Long enough for a loaded machine; a healthy one needs a fraction of it.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct Group {
     pub(crate) dir: TempDir,
@@ -42,11 +42,11 @@ impl Drop for Group {
 impl Group {
     /// Prepares `count` supervisors over the nodes `m1` to `m3`; starts none.
     pub(crate) fn new(count: usize) -> Self {
-        Self::lasting(count, quorate_api::pki::DEFAULT_VALIDITY_DAYS)
+        Self::with_validity(count, quorate_api::pki::DEFAULT_VALIDITY_DAYS)
     }
 
-    /// As [`Group::new`], with certificates that last for so many days. After none they have ended.
-    pub(crate) fn lasting(count: usize, days: u32) -> Self {
+    /// As [`Group::new`], with certificates that are valid for so many days. With zero they have expired.
+    pub(crate) fn with_validity(count: usize, days: u32) -> Self {
         let dir = scratch().unwrap();
         let authority = Authority::create(&dir.path().join("pki"), "test").unwrap();
         let authority = authority.with_cluster("test").with_days(days);
@@ -172,7 +172,7 @@ impl Group {
         let client = self.client("viewer");
         let begin = Instant::now();
         let mut last = String::new();
-        while begin.elapsed() < PATIENCE {
+        while begin.elapsed() < TIMEOUT {
             match client.status().await {
                 // The first leader has no quorum, and refuses requests, until it has committed the log format.
                 Ok(status) if status.from_leader && status.has_quorum() && wanted(&status) => return status,
@@ -181,7 +181,7 @@ impl Group {
             }
             sleep(Duration::from_millis(20)).await;
         }
-        panic!("not within {PATIENCE:?}: {what}; last: {last}");
+        panic!("not within {TIMEOUT:?}: {what}; last: {last}");
     }
 
     pub(crate) async fn until_open(&self, epoch: u64) -> StatusView {
@@ -203,7 +203,7 @@ impl Group {
             .values()
             .for_each(CancellationToken::cancel);
         self.tasks.close();
-        timeout(PATIENCE, self.tasks.wait()).await.unwrap();
+        timeout(TIMEOUT, self.tasks.wait()).await.unwrap();
         self.tasks.reopen();
         self.start();
     }
@@ -214,13 +214,13 @@ impl Group {
             stop.cancel();
         }
         self.tasks.close();
-        timeout(PATIENCE, self.tasks.wait()).await.unwrap();
+        timeout(TIMEOUT, self.tasks.wait()).await.unwrap();
     }
 }
 
 pub(crate) fn cluster() -> ClusterConfig {
-    let node = |door: &str| NodeConfig {
-        door: door.to_owned(),
+    let node = |address: &str| NodeConfig {
+        door: address.to_owned(),
         priority: 100,
     };
     ClusterConfig {
@@ -240,7 +240,7 @@ pub(crate) fn cluster() -> ClusterConfig {
 /// Runs a supervisor that must not start.
 pub(crate) async fn refused(config: Config) -> Error {
     let run = quorate_supervisor::run(config, CancellationToken::new());
-    timeout(PATIENCE, run).await.unwrap().unwrap_err()
+    timeout(TIMEOUT, run).await.unwrap().unwrap_err()
 }
 
 pub(crate) fn missing(files: &TlsFiles) -> PathBuf {

@@ -7,8 +7,8 @@ use quorate_api::tls::{Role, Tls};
 use quorate_model::NodeId;
 use tokio::io::AsyncReadExt;
 
+use crate::fake_agents::greet;
 use crate::group::{Group, missing, refused};
-use crate::played::greet;
 
 fn agent(node: &str) -> Peer {
     Peer::Agent {
@@ -118,7 +118,7 @@ async fn startup_errors_are_named() {
     );
     drop(taken);
 
-    // The folder is its own since the attempt above.
+    // The directory belongs to it since the attempt above.
     let mut wrong = group.configs["s2"].clone();
     wrong.data_dir = config.data_dir.clone();
     let error = chain(&refused(wrong).await);

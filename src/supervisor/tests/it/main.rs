@@ -1,10 +1,10 @@
-//! Supervisors over real sockets, with certificates, Raft and REST; only the agents are played.
+//! Supervisors over real sockets, with certificates, Raft and REST; only the agents are fake.
 
 #![expect(
     clippy::unwrap_used,
     clippy::panic,
     clippy::print_stderr,
-    reason = "tests: a failure shall end the test and say where"
+    reason = "tests: a failure ends the test and shows where"
 )]
 
 mod backup;
@@ -12,10 +12,10 @@ mod certificates;
 mod clusters;
 mod engine_api;
 mod failover;
+mod fake_agents;
 mod group;
 mod links;
-mod played;
 mod records;
 mod rest;
 mod seaweedfs;
-mod strangers;
+mod unauthenticated;

@@ -13,8 +13,8 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use crate::certificates::until;
-use crate::group::{Group, PATIENCE};
-use crate::played::greet;
+use crate::fake_agents::greet;
+use crate::group::{Group, TIMEOUT};
 
 fn without_mariadb(supervisors: usize) -> Group {
     let mut group = Group::new(supervisors);
@@ -60,7 +60,7 @@ async fn until_declared(group: &Group) {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(PATIENCE, declared).await.unwrap();
+    timeout(TIMEOUT, declared).await.unwrap();
 }
 
 /// The order that the leader sends to a Redis agent that has just linked.
@@ -76,7 +76,7 @@ async fn first_order(group: &Group) -> AgentOrder {
         let (mut link, _) = greet(&tls, &address, "test", redis_agent(None, "c1")).await.unwrap();
         send(&mut link, &report).await.unwrap();
         // The leader may have changed meanwhile.
-        if let Ok(Ok(FromSupervisor::RedisOrder(order))) = timeout(PATIENCE / 10, receive(&mut link)).await {
+        if let Ok(Ok(FromSupervisor::RedisOrder(order))) = timeout(TIMEOUT / 10, receive(&mut link)).await {
             return *order;
         }
     }

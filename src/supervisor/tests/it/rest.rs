@@ -8,8 +8,8 @@ use quorate_api::rest::{
 use reqwest::{Method, StatusCode};
 use tokio::time::timeout;
 
-use crate::group::{Group, PATIENCE};
-use crate::played::Agents;
+use crate::fake_agents::Agents;
+use crate::group::{Group, TIMEOUT};
 
 struct Raw {
     http: reqwest::Client,
@@ -217,7 +217,7 @@ async fn probes_the_document_and_the_page_need_no_token() {
         ("/openapi.json", "/v1/switchover"),
         ("/", "<title>Quorate</title>"),
     ] {
-        let found = timeout(PATIENCE, async {
+        let found = timeout(TIMEOUT, async {
             loop {
                 let (status, text) = raw.send(Method::GET, path, None, None).await;
                 // The gauges are set once a second.
@@ -259,7 +259,7 @@ async fn changes_are_audited_and_streamed() {
     assert!(!operator.pause(&dry_run).await.unwrap().committed);
     assert_eq!(operator.status().await.unwrap().clusters[0].paused, None);
     let paused = operator.pause(&pause).await.unwrap();
-    let entry = timeout(PATIENCE, async {
+    let entry = timeout(TIMEOUT, async {
         loop {
             let event = stream.next().await.unwrap().unwrap();
             if event.kind == "paused" {
@@ -289,7 +289,7 @@ async fn changes_are_audited_and_streamed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rebuild_is_previewed_shown_audited_and_called_off() {
+async fn a_rebuild_is_previewed_shown_audited_and_cancelled() {
     let mut group = Group::new(1);
     group.start();
     let _agents = Agents::start(&group);
@@ -299,7 +299,7 @@ async fn a_rebuild_is_previewed_shown_audited_and_called_off() {
         .iter()
         .find(|node| node.role == NodeRoleView::Replica);
     let operator = group.client("operator");
-    let mut ask = RebuildRequest {
+    let mut request = RebuildRequest {
         node: replica.unwrap().id.clone(),
         why: "new disk".to_owned(),
         dry_run: true,
@@ -309,36 +309,40 @@ async fn a_rebuild_is_previewed_shown_audited_and_called_off() {
     group
         .until("a whole ack set", |status| {
             let cluster = &status.clusters[0];
-            let all_well = cluster.nodes.iter().all(|node| node.state == NodeStateView::Healthy);
-            cluster.ack_set.len() == 2 && all_well
+            let all_healthy = cluster.nodes.iter().all(|node| node.state == NodeStateView::Healthy);
+            cluster.ack_set.len() == 2 && all_healthy
         })
         .await;
-    let plan = operator.rebuild(&ask).await.unwrap().rebuild.unwrap();
-    assert_eq!((plan.node.as_str(), plan.bytes), (ask.node.as_str(), None));
-    assert_ne!(plan.from, ask.node);
+    let plan = operator.rebuild(&request).await.unwrap().rebuild.unwrap();
+    assert_eq!((plan.node.as_str(), plan.bytes), (request.node.as_str(), None));
+    assert_ne!(plan.from, request.node);
 
-    ask.dry_run = false;
-    let reply = operator.rebuild(&ask).await.unwrap();
+    request.dry_run = false;
+    let reply = operator.rebuild(&request).await.unwrap();
     let shown = group
         .until("the rebuild", |status| {
             status.clusters[0].nodes.iter().any(|node| node.rebuild.is_some())
         })
         .await;
-    let node = shown.clusters[0].nodes.iter().find(|node| node.id == ask.node).unwrap();
+    let node = shown.clusters[0]
+        .nodes
+        .iter()
+        .find(|node| node.id == request.node)
+        .unwrap();
     let rebuild = node.rebuild.clone().unwrap();
     assert_eq!(
         (Some(rebuild.operation), rebuild.by.as_str()),
         (reply.operation, "operator")
     );
     assert_eq!(rebuild.step, RebuildStepView::Waiting);
-    let again = operator.rebuild(&ask).await.unwrap_err();
+    let again = operator.rebuild(&request).await.unwrap_err();
     assert!(
         matches!(again.code(), Some(ErrorCode::Refused | ErrorCode::Unfit)),
         "{again}"
     );
 
-    ask.cancel = true;
-    operator.rebuild(&ask).await.unwrap();
+    request.cancel = true;
+    operator.rebuild(&request).await.unwrap();
     let events = operator.events(None, None).await.unwrap().events;
     let kinds: Vec<&str> = events.iter().map(|event| event.kind.as_str()).collect();
     assert!(
@@ -354,14 +358,14 @@ async fn a_follower_points_to_the_leader_and_leadership_can_be_handed_over() {
     group.start();
     let _agents = Agents::start(&group);
     let status = group
-        .until("everybody is well", |status| {
+        .until("all nodes are healthy", |status| {
             let cluster = &status.clusters[0];
-            let all_well = cluster.nodes.iter().all(|node| node.state == NodeStateView::Healthy);
-            cluster.phase == PhaseView::Open && cluster.ack_set.len() == 2 && all_well
+            let all_healthy = cluster.nodes.iter().all(|node| node.state == NodeStateView::Healthy);
+            cluster.phase == PhaseView::Open && cluster.ack_set.len() == 2 && all_healthy
         })
         .await;
     let (operator, admin) = (group.client("operator"), group.client("admin"));
-    // A client that knows one follower only is led to the leader.
+    // A client that knows only one follower is redirected to the leader.
     let follower = status.clusters[0]
         .supervisors
         .iter()
@@ -369,26 +373,26 @@ async fn a_follower_points_to_the_leader_and_leadership_can_be_handed_over() {
         .unwrap();
     let ca = std::fs::read(&group.configs["s1"].tls.ca).unwrap();
     let client = Client::new(vec![follower.api.clone()], "operator", &ca).unwrap();
-    let ask = SwitchoverRequest {
+    let request = SwitchoverRequest {
         why: "look".to_owned(),
         dry_run: true,
         ..SwitchoverRequest::default()
     };
-    client.switchover(&ask).await.unwrap();
+    client.switchover(&request).await.unwrap();
     assert!(client.explain().await.unwrap().may_act);
     assert_eq!(client.status().await.unwrap().clusters[0].phase, PhaseView::Open);
     assert!(client.doctor().await.unwrap().nodes.len() == 3);
     assert!(client.routes().await.unwrap().writable.is_some());
 
-    let ask = TransferRequest {
+    let request = TransferRequest {
         to: follower.id.clone(),
         why: "test".to_owned(),
     };
     assert_eq!(
-        operator.transfer(&ask).await.unwrap_err().code(),
+        operator.transfer(&request).await.unwrap_err().code(),
         Some(ErrorCode::Forbidden)
     );
-    admin.transfer(&ask).await.unwrap();
+    admin.transfer(&request).await.unwrap();
     assert_eq!(
         group
             .until("the new leader", |status| status.answered_by == follower.id)

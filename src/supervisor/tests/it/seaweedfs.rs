@@ -1,4 +1,4 @@
-//! The SeaweedFS controller without IO: what it commits, and what a leader with an empty disk makes of that.
+//! The SeaweedFS controller without IO: what it commits, and what a leader with an empty disk recovers from that.
 
 mod harness;
 

@@ -46,16 +46,19 @@ mod tests {
 
     #[test]
     fn a_copied_router_is_distinguished_from_a_broken_network() {
-        let mut rivalry = DuplicateIdDetector::default();
+        let mut detector = DuplicateIdDetector::default();
         let at = |seconds| Moment::ZERO.after(Duration::from_secs(seconds));
         for seconds in [0, 20, 40, 60, 80] {
-            rivalry.replaced(at(seconds), "m1.agent.quorate".to_owned());
-            assert!(rivalry.names(at(seconds)).is_empty());
+            detector.replaced(at(seconds), "m1.agent.quorate".to_owned());
+            assert!(detector.names(at(seconds)).is_empty());
         }
         for seconds in 81..85 {
-            rivalry.replaced(at(seconds), "r1.router.quorate".to_owned());
+            detector.replaced(at(seconds), "r1.router.quorate".to_owned());
         }
-        assert_eq!(rivalry.names(at(85)), ["r1.router.quorate"]);
-        assert!(rivalry.names(at(120)).is_empty(), "it is over once one of them is gone");
+        assert_eq!(detector.names(at(85)), ["r1.router.quorate"]);
+        assert!(
+            detector.names(at(120)).is_empty(),
+            "it is over once one of them is gone"
+        );
     }
 }

@@ -69,20 +69,20 @@ mod tests {
 
     fn after(gaps_ms: &[u64]) -> Duration {
         let policy = Policy::default();
-        let mut rhythm = HeartbeatStats::default();
+        let mut stats = HeartbeatStats::default();
         let mut now = Moment::from_micros(1);
-        rhythm.record(now, &policy);
+        stats.record(now, &policy);
         for gap in gaps_ms {
             now = now.after(Duration::from_millis(*gap));
-            rhythm.record(now, &policy);
+            stats.record(now, &policy);
         }
-        rhythm.threshold(&policy)
+        stats.threshold(&policy)
     }
 
     #[test]
     fn a_steady_agent_times_out_at_the_floor_and_an_unsteady_one_later() {
         let policy = Policy::default();
-        assert_eq!(after(&[]), policy.silence_cap, "no rhythm known yet");
+        assert_eq!(after(&[]), policy.silence_cap, "no intervals known yet");
         assert_eq!(after(&[100; 64]), policy.silence_floor);
         let unsteady = after(&[100, 100, 100, 700].repeat(16));
         assert!(

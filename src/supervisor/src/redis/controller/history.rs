@@ -247,7 +247,7 @@ mod tests {
         masters.into_iter().map(member).collect()
     }
 
-    fn sees(history: &mut History, master: &str) {
+    fn observe_master(history: &mut History, master: &str) {
         let (mut members, id) = (led_by([(master, "0-5"), ("b", "6-19")]), NodeId::new(master));
         let highest = history.members.values().map(|it| it.config_epoch).max().unwrap_or(0);
         members.get_mut(&id).unwrap().config_epoch = highest + u64::from(!history.members.contains_key(&id));
@@ -268,7 +268,7 @@ mod tests {
     fn mapped() -> (History, Map) {
         let (mut leader, mut map) = (History::default(), Map::default());
         leader.resume(&map);
-        sees(&mut leader, "a");
+        observe_master(&mut leader, "a");
         commit(&mut leader, &mut map);
         (leader, map)
     }
@@ -277,10 +277,10 @@ mod tests {
     fn a_takeover_that_others_did_is_noted_once_and_moved_slots_are_none() {
         let mut history = History::default();
         history.record_members(&led_by([("a", "0-9"), ("b", "10-19")]), NOW, |_, _| None);
-        sees(&mut history, "a");
+        observe_master(&mut history, "a");
         assert_eq!(shown(&history, None), []);
-        sees(&mut history, "c");
-        sees(&mut history, "c");
+        observe_master(&mut history, "c");
+        observe_master(&mut history, "c");
         let incidents = shown(&history, None);
         assert_eq!(incidents.len(), 1);
         assert_eq!(incidents[0].problem, "a:6379 no longer owns slots 0-5");
@@ -305,7 +305,7 @@ mod tests {
         );
         let incidents = shown(&history, None);
         assert!(incidents[1].steps[1].starts_with("offset gap: 30 bytes"));
-        assert_eq!(incidents.len(), 2, "it was told already");
+        assert_eq!(incidents.len(), 2, "it was reported already");
     }
 
     #[test]
@@ -326,22 +326,22 @@ mod tests {
                 Some(&NodeId::new("c")),
             );
             commit(&mut leader, &mut map);
-            sees(&mut leader, "c");
+            observe_master(&mut leader, "c");
             commit(&mut leader, &mut map);
             assert_eq!(shown(&leader, Some(&map)).len(), 1, "{step}");
         }
     }
 
     #[test]
-    fn a_leader_that_wakes_does_not_list_its_successors_takeover_again() {
+    fn a_leader_that_resumes_does_not_list_its_successors_takeover_again() {
         let (mut leader, mut map) = mapped();
-        let (mut woken, _) = mapped();
-        sees(&mut leader, "c");
+        let (mut resumed, _) = mapped();
+        observe_master(&mut leader, "c");
         commit(&mut leader, &mut map);
-        sees(&mut woken, "c");
-        woken.pending.iter_mut().for_each(|it| it.incident.at.0 += 5000);
-        woken.drop_committed(&map, false);
-        assert_eq!(shown(&woken, Some(&map)).len(), 1);
+        observe_master(&mut resumed, "c");
+        resumed.pending.iter_mut().for_each(|it| it.incident.at.0 += 5000);
+        resumed.drop_committed(&map, false);
+        assert_eq!(shown(&resumed, Some(&map)).len(), 1);
     }
 
     /// Regression test: a poll in the middle of a takeover must not keep the successor from being searched for stranded
@@ -354,7 +354,7 @@ mod tests {
         assert!(!history.had_no_slots(&new), "an adopted cluster is left alone");
         history.record_members(&amid, NOW, |_, _| None);
         assert!(history.had_no_slots(&new));
-        sees(&mut history, "c");
+        observe_master(&mut history, "c");
         assert!(!history.had_no_slots(&new));
     }
 
@@ -362,11 +362,11 @@ mod tests {
     fn a_takeover_that_leader_and_follower_saw_is_shown_once_by_both() {
         let (mut leader, mut map) = mapped();
         let mut follower = History::default();
-        sees(&mut follower, "a");
-        sees(&mut follower, "c");
+        observe_master(&mut follower, "a");
+        observe_master(&mut follower, "c");
         follower.drop_committed(&map, true);
         assert_eq!(shown(&follower, Some(&map)).len(), 1, "not committed yet");
-        sees(&mut leader, "c");
+        observe_master(&mut leader, "c");
         commit(&mut leader, &mut map);
         follower.drop_committed(&map, true);
         assert_eq!(shown(&leader, Some(&map)).len(), 1);
@@ -374,13 +374,13 @@ mod tests {
         assert_eq!(follower.update(&map), None, "it would commit it again when it leads");
     }
 
-    /// The leader died before it had committed them, and its successor had forgotten both.
+    /// If the leader dies before it has committed them, its successor must still know both.
     #[test]
     fn a_takeover_and_one_back_are_not_taken_for_committed() {
         let (_, map) = mapped();
         let mut follower = History::default();
         for master in ["a", "c", "a"] {
-            sees(&mut follower, master);
+            observe_master(&mut follower, master);
             follower.drop_committed(&map, true);
         }
         assert_eq!(follower.update(&map).unwrap().incidents.len(), 2);
@@ -390,7 +390,7 @@ mod tests {
     fn many_incidents_are_committed_in_batches_and_the_masters_last() {
         let (mut leader, mut map) = mapped();
         for nth in 0..=INCIDENTS_PER_UPDATE_MAX {
-            sees(&mut leader, &format!("m{nth}"));
+            observe_master(&mut leader, &format!("m{nth}"));
         }
         let first = leader.update(&map).unwrap();
         assert_eq!(
@@ -411,10 +411,10 @@ mod tests {
     fn a_takeover_while_no_supervisor_ran_is_committed_by_the_next_leader() {
         let (_, mut map) = mapped();
         let mut next = History::default();
-        sees(&mut next, "c");
+        observe_master(&mut next, "c");
         assert_eq!(next.update(&map), None, "the map must not change without the incident");
         next.resume(&map);
-        sees(&mut next, "c");
+        observe_master(&mut next, "c");
         commit(&mut next, &mut map);
         assert_eq!(shown(&History::default(), Some(&map))[0].steps[0], "c:6379 took over");
     }

@@ -58,6 +58,7 @@ pub struct SupervisorContext {
 #[derive(Debug)]
 pub struct Session<'a> {
     pub(super) client: &'a Client,
+    /// Receives the operation's progress messages and output.
     pub(super) host: &'a dyn OperationHost,
     /// Grows with each round, because the first addresses may fail.
     pub(super) seeds: BTreeSet<String>,

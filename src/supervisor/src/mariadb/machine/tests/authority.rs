@@ -30,13 +30,16 @@ fn a_leader_without_quorum_confirmation_does_nothing() {
     let mut rig = Rig::following();
     rig.feed(Event::Leadership { leading: true, term: 5 });
     let dead = rig.dead("m1");
-    assert!(!acts(&rig.report(dead)), "no word yet");
+    assert!(!acts(&rig.report(dead)), "no quorum acknowledgement yet");
 
     let mut rig = Rig::leading();
     rig.wait(Duration::from_millis(701));
     let dead = rig.dead("m1");
-    assert!(!acts(&rig.report(dead)), "the last word is too old");
-    assert!(!proposed(&rig.quorum()).is_empty(), "acts as soon as the word comes");
+    assert!(!acts(&rig.report(dead)), "the last acknowledgement is too old");
+    assert!(
+        !proposed(&rig.quorum()).is_empty(),
+        "acts as soon as a quorum acknowledges"
+    );
 }
 
 #[test]
@@ -46,7 +49,7 @@ fn a_lease_ends_before_any_successor_may_grant() {
     let report = rig.healthy("m1");
     let seq = report.seq;
     let effects = rig.report(report);
-    // The quorum's word is 310 ms old: the lease ends 1500 ms after it.
+    // The quorum's acknowledgement is 310 ms old: the lease expires 1500 ms after it.
     let grant = LeaseGrant {
         epoch: Epoch(1),
         seq,
@@ -105,12 +108,12 @@ fn a_plan_that_breaks_the_audit_is_not_carried_out() {
     assert!(!rig.machine.violations().is_empty());
     effects.clear();
     rig.machine.act_on(rig.now, bad, &mut effects);
-    assert!(effects.is_empty(), "said once: {effects:?}");
+    assert!(effects.is_empty(), "reported once: {effects:?}");
     assert!(all_clear(&rig.run(Duration::from_millis(100), &["m1", "m2", "m3"])));
 }
 
 #[test]
-fn an_alarm_ends_with_the_lead() {
+fn an_alarm_ends_with_the_leadership() {
     let mut rig = Rig::leading();
     let bad = bad_plan(&mut rig);
     rig.machine.act_on(rig.now, bad, &mut Vec::new());

@@ -1,4 +1,4 @@
-//! When a primary is given up.
+//! When a primary is considered failed.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ fn a_reported_death_begins_an_epoch_within_the_same_call() {
 }
 
 #[test]
-fn silence_here_alone_is_no_death() {
+fn silence_at_one_supervisor_is_not_a_failure() {
     let mut rig = Rig::leading();
     let cut = |since: Duration, report: &mut quorate_model::mariadb::AgentReport| report.source_silence = Some(since);
     for _ in 0..50 {
@@ -41,7 +41,7 @@ fn silence_here_alone_is_no_death() {
 }
 
 #[test]
-fn silence_is_a_death_with_a_second_voter_and_the_replicas() {
+fn silence_is_a_failure_once_a_second_voter_and_the_replicas_confirm_it() {
     let mut rig = Rig::leading();
     let mut silent = Duration::ZERO;
     let mut cause = None;
@@ -59,7 +59,7 @@ fn silence_is_a_death_with_a_second_voter_and_the_replicas() {
 }
 
 #[test]
-fn while_replicas_are_fed_the_primary_lives() {
+fn a_primary_that_streams_to_its_replicas_is_alive() {
     let mut rig = Rig::leading();
     for step in 1..50 {
         assert!(proposed(&rig.run(Duration::from_millis(100), &["m2", "m3"])).is_empty());
@@ -121,9 +121,9 @@ fn a_restarted_follower_lists_nodes_that_never_reported() {
 #[test]
 fn a_report_from_an_unknown_node_is_ignored() {
     let mut rig = Rig::leading();
-    let mut stranger = rig.healthy("m1");
-    stranger.node = "m9".into();
-    rig.report(stranger);
+    let mut unknown_node = rig.healthy("m1");
+    unknown_node.node = "m9".into();
+    rig.report(unknown_node);
     assert!(rig.machine.observations().report(&"m9".into()).is_none());
 }
 
@@ -163,11 +163,11 @@ fn a_supervisor_that_misses_a_live_agent_is_named() {
             .partitions(rig.now)
             .iter()
             .all(|(_, node)| node.as_str() != "m1"),
-        "nobody hears it"
+        "no supervisor receives its reports"
     );
 }
 
-/// `status` was content again after a minute.
+/// `status` must still report it after a minute.
 #[test]
 fn the_silence_of_the_last_router_is_remembered() {
     let mut rig = Rig::following();
@@ -191,7 +191,7 @@ fn the_silence_of_the_last_router_is_remembered() {
 /// The primary still serves other routers, so only this finding shows that this router's applications cannot write.
 #[test]
 fn the_proxy_of_a_silent_primary_counts_while_it_feeds_a_replica() {
-    for (source_silence, told) in [(Some(Duration::ZERO), 1), (None, 0)] {
+    for (source_silence, expected_count) in [(Some(Duration::ZERO), 1), (None, 0)] {
         let mut rig = Rig::following();
         rig.run_with(Duration::from_secs(10), &["m2", "m3"], |_, report| {
             report.source_silence = source_silence;
@@ -207,7 +207,7 @@ fn the_proxy_of_a_silent_primary_counts_while_it_feeds_a_replica() {
             login_fault: None,
             reachable_alternatives: None,
         }));
-        assert_eq!(rig.machine.unreachable_proxies(rig.now).len(), told);
+        assert_eq!(rig.machine.unreachable_proxies(rig.now).len(), expected_count);
     }
 }
 
@@ -227,8 +227,8 @@ fn routers_with_a_full_disk_are_named_while_they_report_it() {
             reachable_alternatives: None,
         }));
     }
-    let said = rig.machine.router_disk_faults(rig.now).unwrap();
-    assert_eq!(said, "router r2 and 1 more cannot write the state file: full");
+    let message = rig.machine.router_disk_faults(rig.now).unwrap();
+    assert_eq!(message, "router r2 and 1 more cannot write the state file: full");
     rig.wait(Duration::from_secs(6));
     assert_eq!(rig.machine.router_disk_faults(rig.now), None);
 }
@@ -250,7 +250,7 @@ fn a_follower_knows_that_only_it_misses_an_agent() {
     let is_cut = |rig: &Rig| rig.machine.is_partitioned_from(&"m1".into(), rig.now);
     rig.run(Duration::from_secs(3), &["m2", "m3"]);
     rig.view("s2", Duration::from_secs(3));
-    assert!(!is_cut(&rig), "nobody hears it");
+    assert!(!is_cut(&rig), "no supervisor receives its reports");
     rig.view("s2", Duration::ZERO);
     assert!(is_cut(&rig));
     rig.run(Duration::from_millis(200), &["m1", "m2", "m3"]);

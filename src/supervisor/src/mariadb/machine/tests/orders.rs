@@ -35,7 +35,7 @@ fn an_order_that_is_carried_out_is_not_repeated() {
 }
 
 #[test]
-fn an_order_that_is_not_carried_out_is_repeated_ever_more_slowly() {
+fn an_order_that_is_not_carried_out_is_repeated_with_backoff() {
     let mut rig = Rig::leading();
     let busy = |_: Duration, report: &mut quorate_model::mariadb::AgentReport| {
         if report.node.as_str() == "m2" {
@@ -65,7 +65,7 @@ fn a_new_link_gets_its_order_and_a_broken_one_none() {
 }
 
 #[test]
-fn a_replica_that_is_being_removed_is_not_let_back_in() {
+fn a_replica_that_is_being_removed_is_not_readmitted() {
     let mut rig = Rig::leading();
     let ack_set = rig
         .state
@@ -128,12 +128,12 @@ fn a_changed_table_has_a_higher_revision() {
         index: first.index + 1,
         ..first.clone()
     };
-    assert_eq!(publish(&mut rig, later), None, "it leads to the same places");
+    assert_eq!(publish(&mut rig, later), None, "it has the same addresses");
     let second = publish(&mut rig, reading_from("m9", &first)).unwrap();
     assert!(second.cmp_version(&first).is_gt());
 }
 
-/// Each failover made seven tables, and ten thousand routers got every one.
+/// A failover changes the table several times, and sending each version to ten thousand routers would delay it.
 #[test]
 fn for_very_many_routers_only_a_new_primary_is_urgent() {
     let mut rig = Rig::leading();
@@ -159,9 +159,9 @@ fn for_very_many_routers_only_a_new_primary_is_urgent() {
     assert!(publish(&mut rig, other).unwrap().cmp_version(&open).is_gt());
 }
 
-/// Seed 20811 of the simulation: the order that let a replica in was still on its way when its removal was committed.
+/// The order that admits a replica may still be in flight when its removal is committed (simulation seed 20811).
 #[test]
-fn no_node_leaves_the_ack_set_while_an_order_may_still_let_it_in() {
+fn no_node_leaves_the_ack_set_while_an_order_may_still_admit_it() {
     let mut rig = Rig::leading();
     let index = rig.state.index;
     let without_m2 = |taken: u64| {
@@ -178,7 +178,7 @@ fn no_node_leaves_the_ack_set_while_an_order_may_still_let_it_in() {
         })
     };
     let effects = rig.run_with(Duration::from_secs(3), &["m1", "m3"], without_m2(index - 1));
-    assert!(!removes(&effects), "m1 has not taken the order that shuts m2 out");
+    assert!(!removes(&effects), "m1 has not accepted the order that excludes m2");
     let effects = rig.run_with(Duration::from_secs(1), &["m1", "m3"], without_m2(index));
     assert!(removes(&effects));
 }
@@ -217,7 +217,7 @@ fn any_number_of_status_requests_cost_one_plan_per_tick() {
 /// If it stayed excluded while `status` showed it acknowledging, the other replica's failure would stop all writes when
 /// there is no quorum.
 #[test]
-fn a_member_whose_removal_is_called_off_acknowledges_again() {
+fn a_member_whose_removal_is_cancelled_acknowledges_again() {
     let lets_in = |effects: &[Effect]| match sent(effects, "m1").pop() {
         Some(Task::Serve { ack_set, .. }) => ack_set.contains(&"m2".into()),
         other => panic!("{other:?}"),

@@ -21,7 +21,7 @@ fn done(command: &Command, outcome: ProposalOutcome) -> Event {
     }
 }
 
-/// Leaders with different files took turns in undoing each other's declaration.
+/// Otherwise leaders with different files would undo each other's declarations in turn.
 #[test]
 fn a_declaration_counts_once_most_supervisors_have_it() {
     let mut rig = Rig::restarted_with(|settings| {
@@ -167,7 +167,7 @@ fn an_operator_learns_that_the_outcome_is_not_known() {
 }
 
 #[test]
-fn the_leaders_declaration_is_agreed_but_never_one_that_drops_data() {
+fn the_leaders_declaration_is_committed_but_never_one_that_drops_data() {
     let mut rig = Rig::leading();
     let mut other = super::rig::spec();
     other.name = "renamed".to_owned();

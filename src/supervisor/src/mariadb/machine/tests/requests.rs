@@ -1,4 +1,4 @@
-//! What operators are answered.
+//! The replies to operators' requests.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use quorate_model::{Cause, Change, Epoch, NodeId, UnixMillis};
 use super::rig::{Rig, proposed};
 use crate::mariadb::machine::{Denied, Done, Effect, Event, OperatorRequest, Request};
 
-fn ask(rig: &mut Rig, request: Request) -> Vec<Effect> {
+fn submit(rig: &mut Rig, request: Request) -> Vec<Effect> {
     rig.feed(Event::Request(OperatorRequest {
         id: 1,
         by: "ada".to_owned(),
@@ -35,7 +35,7 @@ fn answers(effects: &[Effect]) -> Vec<&Result<Done, Denied>> {
 #[test]
 fn a_switchover_begins_an_epoch_in_the_operators_name() {
     let mut rig = Rig::leading();
-    let effects = ask(&mut rig, switchover(Some("m3")));
+    let effects = submit(&mut rig, switchover(Some("m3")));
     let command = proposed(&effects)[0].clone();
     assert_eq!(command.by, "ada");
     assert!(
@@ -58,7 +58,7 @@ fn a_dry_run_changes_nothing() {
         epoch: Some(Epoch(1)),
         dry_run: true,
     };
-    let effects = ask(&mut rig, request);
+    let effects = submit(&mut rig, request);
     assert!(proposed(&effects).is_empty());
     assert!(
         matches!(answers(&effects)[0], Ok(Done::Preview(preview)) if preview.from.as_str() == "m1"),
@@ -76,12 +76,12 @@ fn impossible_requests_are_denied_with_a_reason() {
         dry_run: false,
     };
     assert_eq!(
-        answers(&ask(&mut rig, stale)),
+        answers(&submit(&mut rig, stale)),
         [&Err(Denied::StaleEpoch { current: Epoch(1) })]
     );
     let unknown = Denied::UnknownNode { node: "m9".into() };
-    assert_eq!(answers(&ask(&mut rig, switchover(Some("m9")))), [&Err(unknown)]);
-    let itself = ask(&mut rig, switchover(Some("m1")));
+    assert_eq!(answers(&submit(&mut rig, switchover(Some("m9")))), [&Err(unknown)]);
+    let itself = submit(&mut rig, switchover(Some("m1")));
     assert!(
         matches!(answers(&itself)[0], Err(Denied::PreconditionFailed { why, .. }) if why.contains("already")),
         "{itself:?}"
@@ -95,23 +95,23 @@ fn only_a_leader_with_a_quorum_answers() {
         why: "x".to_owned(),
         duration: None,
     };
-    assert_eq!(answers(&ask(&mut rig, pause.clone())), [&Err(Denied::NotLeader)]);
+    assert_eq!(answers(&submit(&mut rig, pause.clone())), [&Err(Denied::NotLeader)]);
     rig.feed(Event::Leadership { leading: true, term: 5 });
-    assert_eq!(answers(&ask(&mut rig, pause)), [&Err(Denied::NoQuorum)]);
+    assert_eq!(answers(&submit(&mut rig, pause)), [&Err(Denied::NoQuorum)]);
 }
 
 #[test]
-fn requests_wait_their_turn_and_not_without_end() {
+fn requests_are_queued_with_a_limit() {
     let mut rig = Rig::leading();
     let note = |number: u64| Request::Note {
         what: number.to_string(),
         why: "x".to_owned(),
     };
-    let first = proposed(&ask(&mut rig, note(0)))[0].clone();
+    let first = proposed(&submit(&mut rig, note(0)))[0].clone();
     for number in 1..=16 {
-        assert!(ask(&mut rig, note(number)).is_empty());
+        assert!(submit(&mut rig, note(number)).is_empty());
     }
-    assert_eq!(answers(&ask(&mut rig, note(17))), [&Err(Denied::Busy)]);
+    assert_eq!(answers(&submit(&mut rig, note(17))), [&Err(Denied::Busy)]);
     let effects = rig.commit(&first);
     assert!(
         matches!(&proposed(&effects)[0].change, Change::Noted { what, .. } if what == "1"),
@@ -126,8 +126,8 @@ fn a_failover_outranks_queued_requests() {
         what: number.to_string(),
         why: "x".to_owned(),
     };
-    let first = proposed(&ask(&mut rig, note(0)))[0].clone();
-    ask(&mut rig, note(1));
+    let first = proposed(&submit(&mut rig, note(0)))[0].clone();
+    submit(&mut rig, note(1));
     let dead = rig.dead("m1");
     assert!(proposed(&rig.report(dead)).is_empty(), "the first is still under way");
     let effects = rig.commit(&first);
@@ -149,15 +149,15 @@ fn rebuild(node: &str, from: Option<&str>, dry_run: bool) -> Request {
 }
 
 #[test]
-fn a_rebuild_is_agreed_in_the_operators_name_and_asking_again_changes_nothing() {
+fn a_rebuild_is_committed_in_the_operators_name_and_repeating_it_changes_nothing() {
     let mut rig = Rig::leading();
-    let effects = ask(&mut rig, rebuild("m3", None, true));
+    let effects = submit(&mut rig, rebuild("m3", None, true));
     assert!(proposed(&effects).is_empty());
     assert!(
         matches!(answers(&effects)[0], Ok(Done::RebuildPreview(preview)) if preview.from.as_str() == "m2" && preview.bytes.is_none()),
         "{effects:?}"
     );
-    let effects = ask(&mut rig, rebuild("m3", Some("m1"), false));
+    let effects = submit(&mut rig, rebuild("m3", Some("m1"), false));
     let command = proposed(&effects)[0].clone();
     assert_eq!(command.by, "ada");
     let effects = rig.commit(&command);
@@ -178,12 +178,12 @@ fn a_rebuild_is_agreed_in_the_operators_name_and_asking_again_changes_nothing() 
         node: "m3".into(),
         why: "wrong one".to_owned(),
     };
-    let refused = ask(&mut Rig::leading(), cancel.clone());
+    let refused = submit(&mut Rig::leading(), cancel.clone());
     assert!(
         matches!(answers(&refused)[0], Err(Denied::PreconditionFailed { why, .. }) if why.contains("not being rebuilt")),
         "{refused:?}"
     );
-    let effects = ask(&mut rig, cancel);
+    let effects = submit(&mut rig, cancel);
     assert!(
         matches!(&proposed(&effects)[0].change, Change::RebuildCancelled { node, .. } if node.as_str() == "m3"),
         "{effects:?}"
@@ -191,16 +191,16 @@ fn a_rebuild_is_agreed_in_the_operators_name_and_asking_again_changes_nothing() 
 }
 
 #[test]
-fn a_rebuild_that_cannot_be_is_denied_with_a_reason() {
+fn an_impossible_rebuild_is_denied_with_a_reason() {
     let mut rig = Rig::leading();
-    let primary = ask(&mut rig, rebuild("m1", None, false));
+    let primary = submit(&mut rig, rebuild("m1", None, false));
     assert!(
         matches!(answers(&primary)[0], Err(Denied::PreconditionFailed { hint, .. }) if hint.contains("switchover")),
         "{primary:?}"
     );
     let unknown = Denied::UnknownNode { node: "m9".into() };
     for request in [rebuild("m9", None, true), rebuild("m2", Some("m9"), false)] {
-        assert_eq!(answers(&ask(&mut rig, request)), [&Err(unknown.clone())]);
+        assert_eq!(answers(&submit(&mut rig, request)), [&Err(unknown.clone())]);
     }
 }
 
@@ -210,7 +210,7 @@ fn a_timed_pause_is_ended_in_the_name_of_its_requester() {
     rig.feed(Event::Tick {
         unix: UnixMillis(1_000_000),
     });
-    let asked = OperatorRequest {
+    let operator_request = OperatorRequest {
         id: 1,
         by: "ann".to_owned(),
         request: Request::Pause {
@@ -218,7 +218,7 @@ fn a_timed_pause_is_ended_in_the_name_of_its_requester() {
             duration: Some(Duration::from_secs(60)),
         },
     };
-    let effects = rig.feed(Event::Request(asked));
+    let effects = rig.feed(Event::Request(operator_request));
     let pause = proposed(&effects)[0].clone();
     assert!(
         matches!(pause.change, Change::Paused { until: Some(UnixMillis(until)), .. } if until == 1_060_000),
@@ -255,7 +255,7 @@ fn a_cluster_whose_agents_are_silent_is_not_removed_while_it_has_clients() {
             login_fault: None,
             reachable_alternatives: None,
         }));
-        let effects = ask(&mut rig, Request::Remove { why: "test".to_owned() });
+        let effects = submit(&mut rig, Request::Remove { why: "test".to_owned() });
         assert_eq!(
             proposed(&effects)
                 .iter()

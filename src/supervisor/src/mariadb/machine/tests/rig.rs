@@ -125,7 +125,7 @@ impl Rig {
         rig
     }
 
-    /// A leader with a quorum's word.
+    /// A leader that a quorum has acknowledged.
     pub(super) fn leading() -> Self {
         let mut rig = Self::following();
         rig.feed(Event::Leadership { leading: true, term: 5 });
@@ -163,12 +163,12 @@ impl Rig {
         self.now = self.now.after(span);
     }
 
-    /// Time passes, with a quorum's word, reports of the nodes that live, and ticks.
+    /// Advances the time, with quorum acknowledgements, reports of the live nodes, and ticks.
     pub(super) fn run(&mut self, span: Duration, alive: &[&str]) -> Vec<Effect> {
         self.run_with(span, alive, |_, _| {})
     }
 
-    /// As [`Rig::run`]; `change` has a last word on each report.
+    /// As [`Rig::run`]; `change` may edit each report.
     pub(super) fn run_with(
         &mut self,
         span: Duration,
@@ -211,7 +211,7 @@ impl Rig {
         }))
     }
 
-    /// A report of a node that does what it shall.
+    /// A report of a node that has executed its order.
     pub(super) fn healthy(&mut self, name: &str) -> AgentReport {
         self.seq += 1;
         let leads = name == "m1";

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::*;
 
-/// A cluster in which all is well, as it goes over the wire.
-fn well() -> Value {
+/// The status of a healthy cluster, as the API returns it.
+fn healthy_status() -> Value {
     json!({
         "name": "shop", "cluster": "c1", "epoch": 7, "phase": "open", "phase_ms": 1, "primary": "m1", "quorum": true,
         "ack_set": ["m2"], "held_back": [], "alarms": [], "paused": null,
@@ -29,8 +29,8 @@ fn findings(status: Value) -> Vec<FindingView> {
 }
 
 #[test]
-fn all_is_well() {
-    assert_eq!(findings(well()), []);
+fn a_healthy_cluster_has_no_findings() {
+    assert_eq!(findings(healthy_status()), []);
 }
 
 #[test]
@@ -72,18 +72,18 @@ fn whatever_the_status_shows_is_found() {
         ("/routers/0/silent_ms", json!(null), "r1"),
         ("/routers/0/confirmed", json!(6), "epoch 6"),
     ] {
-        let mut status = well();
+        let mut status = healthy_status();
         *status.pointer_mut(field).unwrap() = value.clone();
         let found = findings(status);
-        let told = found.iter().any(|finding| finding.problem.contains(named));
-        assert!(told, "{field} = {value} is not found: {found:#?}");
+        let is_reported = found.iter().any(|finding| finding.problem.contains(named));
+        assert!(is_reported, "{field} = {value} is not found: {found:#?}");
     }
 }
 
 /// Clients briefly wait for a connection in a healthy tier too, which must not be a finding.
 #[test]
 fn clients_that_wait_are_reported_while_the_epoch_is_not_open() {
-    let mut status = well();
+    let mut status = healthy_status();
     status["routers"][0]["held"] = json!(12);
     assert_eq!(findings(status.clone()), []);
     status["phase"] = json!("revoking");
@@ -96,7 +96,7 @@ fn clients_that_wait_are_reported_while_the_epoch_is_not_open() {
 
 #[test]
 fn an_alarm_is_reported_once() {
-    let told = new_finding(
+    let finding = new_finding(
         FindingCode::DiskFull,
         SeverityView::Critical,
         "disk full: /data".to_owned(),
@@ -104,20 +104,20 @@ fn an_alarm_is_reported_once() {
         "",
     );
     let alarms = ["m1: disk full: /data; it takes no writes".to_owned()];
-    assert_eq!(unexplained_alarms(&alarms, &[&told]), []);
+    assert_eq!(unexplained_alarms(&alarms, &[&finding]), []);
 }
 
 /// A silent primary must not be described as a replica, nor a deferred election as harmless.
 #[test]
 fn the_reported_loss_depends_on_the_role_and_the_phase() {
-    let mut status = well();
+    let mut status = healthy_status();
     status["nodes"][0]["state"] = json!("silent");
     assert!(
         findings(status)[0]
             .lost_guarantee
             .contains("writes wait for a successor")
     );
-    let mut status = well();
+    let mut status = healthy_status();
     status["phase"] = json!("revoking");
     status["held_back"] = json!([{"what": "election", "waiting_for": "m3"}]);
     let held = findings(status).pop().unwrap();

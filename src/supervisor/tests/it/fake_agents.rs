@@ -1,4 +1,4 @@
-//! Played agents: they carry out orders on a pretended MariaDB and report as real ones do.
+//! Fake agents: they execute orders on a simulated MariaDB and report as real ones do.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -71,11 +71,11 @@ impl Agents {
         }
     }
 
-    /// The server of a node ends, as its parent sees it.
+    /// Makes a node's agent report that its server was killed.
     pub(crate) fn kill(&self, node: &str) {
         let mut nodes = self.nodes.lock().unwrap();
         let report = nodes.get_mut(&NodeId::from(node)).unwrap();
-        let end = facts(report).map(|facts| facts.binlog_pos.clone());
+        let end = observation(report).map(|observed| observed.binlog_pos.clone());
         report.server = ServerState::Down {
             exit: Some("killed by signal 9".into()),
         };
@@ -131,7 +131,7 @@ fn pristine(node: &str, server_id: u32) -> AgentReport {
     }
 }
 
-fn facts(report: &mut AgentReport) -> Option<&mut ServerFacts> {
+fn observation(report: &mut AgentReport) -> Option<&mut ServerFacts> {
     match &mut report.server {
         ServerState::Running { facts, .. } => Some(facts),
         _ => None,
@@ -154,10 +154,10 @@ impl Agent {
             };
             if let Ok((stream, Welcome::Accepted { .. })) = greet(&self.tls, &link, "test", peer).await {
                 let (mut from, mut to) = split(stream);
-                let hear = async {
+                let receive_frames = async {
                     while let Ok(frame) = receive::<FromSupervisor>(&mut from).await {
                         match frame {
-                            FromSupervisor::Order(order) => self.obey(&order),
+                            FromSupervisor::Order(order) => self.execute(&order),
                             FromSupervisor::Lease(_) => *self.leases.lock().unwrap() += 1,
                             FromSupervisor::Routes(_)
                             | FromSupervisor::Certificate(_)
@@ -169,7 +169,7 @@ impl Agent {
                         }
                     }
                 };
-                let tell = async {
+                let send_reports = async {
                     while send(&mut to, &ToSupervisor::Agent(Box::new(self.report())))
                         .await
                         .is_ok()
@@ -177,7 +177,7 @@ impl Agent {
                         let _ = timeout(Duration::from_millis(100), self.changed.notified()).await;
                     }
                 };
-                tokio::select! { () = hear => {}, () = tell => {} }
+                tokio::select! { () = receive_frames => {}, () = send_reports => {} }
             }
             sleep(Duration::from_millis(50)).await;
         }
@@ -189,21 +189,22 @@ impl Agent {
             Progress::Following { source, .. } => Some(source.clone()),
             _ => None,
         };
-        let arrived = source.and_then(|source| facts(nodes.get_mut(&source)?).map(|facts| facts.binlog_pos.clone()));
+        let arrived =
+            source.and_then(|source| observation(nodes.get_mut(&source)?).map(|observed| observed.binlog_pos.clone()));
         let report = nodes.get_mut(&self.node).unwrap();
         report.seq += 1;
         if let Some(position) = arrived.filter(|position| !position.is_empty())
-            && let Some(facts) = facts(report)
+            && let Some(observed) = observation(report)
         {
-            facts.received = position.clone();
-            facts.applied = position.clone();
-            facts.binlog_pos = position.clone();
-            facts.binlog_state = facts.binlog_state.iter().chain(position.iter()).collect();
+            observed.received = position.clone();
+            observed.applied = position.clone();
+            observed.binlog_pos = position.clone();
+            observed.binlog_state = observed.binlog_state.iter().chain(position.iter()).collect();
         }
         report.clone()
     }
 
-    fn obey(&self, order: &Order) {
+    fn execute(&self, order: &Order) {
         let mut nodes = self.nodes.lock().unwrap();
         let report = nodes.get_mut(&self.node).unwrap();
         let down = matches!(report.server, ServerState::Down { .. });
@@ -222,7 +223,7 @@ impl Agent {
                 report.progress = Progress::Revoked { epoch };
             }
             Task::Freeze { .. } => {
-                let position = facts(report).unwrap().binlog_pos.clone();
+                let position = observation(report).unwrap().binlog_pos.clone();
                 report.proxy_state = ProxyState::Replicas { epoch };
                 report.fenced = epoch;
                 report.progress = Progress::Frozen { epoch, position };
@@ -232,8 +233,8 @@ impl Agent {
                 report.fenced = epoch;
                 report.pristine = false;
                 report.source_silence = Some(Duration::ZERO);
-                let facts = facts(report).unwrap();
-                (facts.io_thread, facts.applier_running) = (IoThread::Yes, true);
+                let observed = observation(report).unwrap();
+                (observed.io_thread, observed.applier_running) = (IoThread::Yes, true);
                 report.progress = Progress::Following {
                     epoch,
                     source: source.clone(),
@@ -242,7 +243,7 @@ impl Agent {
             Task::Promote { ack_set, required, .. } => promote(report, epoch, ack_set.clone(), required),
             Task::Serve { ack_set, routers } => {
                 (report.accepts_acks_from, report.admitted) = (ack_set.clone(), routers.clone());
-                facts(report).unwrap().read_only = false;
+                observation(report).unwrap().read_only = false;
                 report.proxy_state = ProxyState::Open { epoch };
                 report.progress = Progress::Serving { epoch };
             }
@@ -253,17 +254,17 @@ impl Agent {
 
 /// A server takes a while to boot: until the order was repeated a few times.
 fn boots(report: &mut AgentReport, epoch: Epoch) -> bool {
-    let asked = match &report.progress {
+    let requested = match &report.progress {
         Progress::Busy { activity, .. } => activity.parse().unwrap_or(0),
         _ => 0,
     };
-    if asked < 3 {
-        let activity = (asked + 1).to_string();
+    if requested < 3 {
+        let activity = (requested + 1).to_string();
         report.progress = Progress::Busy { epoch, activity };
         return false;
     }
     let position = report.final_binlog.clone().unwrap_or_default();
-    let facts = ServerFacts {
+    let observed = ServerFacts {
         binlog_pos: position.clone(),
         binlog_state: position.clone(),
         applied: position.clone(),
@@ -272,7 +273,7 @@ fn boots(report: &mut AgentReport, epoch: Epoch) -> bool {
         ..ServerFacts::default()
     };
     let age = Duration::ZERO;
-    report.server = ServerState::Running { facts, age };
+    report.server = ServerState::Running { facts: observed, age };
     true
 }
 
@@ -281,8 +282,8 @@ fn cut(report: &mut AgentReport) {
     report.accepts_acks_from.clear();
     report.admitted = Admission::default();
     report.proxy_state = ProxyState::Closed;
-    if let Some(facts) = facts(report) {
-        (facts.io_thread, facts.semi_sync_primary_on, facts.read_only) = (IoThread::No, false, true);
+    if let Some(observed) = observation(report) {
+        (observed.io_thread, observed.semi_sync_primary_on, observed.read_only) = (IoThread::No, false, true);
     }
 }
 
@@ -302,13 +303,13 @@ fn promote(report: &mut AgentReport, epoch: Epoch, ack_set: std::collections::BT
     report.proxy_state = ProxyState::Replicas { epoch };
     report.fenced = epoch;
     report.pristine = false;
-    let facts = facts(report).unwrap();
+    let observed = observation(report).unwrap();
     let position: GtidSet = [epoch_row].into_iter().collect();
-    facts.semi_sync_primary_on = true;
-    facts.binlog_state.insert(epoch_row);
-    facts.binlog_pos = position.clone();
-    facts.applied = position.clone();
-    facts.received = position;
+    observed.semi_sync_primary_on = true;
+    observed.binlog_state.insert(epoch_row);
+    observed.binlog_pos = position.clone();
+    observed.applied = position.clone();
+    observed.received = position;
     report.progress = Progress::Ready { epoch, epoch_row };
 }
 
@@ -346,12 +347,12 @@ pub(crate) async fn route(
     let (stream, _) = greet(&tls, &link, "test", peer).await.unwrap();
     let (mut from, mut to) = split(stream);
     let seen = tables.subscribe();
-    let hear = async {
+    let receive_frames = async {
         while let Ok(FromSupervisor::Routes(table)) = receive(&mut from).await {
             tables.send_replace(Some(table));
         }
     };
-    let tell = async {
+    let send_reports = async {
         loop {
             let (confirmed, index) = seen
                 .borrow()
@@ -374,5 +375,5 @@ pub(crate) async fn route(
             sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::select! { () = hear => {}, () = tell => {} }
+    tokio::select! { () = receive_frames => {}, () = send_reports => {} }
 }

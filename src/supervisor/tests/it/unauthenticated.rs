@@ -10,10 +10,10 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use crate::group::{Group, PATIENCE};
-use crate::played::greet;
+use crate::fake_agents::greet;
+use crate::group::{Group, TIMEOUT};
 
-/// More than a supervisor has places for.
+/// More than a supervisor's connection limit.
 const FLOOD: usize = 1100;
 
 async fn silent(to: SocketAddr, count: usize) -> Vec<TcpStream> {
@@ -25,7 +25,7 @@ async fn silent(to: SocketAddr, count: usize) -> Vec<TcpStream> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_thousand_silent_connections_silence_no_supervisor() {
+async fn a_thousand_idle_connections_block_no_supervisor() {
     raise_file_limit();
     let mut group = Group::new(3);
     group.start();
@@ -48,7 +48,7 @@ async fn a_thousand_silent_connections_silence_no_supervisor() {
     let status = group.client("viewer").status().await.unwrap();
     assert_eq!(status.clusters.len(), 1);
     group.until("a leader still", |_| true).await;
-    let ended = timeout(PATIENCE, idle.read_u8()).await;
+    let ended = timeout(TIMEOUT, idle.read_u8()).await;
     assert!(
         ended.is_ok_and(|read| read.is_err()),
         "an idle connection is held for ever"
