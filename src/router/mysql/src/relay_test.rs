@@ -49,9 +49,9 @@ async fn final_bytes_are_delivered_before_the_close_is_reported() {
     let closed = with_relay(64 * 1024, |mut client, mut server| async move {
         server.write_all(b"shutdown in progress").await.unwrap();
         drop(server);
-        let mut heard = vec![0; 20];
-        client.read_exact(&mut heard).await.unwrap();
-        assert_eq!(heard, b"shutdown in progress");
+        let mut received = vec![0; 20];
+        client.read_exact(&mut received).await.unwrap();
+        assert_eq!(received, b"shutdown in progress");
     })
     .await;
     assert_eq!(closed, Closed::Server);
@@ -62,9 +62,9 @@ async fn a_client_that_leaves_ends_the_tunnel() {
     let closed = with_relay(16, |mut client, mut server| async move {
         client.write_all(b"\x01\0\0\0\x01").await.unwrap();
         drop(client);
-        let mut heard = [0; 5];
-        server.read_exact(&mut heard).await.unwrap();
-        assert_eq!(&heard, b"\x01\0\0\0\x01");
+        let mut received = [0; 5];
+        server.read_exact(&mut received).await.unwrap();
+        assert_eq!(&received, b"\x01\0\0\0\x01");
     })
     .await;
     assert_eq!(closed, Closed::Client);

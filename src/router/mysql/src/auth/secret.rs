@@ -116,9 +116,9 @@ mod tests {
 
     #[test]
     fn a_given_password_and_a_derived_hash_answer_alike() {
-        let told = Secret::password(Zeroizing::new(b"secret".to_vec()));
+        let given = Secret::password(Zeroizing::new(b"secret".to_vec()));
         let derived = Secret::Native(native::stage1(b"secret"));
-        let answers = [told, derived].map(|secret| secret.auth_response(native::PLUGIN, &[9; 21]).unwrap());
+        let answers = [given, derived].map(|secret| secret.auth_response(native::PLUGIN, &[9; 21]).unwrap());
         assert_eq!(answers[0], answers[1]);
         assert!(
             Secret::Empty

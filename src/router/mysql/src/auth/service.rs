@@ -257,7 +257,7 @@ impl ServiceConnection {
 mod tests {
     use super::*;
 
-    /// Without its account the router would have ended all connections to a healthy primary every ten seconds.
+    /// Otherwise a router without its account would close all connections to a healthy primary every ten seconds.
     #[test]
     fn a_refusal_is_an_answer() {
         let limit = Duration::from_secs(1);

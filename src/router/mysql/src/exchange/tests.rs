@@ -37,7 +37,7 @@ use crate::wire::write::{ColumnType, OkFields, TextResult, put_command, put_err,
 const DIALECT: ClientProtocol = ClientProtocol::of(Capabilities::DEPRECATE_EOF);
 
 /// A session with one connection, and the far ends of both streams.
-struct Bench {
+struct Fixture {
     client: Client<DuplexStream>,
     connection: Connection<DuplexStream>,
     state: SessionState,
@@ -90,7 +90,7 @@ fn unread(stream: &mut DuplexStream) -> Vec<u8> {
     bytes
 }
 
-impl Bench {
+impl Fixture {
     fn new(server_role: ServerRole) -> Self {
         let ((near, application), (connection, server)) = (duplex(1 << 16), connection(server_role));
         Self {
@@ -152,60 +152,64 @@ impl Bench {
 
 #[tokio::test]
 async fn a_new_connection_gets_the_sessions_state_and_the_client_only_its_own_reply() {
-    let mut bench = Bench::new(ServerRole::Primary);
-    bench.run("SET @x = 1", None, &[ok(), ok()]).await.unwrap();
-    assert_eq!(unread(&mut bench.application), ok());
-    bench
+    let mut fixture = Fixture::new(ServerRole::Primary);
+    fixture.run("SET @x = 1", None, &[ok(), ok()]).await.unwrap();
+    assert_eq!(unread(&mut fixture.application), ok());
+    fixture
         .state
         .start_with(Arc::new(SessionDefaults::with(&[("time_zone", "+09:00")])), 45);
-    (bench.connection, bench.server) = connection(ServerRole::Replica);
+    (fixture.connection, fixture.server) = connection(ServerRole::Replica);
     let replies = [ok(), ok(), ok(), ok(), value("0"), value("1")];
-    bench.run("SELECT @x", Some(7), &replies).await.unwrap();
+    fixture.run("SELECT @x", Some(7), &replies).await.unwrap();
     let wait = "SELECT MASTER_GTID_WAIT('0-1-7',1.000)";
     let zone = "SET SESSION time_zone='+09:00'";
     assert_eq!(
-        bench.received(),
+        fixture.received(),
         [TRACKING, zone, READ_ONLY, "SET @x=1", wait, "SELECT @x"]
     );
-    assert_eq!(unread(&mut bench.application), value("1"));
-    bench.run("SELECT 2", None, &[value("2")]).await.unwrap();
-    assert_eq!(bench.received(), ["SELECT 2"]);
+    assert_eq!(unread(&mut fixture.application), value("1"));
+    fixture.run("SELECT 2", None, &[value("2")]).await.unwrap();
+    assert_eq!(fixture.received(), ["SELECT 2"]);
 }
 
 #[tokio::test]
 async fn a_write_is_not_sent_after_a_refused_setting() {
-    let mut bench = Bench::new(ServerRole::Primary);
-    bench.state.journal.record("role", "SET ROLE gone").unwrap();
-    let response = bench.run("DELETE FROM t", None, &[ok(), error(1959)]).await;
+    let mut fixture = Fixture::new(ServerRole::Primary);
+    fixture.state.journal.record("role", "SET ROLE gone").unwrap();
+    let response = fixture.run("DELETE FROM t", None, &[ok(), error(1959)]).await;
     assert!(matches!(response, Ok(Response::StateRefused(_))));
-    assert_eq!(bench.received(), [TRACKING, "SET ROLE gone"]);
+    assert_eq!(fixture.received(), [TRACKING, "SET ROLE gone"]);
 }
 
 #[tokio::test]
 async fn a_stale_or_replica_specific_reply_never_reaches_the_client() {
-    let mut bench = Bench::new(ServerRole::Replica);
+    let mut fixture = Fixture::new(ServerRole::Replica);
     let replies = [ok(), ok(), value("-1"), value("old")];
-    let response = bench.run("SELECT v FROM t", Some(7), &replies);
+    let response = fixture.run("SELECT v FROM t", Some(7), &replies);
     assert!(matches!(response.await, Ok(Response::ReplicaBehind)));
     for (code, expected) in [(1146, false), (1290, true)] {
-        let response = bench.run("SELECT v FROM t", None, &[error(code)]).await;
+        let response = fixture.run("SELECT v FROM t", None, &[error(code)]).await;
         assert!(matches!(response, Ok(Response::RetryOnPrimary { writes }) if writes == expected));
     }
-    assert!(unread(&mut bench.application).is_empty() && bench.connection.is_idle_and_clean());
+    assert!(unread(&mut fixture.application).is_empty() && fixture.connection.is_idle_and_clean());
 }
 
 #[tokio::test]
 async fn a_loss_at_any_byte_reports_what_the_client_has() {
     let reply = value("0123456789");
     for cut in 0..reply.len() {
-        let mut bench = Bench::new(ServerRole::Primary);
-        bench.server.write_all(&[&ok(), &reply[..cut]].concat()).await.unwrap();
-        bench.server.shutdown().await.unwrap();
-        let Err(ExchangeError::Server(ConnectionLost::Closed, delivered)) = bench.run("SELECT 1", None, &[]).await
+        let mut fixture = Fixture::new(ServerRole::Primary);
+        fixture
+            .server
+            .write_all(&[&ok(), &reply[..cut]].concat())
+            .await
+            .unwrap();
+        fixture.server.shutdown().await.unwrap();
+        let Err(ExchangeError::Server(ConnectionLost::Closed, delivered)) = fixture.run("SELECT 1", None, &[]).await
         else {
             panic!("no loss at byte {cut}");
         };
-        let got = unread(&mut bench.application);
+        let got = unread(&mut fixture.application);
         let (mut end, mut next_sequence) = (0, 1);
         while let Some((length, _)) = got.get(end..).and_then(header) {
             (end, next_sequence) = (end + 4 + length as usize, next_sequence + 1);
@@ -235,10 +239,10 @@ async fn a_read_leaves_a_silent_replica_only_before_its_reply_begins() {
         (vec![ok(), ok()], true),
         (vec![ok(), ok(), reply[..reply.len() - 1].into()], false),
     ] {
-        let mut bench = Bench::new(ServerRole::Replica);
-        bench.silence.requested(Clock.now());
-        bench.silence.confirm();
-        let result = bench.run("SELECT v FROM t", None, &replies).now_or_never();
+        let mut fixture = Fixture::new(ServerRole::Replica);
+        fixture.silence.requested(Clock.now());
+        fixture.silence.confirm();
+        let result = fixture.run("SELECT v FROM t", None, &replies).now_or_never();
         let left = matches!(
             result,
             Some(Err(ExchangeError::Server(
@@ -246,20 +250,20 @@ async fn a_read_leaves_a_silent_replica_only_before_its_reply_begins() {
                 Delivered::NOTHING
             )))
         );
-        assert_eq!((left, unread(&mut bench.application).is_empty()), (leaves, leaves));
+        assert_eq!((left, unread(&mut fixture.application).is_empty()), (leaves, leaves));
     }
 }
 
 #[tokio::test]
 async fn a_disconnect_ends_the_wait_unless_another_command_follows() {
     for (following, ends) in [(None, true), (Some(Command::Quit), true), (Some(Command::Ping), false)] {
-        let (mut bench, mut input) = (Bench::new(ServerRole::Primary), BytesMut::new());
+        let (mut fixture, mut input) = (Fixture::new(ServerRole::Primary), BytesMut::new());
         if let Some(command) = following {
             put_command(&mut input, 0, &[&[command.byte()]]);
         }
-        bench.application.write_all(&input).await.unwrap();
-        bench.application.shutdown().await.unwrap();
-        let result = bench.run("DO SLEEP(40)", None, &[ok()]).now_or_never();
+        fixture.application.write_all(&input).await.unwrap();
+        fixture.application.shutdown().await.unwrap();
+        let result = fixture.run("DO SLEEP(40)", None, &[ok()]).now_or_never();
         assert_eq!(
             matches!(result, Some(Err(ExchangeError::Client(_)))),
             ends,
@@ -279,12 +283,12 @@ async fn stored_code_is_noted_without_a_pin() {
         ("INSERT INTO d.t (a) VALUES (NOW())", ok(), false, true),
         ("DO SLEEP(0)", ok(), false, false),
     ] {
-        let mut bench = Bench::new(ServerRole::Primary);
+        let mut fixture = Fixture::new(ServerRole::Primary);
         let failed = reply[4] == 0xff;
-        bench.run(sql, None, &[ok(), reply]).await.unwrap();
-        let holdings = &bench.state.resources;
-        assert_eq!(holdings.may_hold_locks(), may_hold_locks, "{sql}");
-        assert_eq!(holdings.may_have_fired_triggers(), may_have_fired_triggers, "{sql}");
-        assert_eq!(bench.state.pins.first(), failed.then_some(Pin::UserVariable), "{sql}");
+        fixture.run(sql, None, &[ok(), reply]).await.unwrap();
+        let resources = &fixture.state.resources;
+        assert_eq!(resources.may_hold_locks(), may_hold_locks, "{sql}");
+        assert_eq!(resources.may_have_fired_triggers(), may_have_fired_triggers, "{sql}");
+        assert_eq!(fixture.state.pins.first(), failed.then_some(Pin::UserVariable), "{sql}");
     }
 }

@@ -42,7 +42,7 @@ fn healthy(fleet: &Fleet) {
     }
 }
 
-fn ask(round_robin: usize) -> ReadRequest<'static> {
+fn read_request(round_robin: usize) -> ReadRequest<'static> {
     ReadRequest {
         now: NOW,
         min_sequence: 0,
@@ -55,24 +55,24 @@ fn ask(round_robin: usize) -> ReadRequest<'static> {
     }
 }
 
-fn chosen(fleet: &Fleet, ask: &ReadRequest<'_>) -> String {
-    match choose(&fleet.view(), ask) {
+fn chosen(fleet: &Fleet, read_request: &ReadRequest<'_>) -> String {
+    match choose(&fleet.view(), read_request) {
         Choice::Replica { server, caught_up } => {
             format!("{}{}", server.node(), if caught_up { "" } else { " after a wait" })
         }
         Choice::Primary(because) => because.text().to_owned(),
-        Choice::Unavailable => "nobody".to_owned(),
+        Choice::Unavailable => "unavailable".to_owned(),
     }
 }
 
 #[test]
-fn equals_take_turns_and_the_busy_are_spared() {
+fn equal_replicas_take_turns_and_busy_ones_are_avoided() {
     let fleet = fleet(Some("m1"), &["m2", "m3"]);
     healthy(&fleet);
-    let turns: Vec<_> = (0..4).map(|turn| chosen(&fleet, &ask(turn))).collect();
+    let turns: Vec<_> = (0..4).map(|turn| chosen(&fleet, &read_request(turn))).collect();
     assert_eq!(turns, ["m2", "m3", "m2", "m3"]);
     let _busy = server(&fleet, "m2").load.begin();
-    assert_eq!(chosen(&fleet, &ask(0)), "m3");
+    assert_eq!(chosen(&fleet, &read_request(0)), "m3");
 }
 
 #[test]
@@ -85,16 +85,16 @@ fn a_slow_server_gets_less_and_a_session_does_not_switch_for_a_small_gain() {
     let m2 = "m2".into();
     let attached = ReadRequest {
         attached: Some(&m2),
-        ..ask(0)
+        ..read_request(0)
     };
-    assert_eq!(chosen(&fleet, &ask(0)), "m3");
-    assert_eq!(chosen(&fleet, &attached), "m2", "not twice as dear");
+    assert_eq!(chosen(&fleet, &read_request(0)), "m3");
+    assert_eq!(chosen(&fleet, &attached), "m2", "not twice the cost");
     let _busy = server(&fleet, "m2").load.begin();
     assert_eq!(chosen(&fleet, &attached), "m3");
 }
 
 #[test]
-fn a_session_that_has_just_moved_leaves_only_an_unfit_replica() {
+fn a_session_that_has_just_moved_leaves_only_an_ineligible_replica() {
     let fleet = fleet(Some("m1"), &["m2", "m3"]);
     healthy(&fleet);
     let _busy = [0; 5].map(|_| server(&fleet, "m2").load.begin());
@@ -104,7 +104,7 @@ fn a_session_that_has_just_moved_leaves_only_an_unfit_replica() {
         last_switch: Some(Moment::from_micros(
             NOW.as_micros() - u64::try_from(ago.as_micros()).unwrap(),
         )),
-        ..ask(0)
+        ..read_request(0)
     };
     assert_eq!(chosen(&fleet, &moved(SWITCH_COOLDOWN / 2)), "m2");
     assert_eq!(chosen(&fleet, &moved(SWITCH_COOLDOWN)), "m3");
@@ -119,7 +119,7 @@ fn a_replica_that_covers_the_token_is_preferred_but_not_overloaded() {
     server(&fleet, "m3").advance_applied(9);
     let after_write = ReadRequest {
         min_sequence: 9,
-        ..ask(0)
+        ..read_request(0)
     };
     assert_eq!(chosen(&fleet, &after_write), "m3");
     let _busy = [0; 2].map(|_| server(&fleet, "m3").load.begin());
@@ -127,30 +127,30 @@ fn a_replica_that_covers_the_token_is_preferred_but_not_overloaded() {
 }
 
 #[test]
-fn a_fallback_says_why_and_never_happens_against_the_setting() {
-    let nobody_reads = fleet(Some("m1"), &["m2", "m3"]);
-    assert_eq!(chosen(&nobody_reads, &ask(0)), "no replica is within the lag bound");
-    healthy(&nobody_reads);
-    server(&nobody_reads, "m2").set_lag(Some(Duration::from_secs(3600)), NOW);
+fn a_fallback_has_a_reason_and_obeys_the_setting() {
+    let cluster = fleet(Some("m1"), &["m2", "m3"]);
+    assert_eq!(chosen(&cluster, &read_request(0)), "no replica is within the lag bound");
+    healthy(&cluster);
+    server(&cluster, "m2").set_lag(Some(Duration::from_secs(3600)), NOW);
     assert_eq!(
-        chosen(&nobody_reads, &ask(0)),
+        chosen(&cluster, &read_request(0)),
         "m3",
-        "one that is an hour behind moves nobody to the primary"
+        "a replica that is an hour behind moves no read to the primary"
     );
-    server(&nobody_reads, "m3").load.failed(NOW);
-    assert_eq!(chosen(&nobody_reads, &ask(0)), "no replica is within the lag bound");
-    server(&nobody_reads, "m2").load.failed(NOW);
-    assert_eq!(chosen(&nobody_reads, &ask(0)), "every replica has just failed");
+    server(&cluster, "m3").load.failed(NOW);
+    assert_eq!(chosen(&cluster, &read_request(0)), "no replica is within the lag bound");
+    server(&cluster, "m2").load.failed(NOW);
+    assert_eq!(chosen(&cluster, &read_request(0)), "every replica has just failed");
     let never = ReadRequest {
         primary: ReadPrimary::Never,
-        ..ask(0)
+        ..read_request(0)
     };
-    assert_eq!(chosen(&nobody_reads, &never), "nobody");
+    assert_eq!(chosen(&cluster, &never), "unavailable");
     assert_eq!(
         chosen(&fleet(Some("m1"), &[]), &never),
         "the route table names no replica"
     );
-    assert_eq!(chosen(&fleet(None, &[]), &ask(0)), "nobody");
+    assert_eq!(chosen(&fleet(None, &[]), &read_request(0)), "unavailable");
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn a_sharing_primary_is_one_of_the_readers() {
     healthy(&fleet);
     let share = |turn| ReadRequest {
         primary: ReadPrimary::Share,
-        ..ask(turn)
+        ..read_request(turn)
     };
     let turns: Vec<_> = (0..2).map(|turn| chosen(&fleet, &share(turn))).collect();
     assert_eq!(turns, ["m2", "the primary shares the reads"]);
@@ -171,12 +171,12 @@ fn explanations_name_every_replica_and_its_reason() {
     healthy(&fleet);
     server(&fleet, "m3").set_lag(Some(Duration::from_millis(2500)), NOW);
     server(&fleet, "m4").set_lag(None, NOW);
-    let said: Vec<_> = evaluate_replicas(&fleet.view(), &ask(0))
+    let explanations: Vec<_> = evaluate_replicas(&fleet.view(), &read_request(0))
         .iter()
         .map(ToString::to_string)
         .collect();
     assert_eq!(
-        said,
+        explanations,
         [
             "m2 is fit: cost 300 (0 running, 300 us to answer)",
             "m3 is not read: 2500 ms behind, more than 1000 ms",
@@ -187,7 +187,7 @@ fn explanations_name_every_replica_and_its_reason() {
 
 proptest! {
     #[test]
-    fn the_chosen_one_is_fit(
+    fn the_chosen_server_is_eligible(
         replicas in proptest::collection::vec(
             (proptest::option::of(0..3000_u64), 0..1500_u64, any::<bool>(), 0..4_usize, 0..5000_u64, 0..20_u64), 0..6),
         min_sequence in 0..20_u64,
@@ -210,12 +210,12 @@ proptest! {
             }
             busy.extend((0..*outstanding).map(|_| server.load.begin()));
         }
-        let ask = ReadRequest { min_sequence, primary, ..ask(turn) };
+        let read_request = ReadRequest { min_sequence, primary, ..read_request(turn) };
         let fit: Vec<_> = replicas
             .iter()
             .map(|(lag, age, failed, ..)| lag.is_some_and(|lag| lag <= 1000) && *age <= 500 && !failed)
             .collect();
-        match choose(&fleet.view(), &ask) {
+        match choose(&fleet.view(), &read_request) {
             Choice::Replica { server, caught_up } => {
                 let at = names.iter().position(|name| server.node().as_str() == *name).unwrap();
                 prop_assert!(fit[at]);

@@ -105,30 +105,30 @@ mod tests {
 
     #[tokio::test]
     async fn a_server_lives_on_if_the_same_connection_answers_later() {
-        let pulse = Arc::new(Liveness::default());
-        assert!(!pulse.is_still_running(Clock).await, "nobody can say");
-        let heart = pulse.begin();
-        heart.polled(Clock.now());
+        let liveness = Arc::new(Liveness::default());
+        assert!(!liveness.is_still_running(Clock).await, "no monitor is connected");
+        let monitor = liveness.begin();
+        monitor.polled(Clock.now());
         let answers = async {
-            pulse.poll_requested().await;
-            heart.polled(Clock.now());
+            liveness.poll_requested().await;
+            monitor.polled(Clock.now());
         };
-        assert!(tokio::join!(pulse.is_still_running(Clock), answers).0);
-        assert!(!pulse.is_still_running(Clock).await, "it does not answer any more");
+        assert!(tokio::join!(liveness.is_still_running(Clock), answers).0);
+        assert!(!liveness.is_still_running(Clock).await, "it does not answer any more");
     }
 
     #[tokio::test]
     async fn a_server_that_was_restarted_is_another_one() {
-        let pulse = Arc::new(Liveness::default());
-        let heart = pulse.begin();
-        heart.polled(Clock.now());
+        let liveness = Arc::new(Liveness::default());
+        let monitor = liveness.begin();
+        monitor.polled(Clock.now());
         let restart = async {
-            pulse.poll_requested().await;
-            drop(heart);
-            let heart = pulse.begin();
-            heart.polled(Clock.now());
-            heart
+            liveness.poll_requested().await;
+            drop(monitor);
+            let monitor = liveness.begin();
+            monitor.polled(Clock.now());
+            monitor
         };
-        assert!(!tokio::join!(pulse.is_still_running(Clock), restart).0);
+        assert!(!tokio::join!(liveness.is_still_running(Clock), restart).0);
     }
 }

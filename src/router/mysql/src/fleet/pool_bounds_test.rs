@@ -39,20 +39,20 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-struct Play {
+struct Simulation {
     world: World,
     epoch: u64,
-    held: Vec<(TestKey, TestPlace, Connection)>,
+    held: Vec<(TestKey, TestPermit, Connection)>,
     dialling: Vec<(TestKey, Dial<TestKey, Connection>)>,
     waiting: Vec<(TestKey, oneshot::Receiver<PoolGrant<TestKey, Connection>>)>,
 }
 
-impl Play {
+impl Simulation {
     fn granted(&mut self, key: TestKey, grant: PoolGrant<TestKey, Connection>) {
         match grant {
             PoolGrant::Idle(..) => {
-                let (place, connection) = self.world.connected(&key, grant);
-                self.held.push((key, place, connection));
+                let (permit, connection) = self.world.connected(&key, grant);
+                self.held.push((key, permit, connection));
             }
             PoolGrant::Dial(dial) => self.dialling.push((key, dial)),
         }
@@ -93,8 +93,8 @@ impl Play {
             }
             Step::Waits(at) if !self.dialling.is_empty() => self.dialling[at % dialling].1.awaiting_proxy(),
             Step::Put(at) if !self.held.is_empty() => {
-                let (key, place, connection) = self.held.remove(at % held);
-                world.pool.put(place, key, connection);
+                let (key, permit, connection) = self.held.remove(at % held);
+                world.pool.put(permit, key, connection);
             }
             Step::Close(at) if !self.held.is_empty() => drop(self.held.remove(at % held)),
             Step::Die(at) if !self.held.is_empty() => {
@@ -132,22 +132,25 @@ impl Play {
         let config = self.world.config.load();
         let settings = &config.pool;
         let (mut idle_total, mut dialling) = (0, 0);
-        for (node, shelf) in self.world.pool.lock().iter() {
-            let is = shelf.stats();
-            idle_total += is.idle;
-            dialling += is.dialling;
-            assert!(is.open <= most, "{node}: {is:?}");
-            assert!(is.idle <= settings.idle_max && is.idle <= is.open, "{node}: {is:?}");
-            let patient = self
+        for (node, server_pool) in self.world.pool.lock().iter() {
+            let stats = server_pool.stats();
+            idle_total += stats.idle;
+            dialling += stats.dialling;
+            assert!(stats.open <= most, "{node}: {stats:?}");
+            assert!(
+                stats.idle <= settings.idle_max && stats.idle <= stats.open,
+                "{node}: {stats:?}"
+            );
+            let unserved = self
                 .waiting
                 .iter()
                 .filter(|(key, later)| key.node() == node && later.is_empty())
                 .count();
-            assert!(is.queued >= patient);
-            let has_no_room = is.idle == 0 && is.open >= settings.max_backends;
+            assert!(stats.queued >= unserved);
+            let has_no_room = stats.idle == 0 && stats.open >= settings.max_backends;
             assert!(
-                patient == 0 || is.fitting == 0 && (has_no_room || !is.may_dial),
-                "{node}: {patient} wait in vain, {is:?}"
+                unserved == 0 || stats.fitting == 0 && (has_no_room || !stats.may_dial),
+                "{node}: {unserved} wait although the pool could serve them, {stats:?}"
             );
         }
         let (idle, open, _) = self.world.pool.counts().read();
@@ -165,21 +168,27 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
     #[test]
     fn bounds_hold_whatever_happens(steps in proptest::collection::vec(step(), 0..120), idle_max in 0..4_usize) {
-        let mut play = Play { world: World::new(3, idle_max, 4), epoch: 1, held: Vec::new(), dialling: Vec::new(), waiting: Vec::new() };
+        let mut simulation = Simulation {
+            world: World::new(3, idle_max, 4),
+            epoch: 1,
+            held: Vec::new(),
+            dialling: Vec::new(),
+            waiting: Vec::new(),
+        };
         // Permits granted under a higher limit are not revoked.
         let mut most = 3;
         for step in steps {
-            play.step(step);
+            simulation.step(step);
             if let Step::Resize(max) = step {
                 most = most.max(max);
             }
-            play.check(most);
+            simulation.check(most);
         }
-        play.held.clear();
-        play.dialling.clear();
-        play.waiting.clear();
-        play.world.pool.sweep(|_, _, _| false);
-        prop_assert_eq!(play.world.pool.counts().read(), (0, 0, 0));
-        prop_assert_eq!(play.world.living.load(Ordering::Relaxed), 0);
+        simulation.held.clear();
+        simulation.dialling.clear();
+        simulation.waiting.clear();
+        simulation.world.pool.sweep(|_, _, _| false);
+        prop_assert_eq!(simulation.world.pool.counts().read(), (0, 0, 0));
+        prop_assert_eq!(simulation.world.living.load(Ordering::Relaxed), 0);
     }
 }

@@ -47,7 +47,7 @@ impl Drop for Connection {
     }
 }
 
-type TestPlace = Permit<TestKey, Connection>;
+type TestPermit = Permit<TestKey, Connection>;
 
 struct World {
     pool: Arc<Pool<TestKey, Connection>>,
@@ -91,12 +91,12 @@ impl World {
     }
 
     /// A connection for `key` from whatever the pool granted.
-    fn connected(&self, key: &TestKey, grant: PoolGrant<TestKey, Connection>) -> (TestPlace, Connection) {
+    fn connected(&self, key: &TestKey, grant: PoolGrant<TestKey, Connection>) -> (TestPermit, Connection) {
         match grant {
-            PoolGrant::Idle(place, connection) => {
+            PoolGrant::Idle(permit, connection) => {
                 assert_eq!(connection.key, *key);
                 assert!(connection.has_no_pending_input());
-                (place, connection)
+                (permit, connection)
             }
             PoolGrant::Dial(dial) => (dial.succeeded(), self.dialled(key)),
         }
@@ -147,24 +147,24 @@ async fn the_pool_is_lifo_and_hands_out_only_matching_connections() {
 async fn waiters_make_others_release_and_are_served_in_order() {
     let world = World::new(1, 4, 8);
     let (ada, bob) = (key("m1", 1, 1), key("m1", 1, 2));
-    let (place, connection) = world.connected(&ada, granted(world.try_take(&ada)));
-    assert!(!place.has_waiters());
+    let (permit, connection) = world.connected(&ada, granted(world.try_take(&ada)));
+    assert!(!permit.has_waiters());
     let (Ok(Acquisition::Queued(mut one)), Ok(Acquisition::Queued(mut two))) =
         (world.try_take(&ada), world.try_take(&bob))
     else {
-        panic!("there is only one place");
+        panic!("there is only one permit");
     };
-    assert!(place.has_waiters());
+    assert!(permit.has_waiters());
     assert_eq!(world.pool.counts().read(), (0, 1, 2));
-    world.pool.put(place, ada.clone(), connection);
-    let Ok(PoolGrant::Idle(place, connection)) = one.try_recv() else {
+    world.pool.put(permit, ada.clone(), connection);
+    let Ok(PoolGrant::Idle(permit, connection)) = one.try_recv() else {
         panic!("handed over");
     };
-    assert!(two.try_recv().is_err() && place.has_waiters());
+    assert!(two.try_recv().is_err() && permit.has_waiters());
     // The connection does not match the next session, which gets its permit instead.
-    world.pool.put(place, ada, connection);
+    world.pool.put(permit, ada, connection);
     let Ok(PoolGrant::Dial(dial)) = two.try_recv() else {
-        panic!("a place");
+        panic!("a permit");
     };
     assert_eq!(world.living.load(Ordering::Relaxed), 0);
     assert!(!dial.succeeded().has_waiters());
@@ -181,8 +181,8 @@ async fn while_the_window_is_full_returned_connections_serve_waiters() {
         panic!("eight dials are under way");
     };
     // The first success lets two more dial, by the order in which they came.
-    let (place, connection) = world.connected(&ada, dialling.pop().unwrap());
-    assert!(place.has_waiters());
+    let (permit, connection) = world.connected(&ada, dialling.pop().unwrap());
+    assert!(permit.has_waiters());
     assert!(matches!(one.try_recv(), Ok(PoolGrant::Dial(_))));
     assert!(matches!(two.try_recv(), Ok(PoolGrant::Dial(_))));
     // `one` and `two` were dropped: there is room for the third.
@@ -194,11 +194,11 @@ async fn while_the_window_is_full_returned_connections_serve_waiters() {
     else {
         panic!("nine dials are under way");
     };
-    world.pool.put(place, ada, connection);
-    assert!(other.try_recv().is_err(), "it does not fit");
+    world.pool.put(permit, ada, connection);
+    assert!(other.try_recv().is_err(), "it does not match");
     assert!(
         matches!(same.try_recv(), Ok(PoolGrant::Idle(..))),
-        "it fits who came later"
+        "it matches a later waiter"
     );
     let Some(PoolGrant::Dial(failed)) = dialling.pop() else {
         panic!("a dial");
@@ -214,14 +214,14 @@ async fn while_the_window_is_full_returned_connections_serve_waiters() {
 async fn a_cancelled_waiter_loses_nothing_for_the_next() {
     let world = World::new(1, 4, 8);
     let ada = key("m1", 1, 1);
-    let place = granted(world.try_take(&ada));
+    let permit = granted(world.try_take(&ada));
     let (Ok(Acquisition::Queued(gone)), Ok(Acquisition::Queued(mut stays))) =
         (world.try_take(&ada), world.try_take(&ada))
     else {
-        panic!("there is only one place");
+        panic!("there is only one permit");
     };
     drop(gone);
-    drop(place);
+    drop(permit);
     assert!(stays.try_recv().is_ok());
 }
 
@@ -229,18 +229,18 @@ async fn a_cancelled_waiter_loses_nothing_for_the_next() {
 async fn waits_are_bounded_in_number_and_time_and_end_with_the_epoch() {
     let world = World::new(1, 4, 8);
     let ada = key("m1", 1, 1);
-    let _place = granted(world.try_take(&ada));
+    let _permit = granted(world.try_take(&ada));
     let waiting: Vec<_> = (0..4).map(|_| world.try_take(&ada).unwrap()).collect();
     assert_eq!(world.pool.take(&ada).await.unwrap_err(), AcquireError::QueueFull(4));
     drop(waiting);
-    let patience = |wait_ms| Pooling {
+    let with_timeout = |wait_ms| Pooling {
         wait_ms,
         max_backends: 1,
         ..Pooling::default()
     };
-    world.set(patience(1));
+    world.set(with_timeout(1));
     assert!(matches!(world.pool.take(&ada).await, Err(AcquireError::TimedOut(_))));
-    world.set(patience(3_600_000));
+    world.set(with_timeout(3_600_000));
     let cut = async {
         tokio::task::yield_now().await;
         world.cut(Epoch(2));
@@ -257,17 +257,17 @@ async fn waits_are_bounded_in_number_and_time_and_end_with_the_epoch() {
 async fn a_server_with_too_many_connections_makes_sessions_wait_for_each_other() {
     let world = World::new(4, 4, 8);
     let ada = key("m1", 1, 1);
-    let (place, connection) = world.connected(&ada, granted(world.try_take(&ada)));
+    let (permit, connection) = world.connected(&ada, granted(world.try_take(&ada)));
     let PoolGrant::Dial(refused) = granted(world.try_take(&ada)) else {
-        panic!("a place");
+        panic!("a permit");
     };
     refused.server_full();
     let Ok(Acquisition::Queued(mut waits)) = world.try_take(&ada) else {
         panic!("it would be refused again");
     };
-    assert!(place.has_waiters());
-    world.pool.put(place, ada.clone(), connection);
-    let Ok(PoolGrant::Idle(place, _)) = waits.try_recv() else {
+    assert!(permit.has_waiters());
+    world.pool.put(permit, ada.clone(), connection);
+    let Ok(PoolGrant::Idle(permit, _)) = waits.try_recv() else {
         panic!("handed over");
     };
     // The next sweep allows another attempt.
@@ -276,7 +276,7 @@ async fn a_server_with_too_many_connections_makes_sessions_wait_for_each_other()
     };
     world.pool.sweep(|_, _, _| true);
     assert!(matches!(tries.try_recv(), Ok(PoolGrant::Dial(_))));
-    drop(place);
+    drop(permit);
 }
 
 #[tokio::test]
@@ -288,8 +288,8 @@ async fn idle_connections_end_with_their_epoch_their_server_and_the_router() {
     tasks.close();
     for epoch in [1, 2, 3] {
         let key = key("m1", epoch, 1);
-        let (place, connection) = world.connected(&key, granted(world.try_take(&key)));
-        world.pool.put(place, key, connection);
+        let (permit, connection) = world.connected(&key, granted(world.try_take(&key)));
+        world.pool.put(permit, key, connection);
     }
     world.min_epoch.send_replace(Epoch(3));
     while world.living.load(Ordering::Relaxed) > 1 {
@@ -297,11 +297,11 @@ async fn idle_connections_end_with_their_epoch_their_server_and_the_router() {
     }
     // A connection that is dead, or released after its epoch, is not pooled.
     let late = key("m1", 3, 1);
-    let (place, connection) = world.connected(&late, granted(world.try_take(&late)));
+    let (permit, connection) = world.connected(&late, granted(world.try_take(&late)));
     connection.quiet.store(false, Ordering::Relaxed);
-    world.pool.put(place, late.clone(), connection);
-    let (place, connection) = world.connected(&late, granted(world.try_take(&late)));
-    world.pool.put(place, late, connection);
+    world.pool.put(permit, late.clone(), connection);
+    let (permit, connection) = world.connected(&late, granted(world.try_take(&late)));
+    world.pool.put(permit, late, connection);
     stop.cancel();
     tasks.wait().await;
     assert_eq!(world.living.load(Ordering::Relaxed), 0);
@@ -309,11 +309,11 @@ async fn idle_connections_end_with_their_epoch_their_server_and_the_router() {
 }
 
 #[test]
-fn ages_are_measured_from_the_moment_of_giving_back() {
+fn idle_time_is_measured_from_the_release() {
     let world = World::new(4, 4, 8);
     let ada = key("m1", 1, 1);
-    let (place, connection) = world.connected(&ada, granted(world.try_take(&ada)));
-    place.put(ada, connection, Moment::from_micros(5));
+    let (permit, connection) = world.connected(&ada, granted(world.try_take(&ada)));
+    permit.put(ada, connection, Moment::from_micros(5));
     world.pool.sweep(|_, _, since| since == Moment::from_micros(5));
     assert_eq!(world.pool.counts().read(), (1, 1, 0));
 }

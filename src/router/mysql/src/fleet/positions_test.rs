@@ -75,8 +75,8 @@ fn a_lag_is_kept_with_its_moment() {
     let m2 = server(&fleet, "m2");
     assert_eq!(m2.lag(), None);
     let at = Moment::from_micros(90 * 86_400 * 1_000_000);
-    for (told, kept) in [(0, 0), (1234, 1234), (u64::MAX / 2_000_000, LAG_MAX_MS)] {
-        m2.set_lag(Some(Duration::from_millis(told)), at);
+    for (reported, kept) in [(0, 0), (1234, 1234), (u64::MAX / 2_000_000, LAG_MAX_MS)] {
+        m2.set_lag(Some(Duration::from_millis(reported)), at);
         let lag = Duration::from_millis(kept);
         assert_eq!(m2.lag(), Some(Lag { lag, at }));
     }

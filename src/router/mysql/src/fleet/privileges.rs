@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn rights_that_were_taken_and_given_again_are_new_ones() {
+    fn grants_that_were_revoked_and_granted_again_are_a_new_version() {
         let grants = Grants::default();
         assert_eq!(grants.since(account("a"), 1, 10), 10);
         assert_eq!(grants.since(account("a"), 1, 20), 10, "nothing has changed");

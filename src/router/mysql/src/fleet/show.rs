@@ -204,7 +204,7 @@ mod tests {
     const NOW: Moment = Moment::from_micros(9_000_000);
 
     #[test]
-    fn routes_say_why_a_server_is_not_read() {
+    fn routes_show_why_a_server_is_not_read() {
         let fleet = Fleet::new();
         let endpoint = |node: &str| Endpoint {
             node: node.into(),

@@ -121,5 +121,5 @@ impl Dials {
 }
 
 #[cfg(test)]
-#[path = "credits_test.rs"]
+#[path = "slow_start_test.rs"]
 mod tests;

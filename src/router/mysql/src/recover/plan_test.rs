@@ -33,7 +33,7 @@ const ALL: [InFlight; 11] = [
     InFlight::Other,
 ];
 
-fn standing<'a>(in_flight: InFlight, transaction: Option<&'a TransactionLog>) -> LossContext<'a> {
+fn context<'a>(in_flight: InFlight, transaction: Option<&'a TransactionLog>) -> LossContext<'a> {
     LossContext {
         in_flight,
         progress: ReplyProgress::Nothing,
@@ -65,7 +65,7 @@ fn log(writes: &[Option<BinlogForm>]) -> TransactionLog {
 }
 
 /// Describes the action, and the step after each verdict.
-fn told(standing: LossContext<'_>) -> String {
+fn describe(context: LossContext<'_>) -> String {
     let action = |action: &Action| match action {
         Action::Fail(Failure::Retry { .. }) => "restart".to_owned(),
         Action::Fail(Failure::Interrupted { .. }) => "interrupted".to_owned(),
@@ -73,11 +73,11 @@ fn told(standing: LossContext<'_>) -> String {
         Action::Fail(Failure::ResultLost { .. }) => "result lost".to_owned(),
         Action::Close(Failure::StateLost { .. }) => "close".to_owned(),
         Action::Close(Failure::Unknown { .. }) => "close, unknown".to_owned(),
-        Action::Close(_) => "close, told".to_owned(),
+        Action::Close(_) => "close, with an error".to_owned(),
         other => format!("{other:?}").to_lowercase(),
     };
-    let Action::LookUpOutcome(then) = action_on_loss(standing) else {
-        return action(&action_on_loss(standing));
+    let Action::LookUpOutcome(then) = action_on_loss(context) else {
+        return action(&action_on_loss(context));
     };
     let next = |verdict| match after_verdict(then.clone(), verdict) {
         NextStep::Answer { fatal: None, .. } => "ok".to_owned(),
@@ -102,12 +102,12 @@ fn told(standing: LossContext<'_>) -> String {
 /// A single statement outside a transaction.
 #[test]
 fn a_statement_by_itself_is_repeated_only_if_it_has_not_happened() {
-    let mut partly = standing(InFlight::Repeatable, None);
-    assert_eq!(told(partly), "repeat");
+    let mut partly = context(InFlight::Repeatable, None);
+    assert_eq!(describe(partly), "repeat");
     partly.progress = ReplyProgress::Packets;
-    assert_eq!(told(partly), "interrupted");
+    assert_eq!(describe(partly), "interrupted");
     partly.progress = ReplyProgress::PartialPacket;
-    assert_eq!(told(partly), "close, told");
+    assert_eq!(describe(partly), "close, with an error");
     for (in_flight, expected) in [
         (InFlight::Idle, "reattach"),
         (ROWS, "? ok / repeat / unknown"),
@@ -119,13 +119,13 @@ fn a_statement_by_itself_is_repeated_only_if_it_has_not_happened() {
         (InFlight::Fetch, "interrupted"),
         (InFlight::Other, "unknown"),
     ] {
-        assert_eq!(told(standing(in_flight, None)), expected, "{in_flight:?}");
+        assert_eq!(describe(context(in_flight, None)), expected, "{in_flight:?}");
     }
-    let mut returning = standing(ROWS, None);
+    let mut returning = context(ROWS, None);
     returning.progress = ReplyProgress::Packets;
-    assert_eq!(told(returning), "? result lost / interrupted / unknown");
+    assert_eq!(describe(returning), "? result lost / interrupted / unknown");
     returning.progress = ReplyProgress::PartialPacket;
-    assert_eq!(told(returning), "close, unknown");
+    assert_eq!(describe(returning), "close, unknown");
 }
 
 /// A transaction: before the first write, after writes, during COMMIT and ROLLBACK, and with DDL.
@@ -153,26 +153,26 @@ fn a_transaction_is_replayed_and_its_commit_resolved() {
         (InFlight::Fetch, "restart", "restart"),
         (InFlight::Other, "unknown", "unknown"),
     ] {
-        assert_eq!(told(standing(in_flight, Some(&fresh))), before, "{in_flight:?}");
-        assert_eq!(told(standing(in_flight, Some(&wrote))), later, "{in_flight:?}");
+        assert_eq!(describe(context(in_flight, Some(&fresh))), before, "{in_flight:?}");
+        assert_eq!(describe(context(in_flight, Some(&wrote))), later, "{in_flight:?}");
     }
     // After an implicit commit the log is empty, with autocommit off, and there is nothing to bring back.
     let empty = TransactionLog::new(TRANSACTION_BYTES);
-    assert_eq!(told(standing(InFlight::Idle, Some(&empty))), "reattach");
-    assert_eq!(told(standing(InFlight::Commit, Some(&empty))), "answerok");
-    assert_eq!(told(standing(InFlight::ImplicitCommit, Some(&empty))), "repeat");
+    assert_eq!(describe(context(InFlight::Idle, Some(&empty))), "reattach");
+    assert_eq!(describe(context(InFlight::Commit, Some(&empty))), "answerok");
+    assert_eq!(describe(context(InFlight::ImplicitCommit, Some(&empty))), "repeat");
 }
 
 #[test]
 fn a_commit_is_only_denied_if_all_its_rows_could_be_found() {
     let both = log(&[Some(BinlogForm::Rows), Some(BinlogForm::None)]);
     assert_eq!(
-        told(standing(InFlight::Commit, Some(&both))),
+        describe(context(InFlight::Commit, Some(&both))),
         "? ok / unknown / unknown"
     );
     let called = log(&[None, Some(BinlogForm::None)]);
-    assert_eq!(told(standing(InFlight::Commit, Some(&called))), "unknown");
-    assert_eq!(told(standing(InFlight::Commit, Some(&log(&[None])))), "answerok");
+    assert_eq!(describe(context(InFlight::Commit, Some(&called))), "unknown");
+    assert_eq!(describe(context(InFlight::Commit, Some(&log(&[None])))), "answerok");
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn an_unreplayable_transaction_is_restarted_by_the_client() {
         (InFlight::Commit, "? ok / restart / unknown"),
         (InFlight::Rollback, "answerok"),
     ] {
-        assert_eq!(told(standing(in_flight, Some(&long))), expected, "{in_flight:?}");
+        assert_eq!(describe(context(in_flight, Some(&long))), expected, "{in_flight:?}");
     }
 }
 
@@ -209,11 +209,11 @@ fn lost_state_ends_the_session_after_the_command_in_flight() {
         (InFlight::Rollback, "close", "close"),
         (InFlight::Other, "close, unknown", "close, unknown"),
     ] {
-        let mut standing = standing(in_flight, None);
-        standing.pinned = Some("user lock");
-        assert_eq!(told(standing), alone, "{in_flight:?}");
-        standing.transaction = Some(&wrote);
-        assert_eq!(told(standing), within, "{in_flight:?}");
+        let mut context = context(in_flight, None);
+        context.pinned = Some("user lock");
+        assert_eq!(describe(context), alone, "{in_flight:?}");
+        context.transaction = Some(&wrote);
+        assert_eq!(describe(context), within, "{in_flight:?}");
     }
 }
 
@@ -231,9 +231,9 @@ fn never_twice_and_never_a_wrong_ok() {
     for first in marks {
         for second in marks {
             logs.push(Some(log(&[first, second])));
-            let mut obstructed = log(&[first, second]);
-            obstructed.mark_unreplayable(ReplayBlocker::PartCommitted);
-            logs.push(Some(obstructed));
+            let mut unreplayable = log(&[first, second]);
+            unreplayable.mark_unreplayable(ReplayBlocker::PartCommitted);
+            logs.push(Some(unreplayable));
         }
     }
     for in_flight in ALL {
@@ -244,7 +244,7 @@ fn never_twice_and_never_a_wrong_ok() {
                     ReplyProgress::Packets,
                     ReplyProgress::PartialPacket,
                 ] {
-                    let standing = LossContext {
+                    let context = LossContext {
                         in_flight,
                         progress,
                         transaction: transaction.as_ref(),
@@ -257,7 +257,7 @@ fn never_twice_and_never_a_wrong_ok() {
                         InFlight::Idle | InFlight::ImplicitCommit | InFlight::Commit | InFlight::Rollback
                     );
                     if has_parts || progress == ReplyProgress::Nothing {
-                        check(standing);
+                        check(context);
                     }
                 }
             }
@@ -265,50 +265,47 @@ fn never_twice_and_never_a_wrong_ok() {
     }
 }
 
-fn check(standing: LossContext<'_>) {
-    let wrote = standing.transaction.is_some_and(TransactionLog::wrote);
-    let may_have_happened = match standing.in_flight {
+fn check(context: LossContext<'_>) {
+    let wrote = context.transaction.is_some_and(TransactionLog::wrote);
+    let may_have_happened = match context.in_flight {
         InFlight::Write { .. } | InFlight::Other => true,
         InFlight::Commit | InFlight::ImplicitCommit => wrote,
         InFlight::Idle | InFlight::Repeatable | InFlight::Rollback | InFlight::Fetch => false,
     };
-    let action = action_on_loss(standing);
+    let action = action_on_loss(context);
     let again = |action: &Action| matches!(action, Action::Repeat | Action::Replay | Action::RepeatOutside { .. });
     assert!(
         !(may_have_happened && (again(&action) || action == Action::AnswerOk)),
-        "{standing:?}: {action:?}"
+        "{context:?}: {action:?}"
     );
+    assert!(!(context.pinned.is_some() && again(&action)), "{context:?}: {action:?}");
     assert!(
-        !(standing.pinned.is_some() && again(&action)),
-        "{standing:?}: {action:?}"
+        !(context.progress != ReplyProgress::Nothing && again(&action)),
+        "{context:?}: {action:?}"
     );
-    assert!(
-        !(standing.progress != ReplyProgress::Nothing && again(&action)),
-        "{standing:?}: {action:?}"
-    );
-    let may_go_on = standing.pinned.is_none() && standing.progress != ReplyProgress::PartialPacket;
+    let may_go_on = context.pinned.is_none() && context.progress != ReplyProgress::PartialPacket;
     assert!(
         may_go_on || matches!(action, Action::Close(_) | Action::LookUpOutcome(_)),
-        "{standing:?}: {action:?}"
+        "{context:?}: {action:?}"
     );
     if let Action::Replay = action {
-        assert!(standing.transaction.is_some_and(|log| log.replay().is_ok()));
+        assert!(context.transaction.is_some_and(|log| log.replay().is_ok()));
     }
     if let Action::LookUpOutcome(then) = action {
-        check_verdicts(standing, &then, may_go_on);
+        check_verdicts(context, &then, may_go_on);
     }
 }
 
-fn check_verdicts(standing: LossContext<'_>, then: &OutcomeLookup, may_go_on: bool) {
+fn check_verdicts(context: LossContext<'_>, then: &OutcomeLookup, may_go_on: bool) {
     let again = |action: &Action| matches!(action, Action::Repeat | Action::Replay);
-    assert!(standing.progress != ReplyProgress::PartialPacket, "{standing:?}");
+    assert!(context.progress != ReplyProgress::PartialPacket, "{context:?}");
     for verdict in [
         Verdict::CommittedUnknownResult { seq: 1, why: "" },
         Verdict::Unprovable { why: String::new() },
     ] {
         let committed = matches!(verdict, Verdict::CommittedUnknownResult { .. });
         let next = after_verdict(then.clone(), verdict);
-        if committed && may_go_on && standing.in_flight == InFlight::ImplicitCommit {
+        if committed && may_go_on && context.in_flight == InFlight::ImplicitCommit {
             assert_eq!(
                 next,
                 NextStep::Do(Action::RepeatOutside { seq: 1 }),
@@ -318,29 +315,29 @@ fn check_verdicts(standing: LossContext<'_>, then: &OutcomeLookup, may_go_on: bo
         }
         assert!(
             may_go_on || matches!(next, NextStep::Do(Action::Close(_))),
-            "{standing:?}: {next:?}"
+            "{context:?}: {next:?}"
         );
         let NextStep::Do(Action::Fail(failure) | Action::Close(failure)) = next else {
-            panic!("{standing:?} claims what is not known");
+            panic!("{context:?} claims what is not known");
         };
         assert!(
             matches!(failure, Failure::Unknown { .. } | Failure::ResultLost { .. }),
-            "{standing:?}: {failure}"
+            "{context:?}: {failure}"
         );
     }
     let denied = after_verdict(then.clone(), Verdict::NotCommitted);
     assert!(
         !matches!(denied, NextStep::Answer { .. }),
-        "{standing:?} confirms what is not there"
+        "{context:?} confirms what is not there"
     );
     if let NextStep::Do(next) = denied {
         assert!(
             !matches!(next, Action::LookUpOutcome(_) | Action::AnswerOk),
-            "{standing:?}: {next:?}"
+            "{context:?}: {next:?}"
         );
-        assert!(may_go_on || matches!(next, Action::Close(_)), "{standing:?}: {next:?}");
-        let sound = standing.pinned.is_none() && standing.progress == ReplyProgress::Nothing;
-        assert!(sound || !again(&next), "{standing:?}: {next:?}");
+        assert!(may_go_on || matches!(next, Action::Close(_)), "{context:?}: {next:?}");
+        let sound = context.pinned.is_none() && context.progress == ReplyProgress::Nothing;
+        assert!(sound || !again(&next), "{context:?}: {next:?}");
     }
     let confirmed = after_verdict(
         then.clone(),
@@ -353,12 +350,12 @@ fn check_verdicts(standing: LossContext<'_>, then: &OutcomeLookup, may_go_on: bo
     );
     assert!(
         !matches!(&confirmed, NextStep::Do(next) if again(next)),
-        "{standing:?} does it twice"
+        "{context:?} does it twice"
     );
 }
 
 #[test]
-fn errors_say_what_to_do_next() {
+fn errors_name_the_next_step() {
     let retry = Failure::Retry { why: "x".to_owned() };
     assert_eq!(retry.code(), (1213, "40001"));
     assert!(retry.to_string().ends_with("try restarting transaction"));

@@ -261,8 +261,8 @@ mod tests {
     fn a_column_is_only_named_if_all_are_seen() {
         let row = |name: &'static str, is: &'static str| -> Row {
             let key = if is == "1" { "PRI" } else { "UNI" };
-            let said = [name, is, "smallint(5) unsigned", key];
-            said.into_iter().map(|text| Some(text.into())).collect()
+            let cells = [name, is, "smallint(5) unsigned", key];
+            cells.into_iter().map(|text| Some(text.into())).collect()
         };
         let rows = [row("a", "0"), row("id", "1")];
         let found = table_info(&rows, 2).unwrap();

@@ -239,9 +239,9 @@ mod tests {
     use super::*;
 
     /// With the number of columns.
-    type Told<'a> = (Verb, &'a str, Option<u64>, Option<usize>);
+    type Parsed<'a> = (Verb, &'a str, Option<u64>, Option<usize>);
 
-    fn dml(text: &str) -> Result<Told<'_>, &'static str> {
+    fn dml(text: &str) -> Result<Parsed<'_>, &'static str> {
         ParsedDml::of(text.as_bytes()).map(|dml| {
             let table = std::str::from_utf8(dml.table).unwrap();
             (dml.verb, table, dml.rows, dml.columns.map(|columns| columns.len()))

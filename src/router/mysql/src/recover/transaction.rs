@@ -344,10 +344,10 @@ mod tests {
             ..WRITE
         };
         assert_eq!(log(&[BEGIN, apart]).replay(), Err(ReplayBlocker::PartCommitted));
-        let mut obstructed = log(&[BEGIN, apart, WRITE]);
-        obstructed.mark_unreplayable(ReplayBlocker::Unrepeatable("LOAD DATA LOCAL"));
-        assert_eq!(obstructed.replay(), Err(ReplayBlocker::PartCommitted));
-        assert!(obstructed.wrote() && !obstructed.is_empty());
+        let mut unreplayable = log(&[BEGIN, apart, WRITE]);
+        unreplayable.mark_unreplayable(ReplayBlocker::Unrepeatable("LOAD DATA LOCAL"));
+        assert_eq!(unreplayable.replay(), Err(ReplayBlocker::PartCommitted));
+        assert!(unreplayable.wrote() && !unreplayable.is_empty());
     }
 
     #[test]
@@ -372,7 +372,10 @@ mod tests {
             uses_variables: true,
             ..WRITE
         };
-        assert!(!changed(&[BEGIN, READ], false), "a read is told by its result");
+        assert!(
+            !changed(&[BEGIN, READ], false),
+            "a changed read is detected by its result"
+        );
         assert!(changed(&[BEGIN, WRITE], false) && !changed(&[BEGIN, WRITE], true));
         assert!(changed(&[BEGIN, with_variables], true));
     }

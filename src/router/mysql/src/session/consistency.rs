@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_and_slow_shapes_are_heavy() {
+    fn unknown_and_slow_digests_are_heavy() {
         let ms = Duration::from_millis;
         assert!(is_light(Some(ms(3)), ms(2), ms(1)));
         assert!(!is_light(Some(ms(4)), ms(2), ms(1)));

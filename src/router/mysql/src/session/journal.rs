@@ -214,20 +214,20 @@ mod tests {
     #[test]
     fn transaction_characteristics_hold_until_the_server_ends_the_transaction() {
         let mut journal = Journal::default();
-        let said = |journal: &Journal| journal.transaction_characteristics().join("|");
+        let characteristics = |journal: &Journal| journal.transaction_characteristics().join("|");
         journal.set_transaction_characteristics(
             b"SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; SET TRANSACTION READ ONLY;",
         );
         let both = "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE|SET TRANSACTION READ ONLY";
-        assert_eq!(said(&journal), both);
+        assert_eq!(characteristics(&journal), both);
         journal.set_transaction_characteristics(
             b"SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; START TRANSACTION READ ONLY;",
         );
-        assert_eq!(said(&journal), both, "a replay needs it before its BEGIN");
+        assert_eq!(characteristics(&journal), both, "a replay needs it before its BEGIN");
         journal.set_transaction_characteristics(b"");
-        assert_eq!(said(&journal), "");
+        assert_eq!(characteristics(&journal), "");
         journal.set_transaction_characteristics(b"START TRANSACTION;");
-        assert_eq!(said(&journal), "");
+        assert_eq!(characteristics(&journal), "");
     }
 
     #[test]

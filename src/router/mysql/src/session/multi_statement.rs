@@ -61,7 +61,7 @@ fn split_statements(text: &[u8], dialect: Dialect) -> impl Iterator<Item = &[u8]
 mod tests {
     use super::*;
 
-    fn come_to(text: &str) -> MultiStatementKind {
+    fn classified(text: &str) -> MultiStatementKind {
         classify_multi_statement(text.as_bytes(), Dialect::default(), false)
     }
 
@@ -83,7 +83,7 @@ mod tests {
     #[test]
     fn reads_alone_belong_to_the_transaction() {
         assert_eq!(
-            come_to("SELECT 1; SELECT nothing; SHOW TABLES;"),
+            classified("SELECT 1; SELECT nothing; SHOW TABLES;"),
             MultiStatementKind::Read
         );
         for mixed in [
@@ -98,7 +98,7 @@ mod tests {
             "COMMIT AND CHAIN; SELECT 1",
             "",
         ] {
-            assert_eq!(come_to(mixed), MultiStatementKind::Mixed, "{mixed}");
+            assert_eq!(classified(mixed), MultiStatementKind::Mixed, "{mixed}");
         }
     }
 
@@ -110,14 +110,14 @@ mod tests {
             "BEGIN; UPDATE t SET a = 1; COMMIT",
             "CREATE TABLE t (a INT); SELECT 1",
         ] {
-            assert_eq!(come_to(text), MultiStatementKind::EndFirst, "{text}");
+            assert_eq!(classified(text), MultiStatementKind::EndFirst, "{text}");
         }
         assert_eq!(
             classify_multi_statement(b"COMMIT; SELECT 1", Dialect::default(), true),
             MultiStatementKind::Mixed
         );
         assert_eq!(
-            come_to("START TRANSACTION READ ONLY; SELECT 1"),
+            classified("START TRANSACTION READ ONLY; SELECT 1"),
             MultiStatementKind::Mixed
         );
     }

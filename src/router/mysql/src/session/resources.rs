@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_lock_that_is_given_back_ends_the_pin() {
+    fn releasing_the_last_lock_ends_the_pin() {
         let mut held = SessionResources::default();
         assert_eq!(held.apply_change(ResourceChange::TakeLock(true), Some(1)), None);
         assert_eq!(
@@ -165,7 +165,7 @@ mod tests {
         assert_eq!(
             held.apply_change(ResourceChange::ReleaseLock, Some(0)),
             None,
-            "somebody else's"
+            "another session's lock"
         );
         assert_eq!(
             held.apply_change(ResourceChange::ReleaseLock, Some(1)),

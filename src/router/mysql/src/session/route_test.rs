@@ -6,7 +6,7 @@ use crate::sql::classify::classify;
 use crate::sql::lex::Dialect;
 
 /// The state of a new session.
-fn rested(pins: &Pins) -> RoutingState<'_> {
+fn new_session(pins: &Pins) -> RoutingState<'_> {
     RoutingState {
         in_primary_transaction: false,
         in_replica_transaction: false,
@@ -17,13 +17,13 @@ fn rested(pins: &Pins) -> RoutingState<'_> {
     }
 }
 
-fn decided(text: &str, standing: &RoutingState<'_>) -> RouteDecision {
+fn decided(text: &str, routing_state: &RoutingState<'_>) -> RouteDecision {
     let verdict = classify(text.as_bytes(), Dialect::default());
-    decide_route(&StatementProfile::of(text.as_bytes(), &verdict), standing)
+    decide_route(&StatementProfile::of(text.as_bytes(), &verdict), routing_state)
 }
 
-fn server_role(text: &str, standing: &RoutingState<'_>) -> ServerRole {
-    decided(text, standing).server_role
+fn server_role(text: &str, routing_state: &RoutingState<'_>) -> ServerRole {
+    decided(text, routing_state).server_role
 }
 
 const READS: [&str; 4] = [
@@ -34,10 +34,10 @@ const READS: [&str; 4] = [
 ];
 
 #[test]
-fn a_session_at_rest_reads_from_replicas_and_writes_to_the_primary() {
+fn a_new_session_reads_from_replicas_and_writes_to_the_primary() {
     let pins = Pins::default();
     for text in READS {
-        assert_eq!(server_role(text, &rested(&pins)), ServerRole::Replica, "{text}");
+        assert_eq!(server_role(text, &new_session(&pins)), ServerRole::Replica, "{text}");
     }
     for text in [
         "INSERT INTO t VALUES (1)",
@@ -50,21 +50,21 @@ fn a_session_at_rest_reads_from_replicas_and_writes_to_the_primary() {
         "CALL p()",
         "not SQL at all",
     ] {
-        assert_eq!(server_role(text, &rested(&pins)), ServerRole::Primary, "{text}");
+        assert_eq!(server_role(text, &new_session(&pins)), ServerRole::Primary, "{text}");
     }
 }
 
 #[test]
 fn without_autocommit_everything_goes_to_the_primary() {
     let pins = Pins::default();
-    let standing = RoutingState {
+    let routing_state = RoutingState {
         autocommit: false,
-        ..rested(&pins)
+        ..new_session(&pins)
     };
     for text in READS {
-        assert_eq!(server_role(text, &standing), ServerRole::Primary, "{text}");
+        assert_eq!(server_role(text, &routing_state), ServerRole::Primary, "{text}");
     }
-    let hinted = decided("/* quorate route to replica */ SELECT 1", &standing);
+    let hinted = decided("/* quorate route to replica */ SELECT 1", &routing_state);
     assert_eq!(
         (hinted.server_role, hinted.why),
         (ServerRole::Primary, "autocommit is off")
@@ -79,13 +79,13 @@ fn a_read_only_transaction_stays_on_one_replica_with_all_that_is_in_it() {
         "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY",
         "/* quorate route to replica */ START TRANSACTION READ ONLY",
     ] {
-        assert_eq!(server_role(begin, &rested(&pins)), ServerRole::Replica, "{begin}");
+        assert_eq!(server_role(begin, &new_session(&pins)), ServerRole::Replica, "{begin}");
     }
     let primary = "/* quorate route to primary */ START TRANSACTION READ ONLY";
-    assert_eq!(server_role(primary, &rested(&pins)), ServerRole::Primary);
+    assert_eq!(server_role(primary, &new_session(&pins)), ServerRole::Primary);
     let inside = RoutingState {
         in_replica_transaction: true,
-        ..rested(&pins)
+        ..new_session(&pins)
     };
     // The server refuses the write with its own error.
     for text in [
@@ -117,7 +117,7 @@ fn set_transaction_keeps_the_next_transaction_on_the_same_server() {
     let pins = Pins::default();
     let announced = RoutingState {
         has_characteristics: true,
-        ..rested(&pins)
+        ..new_session(&pins)
     };
     for text in [
         "SELECT 1",
@@ -137,18 +137,18 @@ fn a_pin_holds_all_of_a_read_only_transaction() {
         "/* quorate route to replica */ START TRANSACTION READ ONLY",
         "/* quorate route to node db2 */ START TRANSACTION READ ONLY",
     ] {
-        assert_eq!(server_role(begin, &rested(&pins)), ServerRole::Primary, "{begin}");
+        assert_eq!(server_role(begin, &new_session(&pins)), ServerRole::Primary, "{begin}");
     }
 }
 
-/// Found by MariaDB's own tests: the variable was NULL in a read that had to stay where the last statement ran.
+/// Even in a read that would stay where the last statement ran: on a replica the variable is NULL.
 #[test]
-fn a_variable_that_only_the_primary_knows_is_asked_for_there() {
+fn a_variable_that_only_the_primary_has_is_read_there() {
     let mut pins = Pins::default();
     pins.set(Pin::UserVariable, "");
-    let standing = RoutingState {
+    let routing_state = RoutingState {
         last_server_role: ServerRole::Replica,
-        ..rested(&pins)
+        ..new_session(&pins)
     };
     for text in [
         "SELECT @x",
@@ -157,10 +157,10 @@ fn a_variable_that_only_the_primary_knows_is_asked_for_there() {
         "/* quorate route to last */ SELECT @x",
         "/* quorate route to node db2 */ SELECT @x",
     ] {
-        assert_eq!(server_role(text, &standing), ServerRole::Primary, "{text}");
+        assert_eq!(server_role(text, &routing_state), ServerRole::Primary, "{text}");
     }
     for text in ["SELECT 1", "SELECT * FROM information_schema.session_status"] {
-        assert_eq!(server_role(text, &standing), ServerRole::Replica, "{text}");
+        assert_eq!(server_role(text, &routing_state), ServerRole::Replica, "{text}");
     }
 }
 
@@ -170,7 +170,7 @@ fn a_transaction_that_writes_stays_on_the_primary() {
     let inside = RoutingState {
         in_primary_transaction: true,
         last_server_role: ServerRole::Replica,
-        ..rested(&pins)
+        ..new_session(&pins)
     };
     for text in [
         "SELECT 1",
@@ -198,10 +198,10 @@ fn reads_that_may_write_or_lock_go_to_the_primary() {
         "SELECT GET_LOCK('a', 1)",
         "SELECT LAST_INSERT_ID()",
     ] {
-        assert_eq!(server_role(text, &rested(&pins)), ServerRole::Primary, "{text}");
+        assert_eq!(server_role(text, &new_session(&pins)), ServerRole::Primary, "{text}");
     }
     for text in ["SELECT writes(1)", "SELECT NEXTVAL(s)", "UPDATE t SET a=1"] {
-        let hinted = decided(&format!("/* quorate route to node db2 */ {text}"), &rested(&pins));
+        let hinted = decided(&format!("/* quorate route to node db2 */ {text}"), &new_session(&pins));
         let expected = (ServerRole::Primary, None, "a hint cannot send a write to a replica");
         assert_eq!((hinted.server_role, hinted.node, hinted.why), expected, "{text}");
     }
@@ -212,7 +212,7 @@ fn hints_select_the_server() {
     let pins = Pins::default();
     let last = RoutingState {
         last_server_role: ServerRole::Replica,
-        ..rested(&pins)
+        ..new_session(&pins)
     };
     for (text, expected) in [
         ("/* quorate route to primary */ SELECT 1", ServerRole::Primary),
@@ -222,8 +222,8 @@ fn hints_select_the_server() {
     ] {
         assert_eq!(server_role(text, &last), expected, "{text}");
     }
-    assert_eq!(server_role("SHOW WARNINGS", &rested(&pins)), ServerRole::Primary);
-    let named = decided("/* quorate route to node db2 */ SELECT 1", &rested(&pins));
+    assert_eq!(server_role("SHOW WARNINGS", &new_session(&pins)), ServerRole::Primary);
+    let named = decided("/* quorate route to node db2 */ SELECT 1", &new_session(&pins));
     assert_eq!(
         (named.server_role, named.node),
         (ServerRole::Replica, Some(node_hash(b"db2")))
@@ -242,7 +242,7 @@ fn pins_hold_the_statements_that_depend_on_them() {
     ] {
         let mut pins = Pins::default();
         pins.set(pin, "");
-        let decision = decided(text, &rested(&pins));
+        let decision = decided(text, &new_session(&pins));
         assert_eq!(decision.server_role, expected, "{pin}: {text}");
         if expected == ServerRole::Primary {
             assert_eq!(decision.why, pin.name());

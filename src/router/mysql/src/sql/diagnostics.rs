@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn lone_questions_are_recognised() {
+    fn statements_that_only_read_diagnostics_are_recognised() {
         let counter = |counter, column: &'static str| Some(DiagnosticsQuery::Counter(counter, column.as_bytes()));
         assert_eq!(
             parsed("select row_count( );"),

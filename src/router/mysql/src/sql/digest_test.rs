@@ -127,7 +127,11 @@ fn text_is_bounded() {
 
 proptest! {
     #[test]
-    fn other_values_give_the_same_shape(a in any::<i32>(), b in "[a-z' \\\\]{0,12}", many in prop::collection::vec(any::<u32>(), 1..20)) {
+    fn other_values_give_the_same_digest(
+        a in any::<i32>(),
+        b in "[a-z' \\\\]{0,12}",
+        many in prop::collection::vec(any::<u32>(), 1..20),
+    ) {
         let quoted = b.replace('\\', "\\\\").replace('\'', "''");
         let list = many.iter().map(u32::to_string).collect::<Vec<_>>().join(",");
         let rows = many.iter().map(|n| format!("({n},'{quoted}')")).collect::<Vec<_>>().join(" , ");

@@ -84,20 +84,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_expression_is_asked_with_the_routers_own_id() {
-        let asked = |text: &str| {
+    fn an_expression_is_evaluated_with_the_routers_own_id() {
+        let id_query = |text: &str| {
             let sql = evaluation_query(text.as_bytes(), Dialect::default(), 7)?;
             Some(String::from_utf8(sql).unwrap())
         };
-        assert_eq!(asked("@id").unwrap(), "SELECT CAST(@id\nAS SIGNED)");
+        assert_eq!(id_query("@id").unwrap(), "SELECT CAST(@id\nAS SIGNED)");
         assert_eq!(
-            asked("IF(@x, connection_id ( ), 5) -- so").unwrap(),
+            id_query("IF(@x, connection_id ( ), 5) -- so").unwrap(),
             "SELECT CAST(IF(@x, 7, 5) -- so\nAS SIGNED)"
         );
         assert_eq!(
-            asked("'CONNECTION_ID()'").unwrap(),
+            id_query("'CONNECTION_ID()'").unwrap(),
             "SELECT CAST('CONNECTION_ID()'\nAS SIGNED)"
         );
-        assert_eq!(asked("(SELECT 5)"), None);
+        assert_eq!(id_query("(SELECT 5)"), None);
     }
 }

@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_slow_run_makes_a_shape_heavy_and_a_colliding_shape_inherits_nothing() {
+    fn one_slow_run_makes_a_digest_heavy_and_a_colliding_digest_inherits_nothing() {
         let costs = DurationEstimates::new();
         assert_eq!(costs.estimate(5), None);
         costs.record(5, Duration::from_micros(80), 0);

@@ -22,18 +22,18 @@ fn texts(digests: &Digests) -> Vec<(String, u64)> {
 }
 
 #[test]
-fn threads_are_merged_and_the_costliest_shape_comes_first() {
+fn threads_are_merged_and_the_costliest_digest_comes_first() {
     let digests = Digests::new(2, 10);
     digests.record(0, &sample(1, 100), || "a".into());
     digests.record(1, &sample(1, 300), || "a".into());
     digests.record(1, &sample(2, 5000), || "b".into());
-    digests.record(1, &sample(2, 5000), || panic!("the text is asked for once"));
+    digests.record(1, &sample(2, 5000), || panic!("the text is built only once"));
     assert_eq!(texts(&digests), [("b".to_owned(), 2), ("a".to_owned(), 2)]);
     assert_eq!(digests.summaries()[1].row.times.max(), Duration::from_micros(300));
 }
 
 #[test]
-fn shapes_beyond_the_limit_share_a_row() {
+fn digests_beyond_the_limit_share_a_row() {
     let digests = Digests::new(2, 3);
     for digest in 1..=10 {
         digests.record(0, &sample(digest, 100 * digest), || format!("s{digest}").into());
@@ -46,7 +46,7 @@ fn shapes_beyond_the_limit_share_a_row() {
 }
 
 #[test]
-fn the_table_says_where_statements_ran() {
+fn the_table_shows_where_statements_ran() {
     let digests = Digests::new(1, 10);
     for (ran_on, failed) in [
         (RanOn::Primary, true),
@@ -84,6 +84,6 @@ fn the_table_says_where_statements_ran() {
 }
 
 #[test]
-fn a_thousand_shapes_stay_below_a_megabyte() {
+fn a_thousand_digests_stay_below_a_megabyte() {
     assert!(size_of::<Row>() <= 640);
 }

@@ -163,7 +163,7 @@ mod tests {
     use super::*;
     use crate::auth::packet::PacketError;
 
-    /// A login waits for the next primary then; it is not sent away.
+    /// A login waits for the next primary then; it is not refused.
     #[test]
     fn a_server_that_dies_during_the_query_is_a_transient_error() {
         let broken = PacketError::Io(io::ErrorKind::UnexpectedEof.into());

@@ -23,11 +23,11 @@ use crate::auth::peer::Peer;
 use crate::auth::response::Response;
 
 fn context(handshake: Duration) -> (HandshakeContext, AccountRefresher) {
-    let (accounts, keeper): (Accounts, AccountRefresher) = accounts();
+    let (accounts, refresher): (Accounts, AccountRefresher) = accounts();
     let account = Account::parse("ann", "%", br#"{"auth_or":[{"plugin":"ed25519"},{"plugin":"mysql_native_password","authentication_string":"*14E65567ABDB5135D0CFD9A70B3032C179A49EE7"}]}"#);
     // Dated in the future, so that no login waits for a fresher snapshot.
     let begun = Instant::now() + Duration::from_secs(3600);
-    keeper.set_snapshot(Snapshot::new("5.5.5-10.11.19-MariaDB".to_owned(), account, begun));
+    refresher.set_snapshot(Snapshot::new("5.5.5-10.11.19-MariaDB".to_owned(), account, begun));
     let context = HandshakeContext {
         accounts,
         credentials: None,
@@ -37,7 +37,7 @@ fn context(handshake: Duration) -> (HandshakeContext, AccountRefresher) {
         collation: 45,
         config: live(handshake),
     };
-    (context, keeper)
+    (context, refresher)
 }
 
 fn live(handshake: Duration) -> LiveConfig {
@@ -50,17 +50,19 @@ fn peer() -> Peer {
     Peer::on_loopback(ClientHost::socket(), 1)
 }
 
-async fn meet(bytes: &[u8]) -> Result<(), ClientHandshakeError> {
-    let (front, _keeper) = context(Duration::from_secs(10));
+async fn run_handshake(bytes: &[u8]) -> Result<(), ClientHandshakeError> {
+    let (handshake, _refresher) = context(Duration::from_secs(10));
     let (mut client, near) = tokio::io::duplex(1 << 17);
     client.write_all(bytes).await.unwrap();
     client.shutdown().await.unwrap();
-    greet(near, &front, &peer(), &CancellationToken::new()).await.map(drop)
+    greet(near, &handshake, &peer(), &CancellationToken::new())
+        .await
+        .map(drop)
 }
 
 #[tokio::test]
-async fn a_client_that_takes_its_time_is_given_up() {
-    let (front, _keeper) = context(Duration::from_millis(200));
+async fn a_slow_handshake_times_out() {
+    let (handshake, _refresher) = context(Duration::from_millis(200));
     let (peer, stopping) = (peer(), CancellationToken::new());
     let (mut client, near) = tokio::io::duplex(4096);
     let drip = async {
@@ -71,36 +73,41 @@ async fn a_client_that_takes_its_time_is_given_up() {
         }
     };
     tokio::select! {
-        met = greet(near, &front, &peer, &stopping) => assert!(matches!(met, Err(ClientHandshakeError::Timeout(_))), "{met:?}"),
+        result = greet(near, &handshake, &peer, &stopping) => {
+            assert!(matches!(result, Err(ClientHandshakeError::Timeout(_))), "{result:?}");
+        }
         () = drip => panic!("the router went first"),
     }
 }
 
 #[tokio::test]
 async fn a_client_gets_an_error_when_the_router_stops_before_answering() {
-    let (front, _keeper) = context(Duration::from_secs(10));
+    let (handshake, _refresher) = context(Duration::from_secs(10));
     let (peer, stopping) = (peer(), CancellationToken::new());
     let (mut client, near) = tokio::io::duplex(4096);
     let listen = async {
         Packets::new(&mut client, 0).read(1000).await.unwrap();
         stopping.cancel();
-        let told = Packets::new(&mut client, 2).read(1000).await.unwrap();
-        assert_eq!(told.get(1..3), Some(&1053_u16.to_le_bytes()[..]));
+        let reply = Packets::new(&mut client, 2).read(1000).await.unwrap();
+        assert_eq!(reply.get(1..3), Some(&1053_u16.to_le_bytes()[..]));
         assert_eq!(client.read(&mut [0]).await.unwrap(), 0);
     };
-    let (met, ()) = tokio::join!(greet(near, &front, &peer, &stopping), listen);
-    assert!(matches!(met, Err(ClientHandshakeError::Stopping)), "{met:?}");
+    let (result, ()) = tokio::join!(greet(near, &handshake, &peer, &stopping), listen);
+    assert!(matches!(result, Err(ClientHandshakeError::Stopping)), "{result:?}");
 }
 
 #[tokio::test]
 async fn an_endless_packet_is_not_waited_for() {
-    let met = meet(&[0xff, 0xff, 0xff, 1, 0, 0]).await;
-    assert!(matches!(met, Err(ClientHandshakeError::Disconnected(_))), "{met:?}");
+    let result = run_handshake(&[0xff, 0xff, 0xff, 1, 0, 0]).await;
+    assert!(
+        matches!(result, Err(ClientHandshakeError::Disconnected(_))),
+        "{result:?}"
+    );
 }
 
 #[tokio::test]
 async fn old_and_broken_handshakes_are_answered() {
-    let (front, _keeper) = context(Duration::from_secs(10));
+    let (handshake, _refresher) = context(Duration::from_secs(10));
     let (peer, stopping) = (peer(), CancellationToken::new());
     for (capabilities, code) in [(0_u32, 1043_u16), (0x200, 1251)] {
         let (mut client, near) = tokio::io::duplex(4096);
@@ -113,15 +120,15 @@ async fn old_and_broken_handshakes_are_answered() {
             assert_eq!(auth_response.get(1..3), Some(&code.to_le_bytes()[..]));
             assert_eq!(client.read(&mut [0]).await.unwrap(), 0);
         };
-        let (met, ()) = tokio::join!(greet(near, &front, &peer, &stopping), speak);
-        assert!(matches!(met, Err(ClientHandshakeError::Refused(_))), "{met:?}");
+        let (result, ()) = tokio::join!(greet(near, &handshake, &peer, &stopping), speak);
+        assert!(matches!(result, Err(ClientHandshakeError::Refused(_))), "{result:?}");
     }
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
     #[test]
-    fn nothing_that_a_client_sends_gets_it_in_or_breaks_anything(
+    fn arbitrary_input_neither_authenticates_nor_panics(
         garbage in proptest::collection::vec(any::<u8>(), 0..300),
         answers in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..80), 0..4),
         auth_response in proptest::collection::vec(any::<u8>(), 0..40),
@@ -147,7 +154,7 @@ proptest! {
             stream.extend_from_slice(packet);
         }
         stream.extend_from_slice(&garbage);
-        prop_assert!(runtime.block_on(meet(&stream)).is_err());
-        prop_assert!(runtime.block_on(meet(&garbage)).is_err());
+        prop_assert!(runtime.block_on(run_handshake(&stream)).is_err());
+        prop_assert!(runtime.block_on(run_handshake(&garbage)).is_err());
     }
 }

@@ -4,9 +4,9 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use tokio::net::TcpStream;
 
-use super::door::Door;
+use super::agent_proxy::FakeProxy;
 use super::router::Router;
-use super::server::{Server, cell, complained, said, user};
+use super::server::{Server, cell, error_output, success_output, user};
 use crate::auth::credentials::Credentials;
 use crate::auth::flags::DEPRECATE_EOF;
 use crate::auth::login::{LoginError, login};
@@ -14,7 +14,7 @@ use crate::auth::rows::query;
 
 const WHO: &str = "SELECT CURRENT_USER()";
 
-async fn cast(server: &Server) {
+async fn create_accounts(server: &Server) {
     server
         .run(&[
             "CREATE DATABASE shop",
@@ -33,21 +33,21 @@ async fn cast(server: &Server) {
         .await;
 }
 
-async fn stage() -> (Server, Door, Router) {
+async fn start_all() -> (Server, FakeProxy, Router) {
     let server = Server::start().await;
-    cast(&server).await;
-    let door = Door::open(server.socket()).await;
-    let credentials = door.path("credentials");
+    create_accounts(&server).await;
+    let agent = FakeProxy::open(server.socket()).await;
+    let credentials = agent.path("credentials");
     std::fs::write(&credentials, r#"{"ed": "ed-secret", "duo": "unknown"}"#).unwrap();
     std::fs::set_permissions(&credentials, std::fs::Permissions::from_mode(0o600)).unwrap();
     let credentials = Credentials::open(&credentials).unwrap();
-    let router = Router::start(&server, &door, |context| context.credentials = Some(credentials)).await;
-    (server, door, router)
+    let router = Router::start(&server, &agent, |context| context.credentials = Some(credentials)).await;
+    (server, agent, router)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn valid_users_log_in_as_themselves_and_others_get_the_servers_error() {
-    let (server, _door, router) = stage().await;
+    let (server, _agent, router) = start_all().await;
     for (name, password, account) in [
         ("ann", "ann-secret", "ann@localhost"),
         ("empty", "", "empty@%"),
@@ -57,10 +57,13 @@ async fn valid_users_log_in_as_themselves_and_others_get_the_servers_error() {
         ("odd", "odd-secret", "odd@local%"),
     ] {
         let (user, password) = (format!("-u{name}"), format!("-p{password}"));
-        assert_eq!(said(&router.through(&[&user, &password, "-e", WHO]).await), account);
+        assert_eq!(
+            success_output(&router.through(&[&user, &password, "-e", WHO]).await),
+            account
+        );
     }
     assert_eq!(
-        said(
+        success_output(
             &router
                 .through(&["-uann", "-pann-secret", "shop", "-e", "SELECT DATABASE()"])
                 .await
@@ -91,25 +94,25 @@ async fn valid_users_log_in_as_themselves_and_others_get_the_servers_error() {
             .filter(|it| *it != "-p")
             .chain(["-e", WHO])
             .collect();
-        let direct = complained(&server.direct(&arguments).await);
-        assert_eq!(complained(&router.through(&arguments).await), direct, "{arguments:?}");
+        let direct = error_output(&server.direct(&arguments).await);
+        assert_eq!(error_output(&router.through(&arguments).await), direct, "{arguments:?}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unsupported_logins_get_an_error_with_advice() {
-    let (server, _door, router) = stage().await;
-    let lost = complained(&router.through(&["-ulost", "-plost-secret", "-e", WHO]).await);
+    let (server, _agent, router) = start_all().await;
+    let lost = error_output(&router.through(&["-ulost", "-plost-secret", "-e", WHO]).await);
     assert!(lost.contains("`credentials_file` has no entry for `lost`"), "{lost}");
     server
         .run(&["ALTER USER ed@localhost IDENTIFIED VIA ed25519 USING PASSWORD('changed')"])
         .await;
-    let changed = complained(&router.through(&["-ued", "-pchanged", "-e", WHO]).await);
+    let changed = error_output(&router.through(&["-ued", "-pchanged", "-e", WHO]).await);
     assert!(
         changed.contains("`credentials_file` has another password for `ed`"),
         "{changed}"
     );
-    let socket = complained(&router.through(&["-uos", "-e", WHO]).await);
+    let socket = error_output(&router.through(&["-uos", "-e", WHO]).await);
     assert!(
         socket.contains("plugin `unix_socket`") && socket.contains("ALTER USER"),
         "{socket}"
@@ -118,8 +121,8 @@ async fn unsupported_logins_get_an_error_with_advice() {
 
 /// The client starts with `ed25519` and is switched to the account's plugin.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_that_begins_with_another_plugin_is_asked_again() {
-    let (_server, _door, router) = stage().await;
+async fn a_client_that_begins_with_another_plugin_gets_an_auth_switch() {
+    let (_server, _agent, router) = start_all().await;
     for (name, password) in [("ann", "ann-secret"), ("ed", "ed-secret")] {
         let mut stream = TcpStream::connect(router.address).await.unwrap();
         let accepted = login(&mut stream, &user(name, password), DEPRECATE_EOF).await.unwrap();

@@ -1,6 +1,6 @@
 //! The real server, its real client and the router's two handshakes between them.
 
-mod door;
+mod agent_proxy;
 mod fuzz;
 mod logins;
 mod passwords;
@@ -10,4 +10,4 @@ mod server;
 mod tls;
 
 /// The payload of the OK packet that the router sends after a successful login.
-const LET_IN: &[u8] = b"\0\0\0\x02\0\0\0";
+const LOGIN_OK: &[u8] = b"\0\0\0\x02\0\0\0";

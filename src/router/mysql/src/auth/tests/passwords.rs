@@ -5,10 +5,10 @@ use std::time::Duration;
 use tokio::net::UnixStream;
 use tokio_util::sync::CancellationToken;
 
-use super::LET_IN;
-use super::door::Door;
+use super::LOGIN_OK;
+use super::agent_proxy::FakeProxy;
 use super::router::Router;
-use super::server::{Server, cell, complained, said, user};
+use super::server::{Server, cell, error_output, success_output, user};
 use crate::auth::change::ChangeUser;
 use crate::auth::flags::DEPRECATE_EOF;
 use crate::auth::greet::{change, greet};
@@ -28,26 +28,26 @@ async fn a_changed_password_holds_from_the_very_next_login() {
     server
         .run(&["CREATE USER ann@localhost IDENTIFIED BY 'secret-0'"])
         .await;
-    let door = Door::open(server.socket()).await;
-    let router = Router::start(&server, &door, |_| {}).await;
+    let agent = FakeProxy::open(server.socket()).await;
+    let router = Router::start(&server, &agent, |_| {}).await;
     for turn in 0..4 {
         let password = format!("-psecret-{turn}");
         assert_eq!(
-            said(&router.through(&["-uann", &password, "-e", WHO]).await),
+            success_output(&router.through(&["-uann", &password, "-e", WHO]).await),
             "ann@localhost"
         );
         let next = format!("ALTER USER ann@localhost IDENTIFIED BY 'secret-{}'", turn + 1);
         server.run(&[&next]).await;
-        // Its hash may still be known, but the server has the last word.
+        // Its hash may still be known, but the server makes the final decision.
         let arguments = ["-uann", &password, "-e", WHO];
-        let direct = complained(&server.direct(&arguments).await);
-        assert_eq!(complained(&router.through(&arguments).await), direct);
+        let direct = error_output(&server.direct(&arguments).await);
+        assert_eq!(error_output(&router.through(&arguments).await), direct);
     }
     server
         .run(&["CREATE USER new@localhost IDENTIFIED BY 'new-secret'"])
         .await;
     assert_eq!(
-        said(&router.through(&["-unew", "-pnew-secret", "-e", WHO]).await),
+        success_output(&router.through(&["-unew", "-pnew-secret", "-e", WHO]).await),
         "new@localhost"
     );
 
@@ -66,16 +66,16 @@ async fn a_changed_password_holds_from_the_very_next_login() {
 async fn a_missing_account_of_the_routers_is_named_with_its_remedy() {
     let server = Server::start().await;
     server.run(&["DROP USER quorate_router@localhost"]).await;
-    let door = Door::open(server.socket()).await;
-    let router = Router::start(&server, &door, |_| {}).await;
-    let said = complained(&router.through(&["-uroot", "-e", WHO]).await);
+    let agent = FakeProxy::open(server.socket()).await;
+    let router = Router::start(&server, &agent, |_| {}).await;
+    let message = error_output(&router.through(&["-uroot", "-e", WHO]).await);
     for part in [
         "quorate router",
         "does not know `quorate_router`",
         "`quorate doctor`",
         "Access denied",
     ] {
-        assert!(said.contains(part), "{said}");
+        assert!(message.contains(part), "{message}");
     }
 }
 
@@ -90,8 +90,8 @@ async fn users_change_within_a_connection_on_both_sides() {
             "CREATE DATABASE shop",
         ])
         .await;
-    let door = Door::open(server.socket()).await;
-    let router = Router::start(&server, &door, |_| {}).await;
+    let agent = FakeProxy::open(server.socket()).await;
+    let router = Router::start(&server, &agent, |_| {}).await;
     let peer = Peer::on_loopback(ClientHost::socket(), 1);
     let (mut client, near) = tokio::io::duplex(4096);
     let as_ann = user("ann", "ann-secret");
@@ -102,7 +102,7 @@ async fn users_change_within_a_connection_on_both_sides() {
         let mut backend = UnixStream::connect(server.socket()).await.unwrap();
         let accepted = login(&mut backend, &greeted.login, DEPRECATE_EOF).await.unwrap();
         let mut packets = Packets::new(&mut greeted.stream, greeted.sequence);
-        packets.write(LET_IN).await.unwrap();
+        packets.write(LOGIN_OK).await.unwrap();
         (greeted, backend, accepted)
     });
     let (mut greeted, mut backend, before) = greeted;
@@ -138,7 +138,10 @@ async fn users_change_within_a_connection_on_both_sides() {
             assert_eq!(accepted.thread_id, before.thread_id);
             let who = cell(&query(&mut backend, WHO).await.unwrap());
             assert_eq!(who, format!("{name}@localhost"));
-            Packets::new(&mut greeted.stream, sequence).write(LET_IN).await.unwrap();
+            Packets::new(&mut greeted.stream, sequence)
+                .write(LOGIN_OK)
+                .await
+                .unwrap();
         };
         let (changed, ()) = tokio::join!(change_user(&mut client, &as_whom, &known), router_side);
         match changed {

@@ -13,8 +13,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::LET_IN;
-use super::door::Door;
+use super::LOGIN_OK;
+use super::agent_proxy::FakeProxy;
 use super::server::Server;
 use crate::auth::accounts::{AccountSource, accounts};
 use crate::auth::agents::Agents;
@@ -36,7 +36,7 @@ pub(super) const OFFERED: u64 = 0x1d_81bf_f7fe & !(flags::SSL | COMPRESS);
 const COMPRESS: u64 = 1 << 5;
 
 /// The client address that the tests put in PROXY headers.
-pub(super) const AFAR: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 1, 2, 3));
+pub(super) const REMOTE_CLIENT: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 1, 2, 3));
 
 pub(super) struct Router {
     pub(super) address: SocketAddr,
@@ -46,23 +46,23 @@ pub(super) struct Router {
 }
 
 impl Router {
-    pub(super) async fn start(server: &Server, door: &Door, adapt: impl FnOnce(&mut HandshakeContext)) -> Self {
-        Self::with_proxy(server, door, ProxyProtocol::None, adapt).await
+    pub(super) async fn start(server: &Server, agent: &FakeProxy, adapt: impl FnOnce(&mut HandshakeContext)) -> Self {
+        Self::with_proxy(server, agent, ProxyProtocol::None, adapt).await
     }
 
     pub(super) async fn with_proxy(
         server: &Server,
-        door: &Door,
+        agent: &FakeProxy,
         proxy: ProxyProtocol,
         adapt: impl FnOnce(&mut HandshakeContext),
     ) -> Self {
         let routes = RoutePublisher::new(Clock.now());
-        routes.replace(door.table(), Clock.now());
-        let (accounts, keeper) = accounts();
+        routes.replace(agent.table(), Clock.now());
+        let (accounts, refresher) = accounts();
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let source = AccountSource {
             agents: Agents {
-                identity: Arc::new(door.identity()),
+                identity: Arc::new(agent.identity()),
                 routes: routes.subscribe(),
             },
             account: ServiceLogin {
@@ -71,7 +71,7 @@ impl Router {
             },
             refresh_interval: Duration::from_secs(3600),
         };
-        tasks.spawn(keeper.run(source, stop.clone()));
+        tasks.spawn(refresher.run(source, stop.clone()));
         let mut context = HandshakeContext {
             accounts,
             credentials: None,
@@ -79,33 +79,33 @@ impl Router {
             tls: None,
             offered_capabilities: OFFERED,
             collation: 45,
-            config: door.identity().config,
+            config: agent.identity().config,
         };
         adapt(&mut context);
         let context = Arc::new(context);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let identity = Arc::new(door.identity());
-        let (inner, ended, shared, door) = (tasks.clone(), stop.clone(), context.clone(), door.endpoint());
+        let identity = Arc::new(agent.identity());
+        let (inner, ended, shared, agent) = (tasks.clone(), stop.clone(), context.clone(), agent.endpoint());
         tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
             loop {
                 let (client, _) = listener.accept().await.unwrap();
-                let (context, identity, door) = (shared.clone(), identity.clone(), door.clone());
+                let (context, identity, agent) = (shared.clone(), identity.clone(), agent.clone());
                 inner.spawn(ended.clone().run_until_cancelled_owned(async move {
                     let Ok(mut greeted) = receive(client, &context, proxy).await else {
                         return;
                     };
                     let mut server = identity
-                        .connect_as_router(&door, Epoch(1), Access::Write)
+                        .connect_as_router(&agent, Epoch(1), Access::Write)
                         .await
                         .unwrap();
                     let there = SocketAddr::from(([127, 0, 0, 1], 3306));
-                    let header = proxy_header(proxy, (AFAR, 4567).into(), there);
+                    let header = proxy_header(proxy, (REMOTE_CLIENT, 4567).into(), there);
                     server.write_all(&header).await.unwrap();
                     server.flush().await.unwrap();
                     let auth_result = login(&mut server, &greeted.login, greeted.login.capabilities).await;
                     let auth_response = match &auth_result {
-                        Ok(_) => LET_IN.to_vec(),
+                        Ok(_) => LOGIN_OK.to_vec(),
                         Err(LoginError::Refused(error)) => error.packet(),
                         Err(error) => panic!("{error}"),
                     };
@@ -180,7 +180,7 @@ async fn receive(
 ) -> Result<AuthenticatedClient<TcpStream>, ClientHandshakeError> {
     let origin = match proxy {
         ProxyProtocol::None => ClientHost::socket(),
-        ProxyProtocol::V1 | ProxyProtocol::V2 => ClientHost::address(AFAR),
+        ProxyProtocol::V1 | ProxyProtocol::V2 => ClientHost::address(REMOTE_CLIENT),
     };
     greet(
         client,

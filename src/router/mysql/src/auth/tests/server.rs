@@ -103,12 +103,12 @@ pub(super) async fn client(arguments: &[&str]) -> Output {
         .unwrap()
 }
 
-pub(super) fn said(output: &Output) -> String {
+pub(super) fn success_output(output: &Output) -> String {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout.clone()).unwrap().trim_end().to_owned()
 }
 
-pub(super) fn complained(output: &Output) -> String {
+pub(super) fn error_output(output: &Output) -> String {
     assert!(!output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
     String::from_utf8(output.stderr.clone()).unwrap().trim_end().to_owned()
 }

@@ -306,5 +306,5 @@ fn ddl_affected_rows(text: &[u8]) -> u64 {
 }
 
 #[cfg(test)]
-#[path = "hunt_test.rs"]
+#[path = "binlog_search_test.rs"]
 mod tests;

@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_stands_only_at_a_moment() {
+    fn the_timestamp_is_fixed_only_by_an_explicit_time() {
         let of = |text: &str| clock(text.as_bytes(), Dialect::default());
         for text in [
             "SET timestamp=DEFAULT",

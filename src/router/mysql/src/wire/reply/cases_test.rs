@@ -41,7 +41,7 @@ const COLUMN: &[u8] = b"\x03def\0\0\0\x01a\0\x0c!\0\x03\0\0\0\xfd\0\0\0\0\0";
 const END: &[u8] = &[0xfe, 0, 0, 2, 0, 0, 0];
 
 #[test]
-fn a_swallowed_reply_forwards_nothing_and_shows_its_first_value() {
+fn an_internal_reply_forwards_nothing_and_keeps_its_first_value() {
     for (row, number) in [
         (&b"\x010"[..], Some(0)),
         (b"\x02-1", Some(-1)),
@@ -130,7 +130,7 @@ fn only_small_packets_are_held_back() {
 }
 
 #[test]
-fn a_file_is_asked_for_and_counted_past() {
+fn a_local_infile_request_is_forwarded_and_sequence_ids_continue() {
     let parts = [
         Part::Plain(vec![1]),
         Part::LastDefinition(COLUMN.to_vec()),
@@ -262,12 +262,16 @@ fn protocol_violations_are_reported() {
 fn omitted_column_definitions_are_sent_to_clients_that_lack_them() {
     const ROW: &[u8] = b"\0\0\x017";
     let definitions = packets(0, &[COLUMN]);
-    let told = packets(1, &[b"\x01\x01", COLUMN, ROW, END]);
+    let with_definitions = packets(1, &[b"\x01\x01", COLUMN, ROW, END]);
     let eofs: [&[u8]; 2] = [&[0xfe, 0, 0, 0, 0], &[0xfe, 0, 0, 2, 0]];
-    let told_old = packets(1, &[b"\x01\x01", COLUMN, eofs[0], ROW, eofs[1]]);
+    let with_definitions_old = packets(1, &[b"\x01\x01", COLUMN, eofs[0], ROW, eofs[1]]);
     let left_out = packets(1, &[b"\x01\x00", ROW, END]);
-    for (server, owed) in [(&left_out, &definitions), (&told, &definitions), (&told, &Vec::new())] {
-        for (protocol, expected) in [(NEW, &told), (OLD, &told_old)] {
+    for (server, unsent) in [
+        (&left_out, &definitions),
+        (&with_definitions, &definitions),
+        (&with_definitions, &Vec::new()),
+    ] {
+        for (protocol, expected) in [(NEW, &with_definitions), (OLD, &with_definitions_old)] {
             for size in [1, 3, usize::MAX] {
                 let protocol = ClientProtocol {
                     cache_metadata: true,
@@ -276,7 +280,7 @@ fn omitted_column_definitions_are_sent_to_clients_that_lack_them() {
                 let reply = Reply::new(ReplyShape::ResultSets, protocol, Status::default());
                 let reply = reply
                     .capturing_definitions(true)
-                    .with_unsent_definitions(owed.clone().into());
+                    .with_unsent_definitions(unsent.clone().into());
                 let (client, outcome, _) = drive(reply, server, &[size]).unwrap();
                 assert_eq!(&client, expected);
                 assert_eq!(outcome.definitions, definitions);

@@ -252,9 +252,9 @@ proptest! {
         if protocol.deprecate_eof && !rewritten {
             prop_assert_eq!(&whole, &server);
         }
-        let swallowed = Reply::internal(shape, protocol.cache_metadata);
+        let internal_reply = Reply::internal(shape, protocol.cache_metadata);
         if !parts.iter().any(|part| matches!(part, Part::Infile(..))) {
-            let (nothing, outcome_too, _) = drive(swallowed, &server, &sizes).expect("well-formed");
+            let (nothing, outcome_too, _) = drive(internal_reply, &server, &sizes).expect("well-formed");
             prop_assert!(nothing.is_empty());
             prop_assert_eq!((outcome_too.status, outcome_too.rows), (outcome.status, outcome.rows));
         }

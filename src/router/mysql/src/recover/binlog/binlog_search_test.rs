@@ -38,12 +38,12 @@ fn commit() -> Vec<u8> {
     event(16, &[0; 8])
 }
 
-fn hunt(events: &[Vec<u8>]) -> BinlogSearch {
-    let mut hunt = BinlogSearch::new([(OURS, 10)]);
+fn search(events: &[Vec<u8>]) -> BinlogSearch {
+    let mut search = BinlogSearch::new([(OURS, 10)]);
     for event in events {
-        hunt.process_event(event, false).unwrap();
+        search.process_event(event, false).unwrap();
     }
-    hunt
+    search
 }
 
 fn ours(seq: u64) -> [Vec<u8>; 5] {
@@ -58,25 +58,26 @@ fn ours(seq: u64) -> [Vec<u8>; 5] {
 
 #[test]
 fn a_marker_counts_above_the_position_and_once_it_is_committed() {
-    let found = hunt(&ours(11));
+    let found = search(&ours(11));
     let found = found.found(OURS).unwrap();
     assert!(found.seq == 11 && found.transactional && matches!(found.logged, Some(LoggedAs::Rows(_))));
-    assert_eq!(hunt(&ours(10)).found(OURS), None);
+    assert_eq!(search(&ours(10)).found(OURS), None);
     let [gtid_, text, map, row_, commit_] = ours(11);
     // Cut off by a crash, the next group follows.
     let torn = [gtid_, text, map, row_, gtid(12, 4), commit_];
-    assert_eq!(hunt(&torn).found(OURS), None);
+    assert_eq!(search(&torn).found(OURS), None);
     let rolled_back = [
         ours(11)[..4].to_vec(),
         vec![event(2, &[&[0; 13][..], &[0], b"ROLLBACK"].concat())],
     ]
     .concat();
-    assert!(!hunt(&rolled_back).found(OURS).unwrap().transactional);
+    assert!(!search(&rolled_back).found(OURS).unwrap().transactional);
 }
 
 #[test]
 fn unattributable_rows_are_ambiguous() {
-    let doubt = |events: &[Vec<u8>], table: &[u8]| hunt(events).ambiguity_between(10, 100, TargetTable::named(table));
+    let ambiguity =
+        |events: &[Vec<u8>], table: &[u8]| search(events).ambiguity_between(10, 100, TargetTable::named(table));
     let inner = annotation(None, "INSERT INTO log VALUES (NEW.v)");
     let hidden = [
         gtid(11, 4),
@@ -86,52 +87,52 @@ fn unattributable_rows_are_ambiguous() {
         row(1),
         commit(),
     ];
-    assert!(doubt(&hidden, b"t").is_some_and(|why| why.contains("trigger")));
-    assert_eq!(doubt(&hidden, b"other"), None);
-    assert!(hunt(&hidden).ambiguity_between(10, 100, TargetTable::ANY).is_some());
-    assert_eq!(hunt(&hidden).ambiguity_between(11, 100, TargetTable::ANY), None);
-    assert_eq!(hunt(&hidden).ambiguity_between(10, 11, TargetTable::ANY), None);
+    assert!(ambiguity(&hidden, b"t").is_some_and(|why| why.contains("trigger")));
+    assert_eq!(ambiguity(&hidden, b"other"), None);
+    assert!(search(&hidden).ambiguity_between(10, 100, TargetTable::ANY).is_some());
+    assert_eq!(search(&hidden).ambiguity_between(11, 100, TargetTable::ANY), None);
+    assert_eq!(search(&hidden).ambiguity_between(10, 11, TargetTable::ANY), None);
     // With only one table, the statement cannot be hiding a caller.
     assert_eq!(
-        doubt(&[gtid(11, 4), inner, table(1, "t"), row(1), commit()], b"t"),
+        ambiguity(&[gtid(11, 4), inner, table(1, "t"), row(1), commit()], b"t"),
         None
     );
     // The group has another session's marker.
     let signed = annotation(Some(Marker::new(8)), "UPDATE u SET v = 1");
     let theirs = [&hidden[..5], &[signed, table(3, "u"), row(3), commit()]].concat();
-    assert_eq!(doubt(&theirs, b"t"), None);
+    assert_eq!(ambiguity(&theirs, b"t"), None);
     let bare = [gtid(11, 4), table(1, "t"), row(1), commit()];
-    assert!(doubt(&bare, b"t").is_some_and(|why| why.contains("annotate")));
-    assert_eq!(doubt(&bare, b"u"), None);
-    assert!(doubt(&[gtid(11, 4), event(165, &[])], b"u").is_some());
+    assert!(ambiguity(&bare, b"t").is_some_and(|why| why.contains("annotate")));
+    assert_eq!(ambiguity(&bare, b"u"), None);
+    assert!(ambiguity(&[gtid(11, 4), event(165, &[])], b"u").is_some());
 }
 
 #[test]
 fn no_proof_is_given_beyond_the_limit_of_remembered_ambiguities() {
     let bare = |seq| [gtid(seq, 4), table(1, "t"), row(1), commit()];
     let events: Vec<_> = (11..1100).flat_map(bare).collect();
-    let hunt = hunt(&events);
-    assert!(hunt.ambiguity_between(10, 2000, TargetTable::named(b"u")).is_some());
-    assert_eq!(hunt.ambiguity_between(10, 500, TargetTable::named(b"u")), None);
+    let search = search(&events);
+    assert!(search.ambiguity_between(10, 2000, TargetTable::named(b"u")).is_some());
+    assert_eq!(search.ambiguity_between(10, 500, TargetTable::named(b"u")), None);
 }
 
 proptest! {
     #[test]
     fn no_event_panics(events in prop::collection::vec((0_u8..180, prop::collection::vec(any::<u8>(), 0..80)), 0..40)) {
-        let mut hunt = BinlogSearch::new([(OURS, 0)]);
+        let mut search = BinlogSearch::new([(OURS, 0)]);
         for (kind, body) in events {
-            let _ = hunt.process_event(&event(kind, &body), false);
+            let _ = search.process_event(&event(kind, &body), false);
         }
     }
 
     #[test]
     fn no_text_panics(text in "[ -~]{0,60}") {
         let text = [&OURS.prefix()[..], text.as_bytes()].concat();
-        let mut hunt = BinlogSearch::new([(OURS, 0)]);
+        let mut search = BinlogSearch::new([(OURS, 0)]);
         for event in [gtid(1, 4), event(160, &text), table(1, "t"), row(1), commit()] {
-            hunt.process_event(&event, false).unwrap();
+            search.process_event(&event, false).unwrap();
         }
-        if let Some(LoggedAs::Rows(tally)) = &hunt.found(OURS).unwrap().logged {
+        if let Some(LoggedAs::Rows(tally)) = &search.found(OURS).unwrap().logged {
             let _ = tally.result(false, &TableInfo::default());
         }
     }

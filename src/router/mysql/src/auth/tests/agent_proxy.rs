@@ -20,14 +20,14 @@ use tokio_util::task::TaskTracker;
 
 use crate::agent_proxy::RouterIdentity;
 
-pub(super) struct Door {
+pub(super) struct FakeProxy {
     pub(super) address: SocketAddr,
     authority: Authority,
     dir: TempDir,
     stop: CancellationToken,
 }
 
-impl Door {
+impl FakeProxy {
     pub(super) async fn open(socket: PathBuf) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let authority = Authority::create(&dir.path().join("pki"), "test").unwrap();
@@ -126,7 +126,7 @@ fn settings() -> Config {
     serde_json::from_value(settings).unwrap()
 }
 
-impl Drop for Door {
+impl Drop for FakeProxy {
     fn drop(&mut self) {
         self.stop.cancel();
     }

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::*;
 
 #[test]
-fn a_window_of_successes_doubles_it_up_to_the_most() {
+fn a_window_of_successes_doubles_it_up_to_the_maximum() {
     let mut window = Window::START;
     for _ in 0..START {
         window = window.grown();
@@ -22,7 +22,7 @@ fn a_window_of_successes_doubles_it_up_to_the_most() {
 }
 
 #[test]
-fn a_new_epoch_begins_carefully_and_an_old_one_changes_nothing() {
+fn a_new_epoch_resets_the_window_and_an_old_one_changes_nothing() {
     let mut dials = Dials::new();
     for _ in 0..100 {
         assert!(dials.begin(Epoch(1)));
