@@ -6,9 +6,6 @@
 //!                                             └── backoff ◄┘ forget the server's position
 //! ```
 //! Without a service account no lag is known, so no reads go to replicas.
-//!
-//! `PrimaryHistory` records when the primary was seen at each position, from which lag is computed. Its clock stops
-//! while no primary is open, because nothing is written.
 
 use std::collections::BTreeMap;
 use std::future::pending;
