@@ -44,7 +44,7 @@ impl Supervisor {
                 grace,
                 nodes: 6,
             }),
-            scene: Scene::whole(),
+            scene: Scene::healthy(),
             now: Moment::ZERO,
             term: Some(1),
             commits: true,
@@ -215,7 +215,7 @@ fn takeover() -> Step {
 fn a_takeover_needs_two_polls_and_no_commit() {
     let mut it = Supervisor::new(Policy::Store);
     it.commits = false;
-    it.scene.dies(1);
+    it.scene.kill(1);
     it.poll(0);
     assert_eq!(it.steps(), []);
     it.poll(0);
@@ -232,7 +232,7 @@ fn a_restart_does_not_make_a_stale_replica_eligible() {
         it.outrun_replica(10);
         it.restart();
         it.outrun_replica(seconds_observed);
-        it.scene.dies(1);
+        it.scene.kill(1);
         // It has read what was in its socket buffer.
         it.scene.view(4, |view| view.replication.offset += 5000);
         it.run(10);
@@ -253,7 +253,7 @@ fn a_follower_bars_a_stale_replica_at_the_first_poll() {
     it.outrun_replica(10);
     it.restart();
     it.term = None;
-    it.scene.dies(1);
+    it.scene.kill(1);
     it.poll(0);
     assert!(matches!(&it.actions[..], [(_, Action::Bar { nodes, .. })] if *nodes == [id(4)]));
 }
@@ -267,7 +267,7 @@ fn a_replica_that_has_caught_up_is_promoted_with_or_without_a_commit() {
         it.scene.view(4, |view| view.replication.offset += 10_000);
         it.run(3);
         assert_eq!(it.record.state.lagging.is_empty(), commits);
-        it.scene.dies(1);
+        it.scene.kill(1);
         it.run(1);
         assert_eq!(it.steps(), [takeover()]);
     }
@@ -277,7 +277,7 @@ fn a_replica_that_has_caught_up_is_promoted_with_or_without_a_commit() {
 fn local_knowledge_is_imported_into_the_replicated_record() {
     let mut it = Supervisor::new(Policy::Store);
     it.outrun_replica(10);
-    it.scene.dies(1);
+    it.scene.kill(1);
     it.restart();
     let fresh = Record::new(it.record.spec.clone());
     let local = Shared::new(std::mem::replace(&mut it.record, fresh));
@@ -301,8 +301,8 @@ fn lag_that_only_a_follower_sees_is_committed() {
 fn a_loss_is_committed_before_it_happens() {
     let mut it = Supervisor::new(Policy::Cache);
     it.commits = false;
-    it.scene.dies(4);
-    it.scene.dies(1);
+    it.scene.kill(4);
+    it.scene.kill(1);
     it.run(20);
     assert_eq!(it.steps(), []);
     it.commits = true;
@@ -312,7 +312,7 @@ fn a_loss_is_committed_before_it_happens() {
         (it.steps(), it.events("loss_approved")),
         (it.record.state.approved.clone(), 1)
     );
-    it.scene = Scene::whole();
+    it.scene = Scene::healthy();
     it.run(1);
     assert_eq!((it.record.state.approved.len(), it.events("outage_ended")), (0, 1));
 }
@@ -332,7 +332,7 @@ fn pause_and_manual_hold_a_takeover_until_a_fix_job() {
         } else {
             RecordChange::Paused { until: None }
         });
-        it.scene.dies(1);
+        it.scene.kill(1);
         it.run(10);
         assert!(it.actions.is_empty());
         it.start_job(Task::Fix { policy: Policy::Store });
@@ -372,7 +372,7 @@ fn a_replica_in_maintenance_is_not_promoted_and_its_data_is_not_given_up() {
     let mut it = Supervisor::new(Policy::Cache);
     it.maintain(4, true);
     it.scene.view(4, |view| view.replication.barred = true);
-    it.scene.dies(1);
+    it.scene.kill(1);
     it.run(20);
     assert_eq!(it.steps(), []);
     it.maintain(4, false);
@@ -391,7 +391,7 @@ fn a_failover_interrupts_a_long_repair() {
     });
     it.run(5);
     assert!(matches!(it.steps()[..], [Step::FinishMigration { .. }]) && it.cancelled.is_empty());
-    it.scene.dies(1);
+    it.scene.kill(1);
     it.run(1);
     assert_eq!(it.cancelled, [it.actions[0].0]);
     it.finish_repair(Some(Failure::Interrupted));
@@ -406,7 +406,7 @@ fn only_a_failure_at_a_server_delays_the_retry() {
         (Failure::Server(Failure::NoQuorum.to_string()), false),
     ] {
         let mut it = Supervisor::new(Policy::Store);
-        it.scene.dies(1);
+        it.scene.kill(1);
         it.run(1);
         it.finish_repair(Some(failure));
         it.run(1);
@@ -476,8 +476,8 @@ fn consent_to_a_loss_does_not_pass_to_the_next_leader() {
     assert_eq!(it.record.jobs[&job].state, JobState::Running);
     it.restart();
     it.term = Some(2);
-    it.scene.dies(4);
-    it.scene.dies(1);
+    it.scene.kill(4);
+    it.scene.kill(1);
     it.run(10);
     assert_eq!((it.record.jobs[&job].state, it.actions.len()), (JobState::Failed, 0));
 }
