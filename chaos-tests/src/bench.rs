@@ -37,7 +37,7 @@ pub use faults::{FaultRun, freezes, kills, switchovers};
 pub use floor::by_hand;
 #[cfg(feature = "bench")]
 pub use idle::idle_costs;
-pub use program::{Program, interrupted, say};
+pub use program::{Program, interrupted, progress};
 pub use report::{Figure, Report, Unit};
 #[cfg(feature = "bench")]
 pub use stalls::{StallRun, stalls};

@@ -144,7 +144,7 @@ impl Clients {
     }
 }
 
-/// A program that waits for ever would hold up all tests.
+/// A program that waits forever would hold up all tests.
 fn bounded(executable: &Path) -> Command {
     let mut command = Command::new("timeout");
     command.args(["--kill-after=5", RUN_MAX]).arg(executable);

@@ -16,7 +16,7 @@ use crate::process::{Process, port};
 const HOST: &str = "127.0.0.100";
 const SUPERVISORS: [&str; 3] = ["s1", "s2", "s3"];
 
-/// The processes end with this.
+/// Three supervisors and an optional router, which are killed on drop.
 #[derive(Debug)]
 pub struct Group {
     binary: PathBuf,
@@ -138,7 +138,7 @@ impl Group {
         Ok(Client::new(apis.map(str::to_owned).collect(), token, &ca)?)
     }
 
-    /// Runs the program with these words, pointed at the supervisors.
+    /// Runs the program with these arguments, pointed at the supervisors.
     ///
     /// # Errors
     /// If it cannot be started.
@@ -154,11 +154,11 @@ impl Group {
             .output()?)
     }
 
-    /// All that it prints then, however it ends.
+    /// Runs the program as [`Self::quorate`] does, and returns its stdout and stderr whatever its exit status.
     ///
     /// # Errors
     /// If it cannot be started.
-    pub fn says(&self, words: &str) -> Result<String> {
+    pub fn output_of(&self, words: &str) -> Result<String> {
         let Output { stdout, stderr, .. } = self.quorate(words)?;
         Ok(String::from_utf8([stdout, stderr].concat())?)
     }
@@ -188,7 +188,7 @@ impl Group {
         Ok(self.logged("formation status=Member")?.len() >= SUPERVISORS.len())
     }
 
-    /// The lines with these words in the logs of all supervisors.
+    /// The lines with this text in the logs of all supervisors.
     ///
     /// # Errors
     /// If a log cannot be read.

@@ -39,7 +39,7 @@ pub struct Lab {
     disks: Vec<Disk>,
     /// Deleted with the lab; `None` if the lab was started elsewhere.
     folder: Option<TempDir>,
-    /// The cluster that every verb is about, where there are several.
+    /// The cluster that every command is about, where there are several.
     cluster: Option<String>,
     /// Held open by this process alone: however it ends, its lab ends with it.
     tie: Option<PipeWriter>,
@@ -213,7 +213,7 @@ impl Lab {
         }
     }
 
-    /// One cluster of this lab: every verb and every wait is about that one.
+    /// One cluster of this lab: every command and every wait is about that one.
     #[must_use]
     pub fn of_cluster(&self, name: &str) -> Self {
         let mut lab = Self::join(&self.binary, &self.dir);
@@ -243,7 +243,7 @@ impl Lab {
         serde_json::from_str(&text).with_context(|| format!("parsing {}", path.display()))
     }
 
-    /// Runs an operator's verb and returns what it printed.
+    /// Runs an operator command and returns what it printed.
     ///
     /// # Errors
     /// If it cannot be run.
@@ -259,7 +259,7 @@ impl Lab {
         command
     }
 
-    /// Runs an operator's verb that must succeed.
+    /// Runs an operator command that must succeed.
     ///
     /// # Errors
     /// If it fails; its standard error is in the text.
@@ -311,17 +311,18 @@ impl Lab {
     #[must_use]
     pub fn events(&self) -> String {
         const LAST: usize = 25;
-        let told = self.run(&["events"]).map(|output| output.stdout).unwrap_or_default();
-        let text = String::from_utf8_lossy(&told);
+        let stdout = self.run(&["events"]).map(|output| output.stdout).unwrap_or_default();
+        let text = String::from_utf8_lossy(&stdout);
         let lines: Vec<&str> = text.lines().collect();
         lines.split_at(lines.len().saturating_sub(LAST)).1.join("\n")
     }
 
-    /// Waits until an operator's verb prints `text`, whatever its exit code, and returns everything that it printed then.
+    /// Waits until an operator command prints `text`, whatever its exit code, and returns everything that it printed
+    /// then.
     ///
     /// # Errors
     /// If it does not within `limit`; what it printed last is in the text.
-    pub fn must_say(&self, arguments: &[&str], text: &str, limit: Duration) -> Result<String> {
+    pub fn await_output(&self, arguments: &[&str], text: &str, limit: Duration) -> Result<String> {
         let steps = limit.as_millis() / POLL.as_millis();
         let mut last = String::new();
         for _ in 0..=steps {
@@ -335,7 +336,7 @@ impl Lab {
             }
             std::thread::sleep(POLL);
         }
-        bail!("`{}` never said `{text}`; last: {last}", arguments.join(" "))
+        bail!("`{}` never printed `{text}`; last: {last}", arguments.join(" "))
     }
 
     /// Waits until the doctor finds nothing. How full the disk is under the lab is not the lab's affair.

@@ -17,7 +17,7 @@ use anyhow::{Context as _, Result};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use crate::bench::say;
+use crate::bench::progress;
 use activity::{Activity, Models};
 use clients::Engine;
 use ledger::Ledger;
@@ -68,7 +68,7 @@ fn rounds(site: &Site, options: &Options, stop: &AtomicBool) -> Result<()> {
             .filter(|it| it.engine == engine)
             .map(Ledger::acknowledged)
             .sum();
-        say(&format!("{engine:?}: {count} writes acknowledged, none lost"));
+        progress(&format!("{engine:?}: {count} writes acknowledged, none lost"));
     }
     Ok(())
 }
@@ -92,7 +92,7 @@ fn round(site: &Site, seed: u64, ledgers: &[Ledger], models: &mut Models, heal: 
         let waits = waits?;
         // The cut may make the command fail.
         if let Err(error) = work.join().ok().context("the activity panicked")? {
-            say(&format!(
+            progress(&format!(
                 "  interrupted: {}",
                 error.to_string().lines().next().unwrap_or_default()
             ));
@@ -103,7 +103,7 @@ fn round(site: &Site, seed: u64, ledgers: &[Ledger], models: &mut Models, heal: 
     ledgers.iter().try_for_each(Ledger::verify)?;
     activity.verify(&site.lab, seed)?;
     let hosts = host.map_or_else(|| "all hosts".to_owned(), |host| format!("host {}", host + 1));
-    say(&format!(
+    progress(&format!(
         "seed {seed}: {hosts}, {delay:?} into {activity:?}; longest write gaps {waits:.1?}"
     ));
     Ok(())

@@ -11,5 +11,5 @@ mod writer;
 
 pub use cluster::{Cluster, Layout};
 pub use control::Control;
-pub use server::{Server, ask, persisted};
+pub use server::{Server, call, persisted};
 pub use writer::{Writer, Written};

@@ -81,7 +81,7 @@ impl Client {
         self.http.put(action.sign(SIGNED_FOR)).header(name, source)
     }
 
-    /// Deletes one version of an object for good.
+    /// Deletes one version of an object permanently.
     ///
     /// # Errors
     /// No answer, or not the right one.
@@ -132,8 +132,8 @@ impl Client {
     /// If the response is missing or unexpected.
     pub async fn begin_parts(&self, key: &str) -> Result<String> {
         let url = self.signed(rusty_s3::Method::Post, self.bucket.object_url(key)?, ("uploads", ""))?;
-        let said = self.http.post(url).send().await?.error_for_status()?.text().await?;
-        let id = said.split("<UploadId>").nth(1).and_then(|rest| rest.split('<').next());
+        let xml = self.http.post(url).send().await?.error_for_status()?.text().await?;
+        let id = xml.split("<UploadId>").nth(1).and_then(|rest| rest.split('<').next());
         Ok(id.context("no id of the upload")?.to_owned())
     }
 

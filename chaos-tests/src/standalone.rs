@@ -1,4 +1,4 @@
-//! Redis masters and a router without a lab: no supervisor and no parent changes what a test has set.
+//! Redis masters and a router without a lab: no supervisor and no agent changes what a test has set.
 
 mod connection;
 mod masters;

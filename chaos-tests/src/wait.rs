@@ -30,7 +30,7 @@ impl std::error::Error for TimedOut {}
 pub fn until(what: &str, mut is_so: impl FnMut() -> Result<bool>) -> Result<()> {
     let begun = Clock.now();
     loop {
-        let asked = Clock.now();
+        let polled = Clock.now();
         let last = match is_so() {
             Ok(true) => return Ok(()),
             Ok(false) => String::new(),
@@ -41,7 +41,7 @@ pub fn until(what: &str, mut is_so: impl FnMut() -> Result<bool>) -> Result<()> 
             TimedOut(format!("{what}: not within {WAIT_MAX:?}{last}"))
         );
         // Poll an expensive condition less often.
-        sleep(Clock.now().since(asked).clamp(POLL, 20 * POLL));
+        sleep(Clock.now().since(polled).clamp(POLL, 20 * POLL));
     }
 }
 
@@ -50,10 +50,10 @@ pub fn until(what: &str, mut is_so: impl FnMut() -> Result<bool>) -> Result<()> 
 /// # Errors
 /// If it does not, or cannot be evaluated.
 pub fn stays(what: &str, time: Duration, mut is_so: impl FnMut() -> Result<bool>) -> Result<()> {
-    const LOOKS: u32 = 30;
-    for _ in 0..LOOKS {
+    const POLLS: u32 = 30;
+    for _ in 0..POLLS {
         ensure!(is_so()?, "not all the time: {what}");
-        sleep(time / LOOKS);
+        sleep(time / POLLS);
     }
     Ok(())
 }

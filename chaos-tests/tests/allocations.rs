@@ -21,9 +21,9 @@ use tokio_util::sync::CancellationToken;
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
 /// The poll interval while waiting for a process to exit.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The maximum number of polls: one minute.
-const LOOKS_MAX: u32 = 6000;
+const POLLS_MAX: u32 = 6000;
 /// Counts of which the least is taken.
 const COUNTS: u32 = 25;
 /// Commands of one count: it takes less time than lies between two readings of positions.
@@ -63,7 +63,7 @@ impl Client {
     }
 
     /// Sends one command and reads its reply to the end; how many packets it had.
-    fn ask(&mut self, packet: &[u8]) -> u32 {
+    fn call(&mut self, packet: &[u8]) -> u32 {
         self.stream.write_all(packet).unwrap();
         let mut packets = 0;
         loop {
@@ -113,7 +113,7 @@ impl Client {
         let counts = (0..COUNTS).map(|_| {
             let region = Region::new(ALLOCATOR);
             for _ in 0..times {
-                self.ask(&packet);
+                self.call(&packet);
             }
             let change = region.change();
             change.allocations + change.reallocations
@@ -123,15 +123,15 @@ impl Client {
     }
 }
 
-/// A lab whose second router is gone for good, so that its id is free.
+/// A lab whose second router is permanently stopped, so that its id is free.
 fn lab() -> Lab {
     let lab = Lab::up_with(&binary().unwrap(), &["--routers", "2", "--restart-delay", "never"]).unwrap();
     nemesis::stop_router(&lab, "r2").unwrap();
-    for _ in 0..LOOKS_MAX {
+    for _ in 0..POLLS_MAX {
         if lab.info().unwrap().router("r2").unwrap().pid.is_none() {
             return lab;
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
     panic!("the second router does not end");
 }
@@ -166,7 +166,7 @@ fn commands_and_replies_allocate_only_their_tls_records() {
     let mut session = Client::login(&lab, rw);
     let read = session.count("SELECT 1", COMMANDS);
     let rows = session.count(&format!("SELECT seq FROM mysql.seq_1_to_{ROWS}"), 1) / f64::from(ROWS);
-    session.ask(b"\x06\0\0\0\x03BEGIN");
+    session.call(b"\x06\0\0\0\x03BEGIN");
     let within = session.count("SELECT 2", COMMANDS);
     println!("allocations: {read:.3} for a read, {within:.3} for one in a transaction, {rows:.5} for a row");
     stop.cancel();

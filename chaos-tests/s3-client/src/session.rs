@@ -15,9 +15,9 @@ use aws_sdk_s3::types::{CompletedMultipartUpload, CompletedPart, Delete, ObjectI
 const MIB: usize = 1 << 20;
 
 /// A line for each request and one for its answer.
-struct Told(String);
+struct Transcript(String);
 
-impl Told {
+impl Transcript {
     async fn step<T: Debug, E: ProvideErrorMetadata>(
         &mut self,
         name: &str,
@@ -67,83 +67,94 @@ fn content(seed: u8, size: usize) -> ByteStream {
 
 pub(super) async fn talk(address: &str, [access, secret]: &[String; 2], bucket: &str) -> Result<String> {
     let client = client(address, access, secret);
-    let mut told = Told(String::new());
-    told.step("create", client.create_bucket().bucket(bucket).send())
+    let mut transcript = Transcript(String::new());
+    transcript
+        .step("create", client.create_bucket().bucket(bucket).send())
         .await?;
-    told.step("head bucket", client.head_bucket().bucket(bucket).send())
+    transcript
+        .step("head bucket", client.head_bucket().bucket(bucket).send())
         .await?;
-    Box::pin(objects(&client, bucket, &mut told)).await?;
-    Box::pin(parts(&client, bucket, &mut told)).await?;
-    Box::pin(ends(&client, bucket, &mut told)).await?;
-    Ok(told.0)
+    Box::pin(objects(&client, bucket, &mut transcript)).await?;
+    Box::pin(multipart_upload(&client, bucket, &mut transcript)).await?;
+    Box::pin(ends(&client, bucket, &mut transcript)).await?;
+    Ok(transcript.0)
 }
 
-async fn objects(client: &Client, bucket: &str, told: &mut Told) -> Result<()> {
+async fn objects(client: &Client, bucket: &str, transcript: &mut Transcript) -> Result<()> {
     let get = |key: &str| client.get_object().bucket(bucket).key(key);
     for (key, size) in [("empty", 0), ("a b/ü+%.txt", 5), ("large", 12 * MIB)] {
         let put = client.put_object().bucket(bucket).key(key).body(content(1, size));
         let put = put.content_type("text/x").metadata("who", "me");
-        let stored = told.step("put", put.send()).await?;
-        writeln!(told.0, "  {:?}", stored.and_then(|it| it.e_tag))?;
-        let found = told.step("get", get(key).send()).await?;
-        told.body(found).await?;
+        let stored = transcript.step("put", put.send()).await?;
+        writeln!(transcript.0, "  {:?}", stored.and_then(|it| it.e_tag))?;
+        let found = transcript.step("get", get(key).send()).await?;
+        transcript.body(found).await?;
         let head = client.head_object().bucket(bucket).key(key).send();
-        let head = told.step("head", head).await?;
-        writeln!(told.0, "  {:?}", head.map(|it| (it.content_length, it.metadata)))?;
+        let head = transcript.step("head", head).await?;
+        writeln!(transcript.0, "  {:?}", head.map(|it| (it.content_length, it.metadata)))?;
     }
-    let found = told.step("range", get("large").range("bytes=1000-1999").send()).await?;
-    told.body(found).await?;
-    told.step("range beyond", get("empty").range("bytes=10-20").send())
+    let found = transcript
+        .step("range", get("large").range("bytes=1000-1999").send())
         .await?;
-    told.step("nothing", get("none").send()).await?;
+    transcript.body(found).await?;
+    transcript
+        .step("range beyond", get("empty").range("bytes=10-20").send())
+        .await?;
+    transcript.step("nothing", get("none").send()).await?;
     let copy = client
         .copy_object()
         .bucket(bucket)
         .key("copy")
         .copy_source(format!("{bucket}/large"));
-    told.step("copy", copy.send()).await?;
-    let found = told.step("copied", get("copy").send()).await?;
-    told.body(found).await?;
+    transcript.step("copy", copy.send()).await?;
+    let found = transcript.step("copied", get("copy").send()).await?;
+    transcript.body(found).await?;
     let tags = Tagging::builder()
         .tag_set(Tag::builder().key("k").value("v w").build()?)
         .build()?;
     let tag = client.put_object_tagging().bucket(bucket).key("copy").tagging(tags);
-    told.step("tag", tag.send()).await?;
+    transcript.step("tag", tag.send()).await?;
     let tags = client.get_object_tagging().bucket(bucket).key("copy").send();
-    let tags = told.step("tags", tags).await?;
-    Ok(writeln!(told.0, "  {:?}", tags.map(|it| it.tag_set))?)
+    let tags = transcript.step("tags", tags).await?;
+    Ok(writeln!(transcript.0, "  {:?}", tags.map(|it| it.tag_set))?)
 }
 
-async fn parts(client: &Client, bucket: &str, told: &mut Told) -> Result<()> {
+async fn multipart_upload(client: &Client, bucket: &str, transcript: &mut Transcript) -> Result<()> {
     let begun = client.create_multipart_upload().bucket(bucket).key("parts").send();
-    let Some(id) = told.step("begin parts", begun).await?.and_then(|it| it.upload_id) else {
+    let Some(id) = transcript.step("begin parts", begun).await?.and_then(|it| it.upload_id) else {
         return Ok(());
     };
     let mut done = CompletedMultipartUpload::builder();
     for (nth, size) in [(1, 5 * MIB), (2, 5 * MIB), (3, 1000)] {
         let part = client.upload_part().bucket(bucket).key("parts").upload_id(&id);
         let part = part.part_number(nth).body(content(nth as u8, size));
-        let etag = told.step("part", part.send()).await?.and_then(|it| it.e_tag);
-        writeln!(told.0, "  {etag:?}")?;
-        done = done.parts(CompletedPart::builder().part_number(nth).set_e_tag(etag).build());
+        let etag = transcript.step("part", part.send()).await?.and_then(|it| it.e_tag);
+        writeln!(transcript.0, "  {etag:?}")?;
+        done = done.multipart_upload(CompletedPart::builder().part_number(nth).set_e_tag(etag).build());
     }
     let complete = client
         .complete_multipart_upload()
         .bucket(bucket)
         .key("parts")
         .upload_id(&id);
-    told.step("complete", complete.multipart_upload(done.build()).send())
+    transcript
+        .step("complete", complete.multipart_upload(done.build()).send())
         .await?;
     let found = client.get_object().bucket(bucket).key("parts").send();
-    let found = told.step("all parts", found).await?;
-    told.body(found).await
+    let found = transcript.step("all parts", found).await?;
+    transcript.body(found).await
 }
 
-async fn ends(client: &Client, bucket: &str, told: &mut Told) -> Result<()> {
+async fn ends(client: &Client, bucket: &str, transcript: &mut Transcript) -> Result<()> {
     let soon = PresigningConfig::expires_in(Duration::from_secs(600))?;
     let link = client.get_object().bucket(bucket).key("large").presigned(soon).await?;
     let found = reqwest::get(link.uri()).await?;
-    writeln!(told.0, "presigned\n  {} {}", found.status(), found.bytes().await?.len())?;
+    writeln!(
+        transcript.0,
+        "presigned\n  {} {}",
+        found.status(),
+        found.bytes().await?.len()
+    )?;
     let mut pages = client
         .list_objects_v2()
         .bucket(bucket)
@@ -152,19 +163,20 @@ async fn ends(client: &Client, bucket: &str, told: &mut Told) -> Result<()> {
         .send();
     let mut keys = Vec::new();
     while let Some(page) = pages.next().await {
-        let page = told.step("page", async { page }).await?;
+        let page = transcript.step("page", async { page }).await?;
         let page = page.and_then(|it| it.contents).unwrap_or_default();
         keys.extend(page.into_iter().filter_map(|it| it.key));
     }
-    writeln!(told.0, "  {keys:?}")?;
+    writeln!(transcript.0, "  {keys:?}")?;
     let named = |key: &String| ObjectIdentifier::builder().key(key).build();
     let all = Delete::builder()
         .set_objects(Some(keys.iter().map(named).collect::<Result<_, _>>()?))
         .build()?;
     let deleted = client.delete_objects().bucket(bucket).delete(all).send();
-    let deleted = told.step("delete", deleted).await?;
-    writeln!(told.0, "  {:?}", deleted.map(|it| it.deleted().len()))?;
-    told.step("delete bucket", client.delete_bucket().bucket(bucket).send())
+    let deleted = transcript.step("delete", deleted).await?;
+    writeln!(transcript.0, "  {:?}", deleted.map(|it| it.deleted().len()))?;
+    transcript
+        .step("delete bucket", client.delete_bucket().bucket(bucket).send())
         .await?;
     Ok(())
 }

@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 use quorate_api::clock::Clock;
 use serde_json::{Value, json};
 
-use super::{Figure, Unit, say};
+use super::{Figure, Unit, progress};
 use crate::lab::Lab;
 
 /// Rows have about 1 KiB, and compress to about half.
@@ -44,7 +44,7 @@ pub fn backup_speed(binary: &Path, mib: u32, stop: &AtomicBool, figures: &mut Ve
     )?;
     let mut loaded = 0;
     for size in [mib / 10, mib] {
-        say(&format!("loading {size} MiB …"));
+        progress(&format!("loading {size} MiB …"));
         while loaded < size {
             ensure!(!stop.load(Ordering::Relaxed), "interrupted");
             let step = MIB_PER_INSERT.min(size - loaded);

@@ -9,10 +9,10 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 
 /// How many times to poll for a listening port.
-const LOOKS: u32 = 500;
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLLS_MAX: u32 = 500;
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A program; it ends with this.
+/// A child process, killed on drop.
 #[derive(Debug)]
 pub(crate) struct Running(pub(crate) Child);
 
@@ -27,14 +27,14 @@ impl Drop for Running {
 pub(crate) fn start(mut command: Command, folder: &Path, port: u16) -> Result<Running> {
     command.current_dir(folder).stdin(Stdio::null());
     let mut running = Running(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?);
-    for _ in 0..LOOKS {
+    for _ in 0..POLLS_MAX {
         if TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_ok() {
             return Ok(running);
         }
         if let Some(status) = running.0.try_wait()? {
             bail!("it ended ({status}): {command:?}");
         }
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(POLL_INTERVAL);
     }
     bail!("it does not listen on port {port}: {command:?}")
 }

@@ -28,14 +28,14 @@ pub async fn door_overhead(lab: &Lab) -> Result<Vec<Figure>> {
     let info = lab.info()?;
     let node = info.node(status.primary.as_deref().context("no primary")?)?;
     let router = info.routers.first().context("no router")?;
-    let through_door = SetWorkload::options(&info, &node.door)?;
-    let direct: Opts = OptsBuilder::from_opts(through_door.clone())
+    let through_proxy = SetWorkload::options(&info, &node.door)?;
+    let direct: Opts = OptsBuilder::from_opts(through_proxy.clone())
         .socket(node.socket.to_str())
         .prefer_socket(true)
         .into();
     let paths = [
         ("socket", direct),
-        ("door", through_door),
+        ("door", through_proxy),
         ("router + door", SetWorkload::options(&info, &router.rw)?),
     ];
     let mut figures = Vec::new();

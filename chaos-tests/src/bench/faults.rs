@@ -1,4 +1,4 @@
-//! Write gaps under faults of the primary, with every acknowledged write looked for afterwards.
+//! Write gaps under faults of the primary, with every acknowledged write verified afterwards.
 
 use std::time::Duration;
 

@@ -19,7 +19,11 @@ mod trio;
 
 use trio::{HandNode, Relay, trio};
 
-/// Longest that one verb may take.
+/// The position of the primary among the nodes, which rotate at each failover.
+const PRIMARY: usize = 0;
+/// The position of the node that was the primary before the last rotation.
+const FORMER_PRIMARY: usize = 2;
+/// The timeout of one step.
 const LIMIT: Duration = Duration::from_secs(30);
 
 /// Times from SIGKILL of the primary to the first acknowledged write on its successor, `rounds` times.
@@ -33,13 +37,13 @@ pub async fn by_hand(rounds: u64) -> Result<Vec<Duration>> {
     for round in 0..rounds {
         let epoch = round.saturating_add(2);
         let struck = Clock.now();
-        nodes[0].kill()?;
+        nodes[PRIMARY].kill()?;
         // Move the dead primary to the end: the last node is the one that rejoins after the promotion.
         nodes.rotate_left(1);
         relay = promote(&mut nodes, epoch).await?;
-        insert(&nodes[0], epoch).await?;
+        insert(&nodes[PRIMARY], epoch).await?;
         gaps.push(Clock.now().since(struck));
-        let back = &mut nodes[2];
+        let back = &mut nodes[FORMER_PRIMARY];
         back.reap(LIMIT).await?;
         back.start(LIMIT).await?;
         salvage(back.session()?, LIMIT).await?;
@@ -51,12 +55,12 @@ pub async fn by_hand(rounds: u64) -> Result<Vec<Duration>> {
 }
 
 async fn promote_first(nodes: &mut [HandNode]) -> Result<Relay> {
-    let relay = Relay::to(nodes[0].socket()).await?;
+    let relay = Relay::to(nodes[PRIMARY].socket()).await?;
     for node in &mut nodes[1..] {
         follow(node, &relay, &Backlog::Refuse).await?;
     }
-    lead(&mut nodes[0], 1).await?;
-    let mut conn = client(&nodes[0]).await?;
+    lead(&mut nodes[PRIMARY], 1).await?;
+    let mut conn = client(&nodes[PRIMARY]).await?;
     conn.query_drop("CREATE DATABASE IF NOT EXISTS app").await?;
     conn.query_drop("CREATE TABLE app.floor (id BIGINT UNSIGNED PRIMARY KEY)")
         .await?;

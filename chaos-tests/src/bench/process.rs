@@ -24,7 +24,7 @@ pub(in crate::bench) fn cpu_ns(pid: i32) -> Result<u64> {
 #[cfg(feature = "bench")]
 pub(in crate::bench) fn ticks(pid: i32) -> Result<[u32; 2]> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).with_context(|| format!("process {pid} is gone"))?;
-    // `utime` and `stime` of proc(5); the name before them may have blanks.
+    // `utime` and `stime` of proc(5); the name before them may have spaces.
     let mut fields = stat.rsplit_once(") ").context("no name")?.1.split(' ').skip(11);
     let mut next = || anyhow::Ok(fields.next().context("no times")?.parse()?);
     Ok([next()?, next()?])

@@ -43,7 +43,7 @@ impl Program {
             .build()?;
         let measured = runtime.block_on(measure(binary, &mut report));
         report.write_json(json)?;
-        say(&format!("{report}\nwritten to {}", json.display()));
+        progress(&format!("{report}\nwritten to {}", json.display()));
         Ok(if measured? && report.holds() {
             ExitCode::SUCCESS
         } else {
@@ -54,7 +54,7 @@ impl Program {
 
 /// Prints a progress message.
 #[expect(clippy::print_stdout, reason = "for people at a terminal")]
-pub fn say(text: &str) {
+pub fn progress(text: &str) {
     println!("{text}");
 }
 
@@ -66,14 +66,14 @@ pub fn say(text: &str) {
 pub fn interrupted(farewell: &'static str) -> Result<Arc<AtomicBool>> {
     let stop = Arc::new(AtomicBool::new(false));
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
-    let told = stop.clone();
+    let flag = stop.clone();
     TaskTracker::new().spawn(async move {
         tokio::select! {
             _ = interrupt.recv() => {}
             _ = terminate.recv() => {}
         }
-        say(farewell);
-        told.store(true, Ordering::Relaxed);
+        progress(farewell);
+        flag.store(true, Ordering::Relaxed);
     });
     Ok(stop)
 }

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result};
 use quorate_api::clock::Clock;
 use quorate_model::Moment;
 
-use super::say;
+use super::progress;
 use crate::checkers::{lost_writes, stored_ids, write_gap};
 use crate::lab::Lab;
 use crate::workloads::SetWorkload;
@@ -65,7 +65,7 @@ pub async fn stalls(lab: &Lab, time: Duration, run: u64) -> Result<StallRun> {
             let minute = struck.since(begun).as_secs() / 60;
             let why = reason(lab).unwrap_or_else(|error| error.to_string());
             let failover = format!("minute {minute}, epoch {}: {why}", now.epoch);
-            say(&format!("  failover: {failover}"));
+            progress(&format!("  failover: {failover}"));
             failovers.push(failover);
             epoch = now.epoch;
         }

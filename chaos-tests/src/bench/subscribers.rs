@@ -25,7 +25,7 @@ use tokio_rustls::client::TlsStream;
 
 use super::faults::{FaultRun, kills};
 use super::process::{cpu_ns, resident_kib};
-use super::say;
+use super::progress;
 use crate::lab::Lab;
 
 /// Links that are opened concurrently. A supervisor limits its unauthenticated connections.
@@ -54,7 +54,7 @@ pub struct PushRun {
     pub kills: FaultRun,
 }
 
-/// An open epoch on its way to the routers.
+/// An open epoch that is being pushed to the routers.
 #[derive(Debug, Clone, Copy)]
 struct Arrival {
     first: Moment,
@@ -194,7 +194,7 @@ async fn open(lab: &Lab, leader: &str, count: usize, arrivals: &Arc<Arrivals>) -
         let (authority, address, leader) = (authority.clone(), address.clone(), leader.to_owned());
         dialling.spawn(async move { dial(&authority, &address, &leader, hello).await });
         if nth > 0 && nth.is_multiple_of(2000) {
-            say(&format!("  {nth} routers are linked"));
+            progress(&format!("  {nth} routers are linked"));
         }
     }
     while !dialling.is_empty() {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::{Parser, ValueEnum as _};
 use quorate_api::clock::Clock;
-use quorate_chaos::bench::{Figure, Program, Report, Unit, backup_speed, interrupted, say};
+use quorate_chaos::bench::{Figure, Program, Report, Unit, backup_speed, interrupted, progress};
 use quorate_chaos::chaos::{self, Kind, LATER, Options, Tally, Target};
 use quorate_chaos::lab::binary;
 
@@ -65,11 +65,11 @@ impl Arguments {
     }
 
     fn kinds(&self) -> Vec<Kind> {
-        let asked = |kind: &Kind| self.only.contains(kind);
+        let is_selected = |kind: &Kind| self.only.contains(kind);
         let later = |kind: &Kind| LATER.iter().any(|(later, _)| later == kind);
         Kind::value_variants()
             .iter()
-            .filter(|kind| asked(kind) || (self.only.is_empty() && !later(kind)))
+            .filter(|kind| is_selected(kind) || (self.only.is_empty() && !later(kind)))
             .filter(|kind| !self.without.contains(kind))
             .copied()
             .collect()
@@ -119,7 +119,7 @@ fn outside_runtime<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T
     std::thread::scope(|scope| scope.spawn(work).join()).map_err(|_| anyhow!("the harness panicked"))?
 }
 
-/// Fills the report; whether nothing was lost and no node needs a person.
+/// Fills the report; whether nothing was lost and no node needs an operator.
 fn measure(arguments: &Arguments, binary: &Path, report: &mut Report) -> Result<bool> {
     let kinds = arguments.kinds();
     ensure!(!kinds.is_empty(), "no kind of fault is left");
@@ -136,13 +136,13 @@ fn measure(arguments: &Arguments, binary: &Path, report: &mut Report) -> Result<
         evidence: output,
         stop: interrupted("finishing this round, then checking the ledgers …")?,
     };
-    say(&format!("{} rounds from seed {}", options.rounds, options.seed));
+    progress(&format!("{} rounds from seed {}", options.rounds, options.seed));
     for (kind, why) in LATER.iter().filter(|(kind, _)| !options.kinds.contains(kind)) {
-        say(&format!("left out: {kind}, {why}"));
+        progress(&format!("left out: {kind}, {why}"));
     }
-    let tally = outside_runtime(|| chaos::run(binary, &options, &mut |round| say(&round.to_string())))?;
+    let tally = outside_runtime(|| chaos::run(binary, &options, &mut |round| progress(&round.to_string())))?;
     summarise(&tally, &options.kinds, report)?;
-    say(&format!("timeline: {}", options.timeline.display()));
+    progress(&format!("timeline: {}", options.timeline.display()));
     if let Some(error) = tally.error {
         bail!(error);
     }
@@ -198,7 +198,7 @@ fn summarise(tally: &Tally, kinds: &[Kind], report: &mut Report) -> Result<()> {
                 .extend(Figure::of(&format!("{target}: {name}"), Unit::Count, count, &[]));
         }
     }
-    say(&format!(
+    progress(&format!(
         "{} rounds, {} SQL writes acknowledged, {failed} failed, {} with other findings",
         tally.rounds.len(),
         tally.rounds.iter().map(|round| round.acknowledged).sum::<usize>(),

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Parser;
-use quorate_chaos::bench::{Figure, Program, Report, Unit, say};
+use quorate_chaos::bench::{Figure, Program, Report, Unit, progress};
 use quorate_chaos::compat::redis::{Suite, differences};
 use quorate_chaos::compat::{Reasons, choice};
 use serde_json::json;
@@ -40,7 +40,7 @@ fn compare(only: &[String], binary: &Path, report: &mut Report) -> Result<bool> 
             continue;
         }
         let direct = suite.direct(file)?;
-        let passed = direct.values().filter(|said| said.is_none()).count();
+        let passed = direct.values().filter(|failure| failure.is_none()).count();
         ensure!(passed > 0, "no test of {file} passes against a server");
         for masters in words {
             let name = format!("{file}@{masters}");
@@ -54,11 +54,11 @@ fn compare(only: &[String], binary: &Path, report: &mut Report) -> Result<bool> 
                 .for_each(|difference| reasons.explain(&name, difference));
             let open: Vec<_> = found.iter().filter(|difference| difference.because.is_none()).collect();
             let (all, differ, without) = (direct.len(), found.len(), open.len());
-            say(&format!(
+            progress(&format!(
                 "{name:<28} {passed:>3} of {all:>3} pass directly; {differ:>3} differ, {without} without a reason"
             ));
             open.iter()
-                .for_each(|difference| say(&format!("    {}", difference.lines.concat())));
+                .for_each(|difference| progress(&format!("    {}", difference.lines.concat())));
             same += passed - differ;
             explained += differ - without;
             unexplained += without;
@@ -79,7 +79,7 @@ fn compare(only: &[String], binary: &Path, report: &mut Report) -> Result<bool> 
     }
     let outlived = reasons.outlived(&run.iter().map(String::as_str).collect::<Vec<_>>());
     for reason in &outlived {
-        say(&format!("no longer differs, take it off the list of reasons: {reason}"));
+        progress(&format!("no longer differs, take it off the list of reasons: {reason}"));
     }
     Ok(outlived.is_empty())
 }

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::Parser;
-use quorate_chaos::bench::{Figure, Program, Report, Unit, interrupted, say};
+use quorate_chaos::bench::{Figure, Program, Report, Unit, interrupted, progress};
 use quorate_chaos::compat::{Compared, Options, Reasons, Tally, choice, run, shuffled};
 
 /// Differences printed per file; the JSON has all of them.
-const TOLD_MAX: usize = 5;
+const PRINTED_MAX: usize = 5;
 /// Lines printed per difference.
 const LINES_MAX: usize = 6;
 
@@ -71,17 +71,17 @@ fn measure(arguments: &Arguments, binary: &Path, report: &mut Report) -> Result<
         stop: interrupted("no further file; taking the lab down …")?,
     };
     let all = options.sample.unwrap_or(options.files.len());
-    say(&format!("{all} files; booting the lab …"));
+    progress(&format!("{all} files; booting the lab …"));
     let mut nth = 0;
     let tally = run(binary, &mut reasons, &options, &mut |compared| {
         nth += 1;
-        tell(nth, all, compared);
+        print_result(nth, all, compared);
     })?;
     summarise(&tally, report)?;
     Ok(tally.files.len() == all && !tally.files.iter().any(Compared::failed))
 }
 
-fn tell(nth: usize, all: usize, compared: &Compared) {
+fn print_result(nth: usize, all: usize, compared: &Compared) {
     let unexplained = compared.unexplained().count();
     let explained = compared.differences.len() - unexplained;
     let verdict = match (&compared.not_compared, unexplained, explained) {
@@ -96,13 +96,13 @@ fn tell(nth: usize, all: usize, compared: &Compared) {
         through_ms,
         ..
     } = compared;
-    say(&format!(
+    progress(&format!(
         "{nth:>4}/{all} {file:<40} {direct_ms:>6} ms, {through_ms:>6} ms  {verdict}"
     ));
-    for difference in compared.unexplained().take(TOLD_MAX) {
-        say(&format!("          after: {}", difference.after));
+    for difference in compared.unexplained().take(PRINTED_MAX) {
+        progress(&format!("          after: {}", difference.after));
         for line in difference.lines.iter().take(LINES_MAX) {
-            say(&format!("            {line}"));
+            progress(&format!("            {line}"));
         }
     }
 }
@@ -124,7 +124,7 @@ fn summarise(tally: &Tally, report: &mut Report) -> Result<()> {
         report.figures.extend(Figure::of(name, Unit::Count, number, targets));
     }
     for reason in &tally.outlived {
-        say(&format!("no longer differs, take it off the list of reasons: {reason}"));
+        progress(&format!("no longer differs, take it off the list of reasons: {reason}"));
     }
     report.rounds = tally.files.iter().map(serde_json::to_value).collect::<Result<_, _>>()?;
     Ok(())

@@ -47,7 +47,7 @@ fn main() -> Result<()> {
         None => Lab::up(&quorate)?,
     };
     let info = lab.info()?;
-    let primary = lab.status()?.primary.context("nobody leads")?;
+    let primary = lab.status()?.primary.context("there is no primary")?;
     let account = info.accounts.get("admin").context("no account `admin` in lab.json")?;
     let login = |address: &str| Login {
         address: address.to_owned(),

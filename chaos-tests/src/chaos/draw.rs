@@ -36,7 +36,7 @@ pub enum Kind {
     LongTransaction,
     /// The primary is killed right after a large UPDATE without a key.
     Update,
-    /// Parts are restarted in good order, in any sequence.
+    /// Components are restarted gracefully, in any sequence.
     Restart,
     /// Two failures shortly one after the other.
     Double,
@@ -92,13 +92,13 @@ pub enum Fault {
     KillAmidDefinitions(Place, Duration),
     /// A MEMORY table is filled, so many replicas restart one after the other, and each is read.
     ReadMemoryTables(u8),
-    /// So many reports over `ro`.
+    /// This many reports over `ro`.
     Reports(u8),
     /// The primary is killed under a transaction that has been open that long.
     KillAmidTransaction(Duration),
     /// An UPDATE of so many rows without a key, then the primary is killed.
     KillAfterUpdate(u32),
-    /// `quorate lab restart` for a part, `m1`, `s2`, `r1`.
+    /// `quorate lab restart` for a component, `m1`, `s2`, `r1`.
     Restart(String),
     /// `quorate switchover`.
     Switchover,
@@ -108,7 +108,7 @@ pub enum Fault {
     StopDns,
     /// DNS returns, but only after the cluster is healthy and takes writes.
     RestoreDns,
-    /// So many rounds of `KILL QUERY` while the replicas are frozen; then they restart, and the primary is lost.
+    /// This many rounds of `KILL QUERY` while the replicas are frozen; then they restart, and the primary is lost.
     CancelCommits(u64),
 }
 

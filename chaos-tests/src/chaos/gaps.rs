@@ -13,7 +13,7 @@ use super::process::signal;
 use super::redis::healthy_shards;
 use super::seaweedfs::running_servers;
 use super::watch::wait_whole;
-use crate::bench::{Figure, say};
+use crate::bench::{Figure, progress};
 use crate::checkers::write_gap;
 use crate::lab::Lab;
 use crate::nemesis;
@@ -59,7 +59,7 @@ pub fn compare_gaps(binary: &Path, baseline: &Path, rounds: u64, heal: Duration)
                 .trial(round)
                 .with_context(|| format!("round {round} of the {name}"))?;
             let [redis, s3, sql] = measured.map(|gap| gap.as_millis());
-            say(&format!(
+            progress(&format!(
                 "round {round} {name:<9}  Redis {redis:>5} ms  S3 {s3:>5} ms  SQL {sql:>5} ms"
             ));
             gaps.push(measured);
@@ -80,7 +80,7 @@ pub fn compare_gaps(binary: &Path, baseline: &Path, rounds: u64, heal: Duration)
 
 impl Subject {
     fn up(binary: &Path, heal: Duration) -> Result<Self> {
-        say(&format!("starting a lab of {}", binary.display()));
+        progress(&format!("starting a lab of {}", binary.display()));
         let lab = Lab::up_with(binary, &LAB)?;
         let api = Api::of(&lab)?;
         wait_whole(&api, heal)?;

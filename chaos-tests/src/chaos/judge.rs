@@ -23,7 +23,7 @@ const FORECAST_AGE: Duration = Duration::from_secs(2);
 
 /// Whether the status calls the tier writable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Says {
+pub(super) enum Reported {
     /// An open epoch and no alarm.
     Writable,
     /// No open epoch.
@@ -34,13 +34,13 @@ pub(super) enum Says {
 
 /// One poll of the status and the processes.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Look {
+pub(super) struct Poll {
     /// When the status was requested.
-    pub(super) asked: Moment,
+    pub(super) requested: Moment,
     /// When it answered.
     pub(super) answered: Moment,
     /// The reported state.
-    pub(super) says: Says,
+    pub(super) state: Reported,
     /// How long the best candidate had to apply, by its forecast.
     pub(super) apply: Duration,
     /// Nodes alive.
@@ -104,7 +104,12 @@ impl fmt::Display for Finding {
                 ids.first()
             ),
             Self::LostIn(target, ids) => write!(f, "{target}: {}", Self::Lost(ids.clone())),
-            Self::Phantom(ids) => write!(f, "{} rows that nobody sent, the first is {:?}", ids.len(), ids.first()),
+            Self::Phantom(ids) => write!(
+                f,
+                "{} rows that no client sent, the first is {:?}",
+                ids.len(),
+                ids.first()
+            ),
             Self::NeedsPerson(why) => write!(f, "NEEDS A PERSON: {why}"),
             Self::NotCompared(why) => write!(f, "the ledger could not be compared: {why}"),
             Self::Failed(why) => write!(f, "could not go on: {why}"),
@@ -132,7 +137,7 @@ pub struct Verdict {
 type Span = (Moment, Moment);
 
 /// Compares.
-pub(super) fn judge(account: &Account, looks: &[Look]) -> Verdict {
+pub(super) fn judge(account: &Account, polls: &[Poll]) -> Verdict {
     let mut findings = Vec::new();
     let mut note = |ids: &[u64], finding: fn(Vec<u64>) -> Finding| {
         if !ids.is_empty() {
@@ -144,20 +149,20 @@ pub(super) fn judge(account: &Account, looks: &[Look]) -> Verdict {
     note(&account.unread, Finding::Unread);
     findings.extend(account.unknown.clone().map(Finding::NotCompared));
 
-    let few = too_few(looks);
+    let few = too_few(polls);
     let pauses = account
         .silences
         .iter()
         .map(|silence| (longest_outside(*silence, &few), silence.0));
     let (pause, since) = pauses.max().unwrap_or_default();
-    let forecast = forecast(looks, since);
+    let forecast = forecast(polls, since);
     if pause > PAUSE_MAX + forecast * FORECAST_SPREAD {
         findings.push(Finding::LongPause {
             ms: pause.as_millis(),
             forecast_ms: forecast.as_millis(),
         });
     }
-    findings.extend(disagreements(&account.silences, looks));
+    findings.extend(disagreements(&account.silences, polls));
     Verdict {
         pause,
         forecast,
@@ -167,16 +172,16 @@ pub(super) fn judge(account: &Account, looks: &[Look]) -> Verdict {
 
 /// The spans with fewer than two live nodes or two live supervisors, each from a poll that shows this until the next
 /// poll.
-fn too_few(looks: &[Look]) -> Vec<Span> {
-    let ends = looks
+fn too_few(polls: &[Poll]) -> Vec<Span> {
+    let ends = polls
         .iter()
         .skip(1)
-        .map(|look| look.asked)
+        .map(|poll| poll.requested)
         .chain([Moment::from_micros(u64::MAX)]);
-    let spans = looks.iter().zip(ends);
+    let spans = polls.iter().zip(ends);
     spans
-        .filter(|(look, _)| look.nodes < 2 || look.supervisors < 2)
-        .map(|(look, end)| (look.asked, end))
+        .filter(|(poll, _)| poll.nodes < 2 || poll.supervisors < 2)
+        .map(|(poll, end)| (poll.requested, end))
         .collect()
 }
 
@@ -192,24 +197,24 @@ fn longest_outside(whole: Span, holes: &[Span]) -> Duration {
 }
 
 /// The next primary's apply time, as forecast shortly before `since`.
-fn forecast(looks: &[Look], since: Moment) -> Duration {
-    let before = looks
+fn forecast(polls: &[Poll], since: Moment) -> Duration {
+    let before = polls
         .iter()
-        .filter(|look| look.answered <= since && since.since(look.answered) <= FORECAST_AGE);
-    before.map(|look| look.apply).max().unwrap_or_default()
+        .filter(|poll| poll.answered <= since && since.since(poll.answered) <= FORECAST_AGE);
+    before.map(|poll| poll.apply).max().unwrap_or_default()
 }
 
-fn disagreements(silences: &[Span], looks: &[Look]) -> Vec<Finding> {
+fn disagreements(silences: &[Span], polls: &[Poll]) -> Vec<Finding> {
     let mut findings = Vec::new();
     let waits: Vec<Span> = silences
         .iter()
         .copied()
         .filter(|(from, to)| to.since(*from) >= FLOWING)
         .collect();
-    let said = |says| spans(looks, says);
-    let blind = said(Says::Writable)
+    let spans_of = |state| spans(polls, state);
+    let blind = spans_of(Reported::Writable)
         .iter()
-        .flat_map(|said| waits.iter().map(|wait| overlap(*said, *wait)))
+        .flat_map(|reported| waits.iter().map(|wait| overlap(*reported, *wait)))
         .max();
     if let Some(longest) = blind.filter(|longest| *longest > DISAGREEMENT_MAX) {
         findings.push(Finding::StatusDisagrees(
@@ -219,9 +224,9 @@ fn disagreements(silences: &[Span], looks: &[Look]) -> Vec<Finding> {
     }
     let mut ordered = waits;
     ordered.sort_unstable();
-    let late = said(Says::Closed)
+    let late = spans_of(Reported::Closed)
         .iter()
-        .map(|said| longest_outside(*said, &ordered))
+        .map(|reported| longest_outside(*reported, &ordered))
         .max();
     if let Some(longest) = late.filter(|longest| *longest > DISAGREEMENT_MAX) {
         findings.push(Finding::StatusDisagrees(
@@ -232,13 +237,13 @@ fn disagreements(silences: &[Span], looks: &[Look]) -> Vec<Finding> {
     findings
 }
 
-/// The spans in which every poll reported `says`: from the first poll's response to the last poll's request.
-fn spans(looks: &[Look], says: Says) -> Vec<Span> {
-    looks
-        .chunk_by(|one, next| one.says == next.says)
+/// The spans in which every poll reported `state`: from the first poll's response to the last poll's request.
+fn spans(polls: &[Poll], state: Reported) -> Vec<Span> {
+    polls
+        .chunk_by(|one, next| one.state == next.state)
         .filter_map(|same| Some((same.first()?, same.last()?)))
-        .filter(|(first, _)| first.says == says)
-        .map(|(first, last)| (first.answered, last.asked))
+        .filter(|(first, _)| first.state == state)
+        .map(|(first, last)| (first.answered, last.requested))
         .collect()
 }
 
@@ -263,24 +268,24 @@ mod tests {
     }
 
     /// One poll every 250 ms for 20 s.
-    fn looks(each: impl Fn(u64) -> (Says, usize)) -> Vec<Look> {
-        let look = |millis| {
-            let (says, nodes) = each(millis);
-            Look {
-                asked: at(millis),
+    fn polls(each: impl Fn(u64) -> (Reported, usize)) -> Vec<Poll> {
+        let poll = |millis| {
+            let (state, nodes) = each(millis);
+            Poll {
+                requested: at(millis),
                 answered: at(millis + 20),
-                says,
+                state,
                 apply: Duration::ZERO,
                 nodes,
                 supervisors: 3,
             }
         };
-        (0..80).map(|nth| look(nth * 250)).collect()
+        (0..80).map(|nth| poll(nth * 250)).collect()
     }
 
     #[test]
     fn data_loss_is_severe_and_a_quiet_round_is_clean() {
-        let calm = looks(|_| (Says::Writable, 3));
+        let calm = polls(|_| (Reported::Writable, 3));
         assert_eq!(judge(&account(&[(1000, 1100)]), &calm).findings, []);
         let lossy = Account {
             lost: vec![7],
@@ -295,8 +300,14 @@ mod tests {
     fn a_pause_counts_only_while_two_nodes_live() {
         let silent = account(&[(2000, 12_000)]);
         let closed = |millis| (2_250..12_000).contains(&millis);
-        let says = |millis| if closed(millis) { Says::Closed } else { Says::Writable };
-        let alive = judge(&silent, &looks(|millis| (says(millis), 2)));
+        let state = |millis| {
+            if closed(millis) {
+                Reported::Closed
+            } else {
+                Reported::Writable
+            }
+        };
+        let alive = judge(&silent, &polls(|millis| (state(millis), 2)));
         assert_eq!(
             alive.findings,
             [Finding::LongPause {
@@ -305,30 +316,37 @@ mod tests {
             }]
         );
         let dead = |millis| if (3_000..9_000).contains(&millis) { 1 } else { 2 };
-        let verdict = judge(&silent, &looks(|millis| (says(millis), dead(millis))));
+        let verdict = judge(&silent, &polls(|millis| (state(millis), dead(millis))));
         assert_eq!((verdict.pause, verdict.findings), (Duration::from_secs(3), vec![]));
     }
 
     #[test]
     fn an_outage_within_the_forecast_time_is_accepted() {
         let closed = |millis| (2_250..12_000).contains(&millis);
-        let mut told = looks(|millis| (if closed(millis) { Says::Closed } else { Says::Writable }, 3));
-        for look in &mut told {
-            look.apply = Duration::from_secs(6);
+        let state = |millis| {
+            if closed(millis) {
+                Reported::Closed
+            } else {
+                Reported::Writable
+            }
+        };
+        let mut with_forecast = polls(|millis| (state(millis), 3));
+        for poll in &mut with_forecast {
+            poll.apply = Duration::from_secs(6);
         }
-        assert_eq!(judge(&account(&[(2000, 12_000)]), &told).findings, []);
+        assert_eq!(judge(&account(&[(2000, 12_000)]), &with_forecast).findings, []);
     }
 
     #[test]
     fn a_status_that_contradicts_the_clients_is_found() {
-        let blind = judge(&account(&[(2000, 6000)]), &looks(|_| (Says::Writable, 3)));
+        let blind = judge(&account(&[(2000, 6000)]), &polls(|_| (Reported::Writable, 3)));
         assert!(
             matches!(blind.findings[..], [Finding::StatusDisagrees(_, 4000)]),
             "{blind:?}"
         );
-        let late = judge(&account(&[(1000, 1100)]), &looks(|_| (Says::Closed, 3)));
+        let late = judge(&account(&[(1000, 1100)]), &polls(|_| (Reported::Closed, 3)));
         assert!(matches!(late.findings[..], [Finding::StatusDisagrees(..)]), "{late:?}");
-        let silent = judge(&account(&[(2000, 6000)]), &looks(|_| (Says::Nothing, 3)));
-        assert_eq!(silent.findings, [], "who says nothing says nothing wrong");
+        let silent = judge(&account(&[(2000, 6000)]), &polls(|_| (Reported::Nothing, 3)));
+        assert_eq!(silent.findings, [], "a status without an answer contradicts no client");
     }
 }

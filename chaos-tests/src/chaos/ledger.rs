@@ -65,7 +65,7 @@ pub fn serve(binary: &Path, lab: &Path) -> Result<()> {
         .build()?;
     let mut ledger = Ledger {
         options,
-        told: Vec::new(),
+        acknowledged_ids: Vec::new(),
         round: None,
     };
     for line in std::io::stdin().lines() {
@@ -85,7 +85,7 @@ pub fn serve(binary: &Path, lab: &Path) -> Result<()> {
 struct Ledger {
     options: Opts,
     /// Every id that was ever acknowledged.
-    told: Vec<u64>,
+    acknowledged_ids: Vec<u64>,
     round: Option<(u64, Moment, SetWorkload, EchoWorkload)>,
 }
 
@@ -100,7 +100,7 @@ impl Ledger {
     }
 
     async fn begin(&mut self, number: u64) -> Result<Account> {
-        if self.told.is_empty() {
+        if self.acknowledged_ids.is_empty() {
             SetWorkload::prepare(&self.options).await?;
             EchoWorkload::prepare(&self.options).await?;
         }
@@ -116,7 +116,7 @@ impl Ledger {
         let ended = Clock.now();
         let history = writers.finish().await?;
         let unread = echo.finish().await?;
-        self.told.extend(history.acknowledged());
+        self.acknowledged_ids.extend(history.acknowledged());
         let mut account = Account {
             acknowledged: history.acknowledged().count(),
             unread,
@@ -138,11 +138,18 @@ impl Ledger {
     /// All rounds once more: what a later fault took from an earlier round.
     async fn all(&self) -> Account {
         let mut account = Account {
-            acknowledged: self.told.len(),
+            acknowledged: self.acknowledged_ids.len(),
             ..Account::default()
         };
         match read(&self.options, 0).await {
-            Ok(stored) => account.lost = self.told.iter().copied().filter(|id| !stored.contains(id)).collect(),
+            Ok(stored) => {
+                account.lost = self
+                    .acknowledged_ids
+                    .iter()
+                    .copied()
+                    .filter(|id| !stored.contains(id))
+                    .collect()
+            }
             Err(error) => account.unknown = Some(format!("{error:#}")),
         }
         account
@@ -191,25 +198,25 @@ impl Clerk {
             .stdout(Stdio::piped())
             .spawn()
             .context("starting the second program")?;
-        let answers = BufReader::new(child.stdout.take().context("stdout was asked for")?);
+        let answers = BufReader::new(child.stdout.take().context("stdout is not piped")?);
         Ok(Self { child, answers })
     }
 
     pub(super) fn begin(&mut self, number: u64) -> Result<()> {
-        let failure = self.ask(&format!("begin {number}"))?.unknown;
+        let failure = self.call(&format!("begin {number}"))?.unknown;
         failure.map_or(Ok(()), |why| bail!(why))
     }
 
     pub(super) fn end(&mut self) -> Result<Account> {
-        self.ask("end")
+        self.call("end")
     }
 
     pub(super) fn all(&mut self) -> Result<Account> {
-        self.ask("all")
+        self.call("all")
     }
 
-    fn ask(&mut self, request: &str) -> Result<Account> {
-        let stdin = self.child.stdin.as_mut().context("stdin was asked for")?;
+    fn call(&mut self, request: &str) -> Result<Account> {
+        let stdin = self.child.stdin.as_mut().context("stdin is not piped")?;
         writeln!(stdin, "{request}")?;
         let mut line = String::new();
         self.answers.read_line(&mut line)?;

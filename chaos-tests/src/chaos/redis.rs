@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 use super::api::{Api, within};
 use super::process::{ServerFault, all_run, frozen};
 use crate::lab::{Lab, Server};
-use crate::redis::ask;
+use crate::redis::call;
 use crate::workloads::SHARD_KEYS;
 use quorate_testkit::Rng;
 
@@ -23,7 +23,7 @@ pub(super) fn healthy_shards(lab: &Lab) -> Result<Vec<Shard>> {
     all_run(&servers)?;
     let mut replicas = Vec::new();
     for server in &servers {
-        let info = ask(&server.address, "INFO replication persistence")?;
+        let info = call(&server.address, "INFO replication persistence")?;
         let mut required = vec!["aof_rewrite_in_progress:0", "aof_rewrite_scheduled:0"];
         if let Some(port) = info.lines().find_map(|line| line.strip_prefix("master_port:")) {
             required.extend(["master_link_status:up", "slave_priority:100"]);
@@ -40,7 +40,7 @@ pub(super) fn healthy_shards(lab: &Lab) -> Result<Vec<Shard>> {
     let shard = |key: &&str| {
         let master = servers
             .iter()
-            .find(|it| ask(&it.address, &format!("EXISTS {key}")).is_ok());
+            .find(|it| call(&it.address, &format!("EXISTS {key}")).is_ok());
         let master = master.with_context(|| format!("no master serves {key}"))?.clone();
         let replica = replicas.iter().find(|(port, _)| master.address.ends_with(port));
         let replica = replica
@@ -71,7 +71,7 @@ pub(super) fn disturb(api: &Api, rng: &mut Rng, heal: Duration, announce: &mut d
             ));
             frozen(&[replica.agent_pid, replica.pid], || {
                 // Otherwise the replica would find the writes in its socket.
-                ask(&master.address, "CLIENT KILL TYPE replica")?;
+                call(&master.address, "CLIENT KILL TYPE replica")?;
                 sleep(span);
                 ServerFault::PowerCut.inject(lab, &master)
             })??;

@@ -133,12 +133,12 @@ pub struct Tally {
 /// recovered.
 const SLOW: Duration = Duration::from_secs(30);
 
-/// Runs the rounds and passes each finished one to `tell`. The ledgers are checked and the timeline is written even
+/// Runs the rounds and passes each finished one to `on_round`. The ledgers are checked and the timeline is written even
 /// after a failure or [`Options::stop`]. Must not be called inside a runtime.
 ///
 /// # Errors
 /// If the timeline cannot be written.
-pub fn run(binary: &Path, options: &Options, tell: &mut dyn FnMut(&Round)) -> Result<Tally> {
+pub fn run(binary: &Path, options: &Options, on_round: &mut dyn FnMut(&Round)) -> Result<Tally> {
     let write = |page: String| {
         let made = options.timeline.parent().map_or(Ok(()), fs::create_dir_all);
         made.and_then(|()| fs::write(&options.timeline, page))
@@ -147,7 +147,7 @@ pub fn run(binary: &Path, options: &Options, tell: &mut dyn FnMut(&Round)) -> Re
     // A wrong path fails now, and an earlier run's page is not mistaken for this one's.
     write("This chaos run has not finished.".to_owned())?;
     let (mut tally, timeline) = (Tally::default(), Arc::new(Timeline::new()));
-    tally.error = rounds(binary, options, &timeline, &mut tally, tell)
+    tally.error = rounds(binary, options, &timeline, &mut tally, on_round)
         .err()
         .map(|error| format!("{error:#}"));
     let record = timeline.record();
@@ -167,7 +167,7 @@ fn rounds(
     options: &Options,
     timeline: &Arc<Timeline>,
     tally: &mut Tally,
-    tell: &mut dyn FnMut(&Round),
+    on_round: &mut dyn FnMut(&Round),
 ) -> Result<()> {
     let (mut kept, mut is_notable) = (None, false);
     for number in 1..=options.rounds {
@@ -183,7 +183,7 @@ fn rounds(
         if is_last {
             tally.lost_later += stage.close(&mut round);
         }
-        tell(&round);
+        on_round(&round);
         is_notable |= !round.findings.is_empty() || round.healed_ms > Some(millis(SLOW));
         // A lab's logs cover all its rounds.
         if is_last && std::mem::take(&mut is_notable) {
@@ -217,7 +217,7 @@ fn round(stage: &mut Stage, options: &Options, number: u64) -> Result<Round> {
     if let Err(error) = disturb(stage, options, &steps, &mut round) {
         round.findings.push(Finding::Failed(format!("{error:#}")));
     }
-    let looks = watch.finish()?;
+    let polls = watch.finish()?;
     let account = match stage.clerk.end() {
         Ok(account) => account,
         // A long run does not end with its second program; the round has failed.
@@ -227,7 +227,7 @@ fn round(stage: &mut Stage, options: &Options, number: u64) -> Result<Round> {
         }
     };
     stage.timeline.clients(Target::Mariadb, &account.spans);
-    let verdict = judge(&account, &looks);
+    let verdict = judge(&account, &polls);
     round.acknowledged = account.acknowledged;
     round.pause_ms = Some(millis(verdict.pause));
     round.forecast_ms = millis(verdict.forecast);
@@ -308,7 +308,7 @@ fn evidence(options: &Options, round: &Round) -> PathBuf {
 /// A failure here must not keep the ledgers from being checked.
 fn keep_evidence(lab: &Lab, folder: &Path) {
     if let Err(error) = copy_logs(lab, folder) {
-        crate::bench::say(&format!("cannot keep the logs in {}: {error:#}", folder.display()));
+        crate::bench::progress(&format!("cannot keep the logs in {}: {error:#}", folder.display()));
     }
 }
 

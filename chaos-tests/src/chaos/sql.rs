@@ -7,7 +7,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::lab::{Info, Lab};
 
-/// A commit without a replica waits for ever.
+/// A commit without a replica waits forever.
 const LIMIT_SECONDS: &str = "90";
 
 /// Where a statement goes.
@@ -26,7 +26,7 @@ pub(crate) enum Way<'a> {
 pub(super) struct Client(Child);
 
 impl Client {
-    /// Starts it with statements to carry out.
+    /// Starts it with statements to execute.
     pub(super) fn start(lab: &Lab, way: Way<'_>, statements: &str) -> Result<Self> {
         let child = command(&lab.info()?, way, statements)?
             .stdout(Stdio::null())
@@ -52,7 +52,7 @@ impl Drop for Client {
     }
 }
 
-/// Carries statements out, all of which must succeed.
+/// Executes statements, all of which must succeed.
 pub(crate) fn must(lab: &Lab, way: Way<'_>, statements: &str) -> Result<()> {
     let output = command(&lab.info()?, way, statements)?
         .output()

@@ -1,4 +1,4 @@
-//! Makes faults happen, as a user would: with signals, a MariaDB client and the operator's verbs.
+//! Makes faults happen, as a user would: with signals, a MariaDB client and operator commands.
 
 use std::net::Ipv4Addr;
 use std::thread::sleep;
@@ -15,7 +15,7 @@ use crate::nemesis;
 
 /// How long a step waits for a primary to aim at. After that it aims at who led last.
 const AIM_MAX: Duration = Duration::from_secs(5);
-/// Between a restart in good order and the next step that needs the node.
+/// Between a graceful restart and the next step that needs the node.
 const BACK_MAX: Duration = Duration::from_secs(90);
 
 /// How long the primary stays away after cancelled commits, if no replica can be promoted without it.
@@ -31,16 +31,16 @@ struct Frozen {
     left: Duration,
 }
 
-/// Carries the steps out, and returns when the last one is over.
+/// Executes the steps, and returns when the last one is over.
 ///
 /// # Errors
 /// If a fault cannot be made; one that meets a part that is down already is none.
-pub(super) fn strike(lab: &Lab, api: &Api, steps: &[Step], tell: &mut dyn FnMut(String)) -> Result<()> {
+pub(super) fn strike(lab: &Lab, api: &Api, steps: &[Step], on_step: &mut dyn FnMut(String)) -> Result<()> {
     let mut frozen: Vec<Frozen> = Vec::new();
     for step in steps {
         pass(lab, &mut frozen, step.after)?;
         let aim = Aim::take(api)?;
-        tell(format!("{} ({aim})", step.fault));
+        on_step(format!("{} ({aim})", step.fault));
         if let Fault::Freeze(place, span) = &step.fault {
             let node = aim.node(*place)?.to_owned();
             if nemesis::freeze(lab, &node).is_ok() {
@@ -120,7 +120,7 @@ fn one(lab: &Lab, aim: &Aim, fault: &Fault) -> Result<()> {
     match fault {
         Fault::KillServer(place) => kill(lab, aim.node(*place)?),
         Fault::KillAgent(place) => {
-            // Down already, or on its way up: as good as killed.
+            // Down already, or still starting: as good as killed.
             let _ = nemesis::kill_agent(lab, aim.node(*place)?);
         }
         Fault::KillSupervisor(nth) => drop(nemesis::kill_supervisor(lab, &format!("s{nth}"))),
@@ -168,7 +168,7 @@ fn one(lab: &Lab, aim: &Aim, fault: &Fault) -> Result<()> {
             kill(lab, &aim.primary);
         }
         Fault::Restart(part) => drop(lab.run(&["lab", "restart", part])?),
-        // Refused while a failover is under way.
+        // Refused while a failover is in progress.
         Fault::Switchover => drop(lab.run(&["switchover", "--why", "chaos"])?),
         Fault::KillWhilePaused(place, span) => {
             lab.must(&["pause", "--why", "chaos"])?;
@@ -264,7 +264,7 @@ pub(super) fn prepare(lab: &Lab, kind: Kind) -> Result<()> {
     sql::must(lab, Way::Rw, &format!("CREATE DATABASE IF NOT EXISTS app; {tables}"))
 }
 
-/// More definitions than a server can carry out before it is killed.
+/// More definitions than a server can execute before it is killed.
 fn definitions() -> String {
     let key = "ALTER TABLE app.chaos_child ADD CONSTRAINT c FOREIGN KEY (parent) REFERENCES app.chaos_parent (id); \
                ALTER TABLE app.chaos_child DROP FOREIGN KEY c; ";

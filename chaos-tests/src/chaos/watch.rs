@@ -10,7 +10,7 @@ use anyhow::{Result, anyhow, ensure};
 use quorate_api::clock::Clock;
 
 use super::api::{Api, within};
-use super::judge::{Look, Says};
+use super::judge::{Poll, Reported};
 use crate::lab::{ClusterStatus, Lab};
 
 /// The poll interval.
@@ -23,7 +23,7 @@ const SETTLED: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Watch {
     stop: Arc<AtomicBool>,
-    thread: JoinHandle<Vec<Look>>,
+    thread: JoinHandle<Vec<Poll>>,
 }
 
 impl Watch {
@@ -31,17 +31,17 @@ impl Watch {
         let stop = Arc::new(AtomicBool::new(false));
         let (api, stopped) = (api.clone(), stop.clone());
         let thread = thread::spawn(move || {
-            let mut looks = Vec::new();
+            let mut polls = Vec::new();
             while !stopped.load(Ordering::Relaxed) {
-                looks.push(look(&api));
+                polls.push(poll(&api));
                 thread::sleep(EVERY);
             }
-            looks
+            polls
         });
         Self { stop, thread }
     }
 
-    pub(super) fn finish(self) -> Result<Vec<Look>> {
+    pub(super) fn finish(self) -> Result<Vec<Poll>> {
         self.stop.store(true, Ordering::Relaxed);
         self.thread.join().map_err(|_| anyhow!("watching the status panicked"))
     }
@@ -74,8 +74,8 @@ pub(super) fn wait(api: &Api, limit: Duration, wanted: impl Fn(&ClusterStatus) -
 pub(super) fn wait_whole(api: &Api, limit: Duration) -> Result<()> {
     let (lab, begun) = (&api.lab, Clock.now());
     let whole = |status: &ClusterStatus| {
-        let everybody = lab.info().map(|info| (info.mariadb.len(), info.supervisors.len()));
-        status.is_whole_but_for(&["lagging"]) && everybody.is_ok_and(|all| all == living(lab))
+        let expected = lab.info().map(|info| (info.mariadb.len(), info.supervisors.len()));
+        status.is_whole_but_for(&["lagging"]) && expected.is_ok_and(|all| all == living(lab))
     };
     loop {
         let left = limit.saturating_sub(Clock.now().since(begun));
@@ -87,14 +87,14 @@ pub(super) fn wait_whole(api: &Api, limit: Duration) -> Result<()> {
     }
 }
 
-fn look(api: &Api) -> Look {
+fn poll(api: &Api) -> Poll {
     let (nodes, supervisors) = living(&api.lab);
-    let asked = Clock.now();
+    let requested = Clock.now();
     let status = api.mariadb();
-    Look {
-        asked,
+    Poll {
+        requested,
         answered: Clock.now(),
-        says: status.as_ref().map_or(Says::Nothing, says),
+        state: status.as_ref().map_or(Reported::Nothing, reported_state),
         apply: status.map_or(Duration::ZERO, |status| {
             Duration::from_millis(status.forecast.applying_ms)
         }),
@@ -104,11 +104,11 @@ fn look(api: &Api) -> Look {
 }
 
 /// An alarm beside an open epoch may be about the writes or about something else, so it is no promise.
-fn says(status: &ClusterStatus) -> Says {
+fn reported_state(status: &ClusterStatus) -> Reported {
     match (status.phase.as_str(), status.alarms.is_empty()) {
-        ("open", true) => Says::Writable,
-        ("open", false) => Says::Nothing,
-        _ => Says::Closed,
+        ("open", true) => Reported::Writable,
+        ("open", false) => Reported::Nothing,
+        _ => Reported::Closed,
     }
 }
 

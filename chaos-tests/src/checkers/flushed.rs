@@ -7,26 +7,26 @@ use std::collections::BTreeMap;
 
 /// What a process did, as far as this is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Deed {
+enum Event {
     /// The process received data to acknowledge.
-    Heard,
+    Received,
     /// It began to flush what it has to flush first.
     Begun,
     /// That flush succeeded.
     Flushed,
     /// The process sent an acknowledgement.
-    Told,
+    Acknowledged,
 }
 
-/// How to recognise the deeds.
+/// How to recognise the events.
 #[derive(Debug, Clone)]
 pub struct Rule {
     /// A substring of the descriptor on which it receives.
-    pub heard: String,
+    pub receives_on: String,
     /// In the name of the file to be flushed.
     pub file: String,
     /// A substring of the descriptor on which it acknowledges.
-    pub told: String,
+    pub acknowledges_on: String,
 }
 
 /// What a trace shows.
@@ -47,17 +47,17 @@ pub fn flushed_first(trace: &str, rule: &Rule) -> Flushes {
     let mut owed = false;
     let mut flush = None;
     for line in trace.lines() {
-        let Some((thread, deeds)) = deeds(line, &mut running, rule) else {
+        let Some((thread, events)) = events(line, &mut running, rule) else {
             continue;
         };
-        for deed in deeds {
-            match deed {
-                Deed::Heard => (owed, flush) = (true, None),
-                Deed::Begun if owed && flush.is_none() => flush = Some(thread),
-                Deed::Flushed if flush == Some(thread) => (owed, flush) = (false, None),
-                Deed::Begun | Deed::Flushed => {}
-                Deed::Told if owed => found.broken.push(line.to_owned()),
-                Deed::Told => found.kept = found.kept.saturating_add(1),
+        for event in events {
+            match event {
+                Event::Received => (owed, flush) = (true, None),
+                Event::Begun if owed && flush.is_none() => flush = Some(thread),
+                Event::Flushed if flush == Some(thread) => (owed, flush) = (false, None),
+                Event::Begun | Event::Flushed => {}
+                Event::Acknowledged if owed => found.broken.push(line.to_owned()),
+                Event::Acknowledged => found.kept = found.kept.saturating_add(1),
             }
         }
     }
@@ -65,7 +65,7 @@ pub fn flushed_first(trace: &str, rule: &Rule) -> Flushes {
 }
 
 /// A call is one line, or two when another thread came between.
-fn deeds<'a>(line: &'a str, running: &mut BTreeMap<&'a str, &'a str>, rule: &Rule) -> Option<(&'a str, Vec<Deed>)> {
+fn events<'a>(line: &'a str, running: &mut BTreeMap<&'a str, &'a str>, rule: &Rule) -> Option<(&'a str, Vec<Event>)> {
     let (thread, rest) = line.trim_start().split_once(' ')?;
     let rest = rest.trim_start();
     let (call, begins, ends) = if rest.starts_with("<... ") {
@@ -80,21 +80,25 @@ fn deeds<'a>(line: &'a str, running: &mut BTreeMap<&'a str, &'a str>, rule: &Rul
     let (name, arguments) = call.split_once('(')?;
     // The descriptor is the first argument.
     let on = |what: &str| arguments.split(", ").next().is_some_and(|first| first.contains(what));
-    let mut deeds = Vec::new();
+    let mut events = Vec::new();
     match name {
-        "recvfrom" | "read" | "readv" if ends && on(&rule.heard) && result() > Some(0) => deeds.push(Deed::Heard),
+        "recvfrom" | "read" | "readv" if ends && on(&rule.receives_on) && result() > Some(0) => {
+            events.push(Event::Received)
+        }
         "fdatasync" | "fsync" if on(&rule.file) => {
             if begins {
-                deeds.push(Deed::Begun);
+                events.push(Event::Begun);
             }
             if ends && result() == Some(0) {
-                deeds.push(Deed::Flushed);
+                events.push(Event::Flushed);
             }
         }
-        "sendto" | "write" | "writev" | "sendmsg" if begins && on(&rule.told) => deeds.push(Deed::Told),
+        "sendto" | "write" | "writev" | "sendmsg" if begins && on(&rule.acknowledges_on) => {
+            events.push(Event::Acknowledged)
+        }
         _ => {}
     }
-    Some((thread, deeds))
+    Some((thread, events))
 }
 
 #[cfg(test)]
@@ -103,15 +107,15 @@ mod tests {
 
     fn rule() -> Rule {
         Rule {
-            heard: "TCP:[127.0.0.1:31->".to_owned(),
+            receives_on: "TCP:[127.0.0.1:31->".to_owned(),
             file: "/relay.0".to_owned(),
-            told: "->127.0.0.1:20]".to_owned(),
+            acknowledges_on: "->127.0.0.1:20]".to_owned(),
         }
     }
 
-    const HEARD: &str = "7 recvfrom(5<TCP:[127.0.0.1:31->127.0.0.1:999]>, \"\"..., 9, 0, NULL, NULL) = 9\n";
+    const RECEIVE: &str = "7 recvfrom(5<TCP:[127.0.0.1:31->127.0.0.1:999]>, \"\"..., 9, 0, NULL, NULL) = 9\n";
     const FLUSHED: &str = "8 fdatasync(6</d/relay.000002>) = 0\n";
-    const TOLD: &str = "7 sendto(9<TCP:[127.0.0.1:998->127.0.0.1:20]>, \"\"..., 31, MSG_NOSIGNAL, NULL, 0) = 31\n";
+    const ACK: &str = "7 sendto(9<TCP:[127.0.0.1:998->127.0.0.1:20]>, \"\"..., 31, MSG_NOSIGNAL, NULL, 0) = 31\n";
 
     fn broken(trace: &[&str]) -> (usize, usize) {
         let found = flushed_first(&trace.concat(), &rule());
@@ -120,9 +124,9 @@ mod tests {
 
     #[test]
     fn a_swapped_order_is_found() {
-        assert_eq!(broken(&[HEARD, FLUSHED, TOLD]), (1, 0));
-        assert_eq!(broken(&[HEARD, TOLD, FLUSHED]), (0, 1));
-        assert_eq!(broken(&[HEARD, TOLD]), (0, 1));
+        assert_eq!(broken(&[RECEIVE, FLUSHED, ACK]), (1, 0));
+        assert_eq!(broken(&[RECEIVE, ACK, FLUSHED]), (0, 1));
+        assert_eq!(broken(&[RECEIVE, ACK]), (0, 1));
     }
 
     #[test]
@@ -130,11 +134,11 @@ mod tests {
         let begun = "8 fdatasync(6</d/relay.000002> <unfinished ...>\n";
         let ended = "8 <... fdatasync resumed>) = 0\n";
         let failed = "8 <... fdatasync resumed>) = -1 EIO (Input/output error)\n";
-        assert_eq!(broken(&[HEARD, begun, ended, TOLD]), (1, 0));
-        assert_eq!(broken(&[begun, HEARD, ended, TOLD]), (0, 1));
-        assert_eq!(broken(&[HEARD, begun, TOLD, ended]), (0, 1));
-        assert_eq!(broken(&[HEARD, begun, failed, TOLD]), (0, 1));
+        assert_eq!(broken(&[RECEIVE, begun, ended, ACK]), (1, 0));
+        assert_eq!(broken(&[begun, RECEIVE, ended, ACK]), (0, 1));
+        assert_eq!(broken(&[RECEIVE, begun, ACK, ended]), (0, 1));
+        assert_eq!(broken(&[RECEIVE, begun, failed, ACK]), (0, 1));
         let other = "8 fdatasync(6</d/binlog.000002>) = 0\n";
-        assert_eq!(broken(&[HEARD, other, TOLD]), (0, 1));
+        assert_eq!(broken(&[RECEIVE, other, ACK]), (0, 1));
     }
 }

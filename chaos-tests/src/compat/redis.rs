@@ -88,7 +88,7 @@ fn results(output: &str, file: &str) -> Results {
     while let Some(line) = lines.next() {
         let passed = line.strip_prefix("[ok]: ").and_then(|rest| rest.rsplit_once(" ("));
         let failed = line.strip_prefix("[err]: ").and_then(|rest| rest.strip_suffix(&place));
-        let (name, said) = match (passed, failed) {
+        let (name, failure) = match (passed, failed) {
             (Some((name, _)), _) => (name, None),
             (None, Some(name)) => (name, Some(lines.next().unwrap_or_default().chars().take(300).collect())),
             (None, None) => match line.strip_prefix("[skip]: ") {
@@ -99,7 +99,7 @@ fn results(output: &str, file: &str) -> Results {
         let numbered = (2..).map(|nth| format!("{name} #{nth}"));
         let mut names = std::iter::once(name.to_owned()).chain(numbered);
         let free = names.find(|name| !results.contains_key(name)).unwrap_or_default();
-        results.insert(free, said);
+        results.insert(free, failure);
     }
     results
 }
@@ -107,12 +107,12 @@ fn results(output: &str, file: &str) -> Results {
 /// The tests that pass directly but not through the router, each as the line `NAME: message`.
 #[must_use]
 pub fn differences(direct: &Results, through: &Results) -> Vec<Difference> {
-    let passed = direct.iter().filter(|(_, said)| said.is_none());
+    let passed = direct.iter().filter(|(_, failure)| failure.is_none());
     let differs = |(name, _): (&String, _)| {
-        let said = through.get(name).map_or(Some("not reached"), Option::as_deref)?;
+        let failure = through.get(name).map_or(Some("not reached"), Option::as_deref)?;
         Some(Difference {
             after: name.clone(),
-            lines: vec![format!("{name}: {said}")],
+            lines: vec![format!("{name}: {failure}")],
             because: None,
         })
     };

@@ -15,7 +15,7 @@ use super::suite::{Output, Suite, Way};
 
 /// Tiers that may be lost before it is their fault and not the files'.
 const LOST_MAX: u32 = 10;
-const UNSUPPORTED: &str = "it asks for something that this server does not have";
+const UNSUPPORTED: &str = "it requires a feature that this server does not have";
 const TOO_SLOW: &str = "the direct run did not end in time";
 
 /// What to run.

@@ -17,11 +17,11 @@ const WHOLE_MAX: Duration = Duration::from_secs(60);
 /// Longest wait for the replicas: a file whose definitions take the primary half a minute takes them as long again, run after run.
 const FOLLOW_MAX: Duration = Duration::from_secs(300);
 /// The poll interval.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// No rebuild is quicker.
 const REBUILD_MIN: Duration = Duration::from_secs(1);
-/// The suite's own defaults, but for the storage engine. On every server, as replicas carry out the same definitions. What is compared
-/// is answers, so nothing needs to be durable.
+/// The suite's own defaults, but for the storage engine. On every server, as replicas execute the same definitions.
+/// What is compared is answers, so nothing needs to be durable.
 const SETTINGS: &str = "SET GLOBAL character_set_server = latin1, collation_server = latin1_swedish_ci, \
                         log_bin_trust_function_creators = 1, default_storage_engine = InnoDB, local_infile = 1, \
                         sync_binlog = 0, innodb_flush_log_at_trx_commit = 0";
@@ -71,7 +71,7 @@ impl Stage {
         lab.wait_healthy(WHOLE_MAX)?;
         let info = lab.info()?;
         apply_settings(&lab)?;
-        let primary = lab.status()?.primary.context("nobody leads")?;
+        let primary = lab.status()?.primary.context("there is no primary")?;
         let router = info.routers.first().context("no router in the lab")?;
         use_replicas(&lab, &router.id)?;
         let account = info.accounts.get("admin").context("no account `admin` in lab.json")?;
@@ -87,7 +87,7 @@ impl Stage {
         PREPARATIONS.iter().try_for_each(|sql| admin.run(sql).map(drop))?;
         // All that the administrator may give.
         let grants = admin.value("SHOW GRANTS")?;
-        let (rights, _) = grants.split_once(" TO ").context("grants to nobody")?;
+        let (rights, _) = grants.split_once(" TO ").context("a grant without a grantee")?;
         admin.run(&format!("{rights} TO root@localhost WITH GRANT OPTION"))?;
         Ok(Self {
             direct: Way {
@@ -149,18 +149,18 @@ impl Stage {
     /// While replicas are missing the router reads from the primary, and there is nothing to compare.
     fn wait_for_replicas(&mut self) -> Result<()> {
         let mut fit = None;
-        for looks in 0..FOLLOW_MAX.as_millis() / LOOK.as_millis() {
+        for polls in 0..FOLLOW_MAX.as_millis() / POLL_INTERVAL.as_millis() {
             let rows = self.watcher.rows("SHOW QUORATE STATUS")?;
             let row = rows.into_iter().find(|row| row[0].as_deref() == Some("replicas_fit"));
             fit = row.and_then(|row| row[1].as_deref()?.parse().ok());
             if fit == Some(self.replicas) {
                 // A replica that was rebuilt has started without them, and the next stored function would stop it again.
-                if looks >= REBUILD_MIN.as_millis() / LOOK.as_millis() {
+                if polls >= REBUILD_MIN.as_millis() / POLL_INTERVAL.as_millis() {
                     apply_settings(&self.lab)?;
                 }
                 return Ok(());
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
         bail!(
             "{fit:?} of {} replicas follow after {FOLLOW_MAX:?}: the last file has stopped them, or they are still at it",

@@ -16,7 +16,7 @@ pub(super) const FOLDER: &str = "/usr/share/mysql/mysql-test";
 pub(super) const TIME_ZONE: (&str, &str) = ("TZ", "GMT-3");
 /// The test client's exit code for a file that requires a feature that this server lacks.
 const SKIPPED: i32 = 62;
-/// How often a running file is looked at.
+/// How often a running file is polled.
 const POLL: Duration = Duration::from_millis(10);
 
 /// The suite, and a folder for what its files write.

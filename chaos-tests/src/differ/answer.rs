@@ -13,21 +13,21 @@ pub(super) struct Answer {
     /// The flags that the server reported last, if it did.
     pub(super) status: Option<u16>,
     /// The replies for people.
-    pub(super) said: String,
+    pub(super) description: String,
 }
 
 impl Answer {
-    pub(super) fn new(replies: &[Reply], said: Option<String>) -> Self {
+    pub(super) fn new(replies: &[Reply], refusal: Option<String>) -> Self {
         let sets = || replies.iter().flat_map(|reply| &reply.sets);
         let packets = |reply: &Reply| {
             let mut packets = reply.comparable();
             forget_plan(&mut packets);
             packets.into_iter().map(masked).collect()
         };
-        let refused = said.iter().map(|error| vec![error.clone().into_bytes()]);
+        let refused = refusal.iter().map(|error| vec![error.clone().into_bytes()]);
         Self {
             replies: replies.iter().map(packets).chain(refused).collect(),
-            errors: replies.iter().filter(|reply| reply.error().is_some()).count() + usize::from(said.is_some()),
+            errors: replies.iter().filter(|reply| reply.error().is_some()).count() + usize::from(refusal.is_some()),
             status: sets()
                 .filter_map(|set| match set.end {
                     End::Ok { status, .. } => Some(status),
@@ -35,7 +35,7 @@ impl Answer {
                 })
                 .next_back(),
             rows: sets().map(|set| set.rows.len()).sum(),
-            said: said.unwrap_or_else(|| sets().map(|set| format!("{set:?}")).collect()),
+            description: refusal.unwrap_or_else(|| sets().map(|set| format!("{set:?}")).collect()),
         }
     }
 
@@ -57,13 +57,17 @@ impl Answer {
         let nth = first.unwrap_or_else(|| ours.len().min(theirs.len()));
         for (answer, packets) in [(self, ours), (other, theirs)] {
             let packet = packets.get(nth).map(|packet| packet.escape_ascii().to_string());
-            answer.said = format!("packet {nth} of {}: {packet:?} in {}", packets.len(), answer.said);
+            answer.description = format!(
+                "packet {nth} of {}: {packet:?} in {}",
+                packets.len(),
+                answer.description
+            );
         }
     }
 
     /// Replaces a database's name by another one of the same length.
     pub(super) fn rename(&mut self, from: &str, to: &str) {
-        self.said = self.said.replace(from, to);
+        self.description = self.description.replace(from, to);
         for packet in self.replies.iter_mut().flatten() {
             let mut at = 0;
             while let Some(found) = packet[at..]

@@ -100,16 +100,16 @@ fn without_length_of_nothing(mut packet: Vec<u8>) -> Vec<u8> {
     const START: &[u8] = b"\x03def\0\0\0";
     /// Behind the name: no original name, the length of what follows, a character set.
     const BETWEEN: usize = 1 + 1 + 2;
-    const SAID: [&[u8; 5]; 3] = [b"\xff\xff\xff\0\xfb", b"\xff\xff\xff\0\xfa", b"\0\0\0\x01\xfb"];
+    const NULL_TYPES: [&[u8; 5]; 3] = [b"\xff\xff\xff\0\xfb", b"\xff\xff\xff\0\xfa", b"\0\0\0\x01\xfb"];
     let name = packet.strip_prefix(START).and_then(<[u8]>::split_first);
     if let Some((length, name)) = name
         && name.iter().take(usize::from(*length)).any(|byte| *byte == b'@')
     {
         let at = START.len() + 1 + usize::from(*length) + BETWEEN;
-        if let Some(said) = packet.get_mut(at..at + 5)
-            && SAID.iter().any(|nothing| *said == nothing[..])
+        if let Some(field) = packet.get_mut(at..at + 5)
+            && NULL_TYPES.iter().any(|nothing| *field == nothing[..])
         {
-            said.fill(0);
+            field.fill(0);
         }
     }
     packet

@@ -62,7 +62,7 @@ pub struct Difference {
     /// Of which session.
     pub session: usize,
     /// The request that was sent.
-    pub asked: String,
+    pub request: String,
     /// What this session did before, the last first.
     pub before: Vec<String>,
     /// The answers: around the router and through it.
@@ -74,15 +74,15 @@ impl fmt::Display for Difference {
         let Self {
             step,
             session,
-            asked,
+            request,
             before,
             answers: [around, through],
         } = self;
         write!(
             f,
-            "step {step}, session {session}: {asked}\n  around:  {around}\n  through: {through}"
+            "step {step}, session {session}: {request}\n  around:  {around}\n  through: {through}"
         )?;
-        before.iter().try_for_each(|said| write!(f, "\n  after {said}"))
+        before.iter().try_for_each(|earlier| write!(f, "\n  after {earlier}"))
     }
 }
 
@@ -215,13 +215,13 @@ impl Differ {
         }
         if one.replies != two.replies {
             one.point_at(&mut two);
-            let asked = format!("{what:?}");
+            let request = format!("{what:?}");
             return Err(Difference {
                 step,
                 session,
-                asked,
+                request,
                 before: pair.done.drain(..).rev().collect(),
-                answers: [one.said, two.said],
+                answers: [one.description, two.description],
             }
             .into());
         }
@@ -266,7 +266,7 @@ impl Client {
     /// Does one step.
     fn take(&mut self, step: &Step) -> Result<Answer> {
         let mut replies = Vec::new();
-        let mut said = None;
+        let mut refusal = None;
         match step {
             Step::Query(sql) => replies.push(self.session.query(sql)?),
             Step::Prepared {
@@ -291,7 +291,7 @@ impl Client {
                     }
                     self.keep(prepared.id, sql, *keep)?;
                 }
-                Err(error) => said = Some(error.downcast::<ServerError>()?.to_string()),
+                Err(error) => refusal = Some(error.downcast::<ServerError>()?.to_string()),
             },
             Step::Again(nth, args) => {
                 if let Some((id, _)) = self.open.get(*nth) {
@@ -299,13 +299,13 @@ impl Client {
                 }
             }
             Step::Reset => {
-                replies.push(self.session.ask(command::RESET, &[])?);
+                replies.push(self.session.call(command::RESET, &[])?);
                 self.open.clear();
                 self.session.run(START)?;
             }
             Step::Use => {
                 let database = self.login.database.clone().unwrap_or_default();
-                replies.push(self.session.ask(command::INIT_DB, database.as_bytes())?);
+                replies.push(self.session.call(command::INIT_DB, database.as_bytes())?);
             }
             Step::Reconnect => {
                 // Its locks must be gone before the next step, and a server takes a moment to see that a client has gone.
@@ -314,10 +314,10 @@ impl Client {
                 replies.push(self.session.query("DO 0")?);
             }
         }
-        Ok(Answer::new(&replies, said))
+        Ok(Answer::new(&replies, refusal))
     }
 
-    /// The statement that a step carries out again, if it does.
+    /// The statement that a step executes again, if it does.
     fn meant(&self, step: &Step) -> Step {
         match step {
             Step::Again(nth, _) => match self.open.get(*nth) {

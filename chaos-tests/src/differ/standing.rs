@@ -32,7 +32,7 @@ impl Standing {
     pub(super) fn excuses(&self, what: &Step, reading: bool) -> bool {
         // Rows found are those of the last SELECT of a connection, whenever that was.
         let stale = what.text() == "SELECT FOUND_ROWS()" && !self.selected;
-        let stale = stale || (self.warned_before && what.asks_for_warnings());
+        let stale = stale || (self.warned_before && what.reads_warnings());
         stale || (self.only_reads && what.leaves_traces()) || (reading && what.defines())
     }
 

@@ -61,7 +61,7 @@ impl Step {
     }
 
     /// Whether it reads the previous statement's warnings.
-    pub(super) fn asks_for_warnings(&self) -> bool {
+    pub(super) fn reads_warnings(&self) -> bool {
         let text = self.text();
         text.ends_with("WARNINGS") || text == "SHOW ERRORS" || text.contains("@@warning_count")
     }

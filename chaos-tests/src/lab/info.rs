@@ -152,7 +152,7 @@ pub struct Server {
     pub id: String,
     /// Its process; none while it is down.
     pub pid: Option<i32>,
-    /// The parent of that; none while it is down.
+    /// Its agent; none while it is down.
     #[serde(default)]
     pub agent_pid: Option<i32>,
     /// `host:port` for clients.

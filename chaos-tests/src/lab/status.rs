@@ -53,7 +53,7 @@ pub struct NodeStatus {
     /// Why it is judged so.
     #[serde(default)]
     pub note: String,
-    /// Its rebuild, while one is under way.
+    /// Its rebuild, while one is in progress.
     #[serde(default)]
     pub rebuild: Option<RebuildStatus>,
 }

@@ -8,7 +8,7 @@ use quorate_api::rest::StatusView;
 use reqwest::Method;
 
 use super::clients::{Blocking, bucket, content};
-use crate::bench::say;
+use crate::bench::progress;
 use crate::lab::Lab;
 
 /// Of a model's weights, and of the object in a bucket that is repaired.
@@ -141,7 +141,7 @@ impl Models {
                 "model m{number} differs"
             );
         }
-        say(&format!("{} model versions acknowledged, none lost", self.0.len()));
+        progress(&format!("{} model versions acknowledged, none lost", self.0.len()));
         Ok(())
     }
 }

@@ -114,7 +114,7 @@ impl Client {
                 blocking.run(connection.exec_first("SELECT version FROM app.power WHERE k = ?", (key,)))
             }
             Self::Redis(connection) => {
-                let reply = connection.ask(&format!("GET {key}"))?;
+                let reply = connection.call(&format!("GET {key}"))?;
                 (reply != "nil").then(|| reply.parse()).transpose().context(reply)
             }
             Self::S3(client, blocking) => {

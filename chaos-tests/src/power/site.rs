@@ -143,7 +143,7 @@ impl Site {
         let list: JobList = serde_json::from_str(&self.lab.must(&["--json", "job", "list"])?)?;
         ensure!(list.jobs.iter().all(|job| job.state.has_ended()), "{:?}", list.jobs);
         for server in self.lab.info()?.redis {
-            let info = Connection::open(&server.address)?.ask("INFO")?;
+            let info = Connection::open(&server.address)?.call("INFO")?;
             let busy = [
                 "master_link_status:down",
                 "aof_rewrite_in_progress:1",

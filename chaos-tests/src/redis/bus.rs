@@ -43,7 +43,7 @@ impl Bus {
     }
 
     /// Ends all cuts.
-    pub(super) fn mend(&self) {
+    pub(super) fn heal(&self) {
         locked(&self.cuts).clear();
     }
 }

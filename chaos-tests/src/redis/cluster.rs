@@ -1,4 +1,4 @@
-//! The cluster: three masters, and replicas of theirs in turn.
+//! A cluster of three shards, with the replicas assigned to them round-robin.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::bus::Bus;
 use super::server::send;
-use super::{Control, Server, ask, persisted};
+use super::{Control, Server, call, persisted};
 use crate::standalone::Connection;
 use crate::wait::until;
 
@@ -24,7 +24,7 @@ pub struct Layout {
     /// The machine of each server, from 0.
     pub machines: Vec<u8>,
     /// Whether servers run under `quorate redis serve --fence-writes`.
-    pub parents: bool,
+    pub agents: bool,
     /// Whether the bus goes through relays, for [`Cluster::cut`].
     pub relays: bool,
     /// `cluster-node-timeout`. The default is longer than any wait, so that Redis never fails over by itself.
@@ -36,12 +36,12 @@ pub struct Layout {
 }
 
 impl Layout {
-    /// So many servers on three machines, each round of three shifted by one machine.
+    /// This many servers on three machines, each round of three shifted by one machine.
     #[must_use]
     pub fn of(servers: u8) -> Self {
         Self {
             machines: (0..servers).map(|nth| (nth + nth / 3) % 3).collect(),
-            parents: false,
+            agents: false,
             relays: false,
             node_timeout_ms: 120_000,
             policy: "store",
@@ -50,10 +50,13 @@ impl Layout {
     }
 }
 
-/// Everything ends with this. `QUORATE_KEEP=1` keeps the folder with the logs.
+/// A running cluster, whose processes are killed on drop. `QUORATE_KEEP=1` keeps the folder with the logs.
+///
+/// [`Self::master`], [`Self::replica`] and the similar accessors name a server by the role that it had when the cluster
+/// was formed. They return the same server after a failover; [`Server::leads`] reports its current role.
 #[derive(Debug)]
 pub struct Cluster {
-    /// As the layout counts them.
+    /// All servers, in the order of the layout.
     pub servers: Vec<Server>,
     /// Supervisors and router.
     pub control: Control,
@@ -75,10 +78,10 @@ impl Cluster {
         let (mut servers, mut bus) = (Vec::new(), Bus::default());
         for (nth, machine) in layout.machines.iter().enumerate() {
             let home = folder.path().join(format!("c{nth}"));
-            let mut server = Server::new(home, *machine, layout.node_timeout_ms, layout.parents.then_some(binary))?;
+            let mut server = Server::new(home, *machine, layout.node_timeout_ms, layout.agents.then_some(binary))?;
             if layout.relays {
                 let relay = bus.relay(&server.id, &server.host, server.bus)?;
-                server.ask(&format!("CONFIG SET cluster-announce-bus-port {relay}"))?;
+                server.call(&format!("CONFIG SET cluster-announce-bus-port {relay}"))?;
                 server.relay = Some(relay);
             }
             servers.push(server);
@@ -100,7 +103,7 @@ impl Cluster {
             _folder: folder,
         };
         let pairs: String = (0..KEYS).map(|nth| format!(" kept{nth} {nth}")).collect();
-        until("the router", || Ok(cluster.ask(&format!("MSET{pairs}"))? == "OK"))?;
+        until("the router", || Ok(cluster.call(&format!("MSET{pairs}"))? == "OK"))?;
         cluster.servers.iter().take(MASTERS).try_for_each(replicated)?;
         until("a group of three", || cluster.control.is_formed())?;
         until("a leading supervisor", || {
@@ -110,18 +113,73 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// The initial master of shard 0, which has the lowest slots.
+    #[must_use]
+    pub fn master(&self) -> &Server {
+        self.shard_master(0)
+    }
+
+    /// [`Self::master`], to kill, start or reconfigure it.
+    pub fn master_mut(&mut self) -> &mut Server {
+        self.shard_master_mut(0)
+    }
+
+    /// The initial replica of shard 0.
+    #[must_use]
+    pub fn replica(&self) -> &Server {
+        self.shard_replica(0)
+    }
+
+    /// [`Self::replica`], to kill, start or reconfigure it.
+    pub fn replica_mut(&mut self) -> &mut Server {
+        self.shard_replica_mut(0)
+    }
+
+    /// The initial master of shard 0, 1 or 2.
+    #[must_use]
+    pub fn shard_master(&self, shard: usize) -> &Server {
+        &self.servers[shard]
+    }
+
+    /// [`Self::shard_master`], to kill, start or reconfigure it.
+    pub fn shard_master_mut(&mut self, shard: usize) -> &mut Server {
+        &mut self.servers[shard]
+    }
+
+    /// The initial first replica of a shard.
+    #[must_use]
+    pub fn shard_replica(&self, shard: usize) -> &Server {
+        &self.servers[MASTERS + shard]
+    }
+
+    /// [`Self::shard_replica`], to kill, start or reconfigure it.
+    pub fn shard_replica_mut(&mut self, shard: usize) -> &mut Server {
+        &mut self.servers[MASTERS + shard]
+    }
+
+    /// The initial second replica of a shard, in a layout of more than six servers.
+    #[must_use]
+    pub fn second_replica(&self, shard: usize) -> &Server {
+        &self.servers[2 * MASTERS + shard]
+    }
+
+    /// [`Self::second_replica`], to kill, start or reconfigure it.
+    pub fn second_replica_mut(&mut self, shard: usize) -> &mut Server {
+        &mut self.servers[2 * MASTERS + shard]
+    }
+
     /// Sends a command through the router.
     ///
     /// # Errors
-    /// As [`ask`].
-    pub fn ask(&self, command: &str) -> Result<String> {
-        ask(&self.control.router, command)
+    /// As [`call`].
+    pub fn call(&self, command: &str) -> Result<String> {
+        call(&self.control.router, command)
     }
 
     /// Sends a command that must succeed to a server, after `ASKING`.
     ///
     /// # Errors
-    /// As [`ask`].
+    /// As [`call`].
     pub fn asking(server: &Server, command: &str) -> Result<String> {
         let mut connection = Connection::open(&server.address())?;
         send(&mut connection, "ASKING")?;
@@ -134,7 +192,7 @@ impl Cluster {
     /// If a shard does not answer.
     pub fn kept(&self) -> Result<(usize, usize)> {
         let keys: String = (0..KEYS).map(|nth| format!(" kept{nth}")).collect();
-        let values = self.ask(&format!("MGET{keys}"))?;
+        let values = self.call(&format!("MGET{keys}"))?;
         let right = values
             .split(' ')
             .enumerate()
@@ -148,7 +206,7 @@ impl Cluster {
     /// If not.
     pub fn heals(&self) -> Result<()> {
         if let Err(error) = until("servers that agree", || agree(&self.servers)) {
-            bail!("{error:#}\n{}", self.control.says("status")?);
+            bail!("{error:#}\n{}", self.control.output_of("status")?);
         }
         let (found, all) = self.kept()?;
         ensure!(found == all, "{found} of {all} keys are there");
@@ -160,13 +218,13 @@ impl Cluster {
     /// # Errors
     /// If it does not.
     pub fn finds(&self, code: &str) -> Result<String> {
-        let mut said = None;
+        let mut reported = None;
         until(code, || {
-            let troubles = self.control.leader()?.1.findings;
-            said = troubles.into_iter().find(|trouble| trouble.code.as_str() == code);
-            Ok(said.is_some())
+            let findings = self.control.leader()?.1.findings;
+            reported = findings.into_iter().find(|finding| finding.code.as_str() == code);
+            Ok(reported.is_some())
         })?;
-        Ok(said
+        Ok(reported
             .map(|it| format!("{}: {}", it.problem, it.repair))
             .unwrap_or_default())
     }
@@ -198,8 +256,8 @@ impl Cluster {
     ///
     /// # Errors
     /// If a server does not respond.
-    pub fn mend_cuts(&self) -> Result<()> {
-        self.bus.mend();
+    pub fn heal_cuts(&self) -> Result<()> {
+        self.bus.heal();
         self.servers.iter().try_for_each(|server| self.announce(server))
     }
 
@@ -211,7 +269,7 @@ impl Cluster {
         announce(server, &self.servers)
     }
 
-    /// Waits until the replicas that a master has have all that it wrote.
+    /// Waits until the connected replicas of a master have reached its offset.
     ///
     /// # Errors
     /// If they do not get it.
@@ -223,7 +281,7 @@ impl Cluster {
 fn announce(server: &Server, all: &[Server]) -> Result<()> {
     for other in all.iter().filter(|other| other.id != server.id && other.runs()) {
         let bus = other.relay.unwrap_or(other.bus);
-        server.ask(&format!("CLUSTER MEET {} {} {bus}", other.host, other.port))?;
+        server.call(&format!("CLUSTER MEET {} {} {bus}", other.host, other.port))?;
     }
     Ok(())
 }
@@ -232,16 +290,16 @@ fn form(servers: &[Server]) -> Result<()> {
     let (masters, replicas) = servers.split_at(MASTERS);
     let bound = |nth: usize| nth * usize::from(SLOTS) / MASTERS;
     for (nth, server) in servers.iter().enumerate() {
-        // The masters have the highest ones.
-        server.ask(&format!("CLUSTER SET-CONFIG-EPOCH {}", servers.len() - nth))?;
+        // The masters get the highest epochs.
+        server.call(&format!("CLUSTER SET-CONFIG-EPOCH {}", servers.len() - nth))?;
     }
     for (nth, master) in masters.iter().enumerate() {
-        master.ask(&format!("CLUSTER ADDSLOTSRANGE {} {}", bound(nth), bound(nth + 1) - 1))?;
+        master.call(&format!("CLUSTER ADDSLOTSRANGE {} {}", bound(nth), bound(nth + 1) - 1))?;
     }
     servers.iter().try_for_each(|server| announce(server, servers))?;
     for (replica, master) in replicas.iter().zip(masters.iter().cycle()) {
         until("a replica", || {
-            Ok(replica.ask(&format!("CLUSTER REPLICATE {}", master.id))? == "OK")
+            Ok(replica.call(&format!("CLUSTER REPLICATE {}", master.id))? == "OK")
         })?;
     }
     replicas.iter().try_for_each(|server| announce(server, servers))?;
@@ -251,24 +309,25 @@ fn form(servers: &[Server]) -> Result<()> {
 fn replicated(master: &Server) -> Result<()> {
     let written: u64 = master.info("master_repl_offset")?.parse()?;
     until("replication", || {
-        let role = master.ask("ROLE")?;
+        let role = master.call("ROLE")?;
         // `master OFFSET`, then host, port and offset of each replica.
         let mut offsets = role.split(' ').skip(4).step_by(3);
         Ok(offsets.all(|offset| offset.parse().is_ok_and(|offset: u64| offset >= written)))
     })
 }
 
-/// Whether all that run serve, know each other with the same addresses, roles and slots, and copy from where their master is.
+/// Whether all running servers are `ok`, agree on addresses, roles and slots, and replicate from their master's
+/// address.
 fn agree(servers: &[Server]) -> Result<bool> {
     let running: Vec<&Server> = servers.iter().filter(|server| server.runs()).collect();
     let mut views = BTreeSet::new();
     for server in &running {
         ensure!(
-            server.ask("CLUSTER INFO")?.contains("cluster_state:ok"),
+            server.call("CLUSTER INFO")?.contains("cluster_state:ok"),
             "{} is not ok",
             server.address()
         );
-        let (listed, mut view, mut slots) = (server.ask("CLUSTER NODES")?, Vec::new(), 0);
+        let (listed, mut view, mut slots) = (server.call("CLUSTER NODES")?, Vec::new(), 0);
         for other in &running {
             let line = listed
                 .lines()
@@ -280,7 +339,7 @@ fn agree(servers: &[Server]) -> Result<bool> {
             let is_sound = at.starts_with(&format!("{}@", other.address()))
                 && !flags.split(',').any(|flag| flag.starts_with("fail"))
                 && !line.contains('[');
-            ensure!(is_sound, "{} says: {line}", server.address());
+            ensure!(is_sound, "{} reports: {line}", server.address());
             if other.id == server.id && *master != "-" {
                 let master = running.iter().find(|it| it.id == *master);
                 let follows = master.map(|master| server.follows(master)).transpose()?;
@@ -291,7 +350,7 @@ fn agree(servers: &[Server]) -> Result<bool> {
         }
         ensure!(
             slots == usize::from(SLOTS),
-            "{} knows living owners of {slots} slots",
+            "{} knows live owners of {slots} slots",
             server.address()
         );
         views.insert(view);

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::Layout;
 use crate::group::{Group, address};
 
-/// The processes end with this.
+/// The supervisors and the router, which are killed on drop.
 #[derive(Debug)]
 pub struct Control {
     /// `host:port` where the router serves Redis.
@@ -49,10 +49,17 @@ impl Control {
     /// If none leads.
     pub fn leader(&self) -> Result<(usize, RedisStatus)> {
         let (nth, status) = self.status()?;
-        Ok((nth, status.redis.into_iter().next().context("it has not looked yet")?))
+        Ok((
+            nth,
+            status
+                .redis
+                .into_iter()
+                .next()
+                .context("the leader has not polled the cluster yet")?,
+        ))
     }
 
-    /// The steps that all supervisors have carried out, as their logs have them.
+    /// The steps that all supervisors have executed, as their logs have them.
     ///
     /// # Errors
     /// If a log cannot be read.

@@ -21,7 +21,7 @@ const SYN_MAX: Duration = Duration::from_millis(20);
 /// A server with its folder, running or not.
 #[derive(Debug)]
 pub struct Server {
-    /// Its name in the cluster, from its first start.
+    /// Its node id, from its first start.
     pub id: String,
     /// The address of its machine.
     pub host: String,
@@ -34,23 +34,23 @@ pub struct Server {
     pub(super) relay: Option<u16>,
     /// Its files.
     pub folder: PathBuf,
-    /// Words before its command line at the next start, such as those of `unshare`.
+    /// Arguments before its command line at the next start, such as those of `unshare`.
     pub wrapper: Vec<PathBuf>,
-    /// Words after it.
+    /// Arguments after it.
     pub arguments: Vec<String>,
     /// Further options of `quorate redis serve`.
     pub agent_arguments: Vec<String>,
     /// The addresses at which its agent finds the other nodes.
     pub(super) nodes: Vec<String>,
     node_timeout_ms: u32,
-    /// The program that is its parent, if it has one.
-    parent: Option<PathBuf>,
+    /// The binary of its agent, if it has one.
+    agent: Option<PathBuf>,
     process: Option<Process>,
     pid: Option<Pid>,
 }
 
 impl Server {
-    pub(super) fn new(folder: PathBuf, machine: u8, node_timeout_ms: u32, parent: Option<&Path>) -> Result<Self> {
+    pub(super) fn new(folder: PathBuf, machine: u8, node_timeout_ms: u32, agent: Option<&Path>) -> Result<Self> {
         let host = format!("127.0.0.{}", machine + 2);
         fs::create_dir_all(&folder)?;
         let mut server = Self {
@@ -66,12 +66,12 @@ impl Server {
             agent_arguments: Vec::new(),
             nodes: Vec::new(),
             node_timeout_ms,
-            parent: parent.map(Path::to_owned),
+            agent: agent.map(Path::to_owned),
             process: None,
             pid: None,
         };
         server.start()?;
-        server.id = server.ask("CLUSTER MYID")?;
+        server.id = server.call("CLUSTER MYID")?;
         Ok(server)
     }
 
@@ -93,12 +93,12 @@ impl Server {
     /// If it does not.
     pub fn start(&mut self) -> Result<()> {
         self.launch()?;
-        until("a server's start", || Ok(self.ask("PING")? == "PONG"))?;
+        until("a server's start", || Ok(self.call("PING")? == "PONG"))?;
         self.pid = Pid::from_raw(self.info("process_id")?.parse()?);
         Ok(())
     }
 
-    /// Starts it, or its parent, which may hold it back.
+    /// Starts it, or its agent, which may delay the server's start.
     ///
     /// # Errors
     /// If there is no such program.
@@ -119,7 +119,7 @@ impl Server {
         );
         let file = self.folder.join("redis.conf");
         fs::write(&file, settings)?;
-        let parent = self.parent.iter().flat_map(|program| {
+        let agent = self.agent.iter().flat_map(|program| {
             let words = ["redis", "serve", "--fence-writes"].map(PathBuf::from);
             let nodes = self.nodes.iter().map(|node| format!("--nodes={node}").into());
             [program.clone()]
@@ -133,20 +133,20 @@ impl Server {
             .wrapper
             .iter()
             .cloned()
-            .chain(parent)
+            .chain(agent)
             .chain(["redis-server".into(), file])
             .chain(self.arguments.iter().map(PathBuf::from));
         self.process = Some(Process::start(command, &self.folder.with_extension("log"))?);
         Ok(())
     }
 
-    /// SIGKILL, for its parent first. Returns when it is gone.
+    /// Sends SIGKILL, to its agent first. Returns when it is gone.
     ///
     /// # Errors
     /// If it stays.
     pub fn kill(&mut self) -> Result<()> {
         (self.process, self.pid) = (None, None);
-        until("a server's end", || Ok(TcpStream::connect(self.address()).is_err()))
+        until("a server's exit", || Ok(TcpStream::connect(self.address()).is_err()))
     }
 
     /// Gives a server that does not run other ports. A second call brings the first client port back.
@@ -159,7 +159,7 @@ impl Server {
         Ok(())
     }
 
-    /// The server's own process, not its parent's.
+    /// The server's own process, not its agent's.
     ///
     /// # Errors
     /// If it does not run.
@@ -175,15 +175,15 @@ impl Server {
         send_signal(self.pid()?, signal)
     }
 
-    /// Asks its agent for a graceful stop, as systemd or Kubernetes do.
+    /// Sends its agent SIGTERM for a graceful stop, as systemd or Kubernetes do.
     ///
     /// # Errors
     /// If it does not run.
     pub fn terminate(&self) -> Result<()> {
-        send_signal(self.parent_pid()?, Signal::TERM)
+        send_signal(self.agent_pid()?, Signal::TERM)
     }
 
-    /// Whether it has ended by itself; its parent, if it has one.
+    /// Whether the agent, or the server if it has none, has exited.
     ///
     /// # Errors
     /// If it was not started.
@@ -196,7 +196,7 @@ impl Server {
     /// # Errors
     /// If it does not run under an agent.
     pub fn cut_power(&self) -> Result<()> {
-        send_signal(self.parent_pid()?, Signal::STOP)?;
+        send_signal(self.agent_pid()?, Signal::STOP)?;
         self.signal(Signal::STOP)?;
         // The kernel drops each SYN once the queue of connections is full. That needs no privilege.
         let address = self.address().parse()?;
@@ -205,20 +205,20 @@ impl Server {
         Ok(())
     }
 
-    fn parent_pid(&self) -> Result<Pid> {
+    fn agent_pid(&self) -> Result<Pid> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.pid()?.as_raw_nonzero()))?;
         let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"));
         let parent = parent.and_then(|pid| Pid::from_raw(pid.trim().parse().ok()?));
-        let parent = parent.filter(|_| self.parent.is_some());
-        parent.context("the server has no parent")
+        let parent = parent.filter(|_| self.agent.is_some());
+        parent.context("the server has no agent")
     }
 
-    /// See [`ask`].
+    /// See [`call`].
     ///
     /// # Errors
     /// As there.
-    pub fn ask(&self, command: &str) -> Result<String> {
-        ask(&self.address(), command)
+    pub fn call(&self, command: &str) -> Result<String> {
+        call(&self.address(), command)
     }
 
     /// A field of `INFO`.
@@ -226,7 +226,7 @@ impl Server {
     /// # Errors
     /// If it does not answer, or has no such field.
     pub fn info(&self, field: &str) -> Result<String> {
-        let info = self.ask("INFO")?;
+        let info = self.call("INFO")?;
         let value = info
             .lines()
             .find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
@@ -241,32 +241,33 @@ impl Server {
         Ok(self.info("role")? == "master")
     }
 
-    /// Whether it has a whole copy from `master`, and receives.
+    /// Whether it has finished its full sync from `master`, and its replication link is up.
     ///
     /// # Errors
     /// If it does not answer.
     pub fn follows(&self, master: &Self) -> Result<bool> {
         let expected = format!("slave {} {} connected ", master.host, master.port);
-        Ok(self.ask("ROLE")?.starts_with(&expected))
+        Ok(self.call("ROLE")?.starts_with(&expected))
     }
 }
 
-/// Sends one command, given as words with blanks between, over a new connection. The reply's parts have blanks between too.
+/// Sends one command over a new connection. Spaces separate its arguments, and the elements of the reply.
 ///
 /// # Errors
 /// If there is no reply, or it is an error.
-pub fn ask(address: &str, command: &str) -> Result<String> {
+pub fn call(address: &str, command: &str) -> Result<String> {
     send(&mut Connection::open(address)?, command).with_context(|| format!("`{command:.80}` at {address}"))
 }
 
-/// The same over a connection that stands.
+/// The same over an open connection.
 pub(super) fn send(connection: &mut Connection, command: &str) -> Result<String> {
-    let reply = connection.ask(command)?;
+    let reply = connection.call(command)?;
     ensure!(!reply.starts_with('-'), "{reply}");
     Ok(reply)
 }
 
-/// Waits until a server's log has all that it has carried out. With `everysec` even the write waits for up to two seconds behind a slow sync.
+/// Waits until a server's AOF has every command that it has executed. With `everysec` even the write waits for up to
+/// two seconds behind a slow sync.
 ///
 /// # Errors
 /// If it does not get there.
@@ -276,8 +277,8 @@ pub fn persisted(address: &str) -> Result<()> {
         "aof_rewrite_scheduled:0",
         "aof_buffer_length:0",
     ];
-    until("a written log", || {
-        let info = ask(address, "INFO persistence")?;
+    until("a flushed AOF", || {
+        let info = call(address, "INFO persistence")?;
         Ok(idle.iter().all(|field| info.contains(field)))
     })
 }

@@ -14,7 +14,7 @@ use crate::wait::until;
 
 /// Between writes: one client is no load.
 const PAUSE: Duration = Duration::from_millis(2);
-/// So many keys in a row reach every shard.
+/// This many keys in a row reach every shard.
 const ROUND: u64 = 30;
 
 /// Writes until it is stopped or dropped, or gets an error.
@@ -94,7 +94,7 @@ impl Writer {
             .context("a write failed")?;
         let confirmed = self.confirmed.load(Ordering::Relaxed);
         let keys: String = (0..confirmed).map(|nth| format!(" written{nth}")).collect();
-        let found: u64 = super::ask(&self.address, &format!("EXISTS{keys}"))?.parse()?;
+        let found: u64 = super::call(&self.address, &format!("EXISTS{keys}"))?.parse()?;
         Ok(Written {
             lost: confirmed - found,
             longest,

@@ -30,8 +30,8 @@ impl Store {
         })
     }
 
-    /// What a master answers at this path.
-    pub fn ask(&self, path: &str) -> Result<Value> {
+    /// The JSON that a master returns for a GET of this path.
+    pub fn get_json(&self, path: &str) -> Result<Value> {
         let master = self.masters.iter().find(|it| it.runs()).context("no master runs")?;
         let (status, body) = self.request(Method::GET, &format!("{}{path}", master.address), Vec::new())?;
         ensure!(
@@ -45,7 +45,7 @@ impl Store {
     /// A new volume, and the volume servers by their numbers: first those that have it, then the others.
     pub fn volume<const N: usize>(&self, replication: &str) -> Result<(u32, [usize; N])> {
         let before = self.topology()?.volumes();
-        self.ask(&format!("/vol/grow?count=1&collection=b&replication={replication}"))?;
+        self.get_json(&format!("/vol/grow?count=1&collection=b&replication={replication}"))?;
         let now = self.topology()?;
         let is_it = |id: &u32| !before.contains(id) && now.volume(*id).is_some_and(|it| it.collection == "b");
         let volume = now.volumes().into_iter().find(is_it).context("no new volume")?;
@@ -63,9 +63,9 @@ impl Store {
             .collect())
     }
 
-    /// Whether the masters give out places in it.
+    /// Whether the masters assign writes to it.
     pub fn is_writable(&self, volume: u32) -> Result<bool> {
-        let status = self.ask("/dir/status")?;
+        let status = self.get_json("/dir/status")?;
         let layouts = status["Topology"]["Layouts"].as_array().into_iter().flatten();
         Ok(layouts
             .filter_map(|it| it["writables"].as_array())
@@ -96,7 +96,8 @@ impl Store {
         })
     }
 
-    /// Marks a copy read-only until it is loaded again, as a repair does before it puts one aside. `weed shell` only sets marks that last.
+    /// Marks a copy read-only until it is loaded again, as a repair does before it quarantines one. `weed shell` only
+    /// sets marks that last.
     pub fn mark(&self, volume: u32, at: usize) -> Result<()> {
         // One gRPC message of two bytes: field 1, a small number.
         let message = vec![0, 0, 0, 0, 2, 8, i8::try_from(volume)?.cast_unsigned()];
@@ -127,8 +128,8 @@ impl Store {
         for object in objects {
             let content = content(*object, size);
             for nth in at {
-                let (status, said) = self.request(Method::PUT, &self.url(volume, *object, *nth), content.clone())?;
-                ensure!(status.is_success(), "{status} {}", String::from_utf8_lossy(&said));
+                let (status, reply) = self.request(Method::PUT, &self.url(volume, *object, *nth), content.clone())?;
+                ensure!(status.is_success(), "{status} {}", String::from_utf8_lossy(&reply));
             }
         }
         Ok(())

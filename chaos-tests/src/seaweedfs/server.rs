@@ -12,7 +12,7 @@ use crate::process::{Process, port};
 /// The machine of all of them.
 pub(super) const HOST: &str = "127.0.0.101";
 
-/// A master, volume server or filer. It ends with this.
+/// A master, volume server or filer. It is killed on drop.
 #[derive(Debug)]
 pub struct Server {
     /// `host:port` for HTTP.
@@ -34,8 +34,10 @@ pub fn weed() -> Result<PathBuf> {
 
 /// Whether `weed` has this version, such as `4.18`.
 pub fn version_is(version: &str) -> Result<bool> {
-    let said = std::process::Command::new(weed()?).arg("version").output()?.stdout;
-    Ok(String::from_utf8(said)?.split_whitespace().any(|word| word == version))
+    let stdout = std::process::Command::new(weed()?).arg("version").output()?.stdout;
+    Ok(String::from_utf8(stdout)?
+        .split_whitespace()
+        .any(|word| word == version))
 }
 
 impl Server {
@@ -56,7 +58,7 @@ impl Server {
 
     /// `host:port.grpcport`, as SeaweedFS names its servers.
     #[must_use]
-    pub fn both(&self) -> String {
+    pub fn grpc_name(&self) -> String {
         format!("{}.{}", self.address, self.grpc)
     }
 

@@ -49,7 +49,7 @@ impl<'a> Layout<'a> {
     }
 }
 
-/// The processes end with this, and their files go.
+/// A running cluster. Its processes are killed and its files deleted on drop.
 #[derive(Debug)]
 pub struct Store {
     /// Its masters.
@@ -102,7 +102,7 @@ impl Store {
             .iter_mut()
             .chain(&mut store.filer)
             .try_for_each(Server::start)?;
-        store.heard()?;
+        store.await_registration()?;
         (0..store.servers.len()).try_for_each(|nth| store.serves(nth))?;
         if layout.filer {
             until("the filer", || Ok(store.run(client.filer_config()).map(|_| true)?))?;
@@ -146,8 +146,30 @@ impl Store {
         Ok(())
     }
 
+    /// The first master, which is the only one unless the layout has more.
+    #[must_use]
+    pub fn master(&self) -> &Server {
+        &self.masters[0]
+    }
+
+    /// [`Self::master`], to kill, start or reconfigure it.
+    pub fn master_mut(&mut self) -> &mut Server {
+        &mut self.masters[0]
+    }
+
+    /// The first volume server, for layouts that have only one.
+    #[must_use]
+    pub fn server(&self) -> &Server {
+        &self.servers[0]
+    }
+
+    /// [`Self::server`], to reconfigure it.
+    pub fn server_mut(&mut self) -> &mut Server {
+        &mut self.servers[0]
+    }
+
     fn master_addresses(&self) -> Vec<String> {
-        self.masters.iter().map(Server::both).collect()
+        self.masters.iter().map(Server::grpc_name).collect()
     }
 
     /// The files of a certificate: `s1` to `s3`, or the router's `r1`. None without TLS.
@@ -162,7 +184,7 @@ impl Store {
         })
     }
 
-    /// Speaks to it as a supervisor does.
+    /// A client with a supervisor's credentials.
     #[must_use]
     pub fn client(&self) -> Client {
         self.client_with(self.certificate("s1"))
@@ -185,7 +207,7 @@ impl Store {
     }
 
     /// Waits until the masters list exactly the running volume servers.
-    pub fn heard(&self) -> Result<()> {
+    pub fn await_registration(&self) -> Result<()> {
         let mut running: Vec<&String> = self
             .servers
             .iter()
@@ -201,13 +223,13 @@ impl Store {
     /// Kills a volume server, and waits until the masters miss it.
     pub fn kill(&mut self, nth: usize) -> Result<()> {
         self.servers[nth].kill();
-        self.heard()
+        self.await_registration()
     }
 
     /// Starts a volume server, and waits until the masters list it.
     pub fn start(&mut self, nth: usize) -> Result<()> {
         self.servers[nth].start()?;
-        self.heard()?;
+        self.await_registration()?;
         self.serves(nth)
     }
 
@@ -226,7 +248,7 @@ impl Store {
         })
     }
 
-    /// Starts three supervisors, with these settings for the cluster. Returns when the leading one has looked.
+    /// Starts three supervisors, with these settings for the cluster. Returns when the leading one has surveyed it.
     pub fn supervise(&mut self, settings: &Value) -> Result<()> {
         let clusters = |id: &str| {
             let mut own = settings.clone();
@@ -239,7 +261,7 @@ impl Store {
         let group = Group::start(&self.binary, self.folder.path(), "seaweedfs", clusters)?;
         until("a group of three", || group.is_formed())?;
         self.group = Some(group);
-        until("a look", || Ok(self.status()?.volumes.is_some()))
+        until("a survey", || Ok(self.status()?.volumes.is_some()))
     }
 
     /// Kills all supervisors, and starts them again.
@@ -264,22 +286,22 @@ impl Store {
             .1
             .seaweedfs
             .pop()
-            .context("it has not looked yet")
+            .context("the leader has not surveyed the cluster yet")
     }
 
     /// Waits until the leading supervisor reports a finding with this code.
-    pub fn told(&self, code: &str) -> Result<()> {
+    pub fn await_finding(&self, code: &str) -> Result<()> {
         until(code, || {
             Ok(self.status()?.findings.iter().any(|it| it.code.as_str() == code))
         })
     }
 
-    /// The steps that supervisors have carried out, as their logs have them.
+    /// The steps that supervisors have executed, as their logs have them.
     pub fn steps(&self) -> Result<Vec<String>> {
         self.group()?.logged("repaired SeaweedFS")
     }
 
-    /// The program with these words, pointed at the masters.
+    /// The program with these arguments, pointed at the masters.
     #[must_use]
     pub fn command(&self, words: &str) -> Command {
         let mut command = Command::new(&self.binary);
@@ -301,18 +323,21 @@ impl Store {
     /// The output of `quorate storage` with these arguments. It may report findings, but must not fail otherwise.
     pub fn storage(&self, words: &str) -> Result<String> {
         let output = self.command(&format!("storage {words}")).output()?;
-        let said = String::from_utf8([output.stderr, output.stdout].concat())?;
-        ensure!(matches!(output.status.code(), Some(0 | 5)), "storage {words}: {said}");
-        Ok(said)
+        let printed = String::from_utf8([output.stderr, output.stdout].concat())?;
+        ensure!(
+            matches!(output.status.code(), Some(0 | 5)),
+            "storage {words}: {printed}"
+        );
+        Ok(printed)
     }
 
     /// Runs commands of `weed shell` under its lock; what it prints.
     pub fn shell(&self, commands: &str) -> Result<String> {
-        shell(&self.master_addresses(), &self.masters[0].dir, commands)
+        shell(&self.master_addresses(), &self.master().dir, commands)
     }
 }
 
-/// Carries out commands in `weed shell`, under its lock, in the folder `dir`.
+/// Executes commands in `weed shell`, under its lock, in the folder `dir`.
 pub fn shell(masters: &[String], dir: &Path, commands: &str) -> Result<String> {
     let mut shell = Command::new(weed()?)
         .args(["shell", "-master", &masters.join(",")])

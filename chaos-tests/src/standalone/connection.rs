@@ -25,7 +25,7 @@ impl Connection {
         Ok(Self(BufReader::new(stream)))
     }
 
-    /// Sends commands in one piece. Blanks separate their words.
+    /// Sends commands in one piece. Spaces separate their words.
     ///
     /// # Errors
     /// If the connection is closed.
@@ -38,7 +38,7 @@ impl Connection {
         Ok(self.0.get_mut().write_all(packed.as_bytes())?)
     }
 
-    /// The next reply. An error begins with `-`, nil is `nil`, and blanks separate the elements of a list.
+    /// The next reply. An error begins with `-`, nil is `nil`, and spaces separate the elements of a list.
     ///
     /// # Errors
     /// If the connection is closed or stays silent.
@@ -68,7 +68,7 @@ impl Connection {
     ///
     /// # Errors
     /// If none comes.
-    pub fn ask(&mut self, command: &str) -> Result<String> {
+    pub fn call(&mut self, command: &str) -> Result<String> {
         self.send(&[command])?;
         self.reply().with_context(|| format!("after `{command:.80}`"))
     }
@@ -78,7 +78,7 @@ impl Connection {
     /// # Errors
     /// If it is another one.
     pub fn must(&mut self, command: &str, expected: &str) -> Result<()> {
-        let found = self.ask(command)?;
+        let found = self.call(command)?;
         ensure!(
             found == expected,
             "`{command:.80}`: `{found:.200}`, not `{expected:.200}`"
@@ -91,7 +91,7 @@ impl Connection {
     /// # Errors
     /// If it is something else.
     pub fn must_fail(&mut self, command: &str, code: &str) -> Result<()> {
-        let found = self.ask(command)?;
+        let found = self.call(command)?;
         let fails = found.strip_prefix('-').is_some_and(|error| error.starts_with(code));
         ensure!(fails, "`{command:.80}`: `{found:.200}`, not the error {code}");
         Ok(())
@@ -102,7 +102,7 @@ impl Connection {
     /// # Errors
     /// If it has none of that name.
     pub fn field(&mut self, command: &str, name: &str) -> Result<String> {
-        let reply = self.ask(command)?;
+        let reply = self.call(command)?;
         let value = reply
             .lines()
             .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
@@ -116,7 +116,7 @@ impl Connection {
     /// # Errors
     /// If it does not answer.
     pub fn clients(&mut self, wanted: impl Fn(&str) -> bool) -> Result<BTreeSet<String>> {
-        let list = self.ask("CLIENT LIST")?;
+        let list = self.call("CLIENT LIST")?;
         let ids = list
             .lines()
             .filter(|line| wanted(line))

@@ -10,7 +10,7 @@ use super::{Connection, until};
 use crate::bench::beside::{Running, start};
 use crate::free_port;
 
-/// Masters with equal shares of the slots, in their order. They end with this.
+/// Masters with equal shares of the slots, in their order. They are killed on drop.
 #[derive(Debug)]
 pub struct Masters {
     /// `host:port` of each.
@@ -55,7 +55,7 @@ impl Masters {
         for address in &addresses {
             let mut master = Connection::open(address)?;
             until("a whole cluster", || {
-                let info = master.ask("CLUSTER INFO")?;
+                let info = master.call("CLUSTER INFO")?;
                 Ok(info.contains("cluster_state:ok") && info.contains(&format!("cluster_slots_ok:{SLOTS}")))
             })?;
         }

@@ -16,7 +16,7 @@ use super::{Connection, until};
 use crate::bench::beside::Running;
 use crate::free_port;
 
-/// The process. It ends with this.
+/// The router's process, killed on drop.
 #[derive(Debug)]
 pub struct Router {
     /// Address of the store listener.
@@ -44,7 +44,7 @@ impl Router {
             Ok(())
         })?;
         let serves = until("the router", || {
-            router.keys_at_start = router.open()?.ask("DBSIZE")?.parse()?;
+            router.keys_at_start = router.open()?.call("DBSIZE")?.parse()?;
             Ok(true)
         });
         serves.with_context(|| router.log().unwrap_or_default())?;

@@ -19,11 +19,11 @@ pub(super) struct Packets {
 
 impl Packets {
     /// Dials.
-    pub(super) fn connect(address: &str, patience: Duration) -> Result<Self> {
+    pub(super) fn connect(address: &str, timeout: Duration) -> Result<Self> {
         let stream = TcpStream::connect(address).with_context(|| format!("connecting to {address}"))?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(patience))?;
-        stream.set_write_timeout(Some(patience))?;
+        stream.set_read_timeout(Some(timeout))?;
+        stream.set_write_timeout(Some(timeout))?;
         Ok(Self {
             stream: BufReader::with_capacity(64 * 1024, stream),
             next: 0,
@@ -100,7 +100,7 @@ impl Packets {
 pub(super) struct Fields<'a>(pub(super) &'a [u8]);
 
 impl<'a> Fields<'a> {
-    /// So many bytes.
+    /// This many bytes.
     pub(super) fn take(&mut self, length: usize) -> Result<&'a [u8]> {
         let Some((front, rest)) = self.0.split_at_checked(length) else {
             bail!("a packet ends early: {length} bytes wanted, {} left", self.0.len());

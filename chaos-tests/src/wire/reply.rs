@@ -206,7 +206,10 @@ impl Reader<'_> {
                 columns.push(Column::parse(&packet, self.caps & caps::EXTENDED_METADATA != 0)?);
             }
         } else {
-            ensure!(self.known.len() == count, "columns were left out that nobody knows");
+            ensure!(
+                self.known.len() == count,
+                "the server omitted columns that the client has not cached"
+            );
             columns.extend_from_slice(self.known);
         }
         self.seen.clone_from(&columns);

@@ -114,7 +114,7 @@ impl Session {
     ///
     /// # Errors
     /// If the connection fails; a server's error is in the reply.
-    pub fn ask(&mut self, command: u8, body: &[u8]) -> Result<Reply> {
+    pub fn call(&mut self, command: u8, body: &[u8]) -> Result<Reply> {
         self.send(command, body)?;
         self.reply()
     }
@@ -124,7 +124,7 @@ impl Session {
     /// # Errors
     /// If the connection fails; a server's error is in the reply.
     pub fn query(&mut self, sql: &str) -> Result<Reply> {
-        self.ask(command::QUERY, sql.as_bytes())
+        self.call(command::QUERY, sql.as_bytes())
     }
 
     /// A statement that must succeed.

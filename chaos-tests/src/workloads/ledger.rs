@@ -99,7 +99,7 @@ impl Session {
     /// Whether the write was acknowledged. An error means that the connection is unusable.
     fn write(&mut self, id: u64) -> Result<bool> {
         match self {
-            Self::List(connection, key) => Ok(connection.ask(&format!("RPUSH {key} {id}"))?.parse::<u64>().is_ok()),
+            Self::List(connection, key) => Ok(connection.call(&format!("RPUSH {key} {id}"))?.parse::<u64>().is_ok()),
             Self::Bucket(client, runtime) => runtime.block_on(async {
                 let upload = client.upload(&id.to_string(), content(id, OBJECT_BYTES));
                 Ok(upload
@@ -115,7 +115,7 @@ impl Session {
     fn check(&mut self, unchecked: &mut Vec<u64>, lost: &mut Vec<u64>) -> Result<()> {
         match self {
             Self::List(connection, key) => {
-                let reply = connection.ask(&format!("LRANGE {key} 0 -1"))?;
+                let reply = connection.call(&format!("LRANGE {key} 0 -1"))?;
                 ensure!(!reply.starts_with('-'), "{reply}");
                 let stored: BTreeSet<u64> = reply.split_whitespace().map(str::parse).collect::<Result<_, _>>()?;
                 lost.extend(unchecked.drain(..).filter(|id| !stored.contains(id)));

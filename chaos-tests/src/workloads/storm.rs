@@ -75,7 +75,7 @@ impl Storm {
     /// If a connection breaks; an error of the server's is in what it comes to.
     pub fn strike(&mut self, table: &str) -> Result<Calmed> {
         let begun = Clock.now();
-        let told = thread::scope(|scope| {
+        let outcomes = thread::scope(|scope| {
             let writers: Vec<_> = self
                 .shares
                 .iter_mut()
@@ -88,8 +88,8 @@ impl Storm {
                 .collect::<Result<Vec<_>>>()
         })?;
         let took = Clock.now().since(begun);
-        let done = told.iter().map(|(done, _)| done).sum();
-        let errors = told.into_iter().flat_map(|(_, errors)| errors);
+        let done = outcomes.iter().map(|(done, _)| done).sum();
+        let errors = outcomes.into_iter().flat_map(|(_, errors)| errors);
         Ok(Calmed {
             took,
             done,

@@ -82,7 +82,7 @@ fn a_primary_is_adopted_under_load() {
         !grants.contains("READ_ONLY") && !grants.contains("ALL PRIVILEGES"),
         "{grants}"
     );
-    site.lab.must_say(&["events"], "final GTID", RECOVERY).unwrap();
+    site.lab.await_output(&["events"], "final GTID", RECOVERY).unwrap();
     site.refuses(&["--restart"], &["the tier has opened"]);
 }
 

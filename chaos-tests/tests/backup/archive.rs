@@ -205,7 +205,7 @@ fn jobs_that_outgrow_the_scratch_space_are_refused() {
     };
     // This would hold the base backup, but not the scratch server's redo log.
     limit(100);
-    tier.lab.must_say(&["doctor"], "backup.scratch", RECOVERY).unwrap();
+    tier.lab.await_output(&["doctor"], "backup.scratch", RECOVERY).unwrap();
     for job in [
         &["backup", "verify", "--drill"][..],
         &["restore", "--table", "app.t", "--as", "app.u"],

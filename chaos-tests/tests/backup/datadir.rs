@@ -108,7 +108,7 @@ fn a_stopped_server_becomes_a_cluster() {
     assert_eq!(listing(&source), files);
     assert_eq!(sql(&lab, CHECKSUM), checksum);
     await_tick(&lab);
-    let doctor = lab.must_say(&["doctor"], ORPHANS, RECOVERY).unwrap();
+    let doctor = lab.await_output(&["doctor"], ORPHANS, RECOVERY).unwrap();
     assert!(
         !doctor.contains("operating system user") && !doctor.contains("READ ONLY ADMIN"),
         "{doctor}"
@@ -169,7 +169,7 @@ fn a_prepared_backup_becomes_a_cluster() {
     let mut settings: serde_json::Value = serde_saphyr::from_str(&settings).unwrap();
     nemesis::kill_agent(&lab, replica).unwrap();
     fs::rename(lab.dir().join("data").join(replica), lab.dir().join("lost-disk")).unwrap();
-    lab.must_say(&["events"], &format!("{replica} is rebuilt: replication"), RECOVERY)
+    lab.await_output(&["events"], &format!("{replica} is rebuilt: replication"), RECOVERY)
         .unwrap();
     lab.wait_healthy(RECOVERY).unwrap();
     lab.must(&["switchover", "--to", replica]).unwrap();

@@ -138,7 +138,7 @@ async fn a_backup_survives_the_loss_of_leader_source_worker_and_repository() {
     let moved = tier.repository().with_file_name("unmounted");
     fs::rename(tier.repository(), &moved).unwrap();
     tier.fails(&["backup", "create"]);
-    tier.lab.must_say(&["doctor"], "repository", RECOVERY).unwrap();
+    tier.lab.await_output(&["doctor"], "repository", RECOVERY).unwrap();
     finish(workload).await;
     fs::rename(&moved, tier.repository()).unwrap();
     tier.wait_archived();

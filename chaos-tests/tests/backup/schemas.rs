@@ -70,7 +70,7 @@ fn clear_obstacles(site: &Site) -> BTreeSet<String> {
             }
             continue;
         }
-        // MariaDB 11 refuses these whatever their rows hold, so they say nothing about the copy.
+        // MariaDB 11 refuses these whatever their rows hold, so they prove nothing about the copy.
         let unconditional = |table: &String| {
             let mut own = obstacles.iter().filter(|it| it.contains(&format!("`{table}`")));
             own.all(|it| it.contains("may have other values")) && recomputes(&site.lab)

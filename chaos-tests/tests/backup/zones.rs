@@ -60,7 +60,7 @@ fn a_replayed_value_is_kept_or_refused() {
             assert!(refusal.contains(name) && !refusal.contains("safe"), "{refusal}");
         }
         let tables = "time zone: shop.chained, shop.local, shop.visits";
-        let doctor = tier.lab.must_say(&["--json", "doctor"], tables, RECOVERY).unwrap();
+        let doctor = tier.lab.await_output(&["--json", "doctor"], tables, RECOVERY).unwrap();
         assert!(doctor.contains("table.recomputed"), "{doctor}");
     } else {
         tier.ok(&restore);

@@ -1,4 +1,4 @@
-//! Servers start under their parents, and all others have new addresses: Kubernetes after a power cut.
+//! Servers start under their agents, and all others have new addresses: Kubernetes after a power cut.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -10,42 +10,43 @@ use quorate_chaos::standalone::Router;
 use quorate_chaos::wait::until;
 use rustix::process::Signal;
 
-use crate::{TAG, promoted, up, with_parents};
+use crate::{TAG, promoted, up, with_agents};
 
-/// Scenario: All six Redis servers come back on other ports while no supervisor runs. Their parents rewrite `nodes.conf`.
+/// Scenario: All six Redis servers come back on other ports while no supervisor runs. Their agents rewrite
+/// `nodes.conf`.
 #[test]
 fn servers_find_each_other_without_supervisors() -> Result<()> {
-    let mut cluster = with_parents()?;
+    let mut cluster = with_agents()?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
     cluster.move_all()?;
     cluster.heals()
 }
 
-/// It waited for ever for its replica, at the old address.
+/// The master must not keep waiting for its replica at the old address.
 ///
 /// Scenario: A replaced Redis master comes back without its data, before all others, which have new addresses. It follows its successor.
 #[test]
 fn a_master_that_waits_finds_its_successor_at_a_new_address() -> Result<()> {
-    let mut cluster = with_parents()?;
-    cluster.servers[0].kill()?;
-    promoted(&cluster.servers[3])?;
+    let mut cluster = with_agents()?;
+    cluster.master_mut().kill()?;
+    promoted(cluster.replica())?;
     cluster.heals()?;
-    until("the successor's log", || {
-        Ok(cluster.servers[3].info("aof_rewrite_in_progress")? == "0")
+    until("the successor's AOF rewrite", || {
+        Ok(cluster.replica().info("aof_rewrite_in_progress")? == "0")
     })?;
     cluster.lose_addresses()?;
-    let folder = cluster.servers[0].folder.clone();
+    let folder = cluster.master().folder.clone();
     fs::remove_dir_all(folder.join("appendonlydir"))?;
-    cluster.servers[0].launch()?;
-    until("a closed gate", || {
+    cluster.master_mut().launch()?;
+    until("the agent to delay the start", || {
         Ok(fs::read_to_string(folder.with_extension("log"))?.contains(" waits: "))
     })?;
     cluster.servers[1..].iter_mut().try_for_each(Server::start)?;
-    until("a replica", || cluster.servers[0].follows(&cluster.servers[3]))?;
+    until("a replica", || cluster.master().follows(cluster.replica()))?;
     cluster.heals()
 }
 
-/// The node seemed to move between name and IP, whichever answered first. That ended its connections, and aborted transactions.
+/// A node that seemed to move between its name and its IP would lose its connections, and with them its transactions.
 ///
 /// Scenario: Redis nodes are called by host names, as on Kubernetes. Commands find them, and no transaction is aborted while nothing changes.
 #[test]
@@ -57,7 +58,7 @@ fn a_node_with_a_name_and_an_ip_is_one_node() -> Result<()> {
     let (to, seed) = (&names[0], &names[1]);
     let plan = cluster
         .control
-        .says(&format!("redis reshard --dry-run --range 7777 --to {to} {seed}"))?;
+        .output_of(&format!("redis reshard --dry-run --range 7777 --to {to} {seed}"))?;
     ensure!(plan.contains("7777"), "{plan}");
     let router = Router::start(&binary()?, &names, |_| {})?;
     let mut client = router.open()?;

@@ -9,32 +9,30 @@ use quorate_chaos::redis::{Cluster, persisted};
 use quorate_chaos::wait::until;
 use rustix::process::Signal;
 
-use crate::{promoted, with_parents};
+use crate::{promoted, with_agents};
 
-/// Server 3 is linked and is a master; server 0 is its replica.
+/// After a failover, `cluster.replica()` is the master and has the linked agent. `cluster.master()` replicates from it.
 fn with_a_linked_master() -> Result<(Cluster, LinkedAgent)> {
-    let mut cluster = with_parents()?;
-    let server = &mut cluster.servers[3];
+    let mut cluster = with_agents()?;
+    let server = cluster.replica_mut();
     let agent = LinkedAgent::new(server.folder.parent().context("no folder")?, Role::Redis, "cache", "c3")?;
     server.kill()?;
     server.agent_arguments.clone_from(&agent.arguments);
     server.start()?;
     agent.shows("/metrics", "quorate_agent_supervisors_linked 3")?;
     cluster.heals()?;
-    persisted(&cluster.servers[3].address())?;
-    cluster.servers[3].ask("CLUSTER FAILOVER")?;
-    promoted(&cluster.servers[3])?;
+    persisted(&cluster.replica().address())?;
+    cluster.replica().call("CLUSTER FAILOVER")?;
+    promoted(cluster.replica())?;
     cluster.heals()?;
     until("a stored order and an eligible replica", || {
-        Ok(order(&cluster)?.contains(r#""ineligible":[]"#) && cluster.servers[0].info("slave_priority")? == "100")
+        Ok(order(&cluster)?.contains(r#""ineligible":[]"#) && cluster.master().info("slave_priority")? == "100")
     })?;
     Ok((cluster, agent))
 }
 
 fn order(cluster: &Cluster) -> Result<String> {
-    Ok(fs::read_to_string(
-        cluster.servers[3].folder.join("quorate-order.json"),
-    )?)
+    Ok(fs::read_to_string(cluster.replica().folder.join("quorate-order.json"))?)
 }
 
 fn kill_supervisors(cluster: &Cluster) -> Result<()> {
@@ -56,7 +54,7 @@ fn a_pause_holds_without_supervisors_and_across_a_restart() -> Result<()> {
     succeeds(&cluster, "pause --cluster cache --why inspection")?;
     until("a stored pause", || Ok(order(&cluster)?.contains("inspection")))?;
     kill_supervisors(&cluster)?;
-    let master = &mut cluster.servers[3];
+    let master = cluster.replica_mut();
     let log = master.folder.with_extension("log");
     let logs = |text: &str| until(text, || Ok(fs::read_to_string(&log)?.contains(text)));
     master.signal(Signal::STOP)?;
@@ -69,11 +67,11 @@ fn a_pause_holds_without_supervisors_and_across_a_restart() -> Result<()> {
     logs("is not promoted because the cluster is paused")?;
     agent.shows("/metrics", "quorate_agent_paused 1")?;
     agent.shows("/readyz", "`waiting`")?;
-    ensure!(!cluster.servers[0].leads()?, "the replica was promoted");
+    ensure!(!cluster.master().leads()?, "the replica was promoted");
 
     cluster.control.restart_supervisors()?;
     succeeds(&cluster, "resume --cluster cache")?;
-    promoted(&cluster.servers[0])?;
+    promoted(cluster.master())?;
     agent.shows("/metrics", "quorate_agent_paused 0")?;
     agent.shows("/readyz", "200 OK")?;
     cluster.heals()
@@ -86,22 +84,24 @@ fn a_takeover_needs_no_supervisor_and_is_reported_afterwards() -> Result<()> {
     kill_supervisors(&cluster)?;
     agent.shows("/metrics", "quorate_agent_supervisors_linked 0")?;
     agent.shows("/readyz", "200 OK")?;
-    cluster.servers[3].signal(Signal::KILL)?;
-    promoted(&cluster.servers[0])?;
+    cluster.replica().signal(Signal::KILL)?;
+    promoted(cluster.master())?;
 
-    let server = &mut cluster.servers[3];
+    let server = cluster.replica_mut();
     until("the agent's exit", || server.has_ended())?;
     let slowly = "--key-load-delay 3000 --loading-process-events-interval-bytes 1024";
     server.arguments = slowly.split(' ').map(str::to_owned).collect();
-    cluster.servers[0].ask(&format!("DEBUG POPULATE 50000 {} 100", crate::TAG))?;
-    cluster.servers[3].launch()?;
+    cluster
+        .master()
+        .call(&format!("DEBUG POPULATE 50000 {} 100", crate::TAG))?;
+    cluster.replica_mut().launch()?;
     until("a server that is loading and not ready", || {
         let response = agent.get("/readyz")?;
-        let is_loading = cluster.servers[3].info("loading")? == "1";
+        let is_loading = cluster.replica().info("loading")? == "1";
         Ok(is_loading && response.contains("503 Service") && response.contains("`loading`"))
     })?;
     agent.shows("/healthz", "200 OK")?;
-    cluster.servers[3].ask("CONFIG SET key-load-delay 0")?;
+    cluster.replica().call("CONFIG SET key-load-delay 0")?;
     agent.shows("/readyz", "200 OK")?;
     agent.shows(
         "/metrics",
@@ -110,7 +110,7 @@ fn a_takeover_needs_no_supervisor_and_is_reported_afterwards() -> Result<()> {
 
     cluster.control.restart_supervisors()?;
     until("the agent's takeover among the events", || {
-        let events = cluster.control.says("events")?;
+        let events = cluster.control.output_of("events")?;
         ensure!(events.contains("agent c3"), "{events}");
         Ok(true)
     })
@@ -120,18 +120,18 @@ fn a_takeover_needs_no_supervisor_and_is_reported_afterwards() -> Result<()> {
 #[test]
 fn maintenance_bars_a_restarted_replica_without_supervisors() -> Result<()> {
     let (mut cluster, _agent) = with_a_linked_master()?;
-    let node = cluster.servers[3].address();
+    let node = cluster.replica().address();
     succeeds(
         &cluster,
         &format!("maintenance start {node} --cluster cache --why kernel"),
     )?;
     until("a stored order", || Ok(order(&cluster)?.contains("kernel")))?;
-    until("a handover", || cluster.servers[3].follows(&cluster.servers[0]))?;
+    until("a handover", || cluster.replica().follows(cluster.master()))?;
     kill_supervisors(&cluster)?;
-    let replica = &mut cluster.servers[3];
+    let replica = cluster.replica_mut();
     replica.kill()?;
     replica.start()?;
     until("the bar", || {
-        Ok(replica.ask("CONFIG GET cluster-replica-no-failover")?.ends_with("yes"))
+        Ok(replica.call("CONFIG GET cluster-replica-no-failover")?.ends_with("yes"))
     })
 }

@@ -11,22 +11,28 @@ use rustix::process::Signal;
 
 use crate::{WATCHED, break_replication, promoted, stays, up, write_many};
 
-/// Scenario: A former and a new leader each promote another replica of a dead Redis master, at the same moment and again later. One leads.
+/// Scenario: A former and a new leader each promote another replica of a dead Redis master, at the same moment and
+/// again later. Only one becomes master.
 #[test]
 fn of_two_promotions_one_is_carried_out() -> Result<()> {
     let mut cluster = up(&Layout::of(9))?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
     let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
     let id = |server: &Server| NodeId::new(server.id.as_str());
-    for master in 0..3 {
-        cluster.servers[master].kill()?;
-        let replicas = [&cluster.servers[master + 3], &cluster.servers[master + 6]];
-        let sights = runtime.block_on(client.poll_with_retries(&[replicas[0].address()]));
+    for shard in 0..3 {
+        cluster.shard_master_mut(shard).kill()?;
+        let replicas = [cluster.shard_replica(shard), cluster.second_replica(shard)];
+        let observations = runtime.block_on(client.poll_with_retries(&[replicas[0].address()]));
         let steps = replicas.map(|replica| Step::TakeOver {
             node: id(replica),
-            from: id(&cluster.servers[master]),
+            from: id(cluster.shard_master(shard)),
         });
-        let both = async || tokio::join!(client.execute(&steps[0], &sights), client.execute(&steps[1], &sights));
+        let both = async || {
+            tokio::join!(
+                client.execute(&steps[0], &observations),
+                client.execute(&steps[1], &observations)
+            )
+        };
         let first = runtime.block_on(both());
         ensure!(first.0.is_ok() != first.1.is_ok(), "{first:?}");
         let later = runtime.block_on(both());
@@ -36,21 +42,22 @@ fn of_two_promotions_one_is_carried_out() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: The only replica of a Redis master is in its first copy when that dies. It does not take over, and the master's keys come back with it.
+/// Scenario: The only replica of a Redis master is in its first full sync when the master dies. It does not take over,
+/// and the master's keys come back with it.
 #[test]
 fn a_replica_in_its_first_copy_does_not_take_over() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
-    cluster.servers[3].kill()?;
-    std::fs::remove_dir_all(cluster.servers[3].folder.join("appendonlydir"))?;
-    cluster.servers[0].ask("CONFIG SET rdb-key-save-delay 30000")?;
-    cluster.servers[3].start()?;
-    until("a first copy", || {
-        Ok(cluster.servers[3].info("master_sync_in_progress")? == "1")
+    cluster.replica_mut().kill()?;
+    std::fs::remove_dir_all(cluster.replica().folder.join("appendonlydir"))?;
+    cluster.master().call("CONFIG SET rdb-key-save-delay 30000")?;
+    cluster.replica_mut().start()?;
+    until("a first full sync", || {
+        Ok(cluster.replica().info("master_sync_in_progress")? == "1")
     })?;
-    // The child that sends the copy would outlive the server.
-    let pid = cluster.servers[0].pid()?.as_raw_nonzero();
+    // The child that sends the RDB would outlive the server.
+    let pid = cluster.master().pid()?.as_raw_nonzero();
     let children = std::fs::read_to_string(format!("/proc/{pid}/task/{pid}/children"))?;
-    cluster.servers[0].kill()?;
+    cluster.master_mut().kill()?;
     for child in children
         .split_whitespace()
         .filter_map(|child| rustix::process::Pid::from_raw(child.parse().ok()?))
@@ -59,27 +66,35 @@ fn a_replica_in_its_first_copy_does_not_take_over() -> Result<()> {
         let _ = rustix::process::kill_process(child, Signal::KILL);
     }
     cluster.finds("shard.lost")?;
-    stays("a replica", WATCHED, || Ok(!cluster.servers[3].leads()?))?;
-    cluster.servers[0].start()?;
+    stays("a replica", WATCHED, || Ok(!cluster.replica().leads()?))?;
+    cluster.master_mut().start()?;
     cluster.heals()
 }
 
-/// Scenario: One of two replicas lacks a thousand writes when their Redis master dies. The other one takes over, whatever their names.
+/// The two replicas of shard 0, the one with the lower node id first.
+fn replicas_by_id(cluster: &Cluster) -> (&Server, &Server) {
+    let (first, second) = (cluster.replica(), cluster.second_replica(0));
+    if first.id < second.id {
+        (first, second)
+    } else {
+        (second, first)
+    }
+}
+
+/// Scenario: One of two replicas lacks a thousand writes when their Redis master dies. The other one takes over,
+/// whatever their node ids.
 #[test]
 fn the_replica_that_has_more_takes_over() -> Result<()> {
     let mut cluster = up(&Layout::of(7))?;
-    // Of two that have the same, the lower name would win.
-    let (behind, ahead) = if cluster.servers[3].id < cluster.servers[6].id {
-        (3, 6)
-    } else {
-        (6, 3)
-    };
-    break_replication(&cluster.servers[behind])?;
+    // With equal offsets, the lower node id would win.
+    let (behind, _) = replicas_by_id(&cluster);
+    break_replication(behind)?;
     let count = write_many(&cluster)?;
-    Cluster::replicated(&cluster.servers[0])?;
-    cluster.servers[0].kill()?;
-    promoted(&cluster.servers[ahead])?;
-    ensure!(cluster.ask(&count)? == "1000" && !cluster.servers[behind].leads()?);
+    Cluster::replicated(cluster.master())?;
+    cluster.master_mut().kill()?;
+    let (behind, ahead) = replicas_by_id(&cluster);
+    promoted(ahead)?;
+    ensure!(cluster.call(&count)? == "1000" && !behind.leads()?);
     Ok(())
 }
 
@@ -88,18 +103,18 @@ fn the_replica_that_has_more_takes_over() -> Result<()> {
 fn a_replica_with_another_history_does_not_take_over() -> Result<()> {
     let mut cluster = up(&Layout::of(7))?;
     write_many(&cluster)?;
-    Cluster::replicated(&cluster.servers[0])?;
-    let (stranger, master) = (&cluster.servers[6], &cluster.servers[1]);
-    stranger.ask("CONFIG SET masteruser nobody masterauth wrong")?;
-    stranger.ask(&format!("CLUSTER REPLICATE {}", master.id))?;
+    Cluster::replicated(cluster.master())?;
+    let (moved, master) = (cluster.second_replica(0), cluster.shard_master(1));
+    moved.call("CONFIG SET masteruser nobody masterauth wrong")?;
+    moved.call(&format!("CLUSTER REPLICATE {}", master.id))?;
     // First it is the only one that answers.
-    cluster.servers[4].signal(Signal::STOP)?;
-    cluster.servers[1].kill()?;
+    cluster.shard_replica(1).signal(Signal::STOP)?;
+    cluster.shard_master_mut(1).kill()?;
     cluster.finds("shard.lost")?;
-    stays("a replica", WATCHED, || Ok(!cluster.servers[6].leads()?))?;
-    cluster.servers[4].signal(Signal::CONT)?;
-    promoted(&cluster.servers[4])?;
-    cluster.servers[6].ask("CONFIG SET masterauth  masteruser ")?;
+    stays("a replica", WATCHED, || Ok(!cluster.second_replica(0).leads()?))?;
+    cluster.shard_replica(1).signal(Signal::CONT)?;
+    promoted(cluster.shard_replica(1))?;
+    cluster.second_replica(0).call("CONFIG SET masterauth  masteruser ")?;
     cluster.heals()
 }
 
@@ -107,16 +122,16 @@ fn a_replica_with_another_history_does_not_take_over() -> Result<()> {
 #[test]
 fn a_replica_that_lacks_writes_waits_for_a_silent_one() -> Result<()> {
     let mut cluster = up(&Layout::of(7))?;
-    break_replication(&cluster.servers[3])?;
+    break_replication(cluster.replica())?;
     let count = write_many(&cluster)?;
-    Cluster::replicated(&cluster.servers[0])?;
+    Cluster::replicated(cluster.master())?;
     // For the supervisors to see the master with them, and less than makes a replica stale.
-    stays("a master", Duration::from_millis(1500), || cluster.servers[0].leads())?;
-    cluster.servers[6].signal(Signal::STOP)?;
-    cluster.servers[0].kill()?;
-    stays("a replica", WATCHED, || Ok(!cluster.servers[3].leads()?))?;
-    cluster.servers[6].signal(Signal::CONT)?;
-    promoted(&cluster.servers[6])?;
-    ensure!(cluster.ask(&count)? == "1000");
+    stays("a master", Duration::from_millis(1500), || cluster.master().leads())?;
+    cluster.second_replica(0).signal(Signal::STOP)?;
+    cluster.master_mut().kill()?;
+    stays("a replica", WATCHED, || Ok(!cluster.replica().leads()?))?;
+    cluster.second_replica(0).signal(Signal::CONT)?;
+    promoted(cluster.second_replica(0))?;
+    ensure!(cluster.call(&count)? == "1000");
     Ok(())
 }

@@ -11,23 +11,23 @@ use rustix::process::Signal;
 use crate::slots::half_moved_in;
 use crate::{SLOT, TAG, WATCHED, break_replication, up};
 
-/// Requests that a pipelining client has under way.
+/// Requests that a pipelining client has in flight.
 const WINDOW: u32 = 200;
 
-/// From Redis 7.2 on, and with Valkey, it counted every replica that was connected.
+/// With Redis 7.2 or later, and with Valkey, a replica that is merely connected must not be counted.
 ///
 /// Scenario: A Redis replica hangs while a client writes and calls `WAIT`. The replica counts only once it has the write.
 #[test]
 fn wait_counts_no_replica_that_lacks_the_write() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     let mut client = Connection::open(&cluster.control.router)?;
-    cluster.servers[3].signal(Signal::STOP)?;
+    cluster.replica().signal(Signal::STOP)?;
     client.must(&format!("SET {TAG} written"), "OK")?;
     let unconfirmed = client.must("WAIT 1 300", "0");
-    cluster.servers[3].signal(Signal::CONT)?;
+    cluster.replica().signal(Signal::CONT)?;
     unconfirmed?;
     client.must("WAIT 1 0", "1")?;
-    until("fewer replicas than wanted", || Ok(client.ask("WAIT 2 100")? == "1"))?;
+    until("fewer replicas than wanted", || Ok(client.call("WAIT 2 100")? == "1"))?;
     client.must_fail("WAIT 1 -1", "ERR")?;
     client.must_fail("WAIT one 1", "ERR")
 }
@@ -38,14 +38,14 @@ fn a_wait_ends_with_its_client() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     let blocked = |count: &str| {
         until("blocked clients", || {
-            Ok(cluster.servers[0].info("blocked_clients")? == count)
+            Ok(cluster.master().info("blocked_clients")? == count)
         })
     };
     let mut client = Connection::open(&cluster.control.router)?;
     client.must(&format!("SET {TAG} written"), "OK")?;
     client.send(&["WAIT 2 0"])?;
     // The router's first `WAIT` there ends by itself.
-    let is_blocked = || Ok(cluster.servers[0].info("blocked_clients")? == "1");
+    let is_blocked = || Ok(cluster.master().info("blocked_clients")? == "1");
     until("a wait that lasts", || {
         stays("a blocked client", WATCHED, is_blocked).map(|()| true)
     })?;
@@ -76,7 +76,8 @@ fn counts_in_order(cluster: &Cluster, meanwhile: impl FnOnce() -> Result<()>) ->
     })
 }
 
-/// Scenario: A Redis slot moves from master to master under a client that pipelines. Its commands are carried out in their order.
+/// Scenario: A Redis slot moves from master to master under a client that pipelines. Its commands are executed in
+/// order.
 #[test]
 fn a_pipeline_keeps_its_order_while_its_slot_moves() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
@@ -84,31 +85,31 @@ fn a_pipeline_keeps_its_order_while_its_slot_moves() -> Result<()> {
         for to in cluster.servers[..3].iter().cycle().skip(1).take(20) {
             let command = format!("redis reshard --range {SLOT} --to {} {}", to.id, to.address());
             until("the slot at its next master", || {
-                cluster.control.says(&command)?;
-                Ok(to.ask(&format!("EXISTS {TAG}"))? == "1")
+                cluster.control.output_of(&command)?;
+                Ok(to.call(&format!("EXISTS {TAG}"))? == "1")
             })?;
         }
         Ok(())
     })
 }
 
-/// The second write went to the successor at once, and the first one was repeated after it.
+/// The second write must not reach the successor before the retry of the first.
 ///
 /// Scenario: A Redis master freezes with a client's write, and is replaced. The client's next write to that key stays the last one.
 #[test]
 fn a_write_that_is_repeated_does_not_undo_a_later_one() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     let mut client = Connection::open(&cluster.control.router)?;
-    cluster.servers[0].signal(Signal::STOP)?;
+    cluster.master().signal(Signal::STOP)?;
     client.send(&[&format!("SET {TAG} first")])?;
-    cluster.servers[3].ask("CLUSTER FAILOVER TAKEOVER")?;
-    // A request that is sent to the frozen one is answered only when the first write is repeated too. So none is waited for.
+    cluster.replica().call("CLUSTER FAILOVER TAKEOVER")?;
+    // A request to the frozen master gets its reply only after the first write is retried, so do not wait for replies.
     let mut others = Vec::new();
     until("a router that knows the successor", || {
         let mut other = Connection::open(&cluster.control.router)?;
         other.send(&[&format!("SET {TAG}other 1")])?;
         others.push(other);
-        Ok(cluster.servers[3].ask(&format!("EXISTS {TAG}other"))? == "1")
+        Ok(cluster.replica().call(&format!("EXISTS {TAG}other"))? == "1")
     })?;
     client.must(&format!("SET {TAG} second"), "OK")?;
     ensure!(client.reply()? == "OK");
@@ -120,23 +121,24 @@ fn a_write_that_is_repeated_does_not_undo_a_later_one() -> Result<()> {
 /// Scenario: The target of an open Redis slot is replaced without noticing. No write that it confirms is acknowledged
 /// to a client.
 #[test]
-fn a_replaced_receiver_confirms_no_write() -> Result<()> {
+fn a_replaced_target_confirms_no_write() -> Result<()> {
     let (cluster, _) = half_moved_in(&Layout {
         relays: true,
         ..Layout::of(6)
     })?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
     let moved = format!("{TAG}many0");
-    ensure!(cluster.ask(&format!("SET {moved} before"))? == "OK");
-    cluster.cut(&cluster.servers[1], &cluster.servers);
-    cluster.servers[4].ask("CLUSTER FAILOVER TAKEOVER")?;
+    ensure!(cluster.call(&format!("SET {moved} before"))? == "OK");
+    cluster.cut(cluster.shard_master(1), &cluster.servers);
+    cluster.shard_replica(1).call("CLUSTER FAILOVER TAKEOVER")?;
     until("a router that knows the successor", || {
-        cluster.ask("SET {c} 1")?;
-        Ok(cluster.servers[4].ask("EXISTS {c}")? == "1")
+        cluster.call("SET {c} 1")?;
+        Ok(cluster.shard_replica(1).call("EXISTS {c}")? == "1")
     })?;
-    // Redis goes on naming the former receiver, and the write fails. A Valkey names the successor.
-    let is_confirmed = cluster.ask(&format!("SET {moved} after")).is_ok();
-    let is_stored = Cluster::asking(&cluster.servers[4], &format!("GET {moved}")).is_ok_and(|value| value == "after");
+    // Redis goes on naming the former target, and the write fails. Valkey names the successor.
+    let is_confirmed = cluster.call(&format!("SET {moved} after")).is_ok();
+    let is_stored =
+        Cluster::asking(cluster.shard_replica(1), &format!("GET {moved}")).is_ok_and(|value| value == "after");
     ensure!(
         is_confirmed == is_stored,
         "confirmed: {is_confirmed}, stored: {is_stored}"
@@ -154,7 +156,7 @@ fn non_idempotent_commands_are_not_retried() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     let mut client = Connection::open(&cluster.control.router)?;
     client.must("SET {b} 5", "OK")?;
-    cluster.servers[0].ask("CLIENT PAUSE 600000 WRITE")?;
+    cluster.master().call("CLIENT PAUSE 600000 WRITE")?;
     client.send(&[
         "MULTI",
         "LRANGE {b}jobs 0 -1",
@@ -164,9 +166,9 @@ fn non_idempotent_commands_are_not_retried() -> Result<()> {
         "SET {b} 7 EX 100",
     ])?;
     until("requests at the master", || {
-        Ok(cluster.servers[0].ask("CLIENT LIST")?.contains(" multi=1 "))
+        Ok(cluster.master().call("CLIENT LIST")?.contains(" multi=1 "))
     })?;
-    cluster.servers[0].signal(Signal::KILL)?;
+    cluster.master().signal(Signal::KILL)?;
     for expected in ["OK", "QUEUED", "QUEUED", "-UNCERTAIN", "-UNCERTAIN", "OK"] {
         let reply = client.reply()?;
         ensure!(reply.starts_with(expected), "{reply}, not {expected}");
@@ -183,32 +185,30 @@ fn a_reader_of_a_stream_misses_nothing_at_the_next_master() -> Result<()> {
     client.must("WAIT 1 0", "1")?;
     client.send(&["XREAD BLOCK 0 STREAMS {b}none {b}log $ $"])?;
     until("a reader", || {
-        Ok(cluster.servers[0].ask("CLIENT LIST")?.contains(" cmd=xread "))
+        Ok(cluster.master().call("CLIENT LIST")?.contains(" cmd=xread "))
     })?;
-    cluster.servers[0].signal(Signal::STOP)?;
-    let mut successor = Connection::open(&cluster.servers[3].address())?;
+    cluster.master().signal(Signal::STOP)?;
+    let mut successor = Connection::open(&cluster.replica().address())?;
     successor.send(&["CLUSTER FAILOVER TAKEOVER", "XADD {b}log 2-1 is new"])?;
     ensure!([successor.reply()?, successor.reply()?] == ["OK", "2-1"]);
     ensure!(client.reply()? == "{b}log 2-1 is new");
     Ok(())
 }
 
-/// It waited for the frozen one for half a minute, and got an error.
-///
 /// Scenario: A client with a password first needs a Redis master that is frozen. It is served by the successor.
 #[test]
 fn a_login_does_not_wait_for_a_replaced_master() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     for server in &cluster.servers {
-        server.ask("ACL SETUSER shop on >secret ~* +@all")?;
+        server.call("ACL SETUSER shop on >secret ~* +@all")?;
     }
     let mut client = Connection::open(&cluster.control.router)?;
     client.must("AUTH shop secret", "OK")?;
-    cluster.servers[0].signal(Signal::STOP)?;
+    cluster.master().signal(Signal::STOP)?;
     // The first reply shows that the router has taken both.
     client.send(&["PING", &format!("SET {TAG} written")])?;
     ensure!(client.reply()? == "PONG");
-    cluster.servers[3].ask("CLUSTER FAILOVER TAKEOVER")?;
+    cluster.replica().call("CLUSTER FAILOVER TAKEOVER")?;
     let reply = client.reply()?;
     ensure!(reply == "OK", "{reply}");
     Ok(())
@@ -225,26 +225,26 @@ fn a_masters_own_claim_is_not_enough_to_route_to_it() -> Result<()> {
         ..Layout::of(6)
     })?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
-    let (old, others) = (&cluster.servers[0], &cluster.servers[1..]);
+    let (old, others) = (cluster.master(), &cluster.servers[1..]);
     let mut client = Connection::open(&cluster.control.router)?;
     client.must(&format!("SET {TAG} before"), "OK")?;
     cluster.cut(old, others);
     // The successor freezes as it takes over, so the router cannot know of the takeover.
-    let mut successor = Connection::open(&cluster.servers[3].address())?;
+    let mut successor = Connection::open(&cluster.replica().address())?;
     successor.must("PING", "PONG")?;
-    break_replication(&cluster.servers[3])?;
+    break_replication(cluster.replica())?;
     others.iter().try_for_each(|server| server.signal(Signal::STOP))?;
     successor.send(&["CLUSTER FAILOVER TAKEOVER"])?;
-    old.ask("CLIENT PAUSE 2000 WRITE")?;
+    old.call("CLIENT PAUSE 2000 WRITE")?;
     client.send(&[&format!("SET {TAG} after")])?;
     until("the old master's write", || {
-        Ok(old.ask(&format!("GET {TAG}"))? == "after")
+        Ok(old.call(&format!("GET {TAG}"))? == "after")
     })?;
     stays("a master", WATCHED, || old.leads())?;
-    cluster.servers[3].signal(Signal::CONT)?;
+    cluster.replica().signal(Signal::CONT)?;
     ensure!(client.reply()? == "OK");
     ensure!(
-        cluster.servers[3].ask(&format!("GET {TAG}"))? == "after",
+        cluster.replica().call(&format!("GET {TAG}"))? == "after",
         "a confirmed write is lost"
     );
     Ok(())
@@ -261,7 +261,7 @@ fn a_transaction_follows_its_key() -> Result<()> {
         client.must("MULTI", "OK")?;
         client.must(&format!("INCR {TAG}{one}"), "QUEUED")?;
         client.must(&format!("INCR {TAG}{other}"), "QUEUED")?;
-        client.ask("EXEC")
+        client.call("EXEC")
     };
     let refusal = count("many0", "many999")?;
     ensure!(refusal.contains("partially migrated"), "{refusal}");
@@ -281,7 +281,7 @@ fn waits_share_a_connection() -> Result<()> {
     const WRITES: u64 = 100;
     let cluster = up(&Layout::of(6))?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
-    let connections = || anyhow::Ok(cluster.servers[0].info("total_connections_received")?.parse::<u64>()?);
+    let connections = || anyhow::Ok(cluster.master().info("total_connections_received")?.parse::<u64>()?);
     let (mut client, before) = (Connection::open(&cluster.control.router)?, connections()?);
     for nth in 0..WRITES {
         client.must(&format!("SET {TAG} {nth}"), "OK")?;
@@ -289,7 +289,7 @@ fn waits_share_a_connection() -> Result<()> {
     }
     let opened = connections()? - before;
     ensure!(opened < WRITES / 2, "{opened} connections");
-    cluster.servers[3].signal(Signal::STOP)?;
+    cluster.replica().signal(Signal::STOP)?;
     client.must(&format!("SET {TAG} alone"), "OK")?;
     client.must("WAIT 1 100", "0")
 }
@@ -298,11 +298,11 @@ fn waits_share_a_connection() -> Result<()> {
 #[test]
 fn a_subscription_is_confirmed_before_its_messages() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
-    let mut publisher = Connection::open(&cluster.servers[0].address())?;
+    let mut publisher = Connection::open(&cluster.master().address())?;
     let (publish, done) = (format!("SPUBLISH {TAG} news"), AtomicBool::new(false));
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            while !done.load(Ordering::Relaxed) && publisher.ask(&publish).is_ok() {
+            while !done.load(Ordering::Relaxed) && publisher.call(&publish).is_ok() {
                 std::thread::yield_now();
             }
         });

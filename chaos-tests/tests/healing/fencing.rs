@@ -13,7 +13,7 @@ use crate::{TAG, WATCHED, promoted, stays, up, write_many};
 fn needs_replicas(server: &Server, count: u8) -> Result<()> {
     let expected = format!("min-replicas-to-write {count}");
     until(&expected, || {
-        Ok(server.ask("CONFIG GET min-replicas-to-write")? == expected)
+        Ok(server.call("CONFIG GET min-replicas-to-write")? == expected)
     })
 }
 
@@ -22,16 +22,16 @@ fn needs_replicas(server: &Server, count: u8) -> Result<()> {
 fn a_master_that_is_cut_off_on_the_bus_loses_no_write() -> Result<()> {
     let cluster = up(&Layout {
         relays: true,
-        parents: true,
+        agents: true,
         node_timeout_ms: 5000,
         ..Layout::of(6)
     })?;
-    needs_replicas(&cluster.servers[0], 1)?;
+    needs_replicas(cluster.master(), 1)?;
     let writer = Writer::start(&cluster.control.router)?;
-    cluster.cut(&cluster.servers[0], &cluster.servers);
-    promoted(&cluster.servers[3])?;
+    cluster.cut(cluster.master(), &cluster.servers);
+    promoted(cluster.replica())?;
     writer.goes_on()?;
-    cluster.mend_cuts()?;
+    cluster.heal_cuts()?;
     cluster.heals()?;
     writer.lost_nothing()
 }
@@ -42,21 +42,21 @@ fn a_master_that_is_cut_off_on_the_bus_loses_no_write() -> Result<()> {
 fn a_master_that_was_replaced_behind_its_back_is_fenced() -> Result<()> {
     let cluster = up(&Layout {
         relays: true,
-        parents: true,
+        agents: true,
         ..Layout::of(6)
     })?;
-    let (old, new) = (&cluster.servers[0], &cluster.servers[3]);
+    let (old, new) = (cluster.master(), cluster.replica());
     needs_replicas(old, 1)?;
     cluster.cut(old, &cluster.servers);
-    new.ask("CLUSTER FAILOVER TAKEOVER")?;
-    until("the end of its stream", || Ok(old.info("connected_slaves")? == "0"))?;
+    new.call("CLUSTER FAILOVER TAKEOVER")?;
+    until("the end of replication", || Ok(old.info("connected_slaves")? == "0"))?;
     let is_refused = || {
         Ok(old
-            .ask(&format!("SET {TAG} lost"))
+            .call(&format!("SET {TAG} lost"))
             .is_err_and(|error| format!("{error:#}").contains("NOREPLICAS")))
     };
     stays("writes are refused", WATCHED, is_refused)?;
-    cluster.mend_cuts()?;
+    cluster.heal_cuts()?;
     until("a replica", || old.follows(new))?;
     cluster.announce(old)?;
     cluster.heals()
@@ -66,25 +66,25 @@ fn a_master_that_was_replaced_behind_its_back_is_fenced() -> Result<()> {
 #[test]
 fn min_replicas_follows_the_replica() -> Result<()> {
     let mut cluster = up(&Layout {
-        parents: true,
+        agents: true,
         ..Layout::of(6)
     })?;
     for (nth, server) in cluster.servers.iter().enumerate() {
         needs_replicas(server, u8::from(nth < 3))?;
     }
     let writer = Writer::start(&cluster.control.router)?;
-    cluster.servers[3].kill()?;
-    needs_replicas(&cluster.servers[0], 0)?;
-    cluster.servers[3].start()?;
-    needs_replicas(&cluster.servers[0], 1)?;
-    cluster.servers[3].signal(Signal::STOP)?;
-    needs_replicas(&cluster.servers[0], 0)?;
+    cluster.replica_mut().kill()?;
+    needs_replicas(cluster.master(), 0)?;
+    cluster.replica_mut().start()?;
+    needs_replicas(cluster.master(), 1)?;
+    cluster.replica().signal(Signal::STOP)?;
+    needs_replicas(cluster.master(), 0)?;
     writer.goes_on()?;
-    cluster.servers[3].signal(Signal::CONT)?;
-    needs_replicas(&cluster.servers[0], 1)?;
-    cluster.servers[3].ask("CLUSTER FAILOVER")?;
-    needs_replicas(&cluster.servers[0], 0)?;
-    needs_replicas(&cluster.servers[3], 1)?;
+    cluster.replica().signal(Signal::CONT)?;
+    needs_replicas(cluster.master(), 1)?;
+    cluster.replica().call("CLUSTER FAILOVER")?;
+    needs_replicas(cluster.master(), 0)?;
+    needs_replicas(cluster.replica(), 1)?;
     writer.lost_nothing()?;
     let (_, status) = cluster.control.leader()?;
     ensure!(
@@ -99,19 +99,19 @@ fn min_replicas_follows_the_replica() -> Result<()> {
 #[test]
 fn a_master_whose_writes_are_paused_is_found() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
-    let keys = cluster.ask("DBSIZE")?;
-    cluster.servers[0].ask("CLIENT PAUSE 120000 WRITE")?;
-    let said = cluster.finds("master.refuses")?;
-    ensure!(said.contains("writes are paused"), "{said}");
-    cluster.servers[0].ask("CLIENT UNPAUSE")?;
-    until("its end", || {
-        Ok(!cluster.control.says("status")?.contains("master.refuses"))
+    let keys = cluster.call("DBSIZE")?;
+    cluster.master().call("CLIENT PAUSE 120000 WRITE")?;
+    let output = cluster.finds("master.refuses")?;
+    ensure!(output.contains("writes are paused"), "{output}");
+    cluster.master().call("CLIENT UNPAUSE")?;
+    until("the finding to clear", || {
+        Ok(!cluster.control.output_of("status")?.contains("master.refuses"))
     })?;
-    ensure!(cluster.ask("DBSIZE")? == keys, "a test write has left a key");
+    ensure!(cluster.call("DBSIZE")? == keys, "a test write has left a key");
     Ok(())
 }
 
-/// Scenario: The disk of a Redis master takes no more of its log. It hands over to its replica, and no key is lost.
+/// Scenario: The disk of a Redis master has no room for its AOF. It hands over to its replica, and no key is lost.
 #[test]
 fn a_master_whose_disk_is_full_hands_over() -> Result<()> {
     /// Room for its `nodes.conf`, and less than the keys need.
@@ -121,11 +121,11 @@ fn a_master_whose_disk_is_full_hands_over() -> Result<()> {
         current: FILE_MAX,
         maximum: FILE_MAX,
     };
-    prlimit(Some(cluster.servers[0].pid()?), Resource::Fsize, limit)?;
+    prlimit(Some(cluster.master().pid()?), Resource::Fsize, limit)?;
     let count = write_many(&cluster)?;
-    promoted(&cluster.servers[3])?;
-    cluster.ask(&format!("SET {TAG} 1"))?;
-    ensure!(cluster.ask(&count)? == "1000");
+    promoted(cluster.replica())?;
+    cluster.call(&format!("SET {TAG} 1"))?;
+    ensure!(cluster.call(&count)? == "1000");
     Ok(())
 }
 
@@ -136,18 +136,18 @@ fn a_master_hands_over_before_its_disk_is_full() -> Result<()> {
     /// In a mount namespace of its own the folder becomes a disk of 8 MiB, with the same files.
     const SMALL_DISK: &str = r#"cd "$0" && mount -t tmpfs -o size=8m tmpfs "$0" && cp -r . "$0/." && exec "$@""#;
     let mut cluster = up(&Layout {
-        parents: true,
+        agents: true,
         ..Layout::of(6)
     })?;
-    let small = &mut cluster.servers[3];
+    let small = cluster.replica_mut();
     small.kill()?;
     small.wrapper = ["unshare", "-rm", "sh", "-c", SMALL_DISK].map(PathBuf::from).into();
     small.wrapper.push(small.folder.clone());
     small.start()?;
     cluster.heals()?;
-    let (roomy, small) = (&cluster.servers[0], &cluster.servers[3]);
+    let (roomy, small) = (cluster.master(), cluster.replica());
     // An election may time out, which Redis does not report. Nothing is written yet.
-    small.ask("CLUSTER FAILOVER TAKEOVER")?;
+    small.call("CLUSTER FAILOVER TAKEOVER")?;
     until("the roles to change", || roomy.follows(small))?;
     let count = write_many(&cluster)?;
 
@@ -158,13 +158,13 @@ fn a_master_hands_over_before_its_disk_is_full() -> Result<()> {
     );
     fs::write(&ballast, vec![1; (8 << 20) / 100 * 96])?;
     promoted(roomy)?;
-    ensure!(small.info("aof_last_write_status")? == "ok" && cluster.ask(&count)? == "1000");
-    let said = cluster.finds("disk.filling")?;
-    ensure!(said.contains(&small.address()), "{said}");
+    ensure!(small.info("aof_last_write_status")? == "ok" && cluster.call(&count)? == "1000");
+    let output = cluster.finds("disk.filling")?;
+    ensure!(output.contains(&small.address()), "{output}");
     fs::remove_file(&ballast)?;
     until("the warning to end", || {
-        let troubles = cluster.control.leader()?.1.findings;
-        Ok(!troubles
+        let findings = cluster.control.leader()?.1.findings;
+        Ok(!findings
             .iter()
             .any(|it| it.code.as_str() == "disk.filling" && it.problem.contains(&small.address())))
     })
@@ -175,10 +175,10 @@ fn a_master_hands_over_before_its_disk_is_full() -> Result<()> {
 #[test]
 fn an_aof_that_could_not_be_written_is_rewritten() -> Result<()> {
     let mut cluster = up(&Layout {
-        parents: true,
+        agents: true,
         ..Layout::of(3)
     })?;
-    let master = &cluster.servers[0];
+    let master = cluster.master();
     let limit = |current| {
         anyhow::Ok(prlimit(
             Some(master.pid()?),
@@ -189,14 +189,14 @@ fn an_aof_that_could_not_be_written_is_rewritten() -> Result<()> {
     let rewrites = master.info("aof_rewrites")?;
     limit(Some(8192))?;
     let count = write_many(&cluster)?;
-    until("a parent that knows", || {
+    until("the agent to detect the write error", || {
         Ok(fs::read_to_string(master.folder.with_extension("log"))?.contains("cannot write its AOF"))
     })?;
     limit(None)?;
-    until("a new log", || {
+    until("an AOF rewrite", || {
         Ok(master.info("aof_rewrites")? != rewrites && master.info("aof_rewrite_in_progress")? == "0")
     })?;
-    cluster.servers[0].kill()?;
-    cluster.servers[0].start()?;
-    until("all keys", || Ok(cluster.ask(&count)? == "1000"))
+    cluster.master_mut().kill()?;
+    cluster.master_mut().start()?;
+    until("all keys", || Ok(cluster.call(&count)? == "1000"))
 }

@@ -1,4 +1,4 @@
-//! What clients of a router see when a living master is replaced.
+//! What clients of a router see when a live master is replaced.
 
 use std::thread::sleep;
 
@@ -18,7 +18,7 @@ use crate::{TAG, WATCHED, up};
 #[test]
 fn a_slow_handover_leaves_nothing_uncertain() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
-    hands_over_slowly(&cluster, &cluster.servers[0], &cluster.servers[3])
+    hands_over_slowly(&cluster, cluster.master(), cluster.replica())
 }
 
 /// Regression: a poll samples seven nodes, and a former master outside the sample was considered frozen.
@@ -27,11 +27,13 @@ fn a_slow_handover_leaves_nothing_uncertain() -> Result<()> {
 #[test]
 fn slow_handovers_among_many_nodes_leave_nothing_uncertain() -> Result<()> {
     let cluster = up(&Layout::of(12))?;
-    for (from, to) in [(0, 3), (3, 6), (6, 9)] {
-        hands_over_slowly(&cluster, &cluster.servers[from], &cluster.servers[to])?;
+    // The master of shard 0, and its three replicas.
+    let shard: Vec<&Server> = cluster.servers.iter().step_by(3).collect();
+    for (from, to) in shard.iter().zip(&shard[1..]) {
+        hands_over_slowly(&cluster, from, to)?;
         cluster.heals()?;
-        cluster.ask(&format!("DEL {TAG}"))?;
-        Cluster::replicated(&cluster.servers[to])?;
+        cluster.call(&format!("DEL {TAG}"))?;
+        Cluster::replicated(to)?;
     }
     Ok(())
 }
@@ -43,47 +45,47 @@ fn hands_over_slowly(cluster: &Cluster, master: &Server, replica: &Server) -> Re
     for client in [&mut watching, &mut idle] {
         client.must(&format!("WATCH {TAG}"), "OK")?;
     }
-    master.ask("CLIENT PAUSE 60000 WRITE")?;
+    master.call("CLIENT PAUSE 60000 WRITE")?;
     plain.send(&[&format!("SPUBLISH {TAG} news"), &incr, "MULTI", &incr, "EXEC"])?;
     watching.send(&["MULTI", &incr, "EXEC"])?;
     until("both in the pause", || {
-        let clients = master.ask("CLIENT LIST")?;
+        let clients = master.call("CLIENT LIST")?;
         Ok(clients.contains("cmd=spublish") && clients.contains("multi=0"))
     })?;
-    replica.ask("CLUSTER FAILOVER TAKEOVER")?;
+    replica.call("CLUSTER FAILOVER TAKEOVER")?;
     until("a replica", || Ok(!master.leads()?))?;
     // Longer than the router waits for a former master that is silent.
     sleep(WATCHED / 2);
-    master.ask("CLIENT UNPAUSE")?;
+    master.call("CLIENT UNPAUSE")?;
     let replies = |client: &mut Connection, count| (0..count).map(|_| client.reply()).collect::<Result<Vec<_>>>();
-    let said = (replies(&mut plain, 5)?, replies(&mut watching, 3)?);
+    let received = (replies(&mut plain, 5)?, replies(&mut watching, 3)?);
     ensure!(
-        said.0 == ["0", "1", "OK", "QUEUED", "2"] && said.1 == ["OK", "QUEUED", "nil"],
-        "{said:?}"
+        received.0 == ["0", "1", "OK", "QUEUED", "2"] && received.1 == ["OK", "QUEUED", "nil"],
+        "{received:?}"
     );
     idle.must(&format!("WATCH {TAG}other"), "OK")
 }
 
-/// The reply was dropped as that of a former master, and the element was gone.
+/// Dropping the reply because it comes from a former master would lose the element.
 ///
 /// Scenario: A Redis master serves a waiting `BLPOP` and hands over before the router has read the reply. The client gets its element.
 #[test]
 fn an_element_that_was_popped_before_a_handover_arrives() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
-    let (master, replica) = (&cluster.servers[0], &cluster.servers[3]);
+    let (master, replica) = (cluster.master(), cluster.replica());
     let router = Router::start(&binary()?, &[master.address()], |_| {})?;
     let (mut worker, pid) = (router.open()?, Pid::from_raw(router.pid()).context("no pid")?);
     worker.send(&[&format!("BLPOP {TAG}jobs 0")])?;
     until("a waiting worker", || Ok(master.info("blocked_clients")? == "1"))?;
-    // A prompt reply is not doubted.
+    // The router checks the master's role only for a late reply.
     sleep(WATCHED / 4);
     kill_process(pid, Signal::STOP)?;
-    master.ask(&format!("RPUSH {TAG}jobs first"))?;
+    master.call(&format!("RPUSH {TAG}jobs first"))?;
     Cluster::replicated(master)?;
-    replica.ask("CLUSTER FAILOVER TAKEOVER")?;
+    replica.call("CLUSTER FAILOVER TAKEOVER")?;
     until("a replica", || Ok(!master.leads()?))?;
     kill_process(pid, Signal::CONT)?;
-    cluster.ask(&format!("RPUSH {TAG}jobs second"))?;
+    cluster.call(&format!("RPUSH {TAG}jobs second"))?;
     let job = worker.reply()?;
     ensure!(job.ends_with("first"), "{job}");
     Ok(())
@@ -93,18 +95,20 @@ fn an_element_that_was_popped_before_a_handover_arrives() -> Result<()> {
 ///
 /// Scenario: A Redis master hangs with a `WATCH` and a `BLPOP` for longer than `wait_ms`. Its successor answers them.
 #[test]
-fn a_successor_is_asked_however_long_the_master_hung() -> Result<()> {
+fn a_successor_gets_the_requests_however_long_the_master_hung() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
-    let router = Router::start(&binary()?, &[cluster.servers[1].address()], |side| side.wait_ms = 2000)?;
+    let router = Router::start(&binary()?, &[cluster.shard_master(1).address()], |side| {
+        side.wait_ms = 2000
+    })?;
     let (mut watching, mut worker) = (router.open()?, router.open()?);
     worker.must(&format!("RPUSH {TAG} job"), "1")?;
-    Cluster::replicated(&cluster.servers[0])?;
-    cluster.servers[0].signal(Signal::STOP)?;
+    Cluster::replicated(cluster.master())?;
+    cluster.master().signal(Signal::STOP)?;
     watching.send(&[&format!("WATCH {TAG}")])?;
     worker.send(&[&format!("BLPOP {TAG} 0.1")])?;
     sleep(WATCHED);
-    cluster.servers[3].ask("CLUSTER FAILOVER TAKEOVER")?;
-    let said = [watching.reply()?, worker.reply()?];
-    ensure!(said == ["OK", &format!("{TAG} job")], "{said:?}");
+    cluster.replica().call("CLUSTER FAILOVER TAKEOVER")?;
+    let received = [watching.reply()?, worker.reply()?];
+    ensure!(received == ["OK", &format!("{TAG} job")], "{received:?}");
     Ok(())
 }

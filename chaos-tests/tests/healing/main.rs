@@ -51,19 +51,20 @@ use quorate_chaos::redis::{Cluster, Layout, Server};
 use quorate_chaos::setup::set_up_test;
 use quorate_chaos::wait::{stays, until};
 
-/// Keys with this tag belong to server 0 at first, in this slot.
+/// Keys with this tag belong to shard 0 at first, in this slot.
 const TAG: &str = "{b}";
 const SLOT: u16 = 3300;
-/// For as long as this it is watched that something does not happen. Supervisors act on an outage within half a second.
+/// How long a test watches to confirm that something does not happen. Supervisors act on an outage within half a
+/// second.
 const WATCHED: Duration = Duration::from_secs(3);
 
 fn up(layout: &Layout) -> Result<Cluster> {
     set_up_test(|| Cluster::up(&binary()?, layout))
 }
 
-fn with_parents() -> Result<Cluster> {
+fn with_agents() -> Result<Cluster> {
     up(&Layout {
-        parents: true,
+        agents: true,
         ..Layout::of(6)
     })
 }
@@ -72,16 +73,16 @@ fn promoted(server: &Server) -> Result<()> {
     until("a takeover", || server.leads())
 }
 
-/// Ends a replica's stream, and keeps it from beginning another one.
+/// Closes a replica's replication link, and keeps it from reconnecting.
 fn break_replication(replica: &Server) -> Result<()> {
-    replica.ask("CONFIG SET masteruser nobody masterauth wrong")?;
-    replica.ask("CLIENT KILL TYPE master").map(drop)
+    replica.call("CONFIG SET masteruser nobody masterauth wrong")?;
+    replica.call("CLIENT KILL TYPE master").map(drop)
 }
 
-/// Writes a thousand keys to the shard of server 0, and returns the command that counts them.
+/// Writes a thousand keys to shard 0, and returns the command that counts them.
 fn write_many(cluster: &Cluster) -> Result<String> {
     let keys: Vec<String> = (0..1000).map(|nth| format!("{TAG}many{nth}")).collect();
-    cluster.ask(&format!("MSET {} 1", keys.join(" 1 ")))?;
+    cluster.call(&format!("MSET {} 1", keys.join(" 1 ")))?;
     Ok(format!("EXISTS {}", keys.join(" ")))
 }
 
@@ -93,8 +94,8 @@ fn takeovers(cluster: &Cluster) -> Result<usize> {
 /// Waits until the output of `explain` contains `text`. A poll is not atomic, and may miss a node.
 fn explains(cluster: &Cluster, text: &str) -> Result<()> {
     until(text, || {
-        let said = cluster.control.says("explain")?;
-        ensure!(said.contains(text), "{said}");
+        let output = cluster.control.output_of("explain")?;
+        ensure!(output.contains(text), "{output}");
         Ok(true)
     })
 }

@@ -5,41 +5,42 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quorate_chaos::redis::{Cluster, Layout, Writer, ask};
+use quorate_chaos::redis::{Cluster, Layout, Server, Writer, call};
 use quorate_chaos::standalone::Connection;
 use quorate_chaos::wait::until;
 use rustix::process::Signal;
 
-use crate::{TAG, WATCHED, explains, promoted, stays, takeovers, up, with_parents};
+use crate::{TAG, WATCHED, explains, promoted, stays, takeovers, up, with_agents};
 
-/// Scenario: A Redis master without a parent is killed. The supervisors replace it before Redis notices, and report the offset gap.
+/// Scenario: A Redis master without an agent is killed. The supervisors replace it before Redis notices, and report the
+/// offset gap.
 #[test]
 fn a_killed_master_is_replaced_before_redis_notices() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     let forecast = format!(
         "if {} died now: {} takes over",
-        cluster.servers[0].address(),
-        cluster.servers[3].address()
+        cluster.master().address(),
+        cluster.replica().address()
     );
     explains(&cluster, &forecast)?;
     let writer = Writer::start(&cluster.control.router)?;
-    cluster.servers[0].kill()?;
-    promoted(&cluster.servers[3])?;
+    cluster.master_mut().kill()?;
+    promoted(cluster.replica())?;
     writer.finish()?;
     cluster.heals()?;
     until("the report", || {
-        Ok(cluster.control.says("events")?.contains("offset gap: 0 bytes"))
+        Ok(cluster.control.output_of("events")?.contains("offset gap: 0 bytes"))
     })?;
-    let said = cluster.control.says("--json events")?;
-    ensure!(said.contains("offset gap: 0 bytes"), "{said}");
-    let page: serde_json::Value = serde_json::from_str(&said)?;
+    let output = cluster.control.output_of("--json events")?;
+    ensure!(output.contains("offset gap: 0 bytes"), "{output}");
+    let page: serde_json::Value = serde_json::from_str(&output)?;
     for list in ["events", "repairs"] {
-        ensure!(page[list].to_string().matches("offset gap: ").count() == 1, "{said}");
+        ensure!(page[list].to_string().matches("offset gap: ").count() == 1, "{output}");
     }
-    let said = cluster.control.says("events --limit 1")?;
-    ensure!(said.lines().count() == 1, "{said}");
-    let said = cluster.finds("node.unattended")?;
-    ensure!(said.contains("wipes its replicas"), "{said}");
+    let output = cluster.control.output_of("events --limit 1")?;
+    ensure!(output.lines().count() == 1, "{output}");
+    let output = cluster.finds("node.unattended")?;
+    ensure!(output.contains("wipes its replicas"), "{output}");
     Ok(())
 }
 
@@ -47,13 +48,17 @@ fn a_killed_master_is_replaced_before_redis_notices() -> Result<()> {
 #[test]
 fn a_server_that_requires_full_coverage_is_reported() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
-    let strict = &cluster.servers[4];
-    strict.ask("CONFIG SET cluster-require-full-coverage yes")?;
+    let strict = cluster.shard_replica(1);
+    strict.call("CONFIG SET cluster-require-full-coverage yes")?;
     // A new leader reads the setting at once; the old one could take a minute.
     cluster.control.signal(cluster.control.leader()?.0, Signal::KILL)?;
-    let said = cluster.finds("node.coverage")?;
-    ensure!(said.contains(&format!("`yes` at {}:", strict.address())), "{said}");
-    ensure!(strict.ask("CONFIG GET cluster-require-full-coverage")?.ends_with("yes"));
+    let output = cluster.finds("node.coverage")?;
+    ensure!(output.contains(&format!("`yes` at {}:", strict.address())), "{output}");
+    ensure!(
+        strict
+            .call("CONFIG GET cluster-require-full-coverage")?
+            .ends_with("yes")
+    );
     Ok(())
 }
 
@@ -62,15 +67,15 @@ fn a_server_that_requires_full_coverage_is_reported() -> Result<()> {
 fn a_master_that_only_supervisors_miss_is_left_alone() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     let writer = Writer::start(&cluster.control.router)?;
-    let master = &cluster.servers[0];
-    // Connections that stand go on, and the bus has a port of its own.
-    master.ask(&format!("CONFIG SET cluster-announce-port {}", master.port))?;
+    let master = cluster.master();
+    // Established connections stay open, and the bus has a port of its own.
+    master.call(&format!("CONFIG SET cluster-announce-port {}", master.port))?;
     let hidden = TcpListener::bind((master.host.as_str(), 0))?.local_addr()?;
-    master.ask(&format!("CONFIG SET port {}", hidden.port()))?;
+    master.call(&format!("CONFIG SET port {}", hidden.port()))?;
     cluster.finds("master.quiet")?;
-    stays("a replica", WATCHED, || Ok(!cluster.servers[3].leads()?))?;
+    stays("a replica", WATCHED, || Ok(!cluster.replica().leads()?))?;
     writer.goes_on()?;
-    ask(&hidden.to_string(), &format!("CONFIG SET port {}", master.port))?;
+    call(&hidden.to_string(), &format!("CONFIG SET port {}", master.port))?;
     writer.lost_nothing()?;
     ensure!(cluster.control.steps()?.is_empty());
     Ok(())
@@ -83,9 +88,9 @@ fn the_leading_supervisor_dies_during_a_takeover() -> Result<()> {
         let mut cluster = up(&Layout::of(9))?;
         let (leader, _) = cluster.control.leader()?;
         let writer = Writer::start(&cluster.control.router)?;
-        cluster.servers[0].kill()?;
+        cluster.master_mut().kill()?;
         let leading = |cluster: &Cluster| {
-            anyhow::Ok(u8::from(cluster.servers[3].leads()?) + u8::from(cluster.servers[6].leads()?))
+            anyhow::Ok(u8::from(cluster.replica().leads()?) + u8::from(cluster.second_replica(0).leads()?))
         };
         if is_after {
             until("a takeover", || Ok(leading(&cluster)? > 0))?;
@@ -108,10 +113,10 @@ fn one_supervisor_alone_does_nothing() -> Result<()> {
     others
         .iter()
         .try_for_each(|nth| cluster.control.signal(*nth, Signal::STOP))?;
-    cluster.servers[0].kill()?;
-    stays("a replica", WATCHED, || Ok(!cluster.servers[3].leads()?))?;
+    cluster.master_mut().kill()?;
+    stays("a replica", WATCHED, || Ok(!cluster.replica().leads()?))?;
     cluster.control.signal(others[0], Signal::CONT)?;
-    promoted(&cluster.servers[3])?;
+    promoted(cluster.replica())?;
     cluster.heals()
 }
 
@@ -119,17 +124,17 @@ fn one_supervisor_alone_does_nothing() -> Result<()> {
 #[test]
 fn a_flapping_node_causes_one_takeover() -> Result<()> {
     let mut cluster = up(&Layout {
-        parents: true,
+        agents: true,
         ..Layout::of(6)
     })?;
     for _ in 0..20 {
-        cluster.servers[0].kill()?;
-        cluster.servers[0].start()?;
-        ensure!(cluster.servers[3].leads()?);
+        cluster.master_mut().kill()?;
+        cluster.master_mut().start()?;
+        ensure!(cluster.replica().leads()?);
         sleep(Duration::from_millis(500));
     }
     cluster.heals()?;
-    ensure!(cluster.servers[0].follows(&cluster.servers[3])? && takeovers(&cluster)? <= 1);
+    ensure!(cluster.master().follows(cluster.replica())? && takeovers(&cluster)? <= 1);
     Ok(())
 }
 
@@ -144,19 +149,21 @@ fn a_master_dies_with_an_epoch_that_its_replica_never_saw() -> Result<()> {
         ..Layout::of(6)
     })?;
     // The first master has the highest epoch already, and would not raise it.
-    let (master, replica) = (&cluster.servers[1], &cluster.servers[4]);
+    let (master, replica) = (cluster.shard_master(1), cluster.shard_replica(1));
     cluster.cut(master, std::slice::from_ref(replica));
-    let epoch = master.ask("CLUSTER BUMPEPOCH")?.replace("BUMPED", "");
+    let epoch = master.call("CLUSTER BUMPEPOCH")?.replace("BUMPED", "");
     cluster.announce(master)?;
-    let knows = |nth: usize| {
-        let listed = cluster.servers[nth].ask("CLUSTER NODES")?;
+    let knows = |server: &Server| {
+        let listed = server.call("CLUSTER NODES")?;
         let mut lines = listed.lines().filter(|line| line.starts_with(&master.id));
         anyhow::Ok(lines.any(|line| line.split(' ').nth(6) == Some(epoch.trim())))
     };
-    until("the new epoch", || Ok(knows(0)? && knows(2)?))?;
-    ensure!(!knows(4)?, "the cut has not worked");
-    cluster.servers[1].kill()?;
-    promoted(&cluster.servers[4])?;
+    until("the new epoch", || {
+        Ok(knows(cluster.master())? && knows(cluster.shard_master(2))?)
+    })?;
+    ensure!(!knows(replica)?, "the cut has not worked");
+    cluster.shard_master_mut(1).kill()?;
+    promoted(cluster.shard_replica(1))?;
     cluster.heals()
 }
 
@@ -165,13 +172,13 @@ fn a_master_dies_with_an_epoch_that_its_replica_never_saw() -> Result<()> {
 #[test]
 fn a_large_cluster_is_sampled_and_repaired() -> Result<()> {
     let mut cluster = up(&Layout::of(36))?;
-    cluster.servers[0].kill()?;
-    cluster.ask(&format!("SET {TAG} 1"))?;
-    // Whom a replica follows spreads only by its own pings, and among so many nodes one may get none for minutes.
-    let dead = &cluster.servers[0].id;
+    cluster.master_mut().kill()?;
+    cluster.call(&format!("SET {TAG} 1"))?;
+    // A replica's new master is announced only by its own pings, and among so many nodes one may get none for minutes.
+    let dead = &cluster.master().id;
     for replica in cluster.servers.iter().skip(3).step_by(3) {
         until("another master", || {
-            let nodes = replica.ask("CLUSTER NODES")?;
+            let nodes = replica.call("CLUSTER NODES")?;
             Ok(nodes.lines().any(|it| it.contains("myself") && !it.contains(dead)))
         })?;
         cluster.announce(replica)?;
@@ -191,15 +198,15 @@ fn a_killed_server_is_noticed_without_polling() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     tokio::runtime::Runtime::new()?.block_on(async {
         let client = quorate_redis::Client::default().persistent();
-        let is_told = async |ms| {
+        let is_notified = async |ms| {
             let within = Duration::from_millis(ms);
             tokio::time::timeout(within, client.connection_closed()).await.is_ok()
         };
-        client.poll_with_retries(&[cluster.servers[0].address()]).await;
-        ensure!(!is_told(100).await);
-        cluster.servers[0].kill()?;
-        ensure!(is_told(90_000).await);
-        ensure!(!is_told(100).await);
+        client.poll_with_retries(&[cluster.master().address()]).await;
+        ensure!(!is_notified(100).await);
+        cluster.master_mut().kill()?;
+        ensure!(is_notified(90_000).await);
+        ensure!(!is_notified(100).await);
         Ok(())
     })
 }
@@ -208,29 +215,30 @@ fn a_killed_server_is_noticed_without_polling() -> Result<()> {
 /// both shards continue.
 #[test]
 fn a_lost_machine_fails_no_write() -> Result<()> {
-    let mut cluster = with_parents()?;
+    let mut cluster = with_agents()?;
     let writer = Writer::start(&cluster.control.router)?;
-    let lost = [0, 5];
-    lost.iter().try_for_each(|nth| cluster.servers[*nth].cut_power())?;
-    promoted(&cluster.servers[3])?;
+    cluster.master().cut_power()?;
+    cluster.shard_replica(2).cut_power()?;
+    promoted(cluster.replica())?;
     let written = writer.finish()?;
     println!("{written:?}");
     // Redis confirms a write just before it sends it to the replica.
     ensure!(written.lost <= 1, "{written:?}");
-    lost.iter().try_for_each(|nth| cluster.servers[*nth].kill())?;
+    cluster.master_mut().kill()?;
+    cluster.shard_replica_mut(2).kill()?;
     cluster.heals()
 }
 
 /// Scenario: A Redis master is stopped while its replica briefly refuses the takeover. It retries, and hands over.
 #[test]
 fn a_handover_before_a_stop_is_tried_again() -> Result<()> {
-    let cluster = with_parents()?;
+    let cluster = with_agents()?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
-    let (master, replica) = (&cluster.servers[0], &cluster.servers[3]);
-    replica.ask("ACL SETUSER default -cluster|failover")?;
+    let (master, replica) = (cluster.master(), cluster.replica());
+    replica.call("ACL SETUSER default -cluster|failover")?;
     master.terminate()?;
-    until("a refusal", || Ok(replica.ask("ACL LOG")?.contains("failover")))?;
-    replica.ask("ACL SETUSER default +@all")?;
+    until("a refusal", || Ok(replica.call("ACL LOG")?.contains("failover")))?;
+    replica.call("ACL SETUSER default +@all")?;
     promoted(replica)
 }
 
@@ -238,9 +246,9 @@ fn a_handover_before_a_stop_is_tried_again() -> Result<()> {
 /// replaced.
 #[test]
 fn no_kind_of_work_causes_a_failover() -> Result<()> {
-    let cluster = with_parents()?;
-    let master = &cluster.servers[0];
-    // Blanks would end the word.
+    let cluster = with_agents()?;
+    let master = cluster.master();
+    // A space would end the argument.
     let eval = |script: &str| format!("EVAL {} 1 {TAG}", script.replace(' ', "\t"));
     for command in [
         &eval("local b=redis.call('TIME')[1] while redis.call('TIME')[1]-b<6 do end return 1"),
@@ -252,7 +260,7 @@ fn no_kind_of_work_causes_a_failover() -> Result<()> {
         // After a long command the replica's last acknowledgement is too old for the write fence. Any other error fails the test.
         let mut reply = Ok(String::new());
         until("a command that passes the write fence", || {
-            reply = master.ask(command);
+            reply = master.call(command);
             Ok(!reply
                 .as_ref()
                 .is_err_and(|error| format!("{error:#}").contains("NOREPLICAS")))
@@ -269,7 +277,7 @@ fn no_kind_of_work_causes_a_failover() -> Result<()> {
 /// Scenario: A Redis master is killed while 200 clients write. None sees an error, or loses more than its last write.
 #[test]
 fn a_master_dies_under_two_hundred_clients() -> Result<()> {
-    let cluster = with_parents()?;
+    let cluster = with_agents()?;
     let open = |_| Connection::open(&cluster.control.router);
     let mut clients: Vec<Connection> = (0..200).map(open).collect::<Result<_>>()?;
     let (rounds, fatal) = (20, 10);
@@ -278,7 +286,7 @@ fn a_master_dies_under_two_hundred_clients() -> Result<()> {
             client.send(&[&format!("SET {TAG}{round}:{nth} 1")])?;
         }
         if round == fatal {
-            cluster.servers[0].signal(Signal::KILL)?;
+            cluster.master().signal(Signal::KILL)?;
         }
         for client in &mut clients {
             let reply = client.reply()?;
@@ -287,7 +295,7 @@ fn a_master_dies_under_two_hundred_clients() -> Result<()> {
     }
     for nth in 0..clients.len() {
         let keys: Vec<String> = (0..rounds).map(|round| format!("{TAG}{round}:{nth}")).collect();
-        let found: usize = cluster.ask(&format!("EXISTS {}", keys.join(" ")))?.parse()?;
+        let found: usize = cluster.call(&format!("EXISTS {}", keys.join(" ")))?.parse()?;
         ensure!(found + 1 >= rounds, "client {nth} has {found} of {rounds} keys");
     }
     Ok(())

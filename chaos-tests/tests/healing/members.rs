@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quorate_chaos::redis::{Cluster, Layout, Writer};
+use quorate_chaos::redis::{Cluster, Layout, Server, Writer};
 use quorate_chaos::wait::until;
 
 use crate::{WATCHED, promoted, stays, up, write_many};
@@ -14,12 +14,12 @@ fn one_node_comes_back_on_a_new_port() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     let pause = |cluster: &Cluster, signal| (0..3).try_for_each(|nth| cluster.control.signal(nth, signal));
     pause(&cluster, rustix::process::Signal::STOP)?;
-    cluster.servers[0].kill()?;
-    cluster.servers[0].change_port()?;
-    cluster.servers[0].start()?;
+    cluster.master_mut().kill()?;
+    cluster.master_mut().change_port()?;
+    cluster.master_mut().start()?;
     pause(&cluster, rustix::process::Signal::CONT)?;
     cluster.heals()?;
-    ensure!(cluster.servers[3].follows(&cluster.servers[0])?);
+    ensure!(cluster.replica().follows(cluster.master())?);
     Ok(())
 }
 
@@ -44,10 +44,12 @@ fn come_back_on_new_ports(times: usize) -> Result<()> {
     Ok(())
 }
 
-/// Valkey propagates `CLUSTER FORGET`, so some nodes may have forgotten the node already.
-fn forget(cluster: &Cluster, nth: usize, on: &[usize]) -> Result<()> {
-    for on in on {
-        match cluster.servers[*on].ask(&format!("CLUSTER FORGET {}", cluster.servers[nth].id)) {
+/// Makes all other nodes but `except` forget `node`. Valkey propagates `CLUSTER FORGET`, so some nodes may have
+/// forgotten the node already.
+fn forget(cluster: &Cluster, node: &Server, except: Option<&Server>) -> Result<()> {
+    let is_spared = |server: &Server| server.id == node.id || except.is_some_and(|it| it.id == server.id);
+    for server in cluster.servers.iter().filter(|server| !is_spared(server)) {
+        match server.call(&format!("CLUSTER FORGET {}", node.id)) {
             Err(error) if !format!("{error:#}").contains("Unknown node") => return Err(error),
             _ => {}
         }
@@ -59,11 +61,11 @@ fn forget(cluster: &Cluster, nth: usize, on: &[usize]) -> Result<()> {
 #[test]
 fn a_replica_that_most_forgot_is_known_again() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
-    forget(&cluster, 3, &[0, 1, 2, 4])?;
+    forget(&cluster, cluster.replica(), Some(cluster.shard_replica(2)))?;
     cluster.heals()?;
     ensure!(
         !cluster.control.steps()?.is_empty(),
-        "Redis has mended it, after a minute"
+        "Redis repaired it by itself, after a minute"
     );
     Ok(())
 }
@@ -72,10 +74,10 @@ fn a_replica_that_most_forgot_is_known_again() -> Result<()> {
 #[test]
 fn a_replica_that_all_forgot_can_take_over() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
-    forget(&cluster, 3, &[0, 1, 2, 4, 5])?;
+    forget(&cluster, cluster.replica(), None)?;
     cluster.heals()?;
-    cluster.servers[0].kill()?;
-    promoted(&cluster.servers[3])?;
+    cluster.master_mut().kill()?;
+    promoted(cluster.replica())?;
     cluster.heals()
 }
 
@@ -83,26 +85,26 @@ fn a_replica_that_all_forgot_can_take_over() -> Result<()> {
 ///
 /// Scenario: A Redis replica restarts on an empty disk with a new node id. It joins, and its old id stays forgotten.
 #[test]
-fn the_name_of_a_replaced_node_stays_forgotten() -> Result<()> {
+fn the_id_of_a_replaced_node_stays_forgotten() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
-    let server = &mut cluster.servers[3];
+    let server = cluster.replica_mut();
     server.kill()?;
     std::fs::remove_dir_all(&server.folder)?;
     std::fs::create_dir(&server.folder)?;
     server.start()?;
-    let new = server.ask("CLUSTER MYID")?;
+    let new = server.call("CLUSTER MYID")?;
     let ghost = std::mem::replace(&mut server.id, new);
-    until("a replica", || cluster.servers[3].follows(&cluster.servers[0]))?;
+    until("a replica", || cluster.replica().follows(cluster.master()))?;
     let is_gone = || {
         let lists: Result<String> = cluster
             .servers
             .iter()
-            .map(|server| server.ask("CLUSTER NODES"))
+            .map(|server| server.call("CLUSTER NODES"))
             .collect();
         Ok(!lists?.contains(&ghost))
     };
-    until("the end of the old name", is_gone)?;
-    stays("the old name is gone", Duration::from_secs(70), is_gone)?;
+    until("the old node id to be forgotten", is_gone)?;
+    stays("the old node id is gone", Duration::from_secs(70), is_gone)?;
     cluster.heals()
 }
 
@@ -110,7 +112,7 @@ fn the_name_of_a_replaced_node_stays_forgotten() -> Result<()> {
 #[test]
 fn a_node_of_another_cluster_is_not_met() -> Result<()> {
     let (one, other) = (up(&Layout::of(6))?, up(&Layout::of(6))?);
-    let (own, foreign) = (one.servers[0].address(), other.servers[3].address());
+    let (own, foreign) = (one.master().address(), other.replica().address());
     for words in [
         format!("redis add {foreign} {own}"),
         format!("redis fix {foreign} {own}"),
@@ -118,7 +120,7 @@ fn a_node_of_another_cluster_is_not_met() -> Result<()> {
         ensure!(!one.control.quorate(&words)?.status.success(), "{words}");
     }
     stays("six nodes", WATCHED, || {
-        Ok(one.servers[0].ask("CLUSTER NODES")?.lines().count() == 6)
+        Ok(one.master().call("CLUSTER NODES")?.lines().count() == 6)
     })?;
     one.heals()?;
     other.heals()
@@ -129,7 +131,7 @@ fn a_node_of_another_cluster_is_not_met() -> Result<()> {
 fn a_replica_leaves_its_masters_machine() -> Result<()> {
     let cluster = up(&Layout {
         machines: vec![0, 1, 2, 0, 2, 1],
-        parents: true,
+        agents: true,
         ..Layout::of(6)
     })?;
     let writer = Writer::start(&cluster.control.router)?;
@@ -151,44 +153,45 @@ fn a_replica_leaves_its_masters_machine() -> Result<()> {
 #[test]
 fn an_orphaned_master_gets_a_spare_replica() -> Result<()> {
     let mut cluster = up(&Layout::of(9))?;
-    cluster.servers[3].kill()?;
-    cluster.servers[6].kill()?;
-    until("a replica", || Ok(cluster.servers[0].info("connected_slaves")? == "1"))?;
+    cluster.replica_mut().kill()?;
+    cluster.second_replica_mut(0).kill()?;
+    until("a replica", || Ok(cluster.master().info("connected_slaves")? == "1"))?;
     cluster.heals()?;
-    let count = |nth: usize| cluster.servers[nth].info("connected_slaves");
+    let count = |shard: usize| cluster.shard_master(shard).info("connected_slaves");
     let mut counts = [count(0)?, count(1)?, count(2)?];
     counts.sort();
     ensure!(counts == ["1", "1", "2"], "{counts:?}");
     Ok(())
 }
 
-/// It was added again as a master, and its next start brought keys back that had been deleted.
+/// Otherwise, if it is added again as a master, its next start brings deleted keys back.
 ///
 /// Scenario: A Redis replica is removed, and started again later. It has none of its old keys.
 #[test]
 fn a_removed_replica_stays_empty_over_a_restart() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     write_many(&cluster)?;
-    Cluster::replicated(&cluster.servers[0])?;
-    cluster.servers[3].ask("CONFIG SET appendfsync always")?;
-    let [any, replica] = [0, 3].map(|nth| cluster.servers[nth].address());
+    Cluster::replicated(cluster.master())?;
+    cluster.replica().call("CONFIG SET appendfsync always")?;
+    let [any, replica] = [cluster.master(), cluster.replica()].map(Server::address);
     let output = cluster.control.quorate(&format!("redis remove {replica} {any}"))?;
-    ensure!(cluster.servers[3].ask("DBSIZE")? == "0", "{output:?}");
-    // The supervisors would take it in again, with a copy.
-    cluster.servers[3].kill()?;
-    cluster.servers[3].change_port()?;
-    cluster.servers[3].start()?;
-    ensure!(cluster.servers[3].ask("DBSIZE")? == "0");
+    ensure!(cluster.replica().call("DBSIZE")? == "0", "{output:?}");
+    // The supervisors would add it again, with a full sync.
+    cluster.replica_mut().kill()?;
+    cluster.replica_mut().change_port()?;
+    cluster.replica_mut().start()?;
+    ensure!(cluster.replica().call("DBSIZE")? == "0");
     Ok(())
 }
 
-/// `add` waited for the other one to know the newcomer, and gave up.
+/// `add` must not wait for the other removed server to learn of the new node.
 ///
 /// Scenario: Two Redis servers are removed and keep running. One is added again while the other is among the addresses.
 #[test]
 fn a_server_is_added_beside_one_that_was_removed() -> Result<()> {
     let cluster = up(&Layout::of(8))?;
-    let [any, first, second] = [0, 6, 7].map(|nth| cluster.servers[nth].address());
+    let [any, first, second] =
+        [cluster.master(), cluster.second_replica(0), cluster.second_replica(1)].map(Server::address);
     let verbs = [
         format!("remove {first} {any}"),
         format!("remove {second} {any}"),
@@ -202,7 +205,9 @@ fn a_server_is_added_beside_one_that_was_removed() -> Result<()> {
             String::from_utf8_lossy(&output.stderr)
         );
     }
-    ensure!(!cluster.servers[6].leads()? && cluster.servers[7].ask("CLUSTER NODES")?.lines().count() == 1);
+    ensure!(
+        !cluster.second_replica(0).leads()? && cluster.second_replica(1).call("CLUSTER NODES")?.lines().count() == 1
+    );
     Ok(())
 }
 
@@ -212,15 +217,17 @@ fn a_server_is_added_beside_one_that_was_removed() -> Result<()> {
 #[test]
 fn a_command_waits_for_a_server_that_is_silent_for_a_moment() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
-    let named = &cluster.servers[3];
+    let named = cluster.replica();
     for (verb, result) in [
         ("check", "serves"),
         ("fix", "serves"),
         ("rebalance --dry-run", "nothing would move"),
     ] {
-        named.ask("CLIENT PAUSE 1500 ALL")?;
-        let said = cluster.control.says(&format!("redis {verb} {}", named.address()))?;
-        ensure!(said.contains(result), "{verb}: {said}");
+        named.call("CLIENT PAUSE 1500 ALL")?;
+        let printed = cluster
+            .control
+            .output_of(&format!("redis {verb} {}", named.address()))?;
+        ensure!(printed.contains(result), "{verb}: {printed}");
     }
     Ok(())
 }

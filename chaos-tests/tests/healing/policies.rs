@@ -11,7 +11,7 @@ use rustix::process::Signal;
 use crate::{TAG, WATCHED, break_replication, promoted, stays, up, write_many};
 
 /// Longer than a cache waits for a lost shard.
-const PATIENCE: Duration = Duration::from_secs(7);
+const PAST_CACHE_GRACE: Duration = Duration::from_secs(7);
 
 /// The text of the quarantined AOFs.
 pub(crate) fn quarantined(server: &Server) -> Result<String> {
@@ -28,11 +28,11 @@ pub(crate) fn quarantined(server: &Server) -> Result<String> {
 fn lose_shard(policy: &'static str) -> Result<Cluster> {
     let mut cluster = up(&Layout {
         policy,
-        parents: true,
+        agents: true,
         ..Layout::of(6)
     })?;
-    cluster.servers[3].kill()?;
-    cluster.servers[0].kill()?;
+    cluster.replica_mut().kill()?;
+    cluster.master_mut().kill()?;
     Ok(cluster)
 }
 
@@ -41,42 +41,48 @@ fn lose_shard(policy: &'static str) -> Result<Cluster> {
 fn a_store_waits_for_a_lost_shard() -> Result<()> {
     let mut cluster = lose_shard("store")?;
     cluster.finds("shard.lost")?;
-    stays("nothing is done", PATIENCE, || Ok(cluster.control.steps()?.is_empty()))?;
-    cluster.servers[0].start()?;
-    cluster.servers[3].start()?;
+    stays("nothing is done", PAST_CACHE_GRACE, || {
+        Ok(cluster.control.steps()?.is_empty())
+    })?;
+    cluster.master_mut().start()?;
+    cluster.replica_mut().start()?;
     cluster.heals()
 }
 
-/// Scenario: The same under the policy `cache`. The neighbour serves their slots in one piece; when the two return, their data is kept aside.
+/// Scenario: The same under the policy `cache`. The neighbour serves their slots in one piece; when the two return,
+/// their data is quarantined.
 #[test]
 fn a_cache_gives_a_lost_shard_to_its_neighbour() -> Result<()> {
     let mut cluster = lose_shard("cache")?;
     // The last slot is claimed after the others, which are served by then.
     until("the neighbour with all of the slots", || {
-        let slots = cluster.servers[1].ask("CLUSTER NODES")?;
+        let slots = cluster.shard_master(1).call("CLUSTER NODES")?;
         ensure!(slots.contains(" 0-10921\n"), "{slots}");
         Ok(true)
     })?;
-    cluster.ask(&format!("SET {TAG} new"))?;
+    cluster.call(&format!("SET {TAG} new"))?;
     let (left, all) = cluster.kept()?;
     ensure!(left < all, "no key was in that shard");
     until("the report", || {
-        Ok(cluster.control.says("events")?.contains("all of its keys are lost"))
+        Ok(cluster
+            .control
+            .output_of("events")?
+            .contains("all of its keys are lost"))
     })?;
-    for nth in [0, 3] {
-        cluster.servers[nth].start()?;
-        let kept = quarantined(&cluster.servers[nth])?.matches("kept").count();
-        ensure!(kept == all - left, "server {nth} has kept {kept} keys");
-    }
-    for nth in [0, 3] {
+    let restart = |server: &mut Server| -> Result<()> {
+        server.start()?;
+        let kept = quarantined(server)?.matches("kept").count();
+        ensure!(kept == all - left, "{} has quarantined {kept} keys", server.address());
+        Ok(())
+    };
+    restart(cluster.master_mut())?;
+    restart(cluster.replica_mut())?;
+    for server in [cluster.master(), cluster.replica()] {
         until("a replica", || {
-            let [_, one, other, ..] = &cluster.servers[..] else {
-                return Ok(false);
-            };
-            Ok(cluster.servers[nth].follows(one)? || cluster.servers[nth].follows(other)?)
+            Ok(server.follows(cluster.shard_master(1))? || server.follows(cluster.shard_master(2))?)
         })?;
     }
-    ensure!(cluster.kept()?.0 == left && cluster.ask(&format!("GET {TAG}"))? == "new");
+    ensure!(cluster.kept()?.0 == left && cluster.call(&format!("GET {TAG}"))? == "new");
     Ok(())
 }
 
@@ -88,15 +94,15 @@ fn a_cache_gives_a_lost_shard_to_its_neighbour() -> Result<()> {
 fn keys_are_quarantined_although_all_others_have_moved() -> Result<()> {
     let mut cluster = lose_shard("cache")?;
     until("the neighbour with all of the slots", || {
-        Ok(cluster.servers[1].ask("CLUSTER NODES")?.contains(" 0-10921\n"))
+        Ok(cluster.shard_master(1).call("CLUSTER NODES")?.contains(" 0-10921\n"))
     })?;
     let (left, all) = cluster.kept()?;
     cluster.lose_addresses()?;
-    for nth in [1, 2, 4, 5, 0] {
-        cluster.servers[nth].start()?;
-    }
-    let kept = quarantined(&cluster.servers[0])?.matches("kept").count();
-    ensure!(left < all && kept == all - left, "{kept} keys are put aside");
+    (1..3).try_for_each(|shard| cluster.shard_master_mut(shard).start())?;
+    (1..3).try_for_each(|shard| cluster.shard_replica_mut(shard).start())?;
+    cluster.master_mut().start()?;
+    let kept = quarantined(cluster.master())?.matches("kept").count();
+    ensure!(left < all && kept == all - left, "{kept} keys are quarantined");
     Ok(())
 }
 
@@ -108,32 +114,32 @@ fn keys_are_quarantined_although_all_others_have_moved() -> Result<()> {
 fn keys_are_quarantined_although_few_know_the_new_owner() -> Result<()> {
     let mut cluster = up(&Layout {
         policy: "cache",
-        parents: true,
+        agents: true,
         relays: true,
         ..Layout::of(6)
     })?;
-    let keys: usize = cluster.servers[0].ask("DBSIZE")?.parse()?;
-    cluster.cut(&cluster.servers[1], &cluster.servers[2..]);
-    cluster.servers[3].kill()?;
-    cluster.servers[0].kill()?;
+    let keys: usize = cluster.master().call("DBSIZE")?.parse()?;
+    cluster.cut(cluster.shard_master(1), &cluster.servers[2..]);
+    cluster.replica_mut().kill()?;
+    cluster.master_mut().kill()?;
     until("the neighbour with all of the slots", || {
-        Ok(cluster.servers[1].ask("CLUSTER NODES")?.contains(" 0-10921\n"))
+        Ok(cluster.shard_master(1).call("CLUSTER NODES")?.contains(" 0-10921\n"))
     })?;
-    cluster.servers[0].launch()?;
-    until("keys that are put aside", || {
-        Ok(quarantined(&cluster.servers[0])?.matches("kept").count() == keys)
+    cluster.master_mut().launch()?;
+    until("quarantined keys", || {
+        Ok(quarantined(cluster.master())?.matches("kept").count() == keys)
     })
 }
 
-/// The replica of server 0 lacks a thousand keys and some seconds when that dies.
+/// Kills the master of shard 0 while its replica lacks a thousand keys and several seconds of replication.
 fn lose_stale_shard(layout: &Layout) -> Result<(Cluster, String)> {
     let mut cluster = up(layout)?;
-    break_replication(&cluster.servers[3])?;
+    break_replication(cluster.replica())?;
     let count = write_many(&cluster)?;
     cluster.finds("replica.cut")?;
     // The finding appears after three seconds without replication, just when the replica begins to count as stale.
-    stays("a master", WATCHED, || cluster.servers[0].leads())?;
-    cluster.servers[0].kill()?;
+    stays("a master", WATCHED, || cluster.master().leads())?;
+    cluster.master_mut().kill()?;
     Ok((cluster, count))
 }
 
@@ -143,18 +149,19 @@ fn lose_stale_shard(layout: &Layout) -> Result<(Cluster, String)> {
 fn a_store_does_not_promote_a_stale_replica() -> Result<()> {
     let (cluster, _) = lose_stale_shard(&Layout::of(6))?;
     until("the reason", || {
-        let said = cluster.finds("shard.lost")?;
+        let output = cluster.finds("shard.lost")?;
         ensure!(
-            said.contains("lacks the last") && said.contains("--policy cache"),
-            "{said}"
+            output.contains("lacks the last") && output.contains("--policy cache"),
+            "{output}"
         );
         Ok(true)
     })?;
-    stays("a replica", PATIENCE, || Ok(!cluster.servers[3].leads()?))?;
-    let said = cluster
-        .control
-        .says(&format!("redis fix --policy cache {}", cluster.servers[1].address()))?;
-    ensure!(cluster.servers[3].leads()?, "{said}");
+    stays("a replica", PAST_CACHE_GRACE, || Ok(!cluster.replica().leads()?))?;
+    let output = cluster.control.output_of(&format!(
+        "redis fix --policy cache {}",
+        cluster.shard_master(1).address()
+    ))?;
+    ensure!(cluster.replica().leads()?, "{output}");
     cluster.heals()
 }
 
@@ -165,26 +172,27 @@ fn a_cache_promotes_a_stale_replica_and_reports_the_gap() -> Result<()> {
         policy: "cache",
         ..Layout::of(6)
     })?;
-    promoted(&cluster.servers[3])?;
+    promoted(cluster.replica())?;
     cluster.heals()?;
-    ensure!(cluster.ask(&count)? == "0");
-    let mut said = String::new();
+    ensure!(cluster.call(&count)? == "0");
+    let mut output = String::new();
     until("the report", || {
-        said = cluster.control.says("events")?;
-        Ok(said.contains("offset gap"))
+        output = cluster.control.output_of("events")?;
+        Ok(output.contains("offset gap"))
     })?;
     let bytes = |after: &str| {
-        said.split_once(after)
+        output
+            .split_once(after)
             .and_then(|(_, rest)| rest.split(' ').next()?.parse::<u64>().ok())
     };
     ensure!(
         bytes("offset gap: ") > Some(20_000) && bytes("offset gap: ") == bytes("lacks at least "),
-        "{said}"
+        "{output}"
     );
     Ok(())
 }
 
-/// Redis elected it after its node timeout, and the master's good data was overwritten when that came back.
+/// If Redis elected the replica after its node timeout, the master's newer data would be overwritten on its return.
 ///
 /// Scenario: A Redis master dies, and its replica is stale. Redis's own election is prevented, and the master returns with every key.
 #[test]
@@ -194,37 +202,38 @@ fn redis_does_not_elect_a_stale_replica_either() -> Result<()> {
         ..Layout::of(6)
     })?;
     until("an agreed failure", || {
-        Ok(cluster.servers[3].ask("CLUSTER NODES")?.contains("master,fail "))
+        Ok(cluster.replica().call("CLUSTER NODES")?.contains("master,fail "))
     })?;
-    stays("a replica", WATCHED, || Ok(!cluster.servers[3].leads()?))?;
-    cluster.servers[0].start()?;
-    cluster.servers[3].ask("CONFIG SET masterauth  masteruser ")?;
+    stays("a replica", WATCHED, || Ok(!cluster.replica().leads()?))?;
+    cluster.master_mut().start()?;
+    cluster.replica().call("CONFIG SET masterauth  masteruser ")?;
     cluster.heals()?;
     until("the end of the bar", || {
-        Ok(!cluster.servers[3]
-            .ask("CLUSTER NODES")?
+        Ok(!cluster
+            .replica()
+            .call("CLUSTER NODES")?
             .contains("myself,slave,nofailover"))
     })?;
-    ensure!(cluster.ask(&count)? == "1000");
+    ensure!(cluster.call(&count)? == "1000");
     Ok(())
 }
 
-/// Scenario: A stale replica has taken over from a Redis master. When that one returns, its newer data is kept aside.
+/// Scenario: A stale replica has taken over from a Redis master. When that one returns, its newer data is quarantined.
 #[test]
 fn the_newer_data_of_a_replaced_master_is_quarantined() -> Result<()> {
     let mut cluster = up(&Layout {
         policy: "cache",
-        parents: true,
+        agents: true,
         ..Layout::of(6)
     })?;
-    break_replication(&cluster.servers[3])?;
+    break_replication(cluster.replica())?;
     write_many(&cluster)?;
     cluster.finds("replica.cut")?;
-    // The parent notes a position once a second, and must see the end.
-    stays("a master", WATCHED, || cluster.servers[0].leads())?;
-    cluster.servers[0].signal(Signal::KILL)?;
-    promoted(&cluster.servers[3])?;
-    cluster.servers[0].start()?;
-    ensure!(quarantined(&cluster.servers[0])?.matches("many").count() == 1000);
+    // The agent records the replication offset once a second, and must see the last write.
+    stays("a master", WATCHED, || cluster.master().leads())?;
+    cluster.master().signal(Signal::KILL)?;
+    promoted(cluster.replica())?;
+    cluster.master_mut().start()?;
+    ensure!(quarantined(cluster.master())?.matches("many").count() == 1000);
     cluster.heals()
 }

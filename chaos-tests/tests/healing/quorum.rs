@@ -23,18 +23,18 @@ fn must(cluster: &Cluster, words: &str) -> Result<String> {
 
 fn has_event(cluster: &Cluster, text: &str) -> Result<()> {
     until(text, || {
-        let events = cluster.control.says("events --limit 100")?;
+        let events = cluster.control.output_of("events --limit 100")?;
         ensure!(events.contains(text), "{events}");
         Ok(true)
     })
 }
 
 fn data_dir(cluster: &Cluster, supervisor: usize) -> PathBuf {
-    cluster.servers[0].folder.with_file_name(format!("s{}", supervisor + 1))
+    cluster.master().folder.with_file_name(format!("s{}", supervisor + 1))
 }
 
 fn transfer_leadership(cluster: &Cluster, to: &str) -> Result<Value> {
-    let read = |name| fs::read_to_string(cluster.servers[0].folder.with_file_name(name));
+    let read = |name| fs::read_to_string(cluster.master().folder.with_file_name(name));
     let config: Value = serde_json::from_str(&read("s1.yaml")?)?;
     let apis = (0..3).filter_map(|nth| config["peers"][nth]["api"].as_str().map(str::to_owned));
     let client = Client::new(apis.collect(), read("token")?, read("pki/ca.crt")?.as_bytes())?;
@@ -44,7 +44,7 @@ fn transfer_leadership(cluster: &Cluster, to: &str) -> Result<Value> {
 
 fn own_line(server: &Server) -> Result<String> {
     Ok(server
-        .ask("CLUSTER NODES")?
+        .call("CLUSTER NODES")?
         .lines()
         .filter(|it| it.contains("myself"))
         .collect())
@@ -65,22 +65,24 @@ fn slots_of(server: &Server) -> Result<usize> {
 #[test]
 fn a_stale_replica_stays_ineligible_after_all_supervisors_restart() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
-    cluster.servers[3].signal(Signal::STOP)?;
+    cluster.replica().signal(Signal::STOP)?;
     // More than its socket buffers hold.
-    cluster.servers[0].ask(&format!("SET {TAG}large {}", "x".repeat(16 << 20)))?;
+    cluster
+        .master()
+        .call(&format!("SET {TAG}large {}", "x".repeat(16 << 20)))?;
     let count = write_many(&cluster)?;
     let begun = cluster.control.leader()?.1.at_unix_ms;
     until("five seconds of polls", || {
         Ok(cluster.control.leader()?.1.at_unix_ms > begun + 5000)
     })?;
     let (leader, _) = cluster.control.leader()?;
-    persisted(&cluster.servers[0].address())?;
+    persisted(&cluster.master().address())?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
-    cluster.servers[0].kill()?;
+    cluster.master_mut().kill()?;
     fs::remove_dir_all(data_dir(&cluster, leader))?;
     cluster.control.restart_supervisors()?;
     cluster.finds("shard.lost")?;
-    let replica = &cluster.servers[3];
+    let replica = cluster.replica();
     replica.signal(Signal::CONT)?;
     until("a decision", || {
         Ok(replica.leads()? || own_line(replica)?.contains("nofailover"))
@@ -88,7 +90,7 @@ fn a_stale_replica_stays_ineligible_after_all_supervisors_restart() -> Result<()
     ensure!(
         !replica.leads()?,
         "the stale replica was promoted, with {} of 1000 keys",
-        replica.ask(&count)?
+        replica.call(&count)?
     );
     stays("a replica", WATCHED, || Ok(!replica.leads()?))?;
     has_event(&cluster, "writes are blocked")?;
@@ -98,13 +100,13 @@ fn a_stale_replica_stays_ineligible_after_all_supervisors_restart() -> Result<()
         .filter(|it| it.state == NodeStateView::Down)
         .map(|it| it.name.clone());
     ensure!(
-        members.len() == 6 && down.eq([cluster.servers[0].address()]),
+        members.len() == 6 && down.eq([cluster.master().address()]),
         "{members:#?}"
     );
-    cluster.servers[0].start()?;
-    ensure!(cluster.ask(&count)? == "1000");
+    cluster.master_mut().start()?;
+    ensure!(cluster.call(&count)? == "1000");
     until("its readmission", || {
-        Ok(!own_line(&cluster.servers[3])?.contains("nofailover"))
+        Ok(!own_line(cluster.replica())?.contains("nofailover"))
     })
 }
 
@@ -113,13 +115,13 @@ fn a_stale_replica_stays_ineligible_after_all_supervisors_restart() -> Result<()
 fn a_pause_holds_a_takeover_back() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     must(&cluster, "pause --cluster cache --why drill")?;
-    cluster.servers[0].kill()?;
+    cluster.master_mut().kill()?;
     cluster.control.restart_supervisors()?;
     explains(&cluster, "since the cluster is paused")?;
-    stays("a replica", WATCHED, || Ok(!cluster.servers[3].leads()?))?;
+    stays("a replica", WATCHED, || Ok(!cluster.replica().leads()?))?;
     must(&cluster, "resume --cluster cache --why done")?;
-    promoted(&cluster.servers[3])?;
-    has_event(&cluster, &format!("{} took over", cluster.servers[3].address()))
+    promoted(cluster.replica())?;
+    has_event(&cluster, &format!("{} took over", cluster.replica().address()))
 }
 
 /// Scenario: Two of three supervisors have `repair: manual` for a Redis Cluster. The third obeys as leader too, until an operator runs `fix`.
@@ -134,19 +136,19 @@ fn the_majority_decides_on_manual_repair() -> Result<()> {
     }
     cluster.control.restart_supervisors()?;
     until("s1 as leader, with the majority's setting", || {
-        let said = transfer_leadership(&cluster, "s1");
+        let reply = transfer_leadership(&cluster, "s1");
         let (leader, status) = cluster.control.leader()?;
-        ensure!(leader == 0, "{said:?}");
+        ensure!(leader == 0, "{reply:?}");
         Ok(!status.automatic)
     })?;
     until("a finding", || {
-        Ok(cluster.control.says("--json doctor")?.contains("config.differs"))
+        Ok(cluster.control.output_of("--json doctor")?.contains("config.differs"))
     })?;
-    cluster.servers[0].kill()?;
+    cluster.master_mut().kill()?;
     explains(&cluster, "`repair` is `manual`")?;
-    stays("a replica", WATCHED, || Ok(!cluster.servers[3].leads()?))?;
-    let said = cluster.control.says("redis fix")?;
-    ensure!(cluster.servers[3].leads()?, "{said}");
+    stays("a replica", WATCHED, || Ok(!cluster.replica().leads()?))?;
+    let printed = cluster.control.output_of("redis fix")?;
+    ensure!(cluster.replica().leads()?, "{printed}");
     has_event(&cluster, "(fix) succeeded")
 }
 
@@ -155,15 +157,15 @@ fn the_majority_decides_on_manual_repair() -> Result<()> {
 fn maintenance_and_switchover_lose_no_write() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     let writer = Writer::start(&cluster.control.router)?;
-    let (first, second) = (&cluster.servers[0], &cluster.servers[3]);
+    let (first, second) = (cluster.master(), cluster.replica());
     must(&cluster, &format!("maintenance start {}", first.address()))?;
     until("a barred replica", || {
         Ok(first.follows(second)? && own_line(first)?.contains("nofailover"))
     })?;
     cluster.finds("shard.unprotected")?;
     let back = format!("redis switchover {} --to {}", second.address(), first.address());
-    let said = cluster.control.says(&back)?;
-    ensure!(said.contains("is in maintenance mode"), "{said}");
+    let printed = cluster.control.output_of(&back)?;
+    ensure!(printed.contains("is in maintenance mode"), "{printed}");
     must(&cluster, &format!("maintenance end {}", first.address()))?;
     until("its readmission", || Ok(!own_line(first)?.contains("nofailover")))?;
     ensure!(must(&cluster, &format!("{back} --dry-run"))?.contains("hands over") && second.leads()?);
@@ -172,10 +174,11 @@ fn maintenance_and_switchover_lose_no_write() -> Result<()> {
     writer.lost_nothing()
 }
 
-/// Starts a job, and returns its id once it is blocked in the middle of its slots. `CLIENT UNPAUSE` at server 0 releases it.
+/// Starts a job, and returns its id once it is blocked in the middle of its slots. `CLIENT UNPAUSE` at
+/// `cluster.master()` releases it.
 fn blocked_reshard(cluster: &Cluster, slots: &str) -> Result<String> {
-    let (source, target) = (&cluster.servers[0], cluster.servers[1].address());
-    source.ask("CLIENT PAUSE 600000 WRITE")?;
+    let (source, target) = (cluster.master(), cluster.shard_master(1).address());
+    source.call("CLIENT PAUSE 600000 WRITE")?;
     let reply: Value = serde_json::from_str(&must(
         cluster,
         &format!("--json redis reshard {slots} --to {target} --no-wait"),
@@ -185,8 +188,8 @@ fn blocked_reshard(cluster: &Cluster, slots: &str) -> Result<String> {
         let is_open = own_line(source)?.contains("->-");
         // Valkey replicates `CLUSTER SETSLOT`, so the pause blocks that too. This lets it through.
         if is_blocked && !is_open {
-            source.ask("CLIENT UNPAUSE")?;
-            source.ask("CLIENT PAUSE 600000 WRITE")?;
+            source.call("CLIENT UNPAUSE")?;
+            source.call("CLIENT PAUSE 600000 WRITE")?;
         }
         Ok(is_blocked && is_open)
     })?;
@@ -197,7 +200,7 @@ fn blocked_reshard(cluster: &Cluster, slots: &str) -> Result<String> {
 #[test]
 fn a_reshard_survives_a_leader_change() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
-    let (source, target) = (&cluster.servers[0], &cluster.servers[1]);
+    let (source, target) = (cluster.master(), cluster.shard_master(1));
     let before = slots_of(target)?;
     let job = blocked_reshard(&cluster, &format!("--slots 200 --from {}", source.address()))?;
     let (leader, status) = cluster.control.leader()?;
@@ -205,7 +208,7 @@ fn a_reshard_survives_a_leader_change() -> Result<()> {
         Ok(cluster.control.leader()?.1.at_unix_ms > status.at_unix_ms)
     })?;
     cluster.control.signal(leader, Signal::STOP)?;
-    source.ask("CLIENT UNPAUSE")?;
+    source.call("CLIENT UNPAUSE")?;
     until("the next leader's attempt", || {
         Ok(!cluster
             .control
@@ -225,16 +228,16 @@ fn a_reshard_survives_a_leader_change() -> Result<()> {
 #[test]
 fn a_cancelled_reshard_leaves_no_slot_open() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
-    let (count, before) = (write_many(&cluster)?, slots_of(&cluster.servers[1])?);
+    let (count, before) = (write_many(&cluster)?, slots_of(cluster.shard_master(1))?);
     let job = blocked_reshard(&cluster, &format!("--range {SLOT}-{}", SLOT + 999))?;
-    let said = cluster.control.says("redis rebalance")?;
-    ensure!(said.contains("one job at a time"), "{said}");
+    let printed = cluster.control.output_of("redis rebalance")?;
+    ensure!(printed.contains("one job at a time"), "{printed}");
     std::thread::scope(|scope| {
-        scope.spawn(|| cluster.control.says(&format!("job cancel {job}")));
+        scope.spawn(|| cluster.control.output_of(&format!("job cancel {job}")));
         has_event(&cluster, "cancelling job")?;
-        cluster.servers[0].ask("CLIENT UNPAUSE")
+        cluster.master().call("CLIENT UNPAUSE")
     })?;
     has_event(&cluster, "stopped after 16 of 1000 slots")?;
-    ensure!(slots_of(&cluster.servers[1])? == before + 16 && cluster.ask(&count)? == "1000");
+    ensure!(slots_of(cluster.shard_master(1))? == before + 16 && cluster.call(&count)? == "1000");
     cluster.heals()
 }

@@ -1,4 +1,4 @@
-//! Who answers the reads of a router's clients.
+//! Which node serves the reads of a router's clients.
 
 use anyhow::{Result, ensure};
 use quorate_chaos::lab::binary;
@@ -12,15 +12,15 @@ use crate::{SLOT, TAG, up};
 
 fn with_router(adjust: impl FnOnce(&mut RedisSide)) -> Result<(Cluster, Router)> {
     let cluster = up(&Layout::of(6))?;
-    cluster.ask(&format!("SET {TAG}read 1"))?;
-    Cluster::replicated(&cluster.servers[0])?;
-    let router = Router::start(&binary()?, &[cluster.servers[1].address()], adjust)?;
+    cluster.call(&format!("SET {TAG}read 1"))?;
+    Cluster::replicated(cluster.master())?;
+    let router = Router::start(&binary()?, &[cluster.shard_master(1).address()], adjust)?;
     Ok((cluster, router))
 }
 
 /// Whether the replica has answered any of some reads.
 fn reads_replica(cluster: &Cluster, client: &mut Connection) -> Result<bool> {
-    let hits = || cluster.servers[3].info("keyspace_hits");
+    let hits = || cluster.replica().info("keyspace_hits");
     let before = hits()?;
     (0..20).try_for_each(|_| client.must(&format!("GET {TAG}read"), "1"))?;
     Ok(hits()? != before)
@@ -43,9 +43,9 @@ fn each_listener_has_its_policy_for_replicas() -> Result<()> {
     router.change(|side| (side.replica_reads, side.cache_wait_ms) = (ReplicaReads::OptIn, 50))?;
     until("the new policy", || reads_replica(&cluster, &mut store))?;
     cache.must("RESET", "RESET")?;
-    cluster.servers[3].signal(Signal::STOP)?;
+    cluster.replica().signal(Signal::STOP)?;
     until("a hit at the master", || {
-        Ok(cache.ask(&format!("GET {TAG}read"))? == "1")
+        Ok(cache.call(&format!("GET {TAG}read"))? == "1")
     })
 }
 
@@ -68,13 +68,12 @@ fn reads_after_watch_go_to_the_master() -> Result<()> {
 /// Scenario: A Redis command names keys of several shards, one of which is down. The store reports this, and the other
 /// shards continue.
 #[test]
-fn keys_of_many_slots_while_a_shard_is_away() -> Result<()> {
+fn keys_of_many_slots_while_a_shard_is_down() -> Result<()> {
     let (mut cluster, router) = with_router(|_| {})?;
     let mut client = router.open()?;
     client.must("MSET a 1 c 3", "OK")?;
-    for nth in [3, 0] {
-        cluster.servers[nth].kill()?;
-    }
+    cluster.replica_mut().kill()?;
+    cluster.master_mut().kill()?;
     client.must_fail(&format!("MGET a {TAG}read c"), "CLUSTERDOWN")?;
     client.must("MGET a c", "1 3")
 }
@@ -83,12 +82,12 @@ fn keys_of_many_slots_while_a_shard_is_away() -> Result<()> {
 #[test]
 fn a_reader_of_replicas_finds_keys_that_have_moved() -> Result<()> {
     let (cluster, router) = with_router(|_| {})?;
-    let (from, to) = (&cluster.servers[0], &cluster.servers[1]);
-    cluster.ask(&format!("SET {TAG}text moved"))?;
-    cluster.ask(&format!("HSET {TAG}hash field 1"))?;
-    to.ask(&format!("CLUSTER SETSLOT {SLOT} IMPORTING {}", from.id))?;
-    from.ask(&format!("CLUSTER SETSLOT {SLOT} MIGRATING {}", to.id))?;
-    from.ask(&format!(
+    let (from, to) = (cluster.master(), cluster.shard_master(1));
+    cluster.call(&format!("SET {TAG}text moved"))?;
+    cluster.call(&format!("HSET {TAG}hash field 1"))?;
+    to.call(&format!("CLUSTER SETSLOT {SLOT} IMPORTING {}", from.id))?;
+    from.call(&format!("CLUSTER SETSLOT {SLOT} MIGRATING {}", to.id))?;
+    from.call(&format!(
         "MIGRATE {} {}  0 30000 KEYS {TAG}text {TAG}hash",
         to.host, to.port
     ))?;

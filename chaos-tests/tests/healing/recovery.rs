@@ -9,26 +9,26 @@ use quorate_redis::DataDir;
 use rustix::process::Signal;
 
 use crate::policies::quarantined;
-use crate::{TAG, promoted, with_parents, write_many};
+use crate::{TAG, promoted, with_agents, write_many};
 
 fn log(server: &Server) -> Result<String> {
     Ok(fs::read_to_string(server.folder.with_extension("log"))?)
 }
 
 fn without_supervisors() -> Result<Cluster> {
-    let cluster = with_parents()?;
+    let cluster = with_agents()?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
     Ok(cluster)
 }
 
 /// Freezes the replica, overfills its socket buffers and writes a thousand small keys. Returns the command that counts them.
 fn outrun_replica(cluster: &Cluster) -> Result<String> {
-    let (master, value) = (&cluster.servers[0], "x".repeat(1 << 20));
-    cluster.servers[3].signal(Signal::STOP)?;
+    let (master, value) = (cluster.master(), "x".repeat(1 << 20));
+    cluster.replica().signal(Signal::STOP)?;
     for nth in 0..16 {
         // The write fence may refuse for a moment.
         until("a write", || {
-            Ok(master.ask(&format!("SET {TAG}large{nth} {value}"))? == "OK")
+            Ok(master.call(&format!("SET {TAG}large{nth} {value}"))? == "OK")
         })?;
     }
     let count = write_many(cluster)?;
@@ -39,34 +39,34 @@ fn outrun_replica(cluster: &Cluster) -> Result<String> {
 /// Kills the master with its agent while the replica is behind.
 fn crash_with_agent(cluster: &mut Cluster) -> Result<String> {
     let count = outrun_replica(cluster)?;
-    cluster.servers[0].kill()?;
-    cluster.servers[3].signal(Signal::CONT)?;
+    cluster.master_mut().kill()?;
+    cluster.replica().signal(Signal::CONT)?;
     Ok(count)
 }
 
 fn recovers(cluster: &mut Cluster, count: &str) -> Result<()> {
     until("a master", || {
         // As a service manager does. The agent exits if a slow machine has made the replica stale.
-        if cluster.servers[0].has_ended()? {
-            cluster.servers[0].launch()?;
+        if cluster.master_mut().has_ended()? {
+            cluster.master_mut().launch()?;
         }
-        Ok(cluster.servers[3].leads()? || cluster.servers[0].ask(count).is_ok())
+        Ok(cluster.replica().leads()? || cluster.master().call(count).is_ok())
     })?;
-    let found = cluster.ask(count)?;
-    ensure!(found == "1000", "{found} of 1000 keys\n{}", log(&cluster.servers[0])?);
-    let (master, replica) = (&cluster.servers[0], &cluster.servers[3]);
+    let found = cluster.call(count)?;
+    ensure!(found == "1000", "{found} of 1000 keys\n{}", log(cluster.master())?);
+    let (master, replica) = (cluster.master(), cluster.replica());
     until("an eligible replica with all keys", || {
-        Ok(replica.ask("DBSIZE")? == master.ask("DBSIZE")? && replica.info("slave_priority")? == "100")
+        Ok(replica.call("DBSIZE")? == master.call("DBSIZE")? && replica.info("slave_priority")? == "100")
     })
 }
 
 /// Scenario: A Redis replica freezes briefly under heavy writes, and its master is killed. The master restarts from its AOF with every key.
 #[test]
 fn a_briefly_frozen_replica_is_not_promoted() -> Result<()> {
-    let mut cluster = with_parents()?;
+    let mut cluster = with_agents()?;
     let count = outrun_replica(&cluster)?;
-    cluster.servers[0].signal(Signal::KILL)?;
-    cluster.servers[3].signal(Signal::CONT)?;
+    cluster.master().signal(Signal::KILL)?;
+    cluster.replica().signal(Signal::CONT)?;
     recovers(&mut cluster, &count)
 }
 
@@ -75,8 +75,8 @@ fn a_briefly_frozen_replica_is_not_promoted() -> Result<()> {
 fn a_frozen_master_with_unreplicated_writes_is_restarted() -> Result<()> {
     let mut cluster = without_supervisors()?;
     let count = outrun_replica(&cluster)?;
-    cluster.servers[0].signal(Signal::STOP)?;
-    cluster.servers[3].signal(Signal::CONT)?;
+    cluster.master().signal(Signal::STOP)?;
+    cluster.replica().signal(Signal::CONT)?;
     recovers(&mut cluster, &count)
 }
 
@@ -85,7 +85,7 @@ fn a_frozen_master_with_unreplicated_writes_is_restarted() -> Result<()> {
 fn the_gap_is_still_known_after_the_agent_was_killed() -> Result<()> {
     let mut cluster = without_supervisors()?;
     let count = crash_with_agent(&mut cluster)?;
-    cluster.servers[0].launch()?;
+    cluster.master_mut().launch()?;
     recovers(&mut cluster, &count)
 }
 
@@ -94,10 +94,10 @@ fn the_gap_is_still_known_after_the_agent_was_killed() -> Result<()> {
 fn a_slow_restart_goes_on_while_it_advances() -> Result<()> {
     let mut cluster = without_supervisors()?;
     for nth in 0..1200 {
-        cluster.ask(&format!("SET {TAG}early{nth} {}", "x".repeat(1000)))?;
+        cluster.call(&format!("SET {TAG}early{nth} {}", "x".repeat(1000)))?;
     }
     let count = crash_with_agent(&mut cluster)?;
-    let master = &mut cluster.servers[0];
+    let master = cluster.master_mut();
     master.agent_arguments = vec!["--restart-timeout=6".to_owned()];
     master.arguments = ["--key-load-delay", "20000"].map(str::to_owned).into();
     master.launch()?;
@@ -111,18 +111,18 @@ fn a_slow_restart_goes_on_while_it_advances() -> Result<()> {
 fn a_stalled_restart_ends_in_a_takeover_and_quarantine() -> Result<()> {
     let mut cluster = without_supervisors()?;
     crash_with_agent(&mut cluster)?;
-    let master = &mut cluster.servers[0];
+    let master = cluster.master_mut();
     master.agent_arguments = vec!["--restart-timeout=1".to_owned()];
     master.arguments = ["--key-load-delay", "30000000"].map(str::to_owned).into();
     master.launch()?;
     until("the agent's exit", || master.has_ended())?;
-    let said = log(master)?;
+    let logged = log(master)?;
     ensure!(
-        said.matches("restarts from its AOF").count() == 1 && said.contains("within 1 s"),
-        "{said}"
+        logged.matches("restarts from its AOF").count() == 1 && logged.contains("within 1 s"),
+        "{logged}"
     );
     master.arguments.clear();
-    ensure!(cluster.servers[3].leads()?, "{said}");
+    ensure!(cluster.replica().leads()?, "{logged}");
     rejoins_with_quarantine(&mut cluster)
 }
 
@@ -131,16 +131,16 @@ fn a_stalled_restart_ends_in_a_takeover_and_quarantine() -> Result<()> {
 fn an_aof_that_is_ahead_survives_the_resync() -> Result<()> {
     let mut cluster = without_supervisors()?;
     for nth in 0..40 {
-        cluster.ask(&format!("SET {TAG}early{nth} {}", "x".repeat(1 << 20)))?;
+        cluster.call(&format!("SET {TAG}early{nth} {}", "x".repeat(1 << 20)))?;
     }
-    Cluster::replicated(&cluster.servers[0])?;
+    Cluster::replicated(cluster.master())?;
     crash_with_agent(&mut cluster)?;
-    cluster.servers[3].ask("CLUSTER FAILOVER TAKEOVER")?;
-    cluster.servers[0].agent_arguments = vec!["--quarantine-mib=1".to_owned()];
+    cluster.replica().call("CLUSTER FAILOVER TAKEOVER")?;
+    cluster.master_mut().agent_arguments = vec!["--quarantine-mib=1".to_owned()];
     rejoins_with_quarantine(&mut cluster)?;
 
     // As after a further failover. Each key must then be on the new master, or in what is left.
-    let folder = &cluster.servers[0].folder;
+    let folder = &cluster.master().folder;
     DataDir::of(&[
         "redis-server".to_owned(),
         folder.join("redis.conf").display().to_string(),
@@ -153,7 +153,7 @@ fn an_aof_that_is_ahead_survives_the_resync() -> Result<()> {
     ensure!(tail.matches("many").count() == 1000 && !tail.contains("early0\r\n"));
     for key in (0..16).map(|nth| format!("{TAG}large{nth}")) {
         ensure!(
-            tail.contains(&format!("{key}\r\n")) || cluster.ask(&format!("EXISTS {key}"))? == "1",
+            tail.contains(&format!("{key}\r\n")) || cluster.call(&format!("EXISTS {key}"))? == "1",
             "{key} is lost"
         );
     }
@@ -161,10 +161,10 @@ fn an_aof_that_is_ahead_survives_the_resync() -> Result<()> {
 }
 
 fn rejoins_with_quarantine(cluster: &mut Cluster) -> Result<()> {
-    cluster.servers[0].start()?;
-    until("a replica", || cluster.servers[0].follows(&cluster.servers[3]))?;
-    persisted(&cluster.servers[0].address())?;
-    let kept = quarantined(&cluster.servers[0])?.matches("many").count();
+    cluster.master_mut().start()?;
+    until("a replica", || cluster.master().follows(cluster.replica()))?;
+    persisted(&cluster.master().address())?;
+    let kept = quarantined(cluster.master())?.matches("many").count();
     ensure!(kept == 1000, "{kept} of 1000 keys are quarantined");
     Ok(())
 }
@@ -174,11 +174,11 @@ fn rejoins_with_quarantine(cluster: &mut Cluster) -> Result<()> {
 fn a_replica_without_a_gap_is_promoted() -> Result<()> {
     let cluster = without_supervisors()?;
     let count = outrun_replica(&cluster)?;
-    cluster.servers[3].signal(Signal::CONT)?;
-    Cluster::replicated(&cluster.servers[0])?;
-    cluster.servers[0].signal(Signal::KILL)?;
-    promoted(&cluster.servers[3])?;
-    ensure!(!log(&cluster.servers[0])?.contains("restarts from") && cluster.ask(&count)? == "1000");
+    cluster.replica().signal(Signal::CONT)?;
+    Cluster::replicated(cluster.master())?;
+    cluster.master().signal(Signal::KILL)?;
+    promoted(cluster.replica())?;
+    ensure!(!log(cluster.master())?.contains("restarts from") && cluster.call(&count)? == "1000");
     Ok(())
 }
 
@@ -186,13 +186,13 @@ fn a_replica_without_a_gap_is_promoted() -> Result<()> {
 #[test]
 fn an_aof_without_keys_is_not_data() -> Result<()> {
     let mut cluster = without_supervisors()?;
-    cluster.servers[3].kill()?;
-    let master = &mut cluster.servers[0];
-    master.ask("CONFIG SET min-replicas-max-lag 0")?;
+    cluster.replica_mut().kill()?;
+    let master = cluster.master_mut();
+    master.call("CONFIG SET min-replicas-max-lag 0")?;
     // Makes the empty base file that long on every version.
-    master.ask("FUNCTION LOAD #!lua\tname=padding\nredis.register_function('padding',function()end)")?;
-    master.ask("FLUSHALL")?;
-    master.ask("BGREWRITEAOF")?;
+    master.call("FUNCTION LOAD #!lua\tname=padding\nredis.register_function('padding',function()end)")?;
+    master.call("FLUSHALL")?;
+    master.call("BGREWRITEAOF")?;
     persisted(&master.address())?;
     master.kill()?;
     master.launch()?;

@@ -14,23 +14,23 @@ use crate::{SLOT, TAG, explains, promoted, takeovers, up, write_many};
 
 fn set_slot(server: &Server, state: &str, other: &Server) -> Result<()> {
     server
-        .ask(&format!("CLUSTER SETSLOT {SLOT} {state} {}", other.id))
+        .call(&format!("CLUSTER SETSLOT {SLOT} {state} {}", other.id))
         .map(drop)
 }
 
 fn keys(server: &Server) -> Result<String> {
-    server.ask(&format!("CLUSTER COUNTKEYSINSLOT {SLOT}"))
+    server.call(&format!("CLUSTER COUNTKEYSINSLOT {SLOT}"))
 }
 
 fn fix(cluster: &Cluster) -> Result<()> {
     cluster.finds("slot.open")?;
     cluster
         .control
-        .says(&format!("redis fix {}", cluster.servers[2].address()))?;
+        .output_of(&format!("redis fix {}", cluster.shard_master(2).address()))?;
     cluster.heals()
 }
 
-/// An abandoned migration: half of a thousand keys have moved from server 0 to server 1.
+/// An abandoned migration: half of a thousand keys have moved from shard 0 to shard 1.
 fn half_moved() -> Result<(Cluster, String)> {
     half_moved_in(&Layout::of(6))
 }
@@ -38,7 +38,7 @@ fn half_moved() -> Result<(Cluster, String)> {
 pub(crate) fn half_moved_in(layout: &Layout) -> Result<(Cluster, String)> {
     let cluster = up(layout)?;
     let count = write_many(&cluster)?;
-    let (from, to) = (&cluster.servers[0], &cluster.servers[1]);
+    let (from, to) = (cluster.master(), cluster.shard_master(1));
     set_slot(to, "IMPORTING", from)?;
     set_slot(from, "MIGRATING", to)?;
     move_half(from, to)?;
@@ -48,19 +48,20 @@ pub(crate) fn half_moved_in(layout: &Layout) -> Result<(Cluster, String)> {
 fn move_half(from: &Server, to: &Server) -> Result<()> {
     let half: String = (0..500).map(|nth| format!(" {TAG}many{nth}")).collect();
     let command = format!("MIGRATE {} {}  0 30000 KEYS{half}", to.host, to.port);
-    from.ask(&command).map(drop)
+    from.call(&command).map(drop)
 }
 
-/// Scenario: Two Redis masters each take a slot for the other's, and send clients back and forth. It gets an owner again, with every key.
+/// Scenario: Two Redis masters each consider the other the owner of a slot, and redirect clients in a loop. It gets an
+/// owner again, with every key.
 #[test]
 fn a_slot_that_two_masters_take_for_each_others_is_served_again() -> Result<()> {
     let (cluster, count) = half_moved()?;
-    let (from, to) = (&cluster.servers[0], &cluster.servers[1]);
-    let rest = from.ask(&format!("CLUSTER GETKEYSINSLOT {SLOT} 10000"))?;
-    from.ask(&format!("MIGRATE {} {}  0 30000 KEYS {rest}", to.host, to.port))?;
-    to.ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
+    let (from, to) = (cluster.master(), cluster.shard_master(1));
+    let rest = from.call(&format!("CLUSTER GETKEYSINSLOT {SLOT} 10000"))?;
+    from.call(&format!("MIGRATE {} {}  0 30000 KEYS {rest}", to.host, to.port))?;
+    to.call(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
     set_slot(from, "NODE", to)?;
-    until("the keys, through the router", || Ok(cluster.ask(&count)? == "1000"))?;
+    until("the keys, through the router", || Ok(cluster.call(&count)? == "1000"))?;
     cluster.heals()
 }
 
@@ -70,9 +71,15 @@ fn a_slot_that_two_masters_take_for_each_others_is_served_again() -> Result<()> 
 fn a_repair_that_comes_too_late_takes_no_slot_from_its_new_owner() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
-    let [old, new] = [0, 1].map(|nth| NodeId::new(cluster.servers[nth].id.as_str()));
-    let sights = runtime.block_on(client.poll_with_retries(&[cluster.servers[0].address()]));
-    runtime.block_on(async { client.slot_migrator(&old, &new, &sights).await?.slots(&[SLOT]).await })?;
+    let [old, new] = [0, 1].map(|shard| NodeId::new(cluster.shard_master(shard).id.as_str()));
+    let observations = runtime.block_on(client.poll_with_retries(&[cluster.master().address()]));
+    runtime.block_on(async {
+        client
+            .slot_migrator(&old, &new, &observations)
+            .await?
+            .slots(&[SLOT])
+            .await
+    })?;
     let back = Step::ReturnKeys {
         slot: SLOT,
         from: new,
@@ -83,10 +90,10 @@ fn a_repair_that_comes_too_late_takes_no_slot_from_its_new_owner() -> Result<()>
         slots: std::iter::once(SLOT).collect(),
     };
     for step in [back, claim] {
-        let done = runtime.block_on(client.execute(&step, &sights));
+        let done = runtime.block_on(client.execute(&step, &observations));
         ensure!(matches!(done, Err(StepError::Changed(_))), "{step}: {done:?}");
     }
-    cluster.servers[1].ask(&format!("SET {TAG}late 1"))?;
+    cluster.shard_master(1).call(&format!("SET {TAG}late 1"))?;
     cluster.heals()
 }
 
@@ -97,7 +104,7 @@ fn a_half_moved_slot_is_finished() -> Result<()> {
     let (cluster, count) = half_moved()?;
     explains(&cluster, &format!("holds back: slot {SLOT} moves on"))?;
     fix(&cluster)?;
-    ensure!(cluster.ask(&count)? == "1000" && keys(&cluster.servers[0])? == "0");
+    ensure!(cluster.call(&count)? == "1000" && keys(cluster.master())? == "0");
     Ok(())
 }
 
@@ -108,90 +115,97 @@ fn a_half_moved_slot_is_finished_after_the_grace_period() -> Result<()> {
     layout.grace.open_slot_s = 3;
     let (cluster, count) = half_moved_in(&layout)?;
     cluster.heals()?;
-    ensure!(cluster.ask(&count)? == "1000" && keys(&cluster.servers[0])? == "0");
+    ensure!(cluster.call(&count)? == "1000" && keys(cluster.master())? == "0");
     Ok(())
 }
 
-/// Scenario: The same, and then the slot's owner dies. No key is missing, and of a key that both sides have the owner's counts.
+/// Scenario: The same, and then the slot's owner dies. No key is missing, and for a key that both sides have, the
+/// owner's value wins.
 #[test]
 fn the_owner_of_a_half_moved_slot_dies() -> Result<()> {
     let (mut cluster, count) = half_moved()?;
     // A copy whose transfer was not confirmed, and a later write to the original.
-    Cluster::asking(&cluster.servers[1], &format!("SET {TAG}many999 stale"))?;
-    cluster.ask(&format!("SET {TAG}many999 newer"))?;
-    Cluster::replicated(&cluster.servers[0])?;
-    cluster.servers[0].kill()?;
-    promoted(&cluster.servers[3])?;
+    Cluster::asking(cluster.shard_master(1), &format!("SET {TAG}many999 stale"))?;
+    cluster.call(&format!("SET {TAG}many999 newer"))?;
+    Cluster::replicated(cluster.master())?;
+    cluster.master_mut().kill()?;
+    promoted(cluster.replica())?;
     ensure!(
-        cluster.ask(&format!("GET {TAG}many0"))? == "1",
+        cluster.call(&format!("GET {TAG}many0"))? == "1",
         "a key that had left reads as missing"
     );
     cluster
         .control
-        .says(&format!("redis fix {}", cluster.servers[2].address()))?;
+        .output_of(&format!("redis fix {}", cluster.shard_master(2).address()))?;
     cluster.heals()?;
-    ensure!(cluster.ask(&count)? == "1000" && cluster.ask(&format!("GET {TAG}many999"))? == "newer");
+    ensure!(cluster.call(&count)? == "1000" && cluster.call(&format!("GET {TAG}many999"))? == "newer");
     Ok(())
 }
 
-/// The successor deleted its own, and then sent clients to the receiver's.
+/// The successor must not delete only its own copy and then redirect clients to the target's.
 ///
-/// Scenario: The same while a key is on its way, so that both have it. A client deletes it, and it stays deleted.
+/// Scenario: The same while a key is in transit, so that both have it. A client deletes it, and it stays deleted.
 #[test]
-fn a_key_that_was_on_its_way_does_not_return_after_its_deletion() -> Result<()> {
+fn a_key_in_transit_does_not_return_after_its_deletion() -> Result<()> {
     let (mut cluster, count) = half_moved()?;
-    let (key, to) = (format!("{TAG}many999"), &cluster.servers[1]);
-    cluster.servers[0].ask(&format!("MIGRATE {} {} {key} 0 30000 COPY", to.host, to.port))?;
-    Cluster::replicated(&cluster.servers[0])?;
-    cluster.servers[0].kill()?;
-    // Its report follows the whole takeover, and the move goes on only later.
-    until("the takeover's end", || Ok(takeovers(&cluster)? > 0))?;
-    ensure!(cluster.ask(&format!("DEL {key}"))? == "1");
-    ensure!(cluster.ask(&format!("EXISTS {key}"))? == "0", "the key is back");
+    let (key, to) = (format!("{TAG}many999"), cluster.shard_master(1));
+    cluster
+        .master()
+        .call(&format!("MIGRATE {} {} {key} 0 30000 COPY", to.host, to.port))?;
+    Cluster::replicated(cluster.master())?;
+    cluster.master_mut().kill()?;
+    // Its report follows the whole takeover, and the migration continues only later.
+    until("the end of the takeover", || Ok(takeovers(&cluster)? > 0))?;
+    ensure!(cluster.call(&format!("DEL {key}"))? == "1");
+    ensure!(cluster.call(&format!("EXISTS {key}"))? == "0", "the key is back");
     cluster
         .control
-        .says(&format!("redis fix {}", cluster.servers[2].address()))?;
+        .output_of(&format!("redis fix {}", cluster.shard_master(2).address()))?;
     cluster.heals()?;
-    ensure!(cluster.ask(&count)? == "999");
+    ensure!(cluster.call(&count)? == "999");
     Ok(())
 }
 
-/// The slot was closed at its owner, and the keys that had left were never seen again.
+/// Closing the slot at its owner would strand the keys that have already migrated.
 ///
-/// Scenario: The receiver of a half moved Redis slot dies and stays away. The slot moves on to its successor, with every key.
+/// Scenario: The target of a half migrated Redis slot dies and stays away. The slot moves on to its successor, with
+/// every key.
 #[test]
-fn the_receiver_of_a_half_moved_slot_dies() -> Result<()> {
+fn the_target_of_a_half_moved_slot_dies() -> Result<()> {
     let (mut cluster, count) = half_moved()?;
-    Cluster::replicated(&cluster.servers[1])?;
-    cluster.servers[1].kill()?;
-    // A Valkey's replica knows of the move and serves its part, so nothing hurries the supervisors.
-    let is_valkey = cluster.servers[4].info("valkey_version").is_ok();
+    Cluster::replicated(cluster.shard_master(1))?;
+    cluster.shard_master_mut(1).kill()?;
+    // A Valkey replica knows of the migration and serves its part, so nothing hurries the supervisors.
+    let is_valkey = cluster.shard_replica(1).info("valkey_version").is_ok();
     until("the slot at the successor", || {
         if is_valkey {
             cluster
                 .control
-                .says(&format!("redis fix {}", cluster.servers[2].address()))?;
+                .output_of(&format!("redis fix {}", cluster.shard_master(2).address()))?;
         }
-        Ok(cluster.servers[4].ask(&count)? == "1000")
+        Ok(cluster.shard_replica(1).call(&count)? == "1000")
     })
 }
 
-/// Scenario: The same while a key is on its way, so that both shards have it. After the takeover only one has it, before the move goes on.
+/// Scenario: The same while a key is in transit, so that both shards have it. After the takeover only one has it,
+/// before the migration continues.
 #[test]
-fn a_key_that_was_on_its_way_to_a_dead_receiver_is_at_one_master() -> Result<()> {
+fn a_key_in_transit_to_a_dead_target_is_at_one_master() -> Result<()> {
     let (mut cluster, _) = half_moved()?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
-    let (key, to) = (format!("{TAG}many999"), &cluster.servers[1]);
-    cluster.servers[0].ask(&format!("MIGRATE {} {} {key} 0 30000 COPY", to.host, to.port))?;
+    let (key, to) = (format!("{TAG}many999"), cluster.shard_master(1));
+    cluster
+        .master()
+        .call(&format!("MIGRATE {} {} {key} 0 30000 COPY", to.host, to.port))?;
     Cluster::replicated(to)?;
-    cluster.servers[0].ask(&format!("SET {key} newer"))?;
-    cluster.servers[1].kill()?;
+    cluster.master().call(&format!("SET {key} newer"))?;
+    cluster.shard_master_mut(1).kill()?;
     crate::torn::replace_dead(&cluster, 1)?;
-    let (sender, successor) = (&cluster.servers[0], &cluster.servers[4]);
+    let (source, successor) = (cluster.master(), cluster.shard_replica(1));
     ensure!(Cluster::asking(successor, &format!("GET {key}"))? == "newer");
     ensure!(
-        sender
-            .ask(&format!("GET {key}"))
+        source
+            .call(&format!("GET {key}"))
             .is_err_and(|error| format!("{error:#}").contains("ASK"))
     );
     Ok(())
@@ -202,83 +216,83 @@ fn a_key_that_was_on_its_way_to_a_dead_receiver_is_at_one_master() -> Result<()>
 #[test]
 fn keys_are_found_at_a_successor_that_knows_of_no_move() -> Result<()> {
     let (mut cluster, count) = half_moved()?;
-    Cluster::replicated(&cluster.servers[1])?;
+    Cluster::replicated(cluster.shard_master(1))?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
-    cluster.servers[1].kill()?;
-    cluster.servers[4].ask("CLUSTER FAILOVER TAKEOVER")?;
+    cluster.shard_master_mut(1).kill()?;
+    cluster.shard_replica(1).call("CLUSTER FAILOVER TAKEOVER")?;
     until("every key in one place", || {
         cluster
             .control
-            .says(&format!("redis fix {}", cluster.servers[2].address()))?;
-        Ok(cluster.ask(&count)? == "1000")
+            .output_of(&format!("redis fix {}", cluster.shard_master(2).address()))?;
+        Ok(cluster.call(&count)? == "1000")
     })
 }
 
-/// No flag was left, the keys read as missing, and all was called well.
+/// No node has a `MIGRATING` or `IMPORTING` flag then, so the cluster appears healthy while keys read as missing.
 ///
-/// Scenario: Both masters of a half moved Redis slot die, and are replaced. Every key is found again.
+/// Scenario: Both masters of a half migrated Redis slot die, and are replaced. Every key is found again.
 #[test]
 fn both_masters_of_a_half_moved_slot_die() -> Result<()> {
     let (mut cluster, count) = half_moved()?;
-    (0..2).try_for_each(|nth| Cluster::replicated(&cluster.servers[nth]))?;
-    (0..2).try_for_each(|nth| cluster.servers[nth].kill())?;
-    (3..5).try_for_each(|nth| promoted(&cluster.servers[nth]))?;
+    (0..2).try_for_each(|shard| Cluster::replicated(cluster.shard_master(shard)))?;
+    (0..2).try_for_each(|shard| cluster.shard_master_mut(shard).kill())?;
+    (0..2).try_for_each(|shard| promoted(cluster.shard_replica(shard)))?;
     until("every key in one place", || {
         cluster
             .control
-            .says(&format!("redis fix {}", cluster.servers[2].address()))?;
-        Ok(cluster.ask(&count)? == "1000")
+            .output_of(&format!("redis fix {}", cluster.shard_master(2).address()))?;
+        Ok(cluster.call(&count)? == "1000")
     })
 }
 
-/// The move was ended, the receiver forgotten, and the keys that had left were gone.
+/// Ending the migration and forgetting the target would lose the keys that have already migrated.
 ///
 /// Scenario: A new Redis master dies while its first slot arrives. It is waited for, and no key is lost.
 #[test]
-fn a_receiver_without_slots_is_waited_for() -> Result<()> {
+fn a_target_without_slots_is_waited_for() -> Result<()> {
     let mut cluster = up(&Layout::of(7))?;
     let count = write_many(&cluster)?;
-    let (from, to) = (&cluster.servers[0], &cluster.servers[6]);
+    let (from, to) = (cluster.master(), cluster.second_replica(0));
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
-    let member = cluster.servers[2].address();
-    // It joins again under another name, as a master without slots.
+    let member = cluster.shard_master(2).address();
+    // It joins again under another node id, as a master without slots.
     cluster
         .control
-        .says(&format!("redis remove {} {member}", to.address()))?;
-    let id = to.ask("CLUSTER MYID")?;
+        .output_of(&format!("redis remove {} {member}", to.address()))?;
+    let id = to.call("CLUSTER MYID")?;
     cluster.announce(to)?;
     for server in &cluster.servers[..6] {
-        until("a meeting", || Ok(server.ask("CLUSTER NODES")?.contains(&id)))?;
+        until("a meeting", || Ok(server.call("CLUSTER NODES")?.contains(&id)))?;
     }
     until("a whole cluster", || {
-        Ok(to.ask("CLUSTER INFO")?.contains("cluster_state:ok"))
+        Ok(to.call("CLUSTER INFO")?.contains("cluster_state:ok"))
     })?;
     set_slot(to, "IMPORTING", from)?;
-    from.ask(&format!("CLUSTER SETSLOT {SLOT} MIGRATING {id}"))?;
-    // Else it may confirm keys before they are in its log, while the disk is busy.
-    to.ask("CONFIG SET appendfsync always")?;
+    from.call(&format!("CLUSTER SETSLOT {SLOT} MIGRATING {id}"))?;
+    // Else it may confirm keys before they are in its AOF, while the disk is busy.
+    to.call("CONFIG SET appendfsync always")?;
     move_half(from, to)?;
-    cluster.servers[6].kill()?;
+    cluster.second_replica_mut(0).kill()?;
     let fix = format!("redis fix {member}");
     until("the advice", || {
         Ok(cluster
             .control
-            .says(&fix)?
+            .output_of(&fix)?
             .contains("the only copy of the migrated keys"))
     })?;
-    cluster.servers[6].start()?;
+    cluster.second_replica_mut(0).start()?;
     until("every key in one place", || {
-        cluster.control.says(&fix)?;
-        Ok(cluster.servers[6].ask(&count)? == "1000")
+        cluster.control.output_of(&fix)?;
+        Ok(cluster.second_replica(0).call(&count)? == "1000")
     })
 }
 
-/// Scenario: A Redis slot is marked as leaving only, then as arriving only. Both are closed, and no key moves.
+/// Scenario: A Redis slot is marked only `MIGRATING`, then only `IMPORTING`. Both are closed, and no key moves.
 #[test]
 fn a_slot_that_is_open_on_one_side_is_closed() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     write_many(&cluster)?;
-    let (owner, other) = (&cluster.servers[0], &cluster.servers[1]);
+    let (owner, other) = (cluster.master(), cluster.shard_master(1));
     let before = keys(owner)?;
     for (server, state, peer) in [(owner, "MIGRATING", other), (other, "IMPORTING", owner)] {
         set_slot(server, state, peer)?;
@@ -295,9 +309,9 @@ fn a_slot_that_is_open_on_one_side_is_closed() -> Result<()> {
 #[test]
 fn foreign_keys_go_to_the_slots_owner() -> Result<()> {
     let mut cluster = up(&Layout::of(3))?;
-    cluster.ask(&format!("SET {TAG}0 own"))?;
-    let (owner, stray) = (&cluster.servers[0], &cluster.servers[1]);
-    stray.ask("CONFIG SET appendfsync always")?;
+    cluster.call(&format!("SET {TAG}0 own"))?;
+    let (owner, stray) = (cluster.master(), cluster.shard_master(1));
+    stray.call("CONFIG SET appendfsync always")?;
     // In one batch, or the supervisors would repair the intermediate state.
     let mut commands = vec![format!("CLUSTER SETSLOT {SLOT} IMPORTING {}", owner.id)];
     commands.extend((0..5).flat_map(|nth| ["ASKING".to_owned(), format!("SET {TAG}{nth} foreign")]));
@@ -308,17 +322,17 @@ fn foreign_keys_go_to_the_slots_owner() -> Result<()> {
         ensure!(direct.reply()? == "OK", "{command}");
     }
     let valkey = stray.info("valkey_version").is_ok();
-    cluster.servers[1].kill()?;
-    cluster.servers[1].start()?;
+    cluster.shard_master_mut(1).kill()?;
+    cluster.shard_master_mut(1).start()?;
     if valkey {
         // It deletes such keys when it starts.
         cluster.heals()?;
     } else {
-        until("the keys at their owner", || Ok(keys(&cluster.servers[1])? == "0"))?;
+        until("the keys at their owner", || Ok(keys(cluster.shard_master(1))? == "0"))?;
         cluster.heals()?;
-        ensure!(cluster.servers[0].ask(&format!("GET {TAG}4"))? == "foreign");
+        ensure!(cluster.master().call(&format!("GET {TAG}4"))? == "foreign");
     }
-    ensure!(cluster.servers[0].ask(&format!("GET {TAG}0"))? == "own" && keys(&cluster.servers[1])? == "0");
+    ensure!(cluster.master().call(&format!("GET {TAG}0"))? == "own" && keys(cluster.shard_master(1))? == "0");
     Ok(())
 }
 
@@ -334,14 +348,14 @@ fn a_wrong_claim_on_a_slot_is_withdrawn() -> Result<()> {
         ..Layout::of(6)
     })?;
     let count = write_many(&cluster)?;
-    let (owner, claimant) = (&cluster.servers[0], &cluster.servers[1]);
+    let (owner, claimant) = (cluster.master(), cluster.shard_master(1));
     cluster.cut(claimant, &cluster.servers);
     for words in [
         format!("DELSLOTS {SLOT}"),
         format!("ADDSLOTS {SLOT}"),
         "BUMPEPOCH".to_owned(),
     ] {
-        claimant.ask(&format!("CLUSTER {words}"))?;
+        claimant.call(&format!("CLUSTER {words}"))?;
     }
     until("the end of the claim", || {
         Ok(cluster
@@ -350,9 +364,9 @@ fn a_wrong_claim_on_a_slot_is_withdrawn() -> Result<()> {
             .iter()
             .any(|step| step.contains("leaves slots")))
     })?;
-    cluster.mend_cuts()?;
+    cluster.heal_cuts()?;
     cluster.heals()?;
-    ensure!(owner.ask(&count)? == "1000" && cluster.ask(&count)? == "1000");
+    ensure!(owner.call(&count)? == "1000" && cluster.call(&count)? == "1000");
     Ok(())
 }
 
@@ -363,11 +377,11 @@ fn a_wrong_claim_on_a_slot_is_withdrawn() -> Result<()> {
 #[test]
 fn a_long_move_holds_up_no_takeover() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
-    let (from, to) = (&cluster.servers[0], &cluster.servers[1]);
+    let (from, to) = (cluster.master(), cluster.shard_master(1));
     let fill = "for\tn=1,500000\tdo\tredis.call('SET',KEYS[1]..n,1)\tend";
-    from.ask(&format!("EVAL {fill} 1 {TAG}many"))?;
+    from.call(&format!("EVAL {fill} 1 {TAG}many"))?;
     // Valkey refuses `CLUSTER SETSLOT` while a replica lags.
-    until("the replica", || Ok(keys(&cluster.servers[3])? == keys(from)?))?;
+    until("the replica", || Ok(keys(cluster.replica())? == keys(from)?))?;
     set_slot(to, "IMPORTING", from)?;
     set_slot(from, "MIGRATING", to)?;
     move_half(from, to)?;
@@ -377,11 +391,11 @@ fn a_long_move_holds_up_no_takeover() -> Result<()> {
     until("a newer status during the repair", || {
         Ok(cluster.control.leader()?.1.at_unix_ms > polled)
     })?;
-    cluster.servers[2].kill()?;
-    promoted(&cluster.servers[5])?;
+    cluster.shard_master_mut(2).kill()?;
+    promoted(cluster.shard_replica(2))?;
     ensure!(
-        keys(&cluster.servers[0])? != "0",
-        "the takeover has waited for the move"
+        keys(cluster.master())? != "0",
+        "the takeover has waited for the migration"
     );
     Ok(())
 }

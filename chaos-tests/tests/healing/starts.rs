@@ -1,4 +1,4 @@
-//! A master starts with less than its replica has, and that one is not known to be fit.
+//! A master starts with less data than its replica has, and the replica is not known to be eligible.
 
 use std::fs;
 use std::path::Path;
@@ -8,27 +8,27 @@ use quorate_chaos::redis::{Cluster, Layout, Server, persisted};
 use quorate_chaos::wait::until;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::{promoted, up, with_parents, write_many};
+use crate::{promoted, up, with_agents, write_many};
 
-const LOG: &str = "appendonlydir/appendonly.aof.1.incr.aof";
+const AOF: &str = "appendonlydir/appendonly.aof.1.incr.aof";
 
 /// Master and replica lose power together, and `damage` is applied to the master's folder. The master must wait and
 /// report `why`.
 fn waits_for_its_replica(damage: fn(&Path) -> Result<()>, why: &str) -> Result<()> {
-    let mut cluster = with_parents()?;
+    let mut cluster = with_agents()?;
     let count = write_many(&cluster)?;
-    Cluster::replicated(&cluster.servers[0])?;
+    Cluster::replicated(cluster.master())?;
     cluster.servers.iter().try_for_each(|it| persisted(&it.address()))?;
-    let folder = cluster.servers[0].folder.clone();
-    let note = folder.join("quorate-log-end");
-    let bytes = fs::metadata(folder.join(LOG))?.len();
-    until("a note of the log's end", || {
-        Ok(fs::read_to_string(&note)?.contains(&format!(" {bytes}\n")))
+    let folder = cluster.master().folder.clone();
+    let length_file = folder.join("quorate-log-end");
+    let bytes = fs::metadata(folder.join(AOF))?.len();
+    until("the agent to record the AOF's length", || {
+        Ok(fs::read_to_string(&length_file)?.contains(&format!(" {bytes}\n")))
     })?;
     // Refused until the child process of the last full sync has ended.
-    until("a snapshot", || cluster.servers[0].ask("SAVE").map(|_| true))?;
-    cluster.servers[3].kill()?;
-    cluster.servers[0].kill()?;
+    until("a snapshot", || cluster.master().call("SAVE").map(|_| true))?;
+    cluster.replica_mut().kill()?;
+    cluster.master_mut().kill()?;
     damage(&folder)?;
     lets_its_replica_lead(cluster, &count, why)
 }
@@ -36,40 +36,41 @@ fn waits_for_its_replica(damage: fn(&Path) -> Result<()>, why: &str) -> Result<(
 /// Restarts both. The master must wait and report `why`, and following its advice must keep the keys that `count`
 /// counts.
 fn lets_its_replica_lead(mut cluster: Cluster, count: &str, why: &str) -> Result<()> {
-    let folder = cluster.servers[0].folder.clone();
-    cluster.servers[3].start()?;
-    cluster.servers[0].launch()?;
-    let mut said = String::new();
-    until("the parent's word", || {
-        said = fs::read_to_string(folder.with_extension("log"))?;
-        Ok(said.contains(" waits: ") || said.contains(" starts: "))
+    let folder = cluster.master().folder.clone();
+    cluster.replica_mut().start()?;
+    cluster.master_mut().launch()?;
+    let mut logged = String::new();
+    until("the agent's decision", || {
+        logged = fs::read_to_string(folder.with_extension("log"))?;
+        Ok(logged.contains(" waits: ") || logged.contains(" starts: "))
     })?;
-    ensure!(said.contains(why), "{said}");
+    ensure!(logged.contains(why), "{logged}");
     // As it advises.
-    cluster.servers[3].ask("CLUSTER FAILOVER TAKEOVER")?;
-    until("a replica", || cluster.servers[0].follows(&cluster.servers[3]))?;
-    ensure!(cluster.ask(count)? == "1000");
+    cluster.replica().call("CLUSTER FAILOVER TAKEOVER")?;
+    until("a replica", || cluster.master().follows(cluster.replica()))?;
+    ensure!(cluster.call(count)? == "1000");
     cluster.heals()
 }
 
-/// Scenario: A Redis master has lost its log, and still has a snapshot, which it would not load. It does not wipe its replica.
+/// Scenario: A Redis master has lost its AOF, and still has a snapshot, which it would not load. It does not wipe its
+/// replica.
 #[test]
 fn a_snapshot_without_its_aof_does_not_count_as_data() -> Result<()> {
     let damage = |folder: &Path| Ok(fs::remove_dir_all(folder.join("appendonlydir"))?);
     waits_for_its_replica(damage, "waits: it has no data")
 }
 
-/// Scenario: The log of a Redis master has lost its second half. It does not overwrite the replica that has all of it.
+/// Scenario: The AOF of a Redis master has lost its second half. It does not overwrite the replica that has all of it.
 #[test]
-fn a_log_that_was_cut_short_does_not_overwrite_a_whole_one() -> Result<()> {
+fn an_aof_that_was_cut_short_does_not_overwrite_a_whole_one() -> Result<()> {
     let damage = |folder: &Path| {
-        let log = fs::OpenOptions::new().write(true).open(folder.join(LOG))?;
+        let log = fs::OpenOptions::new().write(true).open(folder.join(AOF))?;
         Ok(log.set_len(log.metadata()?.len() / 2)?)
     };
     waits_for_its_replica(damage, "waits: its AOF is truncated")
 }
 
-/// What a server has forked to write its log. It outlives the server, and ends with this.
+/// The child processes that rewrite a server's AOF. They outlive the server, and are killed on drop.
 struct Forks(Vec<Pid>);
 
 impl Forks {
@@ -94,17 +95,19 @@ impl Drop for Forks {
 
 /// Applies these settings to the master and writes keys. Once `is_ready` holds, the master and its replica lose power.
 fn misses_writes(settings: &[&str], is_ready: fn(&Path) -> Result<bool>) -> Result<()> {
-    let mut cluster = with_parents()?;
+    let mut cluster = with_agents()?;
     for setting in settings {
-        cluster.servers[0].ask(&format!("CONFIG SET {setting}"))?;
+        cluster.master().call(&format!("CONFIG SET {setting}"))?;
     }
-    let forks = Forks::of(&cluster.servers[0])?;
+    let forks = Forks::of(cluster.master())?;
     let count = write_many(&cluster)?;
-    Cluster::replicated(&cluster.servers[0])?;
-    until("the master's note", || is_ready(&cluster.servers[0].folder))?;
-    persisted(&cluster.servers[3].address())?;
-    cluster.servers[3].kill()?;
-    cluster.servers[0].kill()?;
+    Cluster::replicated(cluster.master())?;
+    until("the agent to record the AOF's state", || {
+        is_ready(&cluster.master().folder)
+    })?;
+    persisted(&cluster.replica().address())?;
+    cluster.replica_mut().kill()?;
+    cluster.master_mut().kill()?;
     drop(forks);
     lets_its_replica_lead(cluster, &count, "waits: its AOF is truncated")
 }
@@ -114,40 +117,42 @@ fn misses_writes(settings: &[&str], is_ready: fn(&Path) -> Result<bool>) -> Resu
 /// Scenario: A Redis master dies while it writes its first AOF. It does not start from the previous one and overwrite
 /// its replica.
 #[test]
-fn a_master_that_has_not_finished_its_first_log_does_not_overwrite_its_replica() -> Result<()> {
+fn a_master_that_has_not_finished_its_first_aof_does_not_overwrite_its_replica() -> Result<()> {
     let slowly = ["rdb-key-save-delay 3000000", "appendonly no", "appendonly yes"];
     misses_writes(&slowly, |_| Ok(true))
 }
 
-/// In a rolling restart the replica was started a moment ago. It led at once, and its crash then needed a person.
+/// In a rolling restart the replica has just started. If it were promoted without an AOF, its crash would need an
+/// operator.
 ///
-/// Scenario: A Redis master is stopped while its replica writes its first log. It hands over only when that is written.
+/// Scenario: A Redis master is stopped while its replica writes its first AOF. It hands over only when that is written.
 #[test]
-fn a_master_hands_over_once_its_replica_has_a_log() -> Result<()> {
-    let cluster = with_parents()?;
+fn a_master_hands_over_once_its_replica_has_an_aof() -> Result<()> {
+    let cluster = with_agents()?;
     write_many(&cluster)?;
-    let (master, replica) = (&cluster.servers[0], &cluster.servers[3]);
+    let (master, replica) = (cluster.master(), cluster.replica());
     Cluster::replicated(master)?;
     for setting in ["rdb-key-save-delay 3000000", "appendonly no", "appendonly yes"] {
-        replica.ask(&format!("CONFIG SET {setting}"))?;
+        replica.call(&format!("CONFIG SET {setting}"))?;
     }
     let forks = Forks::of(replica)?;
     master.terminate()?;
     let log = master.folder.with_extension("log");
-    until("the parent's word, or a handover", || {
+    until("the agent's decision, or a handover", || {
         Ok(fs::read_to_string(&log)?.contains("the handover waits") || replica.leads()?)
     })?;
-    ensure!(!replica.leads()?, "it leads without a log");
+    ensure!(!replica.leads()?, "the replica was promoted without an AOF");
     for setting in ["rdb-key-save-delay 0", "appendonly no", "appendonly yes"] {
-        replica.ask(&format!("CONFIG SET {setting}"))?;
+        replica.call(&format!("CONFIG SET {setting}"))?;
     }
     drop(forks);
     until("a handover", || replica.leads())
 }
 
-/// Scenario: The log of a Redis master was switched off for a while. It does not start from that one, and overwrite its replica.
+/// Scenario: The AOF of a Redis master was switched off for a while. It does not start from that one, and overwrite its
+/// replica.
 #[test]
-fn a_master_whose_log_was_switched_off_does_not_overwrite_its_replica() -> Result<()> {
+fn a_master_whose_aof_was_switched_off_does_not_overwrite_its_replica() -> Result<()> {
     misses_writes(&["appendonly no"], |folder| {
         Ok(fs::read_to_string(folder.join("quorate-log-end"))? == "2 0\n")
     })
@@ -158,108 +163,114 @@ fn a_master_whose_log_was_switched_off_does_not_overwrite_its_replica() -> Resul
 /// Scenario: A Redis master has lost `nodes.conf` and its copy, and its replica is gone. By following the guide, it
 /// gets its node id back, with every key.
 #[test]
-fn a_master_that_has_lost_its_name_gets_it_back() -> Result<()> {
+fn a_master_that_has_lost_its_id_gets_it_back() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
-    cluster.servers[3].kill()?;
-    cluster.servers[0].kill()?;
-    let file = cluster.servers[0].folder.join("nodes.conf");
+    cluster.replica_mut().kill()?;
+    cluster.master_mut().kill()?;
+    let file = cluster.master().folder.join("nodes.conf");
     fs::remove_file(&file)?;
-    cluster.servers[0].start()?;
-    let said = cluster.finds("node.stray")?;
-    ensure!(said.contains("delete nothing") && !said.contains("--delete"), "{said}");
+    cluster.master_mut().start()?;
+    let logged = cluster.finds("node.stray")?;
+    ensure!(
+        logged.contains("delete nothing") && !logged.contains("--delete"),
+        "{logged}"
+    );
 
-    cluster.servers[0].kill()?;
-    let theirs = fs::read_to_string(cluster.servers[1].folder.join("nodes.conf"))?.replace("myself,", "");
+    cluster.master_mut().kill()?;
+    let theirs = fs::read_to_string(cluster.shard_master(1).folder.join("nodes.conf"))?.replace("myself,", "");
     let own = |line: &str| {
         let mut words: Vec<&str> = line.split(' ').collect();
-        if words[0] == cluster.servers[0].id {
+        if words[0] == cluster.master().id {
             words[2] = "myself,master";
         }
         words.join(" ") + "\n"
     };
     fs::write(&file, theirs.lines().map(own).collect::<String>())?;
-    cluster.servers[0].start()?;
-    cluster.servers[3].start()?;
+    cluster.master_mut().start()?;
+    cluster.replica_mut().start()?;
     // Valkey marks a node as failed when another id answers at its address, and clears that after two node timeouts.
     for server in &cluster.servers {
-        server.ask("CONFIG SET cluster-node-timeout 5000")?;
+        server.call("CONFIG SET cluster-node-timeout 5000")?;
     }
     cluster.heals()
 }
 
-/// The checker of Valkey 9 calls every log damaged. The parent put it aside, or advised to promote a replica.
+/// Valkey 9's checker reports every AOF as damaged. The agent must not quarantine it, or advise promoting a replica.
 ///
-/// Scenario: A Redis server cannot start because its port is taken. Its sound log is not called damaged.
+/// Scenario: A Redis server cannot start because its port is taken. Its intact AOF is not reported as damaged.
 #[test]
-fn a_sound_log_is_not_blamed_for_another_error() -> Result<()> {
-    let mut cluster = with_parents()?;
-    let server = &mut cluster.servers[3];
+fn an_intact_aof_is_not_blamed_for_another_error() -> Result<()> {
+    let mut cluster = with_agents()?;
+    let server = cluster.replica_mut();
     server.kill()?;
     let _taken = std::net::TcpListener::bind(server.address())?;
     server.launch()?;
-    let said = || fs::read_to_string(server.folder.with_extension("log"));
-    until("the parent's end", || Ok(said()?.contains("exit status: 1")))?;
-    ensure!(!said()?.contains("damaged"), "{}", said()?);
+    let logged = || fs::read_to_string(server.folder.with_extension("log"));
+    until("the agent's exit", || Ok(logged()?.contains("exit status: 1")))?;
+    ensure!(!logged()?.contains("damaged"), "{}", logged()?);
     Ok(())
 }
 
-/// Scenario: A Redis master without a parent comes back empty under a new name at its old address. Its replica leads before it has copied that.
+/// Scenario: A Redis master without an agent comes back empty with a new node id at its old address. Its replica is
+/// promoted before it syncs from it.
 #[test]
 fn a_master_restarted_empty_does_not_wipe_the_replica() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     let count = write_many(&cluster)?;
-    Cluster::replicated(&cluster.servers[0])?;
+    Cluster::replicated(cluster.master())?;
     // Freeze the supervisors so that they miss the restart, and the replica so that it reconnects only once a full sync
     // is slow.
     let signal_others = |cluster: &Cluster, signal| {
-        cluster.servers[3].signal(signal)?;
+        cluster.replica().signal(signal)?;
         (0..3).try_for_each(|nth| cluster.control.signal(nth, signal))
     };
     signal_others(&cluster, Signal::STOP)?;
-    let impostor = &mut cluster.servers[0];
+    let impostor = cluster.master_mut();
     impostor.kill()?;
     fs::remove_file(impostor.folder.join("nodes.conf"))?;
     fs::remove_dir_all(impostor.folder.join("appendonlydir"))?;
     impostor.start()?;
-    impostor.ask("CONFIG SET repl-diskless-sync yes repl-diskless-sync-delay 600")?;
+    impostor.call("CONFIG SET repl-diskless-sync yes repl-diskless-sync-delay 600")?;
     signal_others(&cluster, Signal::CONT)?;
-    promoted(&cluster.servers[3])?;
-    until("all keys", || Ok(cluster.ask(&count)? == "1000"))
+    promoted(cluster.replica())?;
+    until("all keys", || Ok(cluster.call(&count)? == "1000"))
 }
 
-/// Scenario: A Redis master comes back with garbage in the middle of its log. Its replica leads, and it follows with the log kept aside.
+/// Scenario: A Redis master comes back with garbage in the middle of its AOF. Its replica is promoted, and it rejoins
+/// as a replica with the AOF quarantined.
 #[test]
-fn a_master_with_a_corrupt_log_is_rebuilt_as_a_replica() -> Result<()> {
-    let mut cluster = with_parents()?;
-    let master = &mut cluster.servers[0];
+fn a_master_with_a_corrupt_aof_is_rebuilt_as_a_replica() -> Result<()> {
+    let mut cluster = with_agents()?;
+    let master = cluster.master_mut();
     persisted(&master.address())?;
     master.kill()?;
-    let mut log = fs::read(master.folder.join(LOG))?;
+    let mut log = fs::read(master.folder.join(AOF))?;
     let middle = log.len() / 2;
     log[middle..middle + 100].fill(b'?');
-    fs::write(master.folder.join(LOG), log)?;
+    fs::write(master.folder.join(AOF), log)?;
     master.launch()?;
-    until("the log to be put aside", || {
+    until("the AOF to be quarantined", || {
         let mut files = fs::read_dir(&master.folder)?.flatten();
         Ok(files.any(|it| it.file_name().to_string_lossy().contains(".damaged-")))
     })?;
     // As its service manager would.
     master.kill()?;
     master.start()?;
-    until("a replica", || cluster.servers[0].follows(&cluster.servers[3]))?;
+    until("a replica", || cluster.master().follows(cluster.replica()))?;
     cluster.heals()
 }
 
 /// Scenario: A whole Redis shard loses power, and its AOFs end in half a command and zeros. It returns by itself with all its keys.
 #[test]
 fn a_shard_with_zero_filled_aofs_returns_by_itself() -> Result<()> {
-    let mut cluster = with_parents()?;
+    let mut cluster = with_agents()?;
     let count = write_many(&cluster)?;
-    Cluster::replicated(&cluster.servers[0])?;
+    Cluster::replicated(cluster.master())?;
     cluster.servers.iter().try_for_each(|it| persisted(&it.address()))?;
-    for nth in [3, 0] {
-        cluster.servers[nth].kill()?;
-        for entry in fs::read_dir(cluster.servers[nth].folder.join("appendonlydir"))? {
+    for role in [Cluster::replica_mut, Cluster::master_mut] {
+        let server = role(&mut cluster);
+        server.kill()?;
+        for entry in fs::read_dir(server.folder.join("appendonlydir"))? {
             let path = entry?.path();
             if path.to_string_lossy().ends_with(".incr.aof") {
                 fs::write(
@@ -269,11 +280,10 @@ fn a_shard_with_zero_filled_aofs_returns_by_itself() -> Result<()> {
             }
         }
     }
-    for nth in [3, 0] {
-        cluster.servers[nth].start()?;
-    }
+    cluster.replica_mut().start()?;
+    cluster.master_mut().start()?;
     cluster.heals()?;
-    ensure!(cluster.ask(&count)? == "1000");
-    ensure!(fs::read_dir(cluster.servers[0].folder.join("torn"))?.count() == 1);
+    ensure!(cluster.call(&count)? == "1000");
+    ensure!(fs::read_dir(cluster.master().folder.join("torn"))?.count() == 1);
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! Clients write to keys that have moved ahead of their slot. A master that calls such a key absent makes a second one of it.
+//! Clients write to keys that have moved ahead of their slot. A master that reports such a key as missing creates a
+//! duplicate.
 
 use anyhow::{Context as _, Result, ensure};
 use quorate_chaos::redis::{Cluster, Layout};
@@ -11,7 +12,7 @@ use rustix::process::Signal;
 use crate::slots::half_moved_in;
 use crate::{SLOT, TAG, promoted};
 
-/// `many0` is 1, and has gone from server 0 to server 1. No supervisor runs.
+/// `many0` is 1, and has migrated from shard 0 to shard 1. No supervisor runs.
 fn half_moved_unattended() -> Result<Cluster> {
     let (cluster, _) = half_moved_in(&Layout::of(6))?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
@@ -19,74 +20,84 @@ fn half_moved_unattended() -> Result<Cluster> {
     Ok(cluster)
 }
 
-/// Promotes the replica of the `dead` one of three masters. Returns the report of conflicts, if any.
+/// Promotes the replica of the shard `dead`, whose master is down. Returns the report of conflicts, if any.
 pub(crate) fn replace_dead(cluster: &Cluster, dead: usize) -> Result<Option<String>> {
-    let successor = &cluster.servers[dead + 3];
-    until("the stream's end", || {
+    let successor = cluster.shard_replica(dead);
+    until("the replication link to go down", || {
         Ok(successor.info("master_link_status")? == "down")
     })?;
     let step = Step::TakeOver {
         node: NodeId::new(&successor.id),
-        from: NodeId::new(&cluster.servers[dead].id),
+        from: NodeId::new(&cluster.shard_master(dead).id),
     };
     let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
-    let sights = runtime.block_on(client.poll_with_retries(&[successor.address()]));
-    runtime.block_on(client.execute(&step, &sights))?;
+    let observations = runtime.block_on(client.poll_with_retries(&[successor.address()]));
+    runtime.block_on(client.execute(&step, &observations))?;
     Ok(client.take_conflicts().map(|conflicts| conflicts.to_string()))
 }
 
-/// An increment may be refused. If it is confirmed, it has counted on from the old value, and outlasts the repair.
+/// An increment may be refused. If it is confirmed, it has incremented the old value, and survives the repair.
 fn increments_the_moved_key(cluster: &Cluster) -> Result<()> {
-    let said = cluster.ask(&format!("INCR {TAG}many0"));
-    let expected = if said.is_ok() { "2" } else { "1" };
-    ensure!(said.as_ref().ok().is_none_or(|it| it == expected), "1 + 1 is {said:?}");
+    let reply = cluster.call(&format!("INCR {TAG}many0"));
+    let expected = if reply.is_ok() { "2" } else { "1" };
+    ensure!(
+        reply.as_ref().ok().is_none_or(|it| it == expected),
+        "1 + 1 is {reply:?}"
+    );
     until("the key, after the repair", || {
-        let fix = format!("redis fix {}", cluster.servers[2].address());
-        cluster.control.says(&fix)?;
-        Ok(cluster.ask(&format!("GET {TAG}many0"))? == expected)
+        let fix = format!("redis fix {}", cluster.shard_master(2).address());
+        cluster.control.output_of(&fix)?;
+        Ok(cluster.call(&format!("GET {TAG}many0"))? == expected)
     })
 }
 
-/// Scenario: Redis itself replaces the sender of a half moved slot. The router takes no write for a moved key that the repair would drop.
+/// Scenario: Redis itself replaces the source of a half migrated slot. The router takes no write for a moved key that
+/// the repair would drop.
 #[test]
 fn no_write_goes_to_a_successor_that_knows_of_no_move() -> Result<()> {
     let cluster = half_moved_unattended()?;
-    cluster.servers[3].ask("CLUSTER FAILOVER TAKEOVER")?;
-    promoted(&cluster.servers[3])?;
-    until("the former master's end", || Ok(!cluster.servers[0].leads()?))?;
+    cluster.replica().call("CLUSTER FAILOVER TAKEOVER")?;
+    promoted(cluster.replica())?;
+    until("the former master's demotion", || Ok(!cluster.master().leads()?))?;
     increments_the_moved_key(&cluster)
 }
 
-/// Scenario: Both masters of a half moved Redis slot die, and the sender is replaced first. Its successor calls no moved key absent.
+/// Scenario: Both masters of a half migrated Redis slot die, and the source is replaced first. Its successor reports no
+/// migrated key as missing.
 #[test]
-fn a_successor_learns_of_a_move_whose_receiver_is_dead_too() -> Result<()> {
+fn a_successor_learns_of_a_move_whose_target_is_dead_too() -> Result<()> {
     let mut cluster = half_moved_unattended()?;
-    cluster.servers[0].kill()?;
-    cluster.servers[1].kill()?;
+    cluster.master_mut().kill()?;
+    cluster.shard_master_mut(1).kill()?;
     replace_dead(&cluster, 0)?;
     increments_the_moved_key(&cluster)
 }
 
-/// The promotion took the key for one in flight, and overwrote the receiver's value.
+/// The promotion must not mistake the key for one in transit and silently overwrite the target's value.
 ///
-/// Scenario: Sender or receiver of a half moved Redis slot dies while they have different values of a key. Both values outlast the takeover.
+/// Scenario: The source or the target of a half migrated Redis slot dies while they have different values of a key.
+/// Both values outlast the takeover.
 #[test]
 fn a_takeover_keeps_the_value_that_it_replaces() -> Result<()> {
-    for (dead, receiver) in [(0, 1), (1, 4)] {
+    for dead in [0, 1] {
         let mut cluster = half_moved_unattended()?;
-        let (key, to) = (format!("{TAG}many999"), &cluster.servers[1]);
+        let (key, to) = (format!("{TAG}many999"), cluster.shard_master(1));
         let equal = format!("MIGRATE {} {} {TAG}many998 0 30000 COPY", to.host, to.port);
-        cluster.servers[0].ask(&equal)?;
+        cluster.master().call(&equal)?;
         Cluster::asking(to, &format!("SET {key} other"))?;
         cluster.servers[..2].iter().try_for_each(Cluster::replicated)?;
-        cluster.servers[dead].kill()?;
-        let said = replace_dead(&cluster, dead)?.context("no conflict is reported")?;
-        ensure!(said.contains("may lack writes now: 1;"), "{said}");
-        let receiver = &cluster.servers[receiver];
-        let keys = receiver.ask(&format!("CLUSTER GETKEYSINSLOT {SLOT} 2000"))?;
+        cluster.shard_master_mut(dead).kill()?;
+        let output = replace_dead(&cluster, dead)?.context("no conflict is reported")?;
+        ensure!(output.contains("may lack writes now: 1;"), "{output}");
+        let target = if dead == 0 {
+            cluster.shard_master(1)
+        } else {
+            cluster.shard_replica(1)
+        };
+        let keys = target.call(&format!("CLUSTER GETKEYSINSLOT {SLOT} 2000"))?;
         let kept = keys.split_whitespace().find(|it| it.starts_with("quorate:conflict:"));
-        ensure!(Cluster::asking(receiver, &format!("GET {}", kept.context("no copy")?))? == "other");
-        ensure!(Cluster::asking(receiver, &format!("GET {key}"))? == "1");
+        ensure!(Cluster::asking(target, &format!("GET {}", kept.context("no copy")?))? == "other");
+        ensure!(Cluster::asking(target, &format!("GET {key}"))? == "1");
     }
     Ok(())
 }
@@ -95,20 +106,20 @@ fn a_takeover_keeps_the_value_that_it_replaces() -> Result<()> {
 ///
 /// Scenario: A client writes a key that has moved ahead of its Redis slot. `WAIT` counts the target's replica.
 #[test]
-fn wait_counts_the_replica_of_a_receiver() -> Result<()> {
+fn wait_counts_the_replica_of_a_target() -> Result<()> {
     let cluster = half_moved_unattended()?;
     let mut client = Connection::open(&cluster.control.router)?;
     client.must(&format!("SET {TAG}many0 before"), "OK")?;
     until("a higher epoch", || {
-        cluster.servers[2].ask("CLUSTER BUMPEPOCH")?;
-        Ok(cluster.servers[1].ask("CLUSTER BUMPEPOCH")?.starts_with("BUMPED"))
+        cluster.shard_master(2).call("CLUSTER BUMPEPOCH")?;
+        Ok(cluster.shard_master(1).call("CLUSTER BUMPEPOCH")?.starts_with("BUMPED"))
     })?;
     // There is no second replica. `WAIT` ends when the router sees the new epoch, because no node vouches for a write
     // under the old one.
     client.must("WAIT 2 0", "0")?;
     until("a confirmed write", || {
         client.must(&format!("SET {TAG}many0 after"), "OK")?;
-        Ok(client.ask("WAIT 1 0")? == "1")
+        Ok(client.call("WAIT 1 0")? == "1")
     })
 }
 
@@ -119,25 +130,25 @@ fn wait_counts_the_replica_of_a_receiver() -> Result<()> {
 #[test]
 fn a_repair_keeps_the_value_that_does_not_count() -> Result<()> {
     let cluster = half_moved_unattended()?;
-    let (owner, receiver) = (&cluster.servers[0], &cluster.servers[1]);
+    let (owner, target) = (cluster.master(), cluster.shard_master(1));
     // As a successor that Redis 7 has elected.
-    owner.ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
-    owner.ask(&format!("MSET {TAG}many0 anew {TAG}many1 1"))?;
+    owner.call(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
+    owner.call(&format!("MSET {TAG}many0 next {TAG}many1 1"))?;
     // The value that counts may have any size.
-    owner.ask(&format!("SETRANGE {TAG}many0 40000000 x"))?;
-    let mut said = String::new();
+    owner.call(&format!("SETRANGE {TAG}many0 40000000 x"))?;
+    let mut output = String::new();
     until("the repair", || {
-        said += &cluster.control.says(&format!("redis fix {}", owner.address()))?;
-        Ok(receiver.ask(&format!("CLUSTER COUNTKEYSINSLOT {SLOT}"))? == "0")
+        output += &cluster.control.output_of(&format!("redis fix {}", owner.address()))?;
+        Ok(target.call(&format!("CLUSTER COUNTKEYSINSLOT {SLOT}"))? == "0")
     })?;
-    ensure!(said.contains("may lack writes now: 1;"), "{said}");
-    let kept = owner.ask("KEYS quorate:conflict:*")?;
+    ensure!(output.contains("may lack writes now: 1;"), "{output}");
+    let kept = owner.call("KEYS quorate:conflict:*")?;
     ensure!(
-        kept.ends_with("many0") && owner.ask(&format!("GET {kept}"))? == "1",
+        kept.ends_with("many0") && owner.call(&format!("GET {kept}"))? == "1",
         "{kept}"
     );
-    ensure!(owner.ask(&format!("TTL {kept}"))? != "-1");
-    ensure!(owner.ask(&format!("GETRANGE {TAG}many0 0 3"))? == "anew");
+    ensure!(owner.call(&format!("TTL {kept}"))? != "-1");
+    ensure!(owner.call(&format!("GETRANGE {TAG}many0 0 3"))? == "next");
     Ok(())
 }
 
@@ -146,21 +157,21 @@ fn a_repair_keeps_the_value_that_does_not_count() -> Result<()> {
 /// Scenario: The migration of a Redis slot is finished although its source has forgotten it. The source never reports a
 /// migrated key as missing.
 #[test]
-fn a_move_is_not_finished_behind_the_back_of_its_sender() -> Result<()> {
+fn a_move_is_not_finished_behind_the_back_of_its_source() -> Result<()> {
     let cluster = half_moved_unattended()?;
-    let (owner, receiver) = (&cluster.servers[0], &cluster.servers[1]);
-    owner.ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
-    // That stops the move at its first keys.
-    receiver.ask("ACL SETUSER default -restore-asking")?;
+    let (owner, target) = (cluster.master(), cluster.shard_master(1));
+    owner.call(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
+    // That stops the migration at its first keys.
+    target.call("ACL SETUSER default -restore-asking")?;
     let step = Step::FinishMigration {
         slot: SLOT,
         from: NodeId::new(&owner.id),
-        to: NodeId::new(&receiver.id),
+        to: NodeId::new(&target.id),
         winner: ConflictWinner::Source,
     };
     let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
-    let sights = runtime.block_on(client.poll_with_retries(&[owner.address()]));
-    ensure!(runtime.block_on(client.execute(&step, &sights)).is_err());
+    let observations = runtime.block_on(client.poll_with_retries(&[owner.address()]));
+    ensure!(runtime.block_on(client.execute(&step, &observations)).is_err());
     Connection::open(&owner.address())?.must_fail(&format!("GET {TAG}many0"), "ASK")
 }
 
@@ -171,41 +182,42 @@ fn a_move_is_not_finished_behind_the_back_of_its_sender() -> Result<()> {
 #[test]
 fn a_move_keeps_the_value_that_it_replaces() -> Result<()> {
     let cluster = half_moved_unattended()?;
-    let (owner, receiver) = (&cluster.servers[0], &cluster.servers[1]);
-    for master in [owner, receiver] {
-        master.ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
+    let (owner, target) = (cluster.master(), cluster.shard_master(1));
+    for master in [owner, target] {
+        master.call(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
     }
-    owner.ask(&format!("SET {TAG}many0 anew"))?;
-    let mut said = String::new();
-    until("the move", || {
-        said += &cluster.control.says(&format!(
+    owner.call(&format!("SET {TAG}many0 next"))?;
+    let mut output = String::new();
+    until("the migration", || {
+        output += &cluster.control.output_of(&format!(
             "redis reshard --range {SLOT} --to {} {}",
-            receiver.id,
+            target.id,
             owner.address()
         ))?;
-        Ok(receiver.ask(&format!("GET {TAG}many0"))? == "anew")
+        Ok(target.call(&format!("GET {TAG}many0"))? == "next")
     })?;
-    ensure!(said.contains("may lack writes now: 1;"), "{said}");
-    let kept = receiver.ask("KEYS quorate:conflict:*")?;
-    ensure!(receiver.ask(&format!("GET {kept}"))? == "1", "{kept}");
+    ensure!(output.contains("may lack writes now: 1;"), "{output}");
+    let kept = target.call("KEYS quorate:conflict:*")?;
+    ensure!(target.call(&format!("GET {kept}"))? == "1", "{kept}");
     Ok(())
 }
 
-/// Scenario: No Redis node knows of a move any more, and Redis itself replaces its receiver. The supervisors find the moved keys, and bring them back; Valkey has deleted them.
+/// Scenario: No Redis node knows of a slot migration any more, and Redis itself replaces its target. The supervisors
+/// find the moved keys, and bring them back; Valkey has deleted them.
 #[test]
 fn keys_are_found_at_a_successor_that_redis_has_elected() -> Result<()> {
     let (cluster, count) = half_moved_in(&Layout::of(6))?;
-    Cluster::replicated(&cluster.servers[1])?;
+    Cluster::replicated(cluster.shard_master(1))?;
     for master in &cluster.servers[..2] {
-        master.ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
+        master.call(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
     }
-    cluster.servers[4].ask("CLUSTER FAILOVER TAKEOVER")?;
-    if cluster.servers[4].info("valkey_version").is_ok() {
+    cluster.shard_replica(1).call("CLUSTER FAILOVER TAKEOVER")?;
+    if cluster.shard_replica(1).info("valkey_version").is_ok() {
         // Nothing is left to find. This keeps the warning in `docs/redis.md` true.
-        let log = cluster.servers[4].folder.with_extension("log");
-        return until("Valkey's word", || {
+        let log = cluster.shard_replica(1).folder.with_extension("log");
+        return until("Valkey's log line", || {
             Ok(std::fs::read_to_string(&log)?.contains("Deleting keys in the slot"))
         });
     }
-    until("all keys", || Ok(cluster.ask(&count)? == "1000"))
+    until("all keys", || Ok(cluster.call(&count)? == "1000"))
 }

@@ -136,7 +136,7 @@ fn a_reader_of_the_binlog_confirms_no_commit_whatever_its_way_in() {
         nemesis::freeze(lab, &replica.id).unwrap();
     }
     let first = write(&info, &node.direct, 1);
-    unconfirmed(&first, "before anybody reads");
+    unconfirmed(&first, "before any client reads");
     let router = &info.routers[0];
     let ways = [
         ("the door", node.direct.as_str()),
@@ -165,7 +165,7 @@ fn a_reader_of_the_binlog_confirms_no_commit_whatever_its_way_in() {
 }
 
 /// A port that reaches a server's socket without its agent's proxy, like a user on the database's host.
-fn back_door(socket: &Path) -> String {
+fn socket_relay(socket: &Path) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let socket = socket.to_owned();
@@ -196,12 +196,12 @@ fn an_acknowledging_replica_that_bypasses_the_proxy_raises_an_alarm() {
         file: end[0].clone().unwrap(),
         position: end[1].as_ref().unwrap().parse::<u32>().unwrap().to_le_bytes(),
     };
-    let alarm = || lab.must_say(&["status"], "bypasses the agent's proxy", RECOVERY);
+    let alarm = || lab.await_output(&["status"], "bypasses the agent's proxy", RECOVERY);
     let calm = String::from_utf8(lab.run(&["status"]).unwrap().stdout).unwrap();
     assert!(
         !calm.replace("\n  ", " ").contains("bypasses the agent's proxy"),
         "{calm}"
     );
-    let _stranger = Reader::attach(&info, ("its socket", &back_door(&node.socket)), &place, 9001);
+    let _reader = Reader::attach(&info, ("its socket", &socket_relay(&node.socket)), &place, 9001);
     alarm().unwrap();
 }

@@ -1,4 +1,4 @@
-//! Something befalls a node between its election and the opening of its epoch.
+//! A node fails between its election and the opening of its epoch.
 
 use std::fs;
 use std::thread;
@@ -13,9 +13,10 @@ use super::rebuild::{survives, under_load};
 /// An agent logs this just before it writes the epoch row.
 const ARMED: &str = "door state=Replicas";
 /// That row takes some milliseconds.
-const LOOK_EVERY: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Its agent waited for the epoch row for ever, and so did all writes. If the signal comes late, it is an open primary that hangs.
+/// The agent must not wait indefinitely for the epoch row. If the signal comes late, the test covers a hung open
+/// primary.
 ///
 /// Scenario: The server that a switchover goes to hangs just before it opens. Another node leads, and the hung one is restarted.
 #[tokio::test(flavor = "multi_thread")]
@@ -30,7 +31,7 @@ async fn a_candidate_whose_server_hangs_is_given_up() {
         scope.spawn(|| lab.run(&["switchover", "--to", target]).unwrap());
         while armings() == earlier {
             assert!(Clock.now().since(begun) < RECOVERY, "{target} is not armed");
-            thread::sleep(LOOK_EVERY);
+            thread::sleep(POLL_INTERVAL);
         }
         nemesis::freeze_server(lab, target).unwrap();
     });

@@ -1,4 +1,4 @@
-//! Certificates that end, and tokens that are refused.
+//! Certificates that expire, and tokens that are refused.
 
 use std::time::Duration;
 
@@ -29,7 +29,8 @@ async fn logged(lab: &Lab, id: &str, text: &str) -> Vec<String> {
     found.unwrap()
 }
 
-/// Scenario: The certificates of all supervisors, agents and routers end under load. They are renewed without a person or a failover.
+/// Scenario: The certificates of all supervisors, agents and routers expire under load. They are renewed without an
+/// operator or a failover.
 #[tokio::test(flavor = "multi_thread")]
 async fn ended_certificates_are_renewed_while_clients_write() {
     let alone = Alone::up(&[]);
@@ -51,7 +52,7 @@ async fn ended_certificates_are_renewed_while_clients_write() {
     alone.goes_on_without_loss(workload).await;
 }
 
-/// Only connections that a revoked peer had dialled were ended. A primary is dialled by all others, and went on for good.
+/// Connections to a revoked peer must be closed as well as those from it, because all other nodes dial the primary.
 ///
 /// Scenario: The certificate of the primary's agent is revoked. Another node takes over, and no write is lost.
 #[tokio::test(flavor = "multi_thread")]
@@ -75,7 +76,7 @@ async fn a_primary_whose_certificate_is_revoked_is_replaced() {
     alone.goes_on_without_loss(workload).await;
     for verb in ["status", "doctor"] {
         let why = format!("{name}.agent.quorate connects with a revoked certificate");
-        alone.lab.must_say(&[verb], &why, RECOVERY).unwrap();
+        alone.lab.await_output(&[verb], &why, RECOVERY).unwrap();
     }
 }
 
@@ -86,9 +87,9 @@ async fn refused_tokens_are_logged_with_their_source_at_a_limited_rate() {
     let alone = Alone::up(&[]);
     let supervisor = alone.lab.info().unwrap().supervisors.swap_remove(0);
     let ca = std::fs::read(alone.lab.dir().join("pki/ca.crt")).unwrap();
-    let stranger = Client::new(vec![supervisor.api], "a-guess", &ca).unwrap();
+    let unauthorized = Client::new(vec![supervisor.api], "a-guess", &ca).unwrap();
     for _ in 0..TRIES {
-        stranger.raft().await.unwrap_err();
+        unauthorized.raft().await.unwrap_err();
     }
     let lines = logged(&alone.lab, &supervisor.id, "an API token was refused").await;
     assert!(lines.len() < TRIES / 2, "{lines:?}");

@@ -67,6 +67,6 @@ fn chaos_from(seed: &str, arguments: &[&str]) {
         .unwrap();
     assert!(
         status.success(),
-        "the lines above say which round failed and how to repeat it"
+        "the lines above show which round failed and how to repeat it"
     );
 }

@@ -68,10 +68,10 @@ async fn two_primaries_that_die_at_once_are_both_replaced_and_nothing_is_lost() 
 
 fn each_has_its_own_pause(lab: &Lab) {
     let unclear = lab.run(&["pause"]).unwrap();
-    let said = String::from_utf8_lossy(&unclear.stderr).into_owned();
+    let output = String::from_utf8_lossy(&unclear.stderr).into_owned();
     assert!(
-        unclear.status.code() == Some(2) && said.contains("billing, main"),
-        "{said}"
+        unclear.status.code() == Some(2) && output.contains("billing, main"),
+        "{output}"
     );
     let (main, billing) = (lab.of_cluster("main"), lab.of_cluster("billing"));
     billing.must(&["pause"]).unwrap();
@@ -102,10 +102,10 @@ async fn a_cluster_is_removed_once_its_agents_are_stopped_and_the_other_goes_on(
     }
     alone
         .lab
-        .must_say(&remove, "not supervised any more", RECOVERY)
+        .await_output(&remove, "not supervised any more", RECOVERY)
         .unwrap();
     assert!(alone.lab.of_cluster("billing").must(&["status"]).is_err(), "it is gone");
-    main.must_say(&["doctor"], "config.removed", RECOVERY).unwrap();
+    main.await_output(&["doctor"], "config.removed", RECOVERY).unwrap();
     main.wait_healthy(RECOVERY).unwrap();
     main.must(&["switchover"]).unwrap();
 }

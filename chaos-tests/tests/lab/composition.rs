@@ -9,7 +9,7 @@ use std::sync::PoisonError;
 use anyhow::{Context as _, Result, ensure};
 use quorate_api::rest::StatusView;
 use quorate_chaos::lab::{Lab, binary};
-use quorate_chaos::redis::ask;
+use quorate_chaos::redis::call;
 use quorate_chaos::s3;
 use quorate_chaos::setup::set_up_test;
 use quorate_chaos::wait::until;
@@ -91,17 +91,17 @@ async fn a_cache_and_a_store_run_without_mariadb() -> Result<()> {
     let router = &info.routers[0];
     let (hot, jobs) = (router.listener("hot", "redis")?, router.listener("jobs", "replicated")?);
     wait_for_agents(lab)?;
-    assert!(ask(&info.redis[0].address, "CONFIG GET maxmemory-policy")?.contains("allkeys-lru"));
-    assert!(ask(&info.redis[6].address, "CONFIG GET maxmemory-policy")?.contains("noeviction"));
+    assert!(call(&info.redis[0].address, "CONFIG GET maxmemory-policy")?.contains("allkeys-lru"));
+    assert!(call(&info.redis[6].address, "CONFIG GET maxmemory-policy")?.contains("noeviction"));
     // One key in each shard.
     let keys = ["a", "b", "c"];
     for key in keys {
-        assert_eq!(ask(hot, &format!("SET {key} hot"))?, "OK");
-        assert_eq!(ask(jobs, &format!("SET {key} jobs"))?, "OK");
+        assert_eq!(call(hot, &format!("SET {key} hot"))?, "OK");
+        assert_eq!(call(jobs, &format!("SET {key} jobs"))?, "OK");
     }
     let intact = || {
         for key in keys {
-            let values = [ask(hot, &format!("GET {key}"))?, ask(jobs, &format!("GET {key}"))?];
+            let values = [call(hot, &format!("GET {key}"))?, call(jobs, &format!("GET {key}"))?];
             ensure!(values == ["hot", "jobs"], "{key}: {values:?}");
         }
         Ok(true)
@@ -115,7 +115,7 @@ async fn a_cache_and_a_store_run_without_mariadb() -> Result<()> {
 
     let master = info.redis[6..]
         .iter()
-        .find(|it| ask(&it.address, "INFO replication").unwrap().contains("role:master"));
+        .find(|it| call(&it.address, "INFO replication").unwrap().contains("role:master"));
     lab.must(&["lab", "kill", "--all", &master.context("no master")?.id])?;
     until("a failover", intact)?;
 
@@ -173,7 +173,7 @@ async fn seaweedfs_runs_on_an_external_filer_store() -> Result<()> {
     );
     let bucket = bucket(&alone.lab, "store").await?;
     bucket.put("key", vec![7; 5000]).await?;
-    assert_eq!(ask(&format!("127.0.0.1:{port}"), "EXISTS /buckets/models/key")?, "1");
+    assert_eq!(call(&format!("127.0.0.1:{port}"), "EXISTS /buckets/models/key")?, "1");
     wait_for_agents(&alone.lab)?;
     alone.lab.must(&["lab", "kill", "f1"])?;
     assert_eq!(bucket.get("key").await?, [7; 5000]);

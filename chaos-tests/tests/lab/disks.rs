@@ -61,8 +61,8 @@ fn a_full_disk_costs_neither_writes_nor_epochs() {
         "the primary's disk was full: another one after {:?}",
         Clock.now().since(since)
     );
-    lab.must_say(&["status"], "disk full: ", RECOVERY).unwrap();
-    lab.must_say(&["doctor"], "disk.full", RECOVERY).unwrap();
+    lab.await_output(&["status"], "disk full: ", RECOVERY).unwrap();
+    lab.await_output(&["doctor"], "disk.full", RECOVERY).unwrap();
     let info = lab.info().unwrap();
     session(&info, &info.routers[0].rw)
         .run("CREATE DATABASE disks")
@@ -75,7 +75,7 @@ fn a_full_disk_costs_neither_writes_nor_epochs() {
     assert_eq!(
         lab.status().unwrap().epoch,
         status.epoch,
-        "nobody else could write either"
+        "no other node could write either"
     );
     for node in &info.mariadb {
         free(&home(lab, &node.id)).unwrap();
@@ -98,12 +98,12 @@ fn a_switchover_is_refused_while_most_supervisors_have_no_room() {
     let full = ["s1", "s2"].map(|id| home(lab, id));
     full.iter().try_for_each(|folder| fill(folder)).unwrap();
     until("the refusal", || {
-        let said = lab.run(&["switchover", "--dry-run"])?;
-        Ok(!said.status.success() && String::from_utf8(said.stderr)?.contains("could stop halfway"))
+        let dry_run = lab.run(&["switchover", "--dry-run"])?;
+        Ok(!dry_run.status.success() && String::from_utf8(dry_run.stderr)?.contains("could stop halfway"))
     })
     .unwrap();
     full.iter().try_for_each(|folder| free(folder)).unwrap();
-    lab.must_say(&["switchover", "--dry-run"], "would hand over", RECOVERY)
+    lab.await_output(&["switchover", "--dry-run"], "would hand over", RECOVERY)
         .unwrap();
 }
 
@@ -114,7 +114,7 @@ fn a_switchover_is_refused_while_most_supervisors_have_no_room() {
 /// Scenario: All disks fill up, one after the other, and two get free space again. Writes continue, or the alarm names
 /// the third disk.
 #[test]
-fn with_room_on_two_disks_writes_go_on_or_the_third_is_asked_for() {
+fn with_room_on_two_disks_writes_continue_or_the_alarm_names_the_third() {
     let alone = Alone::up_on_own_disks();
     let lab = &alone.lab;
     let before = lab.wait_healthy(RECOVERY).unwrap();
@@ -126,7 +126,8 @@ fn with_room_on_two_disks_writes_go_on_or_the_third_is_asked_for() {
     for node in [&primary, other] {
         fill(&home(lab, node)).unwrap();
     }
-    lab.must_say(&["status"], "no write is acknowledged", RECOVERY).unwrap();
+    lab.await_output(&["status"], "no write is acknowledged", RECOVERY)
+        .unwrap();
     std::thread::sleep(A_WHILE);
     for node in [&primary, behind] {
         free(&home(lab, node)).unwrap();
@@ -153,8 +154,8 @@ fn with_room_on_two_disks_writes_go_on_or_the_third_is_asked_for() {
 /// Waits for the alarm's `--unprotected` command and runs it as printed; then a client writes. Returns the status
 /// output.
 pub(crate) fn go_on_alone(lab: &Lab) -> String {
-    let said = lab.must_say(&["status"], "--unprotected` lets", RECOVERY).unwrap();
-    let advice = said.split('`').find(|part| part.ends_with("--unprotected")).unwrap();
+    let output = lab.await_output(&["status"], "--unprotected` lets", RECOVERY).unwrap();
+    let advice = output.split('`').find(|part| part.ends_with("--unprotected")).unwrap();
     let words: Vec<&str> = advice.split(' ').skip(1).chain(["--detach"]).collect();
     lab.must(&words).unwrap();
     let is_alone = |status: &ClusterStatus| status.phase == "open" && status.ack_set.is_empty();
@@ -163,7 +164,7 @@ pub(crate) fn go_on_alone(lab: &Lab) -> String {
     session(&info, &info.routers[0].rw)
         .run("CREATE DATABASE alone")
         .unwrap();
-    said
+    output
 }
 
 /// Scenario: The disks of the primary and of one replica are full. The alarm's command lets the other replica go on alone.
@@ -182,7 +183,7 @@ fn the_advice_gets_past_a_primary_that_lives_on_a_full_disk() {
     assert_eq!(lab.status().unwrap().primary.as_ref(), Some(sound));
 }
 
-/// The alarm gave no advice, or named the sound node and was refused.
+/// The alarm must give advice, and the command that it names must be accepted.
 ///
 /// Scenario: A primary dies with a full disk, and so is that of one replica. The alarm's command lets the other one go on alone.
 #[test]
@@ -236,5 +237,5 @@ fn binlogs_keep_to_their_share_of_the_disk() {
     let spare = quorate_api::files::disk_space(&folder).unwrap().free - (300 << 20);
     let ballast = std::fs::File::create(folder.join("ballast")).unwrap();
     rustix::fs::fallocate(ballast, rustix::fs::FallocateFlags::empty(), 0, spare).unwrap();
-    lab.must_say(&["doctor"], "disk.rebuild", RECOVERY).unwrap();
+    lab.await_output(&["doctor"], "disk.rebuild", RECOVERY).unwrap();
 }

@@ -64,7 +64,7 @@ async fn a_primary_that_commits_stays_while_routers_can_dial_no_node() {
     let epoch = lab.status().unwrap().epoch;
     let same_epoch = || Ok(lab.status()?.epoch == epoch);
     lab.dns().unwrap().answer(Ipv4Addr::new(127, 53, 1, 1));
-    lab.must_say(&["explain"], "no router can connect to", RECOVERY)
+    lab.await_output(&["explain"], "no router can connect to", RECOVERY)
         .unwrap();
     stays("the epoch", HANDOVER, same_epoch).unwrap();
     workload.wait_for(50, RECOVERY).await.unwrap();

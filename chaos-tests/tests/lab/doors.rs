@@ -1,4 +1,4 @@
-//! Doors that cannot be reached, or do not answer.
+//! Agents' proxy ports that cannot be reached, or do not answer.
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -37,7 +37,7 @@ fn replicas_that_cannot_reach_each_other_are_no_successors() {
     misdeclare(&alone.lab, &alone.lab.status().unwrap().ack_set);
     alone
         .lab
-        .must_say(
+        .await_output(
             &["doctor"],
             "no replica could acknowledge the next primary's writes",
             RECOVERY,
@@ -54,10 +54,10 @@ fn clients_can_neither_forge_their_address_nor_use_internal_accounts() {
         let mut forger = TcpStream::connect(&address).unwrap();
         forger.set_read_timeout(Some(RECOVERY)).unwrap();
         forger.write_all(b"PROXY TCP4 10.0.0.1 10.0.0.2 1 2\r\n").unwrap();
-        let mut said = Vec::new();
-        forger.read_to_end(&mut said).unwrap();
-        let said = String::from_utf8_lossy(&said);
-        assert!(said.contains("a PROXY header is accepted from"), "{said}");
+        let mut response = Vec::new();
+        forger.read_to_end(&mut response).unwrap();
+        let response = String::from_utf8_lossy(&response);
+        assert!(response.contains("a PROXY header is accepted from"), "{response}");
         for user in ["quorate_router", "quorate_agent", "'quorate_repl'"] {
             let login = Login {
                 address: address.clone(),
@@ -83,7 +83,7 @@ async fn a_node_with_an_unreachable_proxy_is_reported_and_does_not_stay_elected(
     let lab = &alone.lab;
     let hidden = lab.status().unwrap().ack_set.swap_remove(0);
     misdeclare(lab, std::slice::from_ref(&hidden));
-    lab.must_say(
+    lab.await_output(
         &["status"],
         &format!("cannot connect to {hidden} at 127.0.0.1:9"),
         RECOVERY,
@@ -99,7 +99,7 @@ async fn a_node_with_an_unreachable_proxy_is_reported_and_does_not_stay_elected(
     let refused = lab.must(&switchover).unwrap_err().to_string();
     assert!(refused.contains("cannot reach the agent"), "{refused}");
 
-    // Without the router's word nothing speaks against it.
+    // Without the router's report, the supervisors have no evidence against the node.
     let workload = alone.load().await;
     nemesis::freeze_router(lab, "r1").unwrap();
     tokio::time::sleep(RouterReport::AGE_MAX * 3 / 2).await;
@@ -126,24 +126,24 @@ async fn a_primary_that_no_router_reaches_hands_over() {
     fs::write(&path, text.replace("\ndoor:\n", "\ndoor:\n  routers: [another]\n")).unwrap();
     nemesis::kill_agent(lab, &hidden).unwrap();
     let shut_out = format!("cannot connect to {hidden}");
-    lab.must_say(&["status"], &shut_out, RECOVERY).unwrap();
+    lab.await_output(&["status"], &shut_out, RECOVERY).unwrap();
     lab.wait_healthy(RECOVERY).unwrap();
-    // Without the router's word nothing speaks against it.
+    // Without the router's report, the supervisors have no evidence against the node.
     nemesis::freeze_router(lab, "r1").unwrap();
     let switchover = ["switchover", "--to", &hidden];
     until("a switchover", || Ok(lab.run(&switchover)?.status.success())).unwrap();
     nemesis::thaw_router(lab, "r1").unwrap();
 
     let handover = format!("no router can connect to {hidden}");
-    lab.must_say(&["events"], &handover, RECOVERY).unwrap();
+    lab.await_output(&["events"], &handover, RECOVERY).unwrap();
     let another = |status: &ClusterStatus| status.is_whole() && status.primary.as_ref() != Some(&hidden);
     lab.wait("another primary", RECOVERY, another).unwrap();
     alone.goes_on_without_loss(alone.load().await).await;
 }
 
-/// It waited for as long as the replica was frozen.
+/// The read must not wait until the replica resumes.
 ///
-/// Scenario: A replica freezes with its agent while it carries out a read. Another server answers.
+/// Scenario: A replica freezes with its agent while it executes a read. Another server answers.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_at_a_frozen_replica_is_answered_elsewhere() {
     read_at_frozen_replica(nemesis::freeze, &[]).await;
@@ -151,9 +151,9 @@ async fn a_read_at_a_frozen_replica_is_answered_elsewhere() {
     read_at_frozen_replica(nemesis::freeze, &["s1", "s2"]).await;
 }
 
-/// The router took the agent's refusal for a sign of life.
+/// A refusal from the agent is no evidence that its server is alive.
 ///
-/// Scenario: A replica's server freezes without its agent while it carries out a read. Another server answers.
+/// Scenario: A replica's server freezes without its agent while it executes a read. Another server answers.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_at_a_frozen_server_whose_agent_runs_is_answered_elsewhere() {
     read_at_frozen_replica(nemesis::freeze_server, &[]).await;
@@ -164,7 +164,7 @@ async fn read_at_frozen_replica(freeze: fn(&Lab, &str) -> anyhow::Result<()>, fr
     let mut conn = Conn::new(alone.options()).await.unwrap();
     let mut replicas = Vec::new();
     for node in alone.lab.status().unwrap().ack_set {
-        replicas.push((alone.past_the_door(&node).await, node));
+        replicas.push((alone.bypass_proxy(&node).await, node));
     }
     let is_frozen = std::cell::Cell::new(false);
     let reading = async {
@@ -192,7 +192,7 @@ async fn read_at_frozen_replica(freeze: fn(&Lab, &str) -> anyhow::Result<()>, fr
     assert!(ended.is_ok(), "a read hangs; a replica is frozen: {}", is_frozen.get());
 }
 
-/// Every second client of `ro` waited for a greeting for as long as the replica hung.
+/// A client of `ro` must not wait for the greeting of a hung replica.
 ///
 /// Scenario: There is no quorum, and a replica's server hangs. New clients of `ro` are served by another one.
 #[test]
@@ -203,9 +203,10 @@ fn without_a_quorum_readers_avoid_a_replica_that_hangs() {
     for supervisor in ["s2", "s3"] {
         nemesis::freeze_supervisor(lab, supervisor).unwrap();
     }
-    lab.must_say(&["status"], "no failover is possible", RECOVERY).unwrap();
+    lab.await_output(&["status"], "no failover is possible", RECOVERY)
+        .unwrap();
     nemesis::freeze_server(lab, &hung).unwrap();
-    lab.must_say(&["status"], "has not answered", RECOVERY).unwrap();
+    lab.await_output(&["status"], "has not answered", RECOVERY).unwrap();
     assert_eq!(lab.status().unwrap().leader(), None);
     let ro = lab.info().unwrap().routers.swap_remove(0).ro;
     let clients = [(); 4].map(|()| TcpStream::connect(&ro).unwrap());

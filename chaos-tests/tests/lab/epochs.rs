@@ -11,7 +11,7 @@ pub(super) fn each_has_one_primary(lab: &Lab) {
     let epochs = json["epochs"].as_array().unwrap();
     let numbers: Vec<u64> = epochs.iter().map(|epoch| epoch["epoch"].as_u64().unwrap()).collect();
     let distinct: BTreeSet<u64> = numbers.iter().copied().collect();
-    assert_eq!(distinct.len(), numbers.len(), "an epoch is told twice: {numbers:?}");
+    assert_eq!(distinct.len(), numbers.len(), "an epoch is listed twice: {numbers:?}");
     let elected: Vec<&serde_json::Value> = epochs.iter().filter(|epoch| !epoch["token"].is_null()).collect();
     assert!(elected.len() > 1, "{text}");
     assert!(elected.iter().all(|epoch| epoch["primary"].is_string()), "{text}");

@@ -8,7 +8,7 @@ use mysql_async::{Conn, OptsBuilder};
 
 use super::{Alone, RECOVERY};
 
-/// How often is looked.
+/// The poll interval.
 const POLL: Duration = Duration::from_millis(200);
 
 /// Waits until each of `wanted` has run twice since now, on whichever node: long enough for any other event to have run as well.

@@ -20,7 +20,7 @@ async fn insert(client: &mut Conn) {
 }
 
 async fn count(alone: &Alone, node: &str) -> u64 {
-    let mut conn = alone.past_the_door(node).await;
+    let mut conn = alone.bypass_proxy(node).await;
     conn.query_first("SELECT COUNT(*) FROM app.hands")
         .await
         .unwrap()
@@ -38,7 +38,7 @@ async fn left_out(how: &str, named: &str) {
     insert(&mut client).await;
     let status = alone.lab.wait_healthy(RECOVERY).unwrap();
     let replica = status.ack_set.first().unwrap().clone();
-    let mut door = alone.past_the_door(&replica).await;
+    let mut door = alone.bypass_proxy(&replica).await;
     for sql in ["STOP SLAVE SQL_THREAD", how] {
         door.query_drop(sql).await.unwrap();
     }
@@ -52,10 +52,10 @@ async fn left_out(how: &str, named: &str) {
         "{started:?}"
     );
     insert(&mut client).await;
-    alone.lab.must_say(&["events"], named, RECOVERY).unwrap();
+    alone.lab.await_output(&["events"], named, RECOVERY).unwrap();
     alone.lab.wait_healthy(RECOVERY).unwrap();
     let epoch = alone.lab.status().unwrap().epoch;
-    assert_eq!(epoch, status.epoch, "nobody lost a role");
+    assert_eq!(epoch, status.epoch, "the epoch must not change");
     for node in ["m1", "m2", "m3"] {
         let there = async {
             while count(&alone, node).await < 3 * ROWS {
@@ -147,7 +147,7 @@ async fn must_fail_over(alone: &Alone) {
 #[tokio::test]
 async fn foreign_server_ids_and_a_dropped_database_do_not_block_promotion() {
     let alone = Alone::up(&[]);
-    let mut admin = alone.past_the_door(&alone.primary()).await;
+    let mut admin = alone.bypass_proxy(&alone.primary()).await;
     for sql in [
         "CREATE DATABASE IF NOT EXISTS app",
         "CREATE TABLE app.hands (id INT PRIMARY KEY)",
@@ -160,10 +160,10 @@ async fn foreign_server_ids_and_a_dropped_database_do_not_block_promotion() {
     }
     alone
         .lab
-        .must_say(&["doctor"], "another cluster's binlog", RECOVERY)
+        .await_output(&["doctor"], "another cluster's binlog", RECOVERY)
         .unwrap();
     must_fail_over(&alone).await;
-    let mut admin = alone.past_the_door(&alone.primary()).await;
+    let mut admin = alone.bypass_proxy(&alone.primary()).await;
     admin.query_drop("SET SESSION server_id=11").await.unwrap();
     admin.query_drop("INSERT INTO app.hands VALUES (3)").await.unwrap();
     admin.query_drop("DROP DATABASE quorate").await.unwrap();
@@ -173,7 +173,8 @@ async fn foreign_server_ids_and_a_dropped_database_do_not_block_promotion() {
     }
 }
 
-/// Scenario: A statement that logins carry out throws the replicas out, and replicas wait an hour before they apply anything.
+/// Scenario: A statement that logins execute throws the replicas out, and replicas wait an hour before they apply
+/// anything.
 #[tokio::test]
 async fn init_connect_and_a_delay_of_the_replicas_hold_up_no_failover() {
     let alone = Alone::up(&[]);
@@ -181,13 +182,13 @@ async fn init_connect_and_a_delay_of_the_replicas_hold_up_no_failover() {
     client.query_drop("CREATE DATABASE IF NOT EXISTS app").await.unwrap();
     let before = alone.lab.wait_healthy(RECOVERY).unwrap();
     for node in ["m1", "m2", "m3"] {
-        let mut door = alone.past_the_door(node).await;
+        let mut door = alone.bypass_proxy(node).await;
         let init = "SET GLOBAL init_connect='INSERT INTO app.audit VALUES (CURRENT_USER())'";
         door.query_drop(init).await.unwrap();
         if node == "m1" {
             alone
                 .lab
-                .must_say(&["doctor"], "only once that node leads", RECOVERY)
+                .await_output(&["doctor"], "only once that node leads", RECOVERY)
                 .unwrap();
         }
         if before.ack_set.iter().any(|member| member == node) {
@@ -203,7 +204,7 @@ async fn init_connect_and_a_delay_of_the_replicas_hold_up_no_failover() {
     insert(&mut client).await;
     // Regression: replicas that had stalled for two seconds counted as busy, and none was elected until the delay was
     // over.
-    alone.lab.must_say(&["doctor"], "MASTER_DELAY", RECOVERY).unwrap();
+    alone.lab.await_output(&["doctor"], "MASTER_DELAY", RECOVERY).unwrap();
     let lost = before.primary.clone().unwrap();
     alone.lab.must(&["lab", "freeze", &lost]).unwrap();
     let other = |status: &ClusterStatus| status.phase == "open" && status.epoch > before.epoch;
@@ -217,7 +218,7 @@ async fn init_connect_and_a_delay_of_the_replicas_hold_up_no_failover() {
 async fn manual_changes_on_the_primary_are_reverted() {
     let alone = Alone::up(&[]);
     let before = alone.lab.status().unwrap();
-    let mut admin = alone.past_the_door(&alone.primary()).await;
+    let mut admin = alone.bypass_proxy(&alone.primary()).await;
     let own: Option<u32> = admin.query_first("SELECT @@GLOBAL.server_id").await.unwrap();
     for sql in [
         "CREATE DATABASE IF NOT EXISTS app",
@@ -229,7 +230,7 @@ async fn manual_changes_on_the_primary_are_reverted() {
     ] {
         admin.query_drop(sql).await.unwrap();
     }
-    let mut admin = alone.past_the_door(&alone.primary()).await;
+    let mut admin = alone.bypass_proxy(&alone.primary()).await;
     for sql in [
         "DROP DATABASE quorate",
         "SET GLOBAL server_id=99",
@@ -247,7 +248,7 @@ async fn manual_changes_on_the_primary_are_reverted() {
     tokio::time::timeout(RECOVERY, given_back).await.unwrap();
     alone
         .lab
-        .must_say(
+        .await_output(
             &["doctor"],
             "XA transactions are prepared but not completed: left",
             RECOVERY,
@@ -261,17 +262,17 @@ async fn manual_changes_on_the_primary_are_reverted() {
 ///
 /// Scenario: An administrator enables `slave_compressed_protocol` on both replicas. Writes continue.
 #[tokio::test(flavor = "multi_thread")]
-async fn replicas_that_ask_for_compression_go_on_acknowledging() {
+async fn replicas_that_request_compression_keep_acknowledging() {
     let alone = Alone::up(&[]);
     let workload = alone.load().await;
     for replica in alone.lab.status().unwrap().ack_set {
         let set = "SET GLOBAL slave_compressed_protocol=ON; STOP SLAVE IO_THREAD; START SLAVE IO_THREAD";
-        alone.past_the_door(&replica).await.query_drop(set).await.unwrap();
+        alone.bypass_proxy(&replica).await.query_drop(set).await.unwrap();
     }
     alone.goes_on_without_loss(workload).await;
 }
 
-/// `--unprotected` was accepted, and did nothing: the removal waited for an order that the planner never gave.
+/// `--unprotected` must take effect before the epoch is open, too.
 ///
 /// Scenario: A replica is elected, and the only other one is lost before it acknowledges the first row. The alarm's command lets it open alone.
 #[tokio::test(flavor = "multi_thread")]
@@ -287,7 +288,7 @@ async fn an_elected_primary_without_replicas_opens_alone_once_an_operator_agrees
     nemesis::freeze(lab, before.primary.as_deref().unwrap()).unwrap();
     // The epoch row waits for company, so that there is time for the second failure.
     for replica in &before.ack_set {
-        let mut door = alone.past_the_door(replica).await;
+        let mut door = alone.bypass_proxy(replica).await;
         let slow = "SET GLOBAL binlog_commit_wait_count = 2, binlog_commit_wait_usec = 8000000";
         door.query_drop(slow).await.unwrap();
     }
@@ -298,12 +299,12 @@ async fn an_elected_primary_without_replicas_opens_alone_once_an_operator_agrees
     let is_elected = |status: &ClusterStatus| status.epoch > before.epoch && status.primary.is_some();
     let elected = lab.wait("an election", RECOVERY, is_elected).unwrap();
     nemesis::freeze(lab, &elected.ack_set[0]).unwrap();
-    let mut door = alone.past_the_door(elected.primary.as_deref().unwrap()).await;
+    let mut door = alone.bypass_proxy(elected.primary.as_deref().unwrap()).await;
     door.query_drop("SET GLOBAL binlog_commit_wait_count = 0")
         .await
         .unwrap();
-    let said = go_on_alone(lab);
-    assert!(said.contains("waiting for the epoch row"), "{said}");
+    let output = go_on_alone(lab);
+    assert!(output.contains("waiting for the epoch row"), "{output}");
 }
 
 /// Regression: the cluster was reported healthy, and then no primary could open.
@@ -313,7 +314,7 @@ async fn an_elected_primary_without_replicas_opens_alone_once_an_operator_agrees
 #[tokio::test]
 async fn own_tables_that_were_altered_are_written_or_reported() {
     let alone = Alone::up(&[]);
-    let mut admin = alone.past_the_door(&alone.primary()).await;
+    let mut admin = alone.bypass_proxy(&alone.primary()).await;
     for sql in [
         "CREATE DATABASE IF NOT EXISTS app",
         "ALTER TABLE quorate.epoch DROP node",
@@ -323,10 +324,10 @@ async fn own_tables_that_were_altered_are_written_or_reported() {
         admin.query_drop(sql).await.unwrap();
     }
     let advice = "DROP TABLE quorate.epoch, quorate.probe, quorate.schedule";
-    alone.lab.must_say(&["doctor"], advice, RECOVERY).unwrap();
+    alone.lab.await_output(&["doctor"], advice, RECOVERY).unwrap();
     alone
         .lab
-        .must_say(&["status"], "but the next failover may not open", RECOVERY)
+        .await_output(&["status"], "but the next failover may not open", RECOVERY)
         .unwrap();
     admin.query_drop(advice).await.unwrap();
     let migrated = async {

@@ -26,10 +26,10 @@ fn held(alone: &Alone, how: &[&str]) {
         holder.run(sql).unwrap();
     }
     let since = Clock.now();
-    let told = lab
-        .must_say(&["status"], &format!("connection {} ", holder.id), RECOVERY)
+    let report = lab
+        .await_output(&["status"], &format!("connection {} ", holder.id), RECOVERY)
         .unwrap();
-    assert!(told.contains("writes wait for a lock"), "{told}");
+    assert!(report.contains("writes wait for a lock"), "{report}");
     std::thread::sleep(HELD.saturating_sub(Clock.now().since(since)));
     drop(holder);
     session(&info, &node.direct)
@@ -57,7 +57,7 @@ fn prepared() -> Alone {
     alone
 }
 
-/// Scenario: A backup tool, or a person, holds a lock that no commit gets past.
+/// Scenario: A backup tool, or an operator, holds a lock that no commit gets past.
 #[test]
 fn a_lock_that_blocks_commits_is_named_and_causes_no_failover() {
     let alone = prepared();
@@ -95,13 +95,13 @@ fn a_lock_wait_behind_a_long_statement_causes_no_failover() {
     let before = alone.lab.status().unwrap();
     let info = alone.lab.info().unwrap();
     let direct = &info.node(&alone.primary()).unwrap().direct;
-    let ask = |session: &mut Session, sql: &str| session.send(command::QUERY, sql.as_bytes()).unwrap();
+    let query_server = |session: &mut Session, sql: &str| session.send(command::QUERY, sql.as_bytes()).unwrap();
     let (mut long, mut backup) = (session(&info, direct), session(&info, direct));
-    ask(&mut long, "UPDATE locks.t SET id = 2 WHERE SLEEP(5) = 0");
+    query_server(&mut long, "UPDATE locks.t SET id = 2 WHERE SLEEP(5) = 0");
     std::thread::sleep(Duration::from_millis(300));
-    ask(&mut backup, "FLUSH TABLES WITH READ LOCK");
+    query_server(&mut backup, "FLUSH TABLES WITH READ LOCK");
     let named = format!("behind a statement of connection {} ", long.id);
-    alone.lab.must_say(&["status"], &named, RECOVERY).unwrap();
+    alone.lab.await_output(&["status"], &named, RECOVERY).unwrap();
     long.reply().unwrap();
     backup.reply().unwrap();
     drop(backup);
@@ -110,7 +110,7 @@ fn a_lock_wait_behind_a_long_statement_causes_no_failover() {
     assert_eq!((after.epoch, after.primary), (before.epoch, before.primary));
 }
 
-/// Scenario: A person, or a backup tool, has locked both replicas, and then the primary's machine hangs.
+/// Scenario: An operator, or a backup tool, has locked both replicas, and then the primary's machine hangs.
 #[test]
 fn locks_on_the_replicas_do_not_keep_them_from_leading() {
     // Until the replicas have something that they cannot apply.
@@ -143,13 +143,15 @@ fn row_locks_on_the_replicas_are_named_and_do_not_keep_them_from_leading() {
         let info = alone.lab.info().unwrap();
         let sleeps = "SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE = 'User sleep'";
         for replica in alone.lab.status().unwrap().ack_set {
-            let taken = |_: &ClusterStatus| !ask(&info, &replica, sleeps).is_empty();
+            let taken = |_: &ClusterStatus| !query_server(&info, &replica, sleeps).is_empty();
             alone.lab.wait("the lock", RECOVERY, taken).unwrap();
         }
         let mut admin = session(&info, &info.node(&alone.primary()).unwrap().direct);
         admin.run("INSERT INTO locks.t VALUES (2)").unwrap();
-        let said = alone.lab.must_say(&["doctor"], "has locked rows of locks.t", RECOVERY);
-        assert!(said.unwrap().contains("KILL"));
+        let printed = alone
+            .lab
+            .await_output(&["doctor"], "has locked rows of locks.t", RECOVERY);
+        assert!(printed.unwrap().contains("KILL"));
     };
     leads_in_spite_of(
         "BEGIN; SELECT * FROM locks.t LOCK IN SHARE MODE; SELECT SLEEP(600)",
@@ -157,7 +159,7 @@ fn row_locks_on_the_replicas_are_named_and_do_not_keep_them_from_leading() {
     );
 }
 
-/// Neither transaction has an id. The older one was named, and ended in the failover; the holder lived on.
+/// Neither transaction has an id, so the older one must not be mistaken for the lock's holder.
 ///
 /// Scenario: On both replicas two open transactions have locked rows of a table, one of them in the applier's way; then the primary's machine hangs.
 #[test]
@@ -172,19 +174,22 @@ fn a_bystander_with_row_locks_is_not_blamed_and_is_spared_where_another_can_lead
         panic!("{:?}", before.ack_set);
     };
     let lock = |replica: &str, id: u32| {
-        let has_row = |_: &ClusterStatus| !ask(&info, replica, "SELECT 1 FROM locks.t WHERE id = 2").is_empty();
+        let has_row =
+            |_: &ClusterStatus| !query_server(&info, replica, "SELECT 1 FROM locks.t WHERE id = 2").is_empty();
         lab.wait("the row", RECOVERY, has_row).unwrap();
         let first = format!("BEGIN; SELECT * FROM locks.t WHERE id = {id} LOCK IN SHARE MODE");
         Sleeper::after(&alone, replica, &first, 600 + id)
     };
     let (bystander, holder, known) = (lock(unsure, 1), lock(unsure, 2), lock(sure, 2));
     admin.run("DELETE FROM locks.t WHERE id = 2").unwrap();
-    let said = lab.must_say(&["doctor"], "one of the connections", RECOVERY).unwrap();
+    let printed = lab
+        .await_output(&["doctor"], "one of the connections", RECOVERY)
+        .unwrap();
     for suspect in [&bystander, &holder] {
-        assert!(said.contains(&format!(" {} (", suspect.id)), "{said}");
+        assert!(printed.contains(&format!(" {} (", suspect.id)), "{printed}");
     }
     let named = format!("connection {} (", known.id);
-    lab.must_say(&["doctor"], &named, RECOVERY).unwrap();
+    lab.await_output(&["doctor"], &named, RECOVERY).unwrap();
     assert_eq!(&fail_over(&alone, &before), sure);
     assert!(bystander.lives(&info) && holder.lives(&info));
 }
@@ -200,7 +205,7 @@ fn row_locks_of_several_sessions_on_each_replica_do_not_keep_them_from_leading()
     let _holders: Vec<_> = before.ack_set.iter().map(both).collect();
     let mut admin = session(&info, &info.node(&alone.primary()).unwrap().direct);
     admin.run("INSERT INTO locks.t VALUES (2)").unwrap();
-    let named = alone.lab.must_say(&["doctor"], "one of the connections", RECOVERY);
+    let named = alone.lab.await_output(&["doctor"], "one of the connections", RECOVERY);
     named.unwrap();
     assert!(before.ack_set.contains(&fail_over(&alone, &before)));
 }
@@ -221,7 +226,7 @@ fn only_the_session_in_the_way_is_named_and_ended() {
     let before = lab.wait_healthy(RECOVERY).unwrap();
     let mut sessions = Vec::new();
     for replica in &before.ack_set {
-        let made = |_: &ClusterStatus| !ask(&info, replica, "SHOW TABLES FROM locks LIKE 'o'").is_empty();
+        let made = |_: &ClusterStatus| !query_server(&info, replica, "SHOW TABLES FROM locks LIKE 'o'").is_empty();
         lab.wait("the table", RECOVERY, made).unwrap();
         let statements = [
             (600, "BEGIN; SELECT * FROM locks.o"),
@@ -233,7 +238,7 @@ fn only_the_session_in_the_way_is_named_and_ended() {
     admin.run("INSERT INTO locks.t VALUES (2)").unwrap();
     for [_, _, holder] in &sessions {
         let named = format!("connection {} (", holder.id);
-        lab.must_say(&["doctor"], &named, RECOVERY).unwrap();
+        lab.await_output(&["doctor"], &named, RECOVERY).unwrap();
     }
     let primary = fail_over(&alone, &before);
     // A promotion ends every local session, but only there.
@@ -285,9 +290,9 @@ async fn the_holder_of_a_table_lock_that_blocks_clients_is_named() {
     }
     let _waiter = Local::run(&info, &primary, "INSERT INTO app.locked VALUES (1)");
     let text = "has locked app.locked";
-    let doctor = alone.lab.must_say(&["doctor"], text, RECOVERY).unwrap();
+    let doctor = alone.lab.await_output(&["doctor"], text, RECOVERY).unwrap();
     assert!(doctor.contains("KILL"), "{doctor}");
-    alone.lab.must_say(&["status"], text, RECOVERY).unwrap();
+    alone.lab.await_output(&["status"], text, RECOVERY).unwrap();
 }
 
 fn client(info: &Info, node: &str, statements: &str) -> std::process::Command {
@@ -300,7 +305,7 @@ fn client(info: &Info, node: &str, statements: &str) -> std::process::Command {
 }
 
 /// The rows of a query on a server's own socket.
-fn ask(info: &Info, node: &str, query: &str) -> String {
+fn query_server(info: &Info, node: &str, query: &str) -> String {
     String::from_utf8(client(info, node, query).output().unwrap().stdout).unwrap()
 }
 
@@ -318,25 +323,25 @@ impl Sleeper {
         let info = alone.lab.info().unwrap();
         let client = Local::run(&info, node, &format!("{statements}; DO SLEEP({seconds})"));
         let query = format!("SELECT ID FROM information_schema.PROCESSLIST WHERE INFO = 'DO SLEEP({seconds})'");
-        let sleeps = |_: &ClusterStatus| !ask(&info, node, &query).is_empty();
+        let sleeps = |_: &ClusterStatus| !query_server(&info, node, &query).is_empty();
         alone.lab.wait("the lock", RECOVERY, sleeps).unwrap();
         Self {
             node: node.to_owned(),
-            id: ask(&info, node, &query).trim().to_owned(),
+            id: query_server(&info, node, &query).trim().to_owned(),
             _client: client,
         }
     }
 
     fn lives(&self, info: &Info) -> bool {
         let query = format!("SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {}", self.id);
-        !ask(info, &self.node, &query).is_empty()
+        !query_server(info, &self.node, &query).is_empty()
     }
 }
 
 /// Whether a session holds a lock on a table of this schema.
 fn is_locked(info: &Info, node: &str, schema: &str) -> bool {
     let query = format!("SELECT 1 FROM information_schema.METADATA_LOCK_INFO WHERE TABLE_SCHEMA = '{schema}'");
-    !ask(info, node, &query).is_empty()
+    !query_server(info, node, &query).is_empty()
 }
 
 /// A client on a server's own socket, bypassing the agent's proxy. It runs until it is killed.
@@ -370,15 +375,24 @@ fn the_session_and_lock_that_block_an_applier_are_named() {
     let taken = |_: &ClusterStatus| is_locked(&info, replica, "locks");
     alone.lab.wait("the report's lock", RECOVERY, taken).unwrap();
     admin.run("ALTER TABLE locks.t ADD COLUMN extra INT").unwrap();
-    let told = alone.lab.must_say(&["doctor"], "has locked locks.t", RECOVERY).unwrap();
-    assert!(told.contains("ALTER TABLE locks.t ADD COLUMN extra INT"), "{told}");
+    let printed = alone
+        .lab
+        .await_output(&["doctor"], "has locked locks.t", RECOVERY)
+        .unwrap();
+    assert!(
+        printed.contains("ALTER TABLE locks.t ADD COLUMN extra INT"),
+        "{printed}"
+    );
     drop(report);
     alone.lab.wait_healthy(RECOVERY).unwrap();
     // Behind `LOCK TABLES` an applier has no lock of its own.
     let backup = Local::run(&info, replica, "LOCK TABLES locks.t READ; SELECT SLEEP(600)");
     alone.lab.wait("the backup's lock", RECOVERY, taken).unwrap();
     admin.run("INSERT INTO locks.t (id) VALUES (4711)").unwrap();
-    alone.lab.must_say(&["doctor"], "has locked locks.t", RECOVERY).unwrap();
+    alone
+        .lab
+        .await_output(&["doctor"], "has locked locks.t", RECOVERY)
+        .unwrap();
     drop(backup);
     alone.lab.wait_healthy(RECOVERY).unwrap();
     for sql in [
@@ -390,6 +404,6 @@ fn the_session_and_lock_that_block_an_applier_are_named() {
     }
     alone
         .lab
-        .must_say(&["doctor"], "locks.bare, which has no unique key", RECOVERY)
+        .await_output(&["doctor"], "locks.bare, which has no unique key", RECOVERY)
         .unwrap();
 }

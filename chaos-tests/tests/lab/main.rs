@@ -93,7 +93,7 @@ impl Alone {
     }
 
     /// Connects without the agent's proxy, as a user on the node's host who may write to a read-only server.
-    async fn past_the_door(&self, node: &str) -> Conn {
+    async fn bypass_proxy(&self, node: &str) -> Conn {
         let info = self.lab.info().unwrap();
         let admin = &info.accounts["admin"];
         let around = OptsBuilder::default()

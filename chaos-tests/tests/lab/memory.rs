@@ -29,7 +29,7 @@ const TABLES: [&str; 5] = [
 
 /// What the tables hold on a server.
 async fn sums(alone: &Alone, node: &str) -> Vec<Option<u64>> {
-    let mut conn = alone.past_the_door(node).await;
+    let mut conn = alone.bypass_proxy(node).await;
     let sums: Vec<(String, Option<u64>)> = conn
         .query("CHECKSUM TABLE app.sessions, app.`a-b ``ü` EXTENDED")
         .await
@@ -109,15 +109,18 @@ async fn rows_that_no_server_has_any_more_are_gone_everywhere() {
     the_same(&alone).await;
     let (primary, replicas) = (alone.primary(), alone.lab.status().unwrap().ack_set);
     // It holds what they would copy, so they do not get it.
-    let mut holder = alone.past_the_door(&primary).await;
+    let mut holder = alone.bypass_proxy(&primary).await;
     holder.query_drop("LOCK TABLES app.sessions WRITE").await.unwrap();
     for replica in &replicas {
         alone.lab.must(&["lab", "restart", replica]).unwrap();
         alone.lab.wait_healthy(RECOVERY).unwrap();
     }
-    alone.lab.must_say(&["doctor"], "table.lacks_rows", RECOVERY).unwrap();
+    alone
+        .lab
+        .await_output(&["doctor"], "table.lacks_rows", RECOVERY)
+        .unwrap();
     nemesis::kill_server(&alone.lab, &primary).unwrap();
-    alone.lab.must_say(&["doctor"], "table.emptied", RECOVERY).unwrap();
+    alone.lab.await_output(&["doctor"], "table.emptied", RECOVERY).unwrap();
     alone.lab.wait_healthy(RECOVERY).unwrap();
     conn.query_drop("INSERT INTO app.sessions VALUES (1, 2)").await.unwrap();
     the_same(&alone).await;

@@ -13,7 +13,7 @@ use quorate_chaos::workloads::SetWorkload;
 
 use super::{Alone, RECOVERY};
 
-/// What a person does: stop the agent, upgrade the packages, start it.
+/// What an operator does: stop the agent, upgrade the packages, start it.
 async fn upgrade(alone: &Alone, node: &str) {
     let lab = &alone.lab;
     let program = lab.dir().join("mariadbd-13");
@@ -77,7 +77,8 @@ async fn a_tier_is_upgraded_node_by_node_under_load_and_loses_nothing() {
     lab.wait_healthy(RECOVERY).unwrap();
     lab.must(&["switchover", "--why", "upgrade"]).unwrap();
     let last = status.primary.as_ref().unwrap();
-    lab.must_say(&["status"], &format!("upgrade {last}"), RECOVERY).unwrap();
+    lab.await_output(&["status"], &format!("upgrade {last}"), RECOVERY)
+        .unwrap();
     workload.wait_for(50, RECOVERY).await.unwrap();
     upgrade(&alone, last).await;
     lab.wait_healthy(RECOVERY).unwrap();

@@ -61,14 +61,14 @@ async fn a_replica_flushes_relay_logs_and_promises_before_reporting_them() {
     promises_are_flushed(&trace);
     let rule = Rule {
         // In a lab, the relay port follows the proxy port.
-        heard: format!("TCP:[127.0.0.1:{}->", port(&replica.door) + 1),
+        receives_on: format!("TCP:[127.0.0.1:{}->", port(&replica.door) + 1),
         file: "/relay.0".to_owned(),
-        told: format!("->127.0.0.1:{}]", port(&info.node(&primary).unwrap().door)),
+        acknowledges_on: format!("->127.0.0.1:{}]", port(&info.node(&primary).unwrap().door)),
     };
     let found = flushed_first(&trace, &rule);
     println!("{} acknowledgements after their flush", found.kept);
     assert!(found.kept > 20, "too little was seen: {rule:?}");
-    assert_eq!(found.broken, Vec::<String>::new(), "told before it was flushed");
+    assert_eq!(found.broken, Vec::<String>::new(), "acknowledged before it was flushed");
 }
 
 /// A separate test in the agent checks that it reports a promise only after the write has returned.

@@ -100,7 +100,7 @@ async fn a_privilege_that_all_nodes_lack_is_back_after_a_restart_and_blocks_no_f
     let lab = &alone.lab;
     let before = lab.status().unwrap();
     let old = before.primary.clone().unwrap();
-    let mut conn = alone.past_the_door(&old).await;
+    let mut conn = alone.bypass_proxy(&old).await;
     let find = "SELECT CONCAT(QUOTE(User), '@', QUOTE(Host)) FROM mysql.user WHERE User LIKE '%agent%'";
     let agent: String = conn.query_first(find).await.unwrap().unwrap();
     conn.query_drop(format!("REVOKE {ARMS} ON *.* FROM {agent}"))
@@ -127,7 +127,7 @@ async fn a_privilege_that_all_nodes_lack_is_back_after_a_restart_and_blocks_no_f
     lab.wait("an open primary", RECOVERY, open_again(&before)).unwrap();
     write(&alone, "CREATE DATABASE IF NOT EXISTS app").await;
     lab.wait_healthy(RECOVERY).unwrap();
-    // What the doctor found before the restart stands until it has looked again.
+    // What the doctor found before the restart is reported until its next check.
     lab.wait_sound(RECOVERY).unwrap();
 }
 
@@ -141,12 +141,12 @@ async fn a_failover_without_the_account_of_the_replicas_ends_by_itself() {
     let lab = &alone.lab;
     let before = lab.wait_healthy(RECOVERY).unwrap();
     let old = before.primary.clone().unwrap();
-    let mut conn = alone.past_the_door(&old).await;
+    let mut conn = alone.bypass_proxy(&old).await;
     conn.query_drop("DROP USER quorate_repl@localhost, quorate_router@localhost")
         .await
         .unwrap();
     let text = "quorate_repl@localhost does not exist";
-    let doctor = lab.must_say(&["doctor"], text, RECOVERY).unwrap();
+    let doctor = lab.await_output(&["doctor"], text, RECOVERY).unwrap();
     assert!(doctor.contains("Restart nothing before that"), "{doctor}");
     nemesis::kill_server(lab, &old).unwrap();
     lab.wait("an open primary", RECOVERY, open_again(&before)).unwrap();
@@ -163,7 +163,7 @@ async fn a_replica_that_receives_without_acknowledging_is_reattached() {
     let lab = &alone.lab;
     let before = lab.wait_healthy(RECOVERY).unwrap();
     let (deaf, other) = (&before.ack_set[0], &before.ack_set[1]);
-    let mut conn = alone.past_the_door(deaf).await;
+    let mut conn = alone.bypass_proxy(deaf).await;
     for sql in [
         "SET GLOBAL rpl_semi_sync_slave_enabled = 0",
         "STOP SLAVE IO_THREAD",
@@ -196,7 +196,7 @@ async fn manually_stopped_appliers_resume_when_the_primary_is_gone() {
     write(&alone, "CREATE TABLE app.t (a INT)").await;
     let before = lab.wait_healthy(RECOVERY).unwrap();
     for replica in &before.ack_set {
-        let mut conn = alone.past_the_door(replica).await;
+        let mut conn = alone.bypass_proxy(replica).await;
         conn.query_drop("STOP SLAVE SQL_THREAD").await.unwrap();
     }
     write(&alone, "INSERT INTO app.t VALUES (1)").await;
@@ -282,7 +282,7 @@ async fn a_primary_that_refuses_its_agents_polling_connection_is_replaced() {
     let alone = Alone::up(&[]);
     let before = alone.lab.wait_healthy(RECOVERY).unwrap();
     let primary = before.primary.as_deref().unwrap();
-    let mut admin = alone.past_the_door(primary).await;
+    let mut admin = alone.bypass_proxy(primary).await;
     let log = "SET GLOBAL log_output = 'TABLE', general_log = ON; DO SLEEP(3); SET GLOBAL general_log = OFF";
     admin.query_drop(log).await.unwrap();
     let polls = "SELECT thread_id FROM mysql.general_log WHERE argument LIKE 'SELECT @@server_id AS server_id%' \
@@ -304,11 +304,11 @@ async fn a_limit_that_blocks_all_connections_is_lifted() {
     let alone = Alone::up(&[]);
     let before = alone.lab.status().unwrap();
     let primary = before.primary.as_deref().unwrap();
-    let mut admin = alone.past_the_door(primary).await;
+    let mut admin = alone.bypass_proxy(primary).await;
     // Ten is the least that a server accepts.
     let mut others = Vec::new();
     for _ in 0..10 {
-        others.push(alone.past_the_door(primary).await);
+        others.push(alone.bypass_proxy(primary).await);
     }
     admin.query_drop("SET GLOBAL max_connections = 1").await.unwrap();
     let mut max = Some(10);
@@ -321,7 +321,11 @@ async fn a_limit_that_blocks_all_connections_is_lifted() {
     }
     assert_eq!(max, Some(500));
     write(&alone, "CREATE DATABASE IF NOT EXISTS app").await;
-    assert_eq!(alone.lab.status().unwrap().epoch, before.epoch, "nobody was deposed");
+    assert_eq!(
+        alone.lab.status().unwrap().epoch,
+        before.epoch,
+        "the primary must not be deposed"
+    );
 }
 
 /// Regression: the cluster was reported healthy; then the successor waited for replicas whose logins it refused, until
@@ -335,7 +339,7 @@ async fn a_failover_with_another_password_of_the_replicas_ends_by_itself() {
     let lab = &alone.lab;
     let before = lab.wait_healthy(RECOVERY).unwrap();
     let old = before.primary.clone().unwrap();
-    let mut conn = alone.past_the_door(&old).await;
+    let mut conn = alone.bypass_proxy(&old).await;
     for account in ["quorate_repl", "quorate_router"] {
         let change = format!("ALTER USER {account}@localhost IDENTIFIED BY 'another'");
         conn.query_drop(change).await.unwrap();
@@ -344,10 +348,10 @@ async fn a_failover_with_another_password_of_the_replicas_ends_by_itself() {
         "quorate_repl@localhost has another password",
         "quorate_router@localhost has another password",
     ] {
-        lab.must_say(&["doctor"], text, RECOVERY).unwrap();
+        lab.await_output(&["doctor"], text, RECOVERY).unwrap();
     }
     lab.must(&["lab", "restart", "r1"]).unwrap();
-    until("the router's own word", || {
+    until("the router's own report", || {
         Ok(readiness(lab)?.contains("accounts cannot be read"))
     })
     .unwrap();
@@ -364,15 +368,15 @@ async fn a_failover_with_another_password_of_the_replicas_ends_by_itself() {
 async fn a_router_that_cannot_log_in_is_reported() {
     let alone = Alone::up(&[]);
     let lab = &alone.lab;
-    let mut conn = alone.past_the_door(&alone.primary()).await;
+    let mut conn = alone.bypass_proxy(&alone.primary()).await;
     conn.query_drop("ALTER USER quorate_router@localhost ACCOUNT LOCK")
         .await
         .unwrap();
-    lab.must_say(&["doctor"], "ACCOUNT UNLOCK", RECOVERY).unwrap();
+    lab.await_output(&["doctor"], "ACCOUNT UNLOCK", RECOVERY).unwrap();
     lab.must(&["lab", "restart", "r1"]).unwrap();
-    lab.must_say(&["status"], "router r1 cannot check clients' logins", RECOVERY)
+    lab.await_output(&["status"], "router r1 cannot check clients' logins", RECOVERY)
         .unwrap();
-    lab.must_say(&["doctor"], "router.login", RECOVERY).unwrap();
+    lab.await_output(&["doctor"], "router.login", RECOVERY).unwrap();
     conn.query_drop("ALTER USER quorate_router@localhost ACCOUNT UNLOCK")
         .await
         .unwrap();

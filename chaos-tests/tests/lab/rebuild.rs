@@ -21,8 +21,8 @@ const STRAY: u64 = 7;
 const READ_ONLY_ADMIN: u64 = 1 << 33;
 
 /// A session of a user who may write to a replica.
-async fn stranger(alone: &Alone, primary: &str, replica: &str) -> Conn {
-    let mut granting = alone.past_the_door(primary).await;
+async fn local_writer(alone: &Alone, primary: &str, replica: &str) -> Conn {
+    let mut granting = alone.bypass_proxy(primary).await;
     let access = format!("JSON_VALUE(Priv, '$.access') | {READ_ONLY_ADMIN}");
     for sql in [
         format!("UPDATE mysql.global_priv SET Priv = JSON_SET(Priv, '$.access', {access}) WHERE User = 'admin'"),
@@ -31,27 +31,27 @@ async fn stranger(alone: &Alone, primary: &str, replica: &str) -> Conn {
         granting.query_drop(sql).await.unwrap();
     }
     let granted: String = granting.query_first("SELECT @@last_gtid").await.unwrap().unwrap();
-    let mut waiting = alone.past_the_door(replica).await;
+    let mut waiting = alone.bypass_proxy(replica).await;
     let arrives = format!("SELECT MASTER_GTID_WAIT('{granted}', {})", RECOVERY.as_secs());
     assert_eq!(waiting.query_first::<i32, _>(arrives).await.unwrap(), Some(0));
-    alone.past_the_door(replica).await
+    alone.bypass_proxy(replica).await
 }
 
 /// Writes to a replica with all privileges, into the history that all nodes share.
-async fn write_past_the_door(alone: &Alone, primary: &str, replica: &str, sql: &str) {
-    let mut stranger = stranger(alone, primary, replica).await;
-    stranger.query_drop("SET SESSION gtid_domain_id = 0").await.unwrap();
-    stranger.query_drop(sql).await.unwrap();
+async fn write_bypassing_proxy(alone: &Alone, primary: &str, replica: &str, sql: &str) {
+    let mut local_writer = local_writer(alone, primary, replica).await;
+    local_writer.query_drop("SET SESSION gtid_domain_id = 0").await.unwrap();
+    local_writer.query_drop(sql).await.unwrap();
 }
 
 async fn server_id(alone: &Alone, node: &str) -> u32 {
-    let mut conn = alone.past_the_door(node).await;
+    let mut conn = alone.bypass_proxy(node).await;
     conn.query_first("SELECT @@server_id").await.unwrap().unwrap()
 }
 
 async fn holds(alone: &Alone, node: &str, id: u64) -> bool {
     let sql = format!("SELECT id FROM app.set_writes WHERE id = {id}");
-    let found: Option<u64> = alone.past_the_door(node).await.query_first(sql).await.unwrap();
+    let found: Option<u64> = alone.bypass_proxy(node).await.query_first(sql).await.unwrap();
     found.is_some()
 }
 
@@ -80,7 +80,7 @@ async fn a_node_that_diverged_is_rebuilt_by_itself_while_writes_go_on() {
 
     let primary = before.primary.as_deref().unwrap();
     let stray = format!("INSERT INTO app.set_writes VALUES ({STRAY}, 0)");
-    write_past_the_door(&alone, primary, replica, &stray).await;
+    write_bypassing_proxy(&alone, primary, replica, &stray).await;
 
     let copying = |status: &ClusterStatus| {
         let rebuild = node(status, replica).rebuild.as_ref();
@@ -117,15 +117,15 @@ async fn a_node_that_diverged_is_rebuilt_by_itself_while_writes_go_on() {
         "{text}"
     );
 
-    lab.must_say(&["doctor"], lost.to_str().unwrap(), RECOVERY).unwrap();
+    lab.await_output(&["doctor"], lost.to_str().unwrap(), RECOVERY).unwrap();
 
-    // Outside the shared history this time. What was known of the old directory is not held against the new one: it was rebuilt
-    // again and again.
+    // Outside the shared history this time. What was known of the old directory is not held against the new one: it
+    // would be rebuilt again and again.
     let made = server_id(&alone, replica).await;
-    let mut stranger = alone.past_the_door(replica).await;
-    stranger.query_drop("CREATE TABLE app.mine (id INT)").await.unwrap();
-    let anew = |status: &ClusterStatus| node(status, replica).rebuild.is_some();
-    lab.wait("the second rebuild", RECOVERY, anew).unwrap();
+    let mut local_writer = alone.bypass_proxy(replica).await;
+    local_writer.query_drop("CREATE TABLE app.mine (id INT)").await.unwrap();
+    let is_rebuilt = |status: &ClusterStatus| node(status, replica).rebuild.is_some();
+    lab.wait("the second rebuild", RECOVERY, is_rebuilt).unwrap();
     lab.wait_healthy(RECOVERY).unwrap();
     assert_ne!(server_id(&alone, replica).await, made);
 }
@@ -151,7 +151,11 @@ async fn a_node_is_rebuilt_manually_after_a_dry_run() {
         before.ack_set[1]
     );
     assert!(would.contains(&expected), "{would}");
-    assert_eq!(server_id(&alone, replica).await, old_id, "only looked");
+    assert_eq!(
+        server_id(&alone, replica).await,
+        old_id,
+        "a dry run must change nothing"
+    );
 
     let done = lab
         .must(&["rebuild", replica, "--from", primary, "--why", "a new disk"])
@@ -227,8 +231,8 @@ async fn both_replicas_get_the_data_of_the_primary_after_they_lost_their_disks()
         lose_the_disk(&alone, replica);
     }
     let events = |words: &str| lab.must(&["events"]).unwrap().matches(words).count();
-    let anew = |_: &ClusterStatus| events("has data directory") == 5;
-    lab.wait("both new directories", RECOVERY, anew).unwrap();
+    let is_rebuilt = |_: &ClusterStatus| events("has data directory") == 5;
+    lab.wait("both new directories", RECOVERY, is_rebuilt).unwrap();
     let after = lab.wait_healthy(RECOVERY).unwrap();
     assert_eq!((after.epoch, &after.primary), (before.epoch, &before.primary));
     let both = |status: &ClusterStatus| status.ack_set.len() == 2;
@@ -246,7 +250,8 @@ pub(super) async fn under_load() -> (Alone, ClusterStatus, SetWorkload) {
     (alone, before, workload)
 }
 
-/// Replicas that have both received, and cannot carry out, the new name of a temporary table that only the primary ever had.
+/// Replicas that have both received, and cannot execute, the new name of a temporary table that only the primary ever
+/// had.
 struct Stopped {
     alone: Alone,
     before: ClusterStatus,
@@ -283,7 +288,7 @@ async fn two_replicas_that_cannot_go_on_are_rebuilt_one_after_the_other() {
         let quarantined = before.ack_set.iter().all(|id| !quarantine(alone, id).is_empty());
         quarantined && status.is_whole() && status.ack_set.len() == 2
     };
-    let after = lab.wait("both to be made anew", 2 * RECOVERY, replaced).unwrap();
+    let after = lab.wait("both to be rebuilt", 2 * RECOVERY, replaced).unwrap();
     assert_eq!((after.epoch, &after.primary), (before.epoch, &before.primary));
     survives(alone, stopped.workload, before).await;
 }
@@ -302,7 +307,7 @@ async fn a_primary_that_crashes_while_both_replicas_cannot_go_on_leads_again() {
         let quarantined = before.ack_set.iter().all(|id| !quarantine(alone, id).is_empty());
         quarantined && status.is_whole() && status.ack_set.len() == 2 && status.epoch > before.epoch
     };
-    let after = lab.wait("both to be made anew", 3 * RECOVERY, replaced).unwrap();
+    let after = lab.wait("both to be rebuilt", 3 * RECOVERY, replaced).unwrap();
     survives(alone, stopped.workload, &after).await;
 }
 
@@ -325,8 +330,11 @@ async fn two_damaged_replicas_are_rebuilt_once_an_operator_agrees() {
         panic!("{before:?}")
     };
     let refused = lab.run(&["rebuild", first, "--detach"]).unwrap();
-    let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(!refused.status.success() && said.contains("--unprotected"), "{said}");
+    let output = String::from_utf8_lossy(&refused.stderr);
+    assert!(
+        !refused.status.success() && output.contains("--unprotected"),
+        "{output}"
+    );
     lab.must(&["rebuild", first, "--unprotected", "--detach"]).unwrap();
     workload.wait_for(50, RECOVERY).await.unwrap();
     lab.wait("the first to acknowledge", RECOVERY, |status| {
@@ -358,7 +366,7 @@ async fn a_primary_whose_replicas_are_both_damaged_stays_and_goes_on_once_an_ope
     })
     .unwrap();
     fs::remove_dir_all(datadir(last)).unwrap();
-    lab.must_say(&["doctor"], "--unprotected", RECOVERY).unwrap();
+    lab.await_output(&["doctor"], "--unprotected", RECOVERY).unwrap();
     lab.must(&["rebuild", first, "--unprotected", "--detach"]).unwrap();
     workload.wait_for(50, RECOVERY).await.unwrap();
     let both = |status: &ClusterStatus| status.ack_set.len() == 2;
@@ -368,8 +376,9 @@ async fn a_primary_whose_replicas_are_both_damaged_stays_and_goes_on_once_an_ope
     survives(&alone, workload, &before).await;
 }
 
-/// One replica is out of the ack set by `first`, and then `second` befalls the primary. Of the two faults one is a server that hangs
-/// beside its agent, and the other a machine that hangs. That server must come back, to acknowledge the last replica's writes.
+/// One replica is out of the ack set by `first`, and then `second` hits the primary. Of the two faults one is a server
+/// that hangs beside its agent, and the other a machine that hangs. That server must come back, to acknowledge the last
+/// replica's writes.
 async fn a_hung_server_is_restarted(
     first: fn(&Lab, &str) -> anyhow::Result<()>,
     second: fn(&Lab, &str) -> anyhow::Result<()>,
@@ -426,10 +435,10 @@ async fn the_last_machine_opens_alone_once_an_operator_agrees() {
     })
     .unwrap();
     nemesis::freeze(lab, primary).unwrap();
-    let said = lab.must_say(&["doctor"], "--unprotected", RECOVERY).unwrap();
+    let output = lab.await_output(&["doctor"], "--unprotected", RECOVERY).unwrap();
     assert!(
-        said.contains(primary.as_str()) || said.contains(first.as_str()),
-        "{said}"
+        output.contains(primary.as_str()) || output.contains(first.as_str()),
+        "{output}"
     );
     lab.must(&["rebuild", first, "--unprotected", "--detach"]).unwrap();
     workload.wait_for(50, RECOVERY).await.unwrap();
@@ -443,7 +452,7 @@ async fn the_last_machine_opens_alone_once_an_operator_agrees() {
     survives(&alone, workload, &after).await;
 }
 
-/// No agent had seen where its binlog ended, and the election waited for ever with all nodes there.
+/// No agent has seen where the primary's binlog ends. The election must still finish once all nodes are back.
 ///
 /// Scenario: The primary goes on alone by consent, and then its machine is lost too. All three come back.
 #[tokio::test(flavor = "multi_thread")]
@@ -453,7 +462,7 @@ async fn a_primary_that_led_alone_and_lost_its_machine_leads_again() {
     for replica in &before.ack_set {
         nemesis::freeze(lab, replica).unwrap();
     }
-    lab.must_say(&["doctor"], "--unprotected", RECOVERY).unwrap();
+    lab.await_output(&["doctor"], "--unprotected", RECOVERY).unwrap();
     lab.must(&["rebuild", &before.ack_set[0], "--unprotected", "--detach"])
         .unwrap();
     lab.wait("an empty ack set", RECOVERY, |status| status.ack_set.is_empty())
@@ -471,14 +480,14 @@ async fn a_primary_that_led_alone_and_lost_its_machine_leads_again() {
     survives(&alone, workload, &after).await;
 }
 
-/// Nothing but the return of the primary helped, and `doctor` advised to let a replica lead that could not.
+/// The advice of `doctor` must work without the primary, and must not name a replica that cannot be promoted.
 ///
 /// Scenario: Both replicas lack a row that the primary changes, and then the primary's machine is lost.
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_that_stop_at_a_transaction_lead_once_they_pass_over_it() {
     let (alone, before, workload) = under_load().await;
     let (lab, primary) = (&alone.lab, before.primary.as_ref().unwrap());
-    let mut writer = alone.past_the_door(primary).await;
+    let mut writer = alone.bypass_proxy(primary).await;
     for sql in [
         "CREATE TABLE app.odd (id INT PRIMARY KEY, v INT)",
         "INSERT INTO app.odd VALUES (1, 1)",
@@ -486,16 +495,18 @@ async fn replicas_that_stop_at_a_transaction_lead_once_they_pass_over_it() {
         writer.query_drop(sql).await.unwrap();
     }
     for replica in &before.ack_set {
-        let mut stranger = stranger(&alone, primary, replica).await;
-        stranger.query_drop("SET SESSION sql_log_bin = 0").await.unwrap();
-        stranger.query_drop("DELETE FROM app.odd").await.unwrap();
+        let mut local_writer = local_writer(&alone, primary, replica).await;
+        local_writer.query_drop("SET SESSION sql_log_bin = 0").await.unwrap();
+        local_writer.query_drop("DELETE FROM app.odd").await.unwrap();
     }
     writer.query_drop("UPDATE app.odd SET v = 2").await.unwrap();
     nemesis::freeze(lab, primary).unwrap();
-    let said = lab.must_say(&["doctor"], "sql_slave_skip_counter", RECOVERY).unwrap();
-    let able = |node: &&String| said.contains(&format!("{node} has received everything"));
+    let output = lab
+        .await_output(&["doctor"], "sql_slave_skip_counter", RECOVERY)
+        .unwrap();
+    let able = |node: &&String| output.contains(&format!("{node} has received everything"));
     let leader = before.ack_set.iter().find(able).unwrap();
-    let mut operator = alone.past_the_door(leader).await;
+    let mut operator = alone.bypass_proxy(leader).await;
     for sql in [
         "STOP SLAVE SQL_THREAD",
         "SET GLOBAL sql_slave_skip_counter = 1",
@@ -523,7 +534,7 @@ async fn a_primary_that_is_all_that_is_left_comes_back_with_everything() {
         nemesis::kill_server(lab, replica).unwrap();
     }
     nemesis::kill_server(lab, primary).unwrap();
-    lab.must_say(&["doctor"], "--unprotected", RECOVERY).unwrap();
+    lab.await_output(&["doctor"], "--unprotected", RECOVERY).unwrap();
     lab.must(&["rebuild", &before.ack_set[0], "--unprotected", "--detach"])
         .unwrap();
     let both = |status: &ClusterStatus| status.is_whole() && status.ack_set.len() == 2;
@@ -552,8 +563,8 @@ async fn a_primary_that_crashes_with_an_empty_ack_set_leads_again() {
     lab.wait("one to acknowledge", RECOVERY, only).unwrap();
     workload.wait_for(100, RECOVERY).await.unwrap();
     lose_the_disk(&alone, wiped);
-    let anew = |_: &ClusterStatus| lab.must(&["events"]).unwrap().matches("has data directory").count() >= 4;
-    lab.wait("the new directory", RECOVERY, anew).unwrap();
+    let is_rebuilt = |_: &ClusterStatus| lab.must(&["events"]).unwrap().matches("has data directory").count() >= 4;
+    lab.wait("the new directory", RECOVERY, is_rebuilt).unwrap();
     nemesis::kill_server(lab, before.primary.as_ref().unwrap()).unwrap();
     // What waits in its sockets goes with it.
     nemesis::kill_agent(lab, away).unwrap();
@@ -562,9 +573,8 @@ async fn a_primary_that_crashes_with_an_empty_ack_set_leads_again() {
     survives(&alone, workload, &after).await;
 }
 
-/// There was no way out but a new cluster.
-///
-/// Scenario: The machines of the primary and of a replica are lost at once and for good: an operator gives them up, and the last one leads.
+/// Scenario: The machines of the primary and of a replica are lost at once and permanently: an operator gives them up,
+/// and the last one leads.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_last_machine_leads_once_the_others_are_given_up() {
     let (alone, before, workload) = under_load().await;
@@ -579,22 +589,22 @@ async fn the_last_machine_leads_once_the_others_are_given_up() {
     assert!(!give_up(lost).status.success(), "while writes go on");
     nemesis::freeze(lab, lost).unwrap();
     nemesis::freeze(lab, primary).unwrap();
-    let said = lab.must_say(&["doctor"], "--accept-loss", RECOVERY).unwrap();
+    let output = lab.await_output(&["doctor"], "--accept-loss", RECOVERY).unwrap();
     assert!(
-        said.contains(lost.as_str()) && said.contains(primary.as_str()),
-        "{said}"
+        output.contains(lost.as_str()) && output.contains(primary.as_str()),
+        "{output}"
     );
     assert!(!give_up(last).status.success(), "it is there");
     let first = give_up(lost);
-    let said = String::from_utf8_lossy(&first.stdout).into_owned();
+    let output = String::from_utf8_lossy(&first.stdout).into_owned();
     let next = format!("`quorate rebuild {primary} --accept-loss`");
-    assert!(first.status.success() && said.contains(&next), "{first:?}");
+    assert!(first.status.success() && output.contains(&next), "{first:?}");
     assert!(lab.status().unwrap().phase != "open");
     let second = give_up(primary);
-    let said = String::from_utf8_lossy(&second.stdout).into_owned();
+    let output = String::from_utf8_lossy(&second.stdout).into_owned();
     assert!(
-        said.contains(&format!("{last} is the primary in epoch")),
-        "{said}{}",
+        output.contains(&format!("{last} is the primary in epoch")),
+        "{output}{}",
         String::from_utf8_lossy(&second.stderr)
     );
     workload.wait_for(50, RECOVERY).await.unwrap();
@@ -609,14 +619,14 @@ async fn the_last_machine_leads_once_the_others_are_given_up() {
     assert!(lost_writes(&written, &stored_ids(&alone.options()).await.unwrap()).acknowledged > 100);
 }
 
-/// The server went on without a binlog, and hundreds of confirmed rows were on it alone.
+/// A server that continues without a binlog would acknowledge rows that no replica has.
 ///
 /// Scenario: The data directory of the primary is deleted, and it cannot begin its next binlog file.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_that_loses_its_binlog_confirms_nothing_more() {
     let (alone, before, workload) = under_load().await;
     let (lab, old) = (&alone.lab, before.primary.as_ref().unwrap());
-    let mut admin = alone.past_the_door(old).await;
+    let mut admin = alone.bypass_proxy(old).await;
     fs::remove_dir_all(lab.dir().join("data").join(old).join("data")).unwrap();
     // It fails, and so does all that waits for it.
     let _ = admin.query_drop("FLUSH BINARY LOGS").await;

@@ -41,7 +41,7 @@ impl Alone {
         }
     }
 
-    /// Kills the master of a shard that has a replica, and waits until its parent has replaced it. Returns its address.
+    /// Kills the master of a shard that has a replica, and waits until its agent has replaced it. Returns its address.
     fn loses_a_redis_master(&self, status: &RedisStatus) -> String {
         let shard = status.shards.iter().find(|shard| shard.replicas.len() == 1).unwrap();
         let (master, info) = (shard.master.clone().unwrap(), self.lab.info().unwrap());
@@ -79,19 +79,19 @@ fn is_whole(status: &RedisStatus) -> bool {
         && status
             .findings
             .iter()
-            .all(|trouble| trouble.code.as_str() == "disk.filling")
+            .all(|finding| finding.code.as_str() == "disk.filling")
 }
 
 /// Redis alone would wait indefinitely, because no election can get a majority.
 ///
 /// Scenario: Two of three masters of a Redis Cluster die at once, and come back later.
 #[tokio::test(flavor = "multi_thread")]
-async fn two_of_three_redis_masters_are_replaced_without_being_asked() {
+async fn two_of_three_redis_masters_are_replaced_automatically() {
     let alone = Alone::up(&["--redis", "6", "--restart-delay", "never"]);
     let before = alone.redis_until("a whole cluster", is_whole);
     let writes: String = (0..KEYS).map(|key| format!("SET key:{key} {key}\n")).collect();
-    let said = alone.redis_client(&writes);
-    assert_eq!(said.lines().filter(|line| *line == "OK").count(), KEYS, "{said}");
+    let replies = alone.redis_client(&writes);
+    assert_eq!(replies.lines().filter(|line| *line == "OK").count(), KEYS, "{replies}");
 
     let info = alone.lab.info().unwrap();
     let masters: Vec<&String> = before.shards.iter().filter_map(|shard| shard.master.as_ref()).collect();
@@ -112,12 +112,12 @@ async fn two_of_three_redis_masters_are_replaced_without_being_asked() {
             && status
                 .findings
                 .iter()
-                .any(|trouble| trouble.code.as_str() == "node.down")
+                .any(|finding| finding.code.as_str() == "node.down")
     });
     let reads: String = (0..KEYS).map(|key| format!("GET key:{key}\n")).collect();
-    let said = alone.redis_client(&reads);
-    let found = said.lines().filter(|line| line.parse::<usize>().is_ok()).count();
-    assert_eq!(found, KEYS, "{said}");
+    let replies = alone.redis_client(&reads);
+    let found = replies.lines().filter(|line| line.parse::<usize>().is_ok()).count();
+    assert_eq!(found, KEYS, "{replies}");
 
     for id in &dead {
         alone.lab.must(&["lab", "restart", id]).unwrap();
@@ -161,8 +161,8 @@ async fn the_map_of_a_redis_cluster_outlasts_all_supervisors() {
     let after = alone.redis_until("the cluster, and a newer map", |status| {
         status.served == SLOTS && status.generation > before.generation
     });
-    let told = [&first, &second].map(|master| takeovers_from(&after, master));
-    assert_eq!(told, [1, 1], "{after:#?}");
+    let counts = [&first, &second].map(|master| takeovers_from(&after, master));
+    assert_eq!(counts, [1, 1], "{after:#?}");
 
     let (info, path) = (alone.lab.info().unwrap(), alone.lab.dir().join("conf/r1.yaml"));
     alone.lab.must(&["lab", "kill", "r1"]).unwrap();
@@ -175,7 +175,7 @@ async fn the_map_of_a_redis_cluster_outlasts_all_supervisors() {
     alone.lab.must(&["lab", "restart", "r1"]).unwrap();
     let router = info.routers[0].redis.as_ref().unwrap();
     until("a router that finds the cluster", || {
-        Ok(quorate_chaos::redis::ask(router, "DBSIZE")? == KEYS.to_string())
+        Ok(quorate_chaos::redis::call(router, "DBSIZE")? == KEYS.to_string())
     })
     .unwrap();
 }

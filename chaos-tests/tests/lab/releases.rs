@@ -152,7 +152,7 @@ fn reach_format_2(alone: &Alone) {
     for id in SUPERVISORS {
         alone.lab.must(&["lab", "restart", id]).unwrap();
     }
-    alone.lab.must_say(&["events"], "write format", RECOVERY).unwrap();
+    alone.lab.await_output(&["events"], "write format", RECOVERY).unwrap();
     // The rollback window must not close on a slow machine.
     alone.configure_supervisors("upgrade_patience_s: 1\n", "upgrade_patience_s: 3600\n");
 }
@@ -309,7 +309,7 @@ async fn storage_policies_survive_the_upgrade_to_format_3() {
     for id in ["m3", "c1", "v1"] {
         tier.restart(id, &current).await;
     }
-    new_cli.must_say(&["events"], "format 3", RECOVERY).unwrap();
+    new_cli.await_output(&["events"], "format 3", RECOVERY).unwrap();
     assert_eq!(policies(&new_cli), expected);
     new_cli
         .must(&[
@@ -322,7 +322,9 @@ async fn storage_policies_survive_the_upgrade_to_format_3() {
             "after the upgrade",
         ])
         .unwrap();
-    new_cli.must_say(&["events"], "after the upgrade", RECOVERY).unwrap();
+    new_cli
+        .await_output(&["events"], "after the upgrade", RECOVERY)
+        .unwrap();
     expected.as_array_mut().unwrap().push(json!(["weights", 3, 2, null]));
 
     for id in SUPERVISORS {

@@ -131,11 +131,13 @@ async fn a_supervisor_whose_log_is_behind_reports_an_unknown_state() {
     std::thread::sleep(Duration::from_secs(2));
     nemesis::freeze_supervisor(lab, leader).unwrap();
     nemesis::freeze_supervisor(lab, other).unwrap();
-    let says = |text: &str| {
-        let status = lab.must_say(&["--api", &late_api, "status"], text, RECOVERY).unwrap();
+    let status_shows = |text: &str| {
+        let status = lab
+            .await_output(&["--api", &late_api, "status"], text, RECOVERY)
+            .unwrap();
         assert!(status.contains("UNKNOWN"), "{status}");
         let doctor = lab.run(&["--api", &late_api, "--json", "doctor"]).unwrap().stdout;
-        let said = status + &String::from_utf8_lossy(&doctor);
+        let output = status + &String::from_utf8_lossy(&doctor);
         for wrong in [
             "no write is acknowledged",
             "restore",
@@ -143,21 +145,21 @@ async fn a_supervisor_whose_log_is_behind_reports_an_unknown_state() {
             "joining",
             "numbers.foreign",
         ] {
-            assert!(!said.contains(wrong), "{said}");
+            assert!(!output.contains(wrong), "{output}");
         }
     };
     // The entries that wait in its sockets go with it.
     nemesis::kill_supervisor(lab, late).unwrap();
-    says("has reached epoch");
+    status_shows("has reached epoch");
 
     nemesis::freeze_supervisor(lab, late).unwrap();
     std::fs::remove_dir_all(lab.dir().join("data").join(late)).unwrap();
     nemesis::kill_supervisor(lab, late).unwrap();
-    says("is empty, and m");
+    status_shows("is empty, and m");
 
     nemesis::thaw_supervisor(lab, other).unwrap();
     let both = ["--api", &late_api, "--api", &other_api, "status"];
-    lab.must_say(&both, "writes continue meanwhile", RECOVERY).unwrap();
+    lab.await_output(&both, "writes continue meanwhile", RECOVERY).unwrap();
     nemesis::thaw_supervisor(lab, leader).unwrap();
     lab.wait_healthy(RECOVERY).unwrap();
 }

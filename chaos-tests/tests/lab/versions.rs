@@ -100,7 +100,8 @@ impl Tier {
     }
 }
 
-/// Scenario: Quorate is upgraded under load, its parts in any order, and back again; then for good, and one older supervisor returns.
+/// Scenario: Quorate is upgraded under load, its components in any order, and back again; then for good, and one older
+/// supervisor returns.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a second build: `make test-upgrade` makes it and runs this"]
 async fn versions_meet_in_any_order_and_part_again() {
@@ -120,14 +121,14 @@ async fn versions_meet_in_any_order_and_part_again() {
         tier.roll(part, Some(&next)).await;
     }
     let lab = &tier.alone.lab;
-    lab.must_say(&["events"], "write format 4 now", RECOVERY).unwrap();
+    lab.await_output(&["events"], "write format 4 now", RECOVERY).unwrap();
     tier.workload.wait_for(STEP, RECOVERY).await.unwrap();
 
     // It votes, applies no entry that it does not understand, and reports this. The others do not wait for it.
     fs::remove_file(lab.dir().join("programs/s3")).unwrap();
     lab.must(&["lab", "restart", "s3"]).unwrap();
     lab.must(&["switchover", "--why", "something for the log"]).unwrap();
-    lab.must_say(&["doctor"], "s3 is of an older version", RECOVERY)
+    lab.await_output(&["doctor"], "s3 is of an older version", RECOVERY)
         .unwrap();
     lab.wait_healthy(RECOVERY).unwrap();
     tier.run("s3", Some(&next)).await;

@@ -42,7 +42,7 @@ async fn models_and_backups_of_a_release_open_whole() {
     platform.must(&["lab", "restart", "registry"]);
     platform
         .lab
-        .must_say(&["model", "list"], "scale", crate::harness::LIMIT)
+        .await_output(&["model", "list"], "scale", crate::harness::LIMIT)
         .unwrap();
     platform.must(&["model", "deploy", "scale", "2", "--timeout", "90"]);
     wait_for_factor(&platform.url("t1"), "scale", 3).await;

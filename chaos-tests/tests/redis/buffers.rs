@@ -129,11 +129,11 @@ fn stalled_subscribers() -> Result<()> {
     let stalled = (0..5).map(|_| subscribe()).collect::<Result<Vec<_>>>()?;
     let (mut reader, message) = (subscribe()?, "x".repeat(200_000));
     for nth in 0..450 {
-        publisher.ask(&format!("PUBLISH a {nth}{message}"))?;
+        publisher.call(&format!("PUBLISH a {nth}{message}"))?;
         ensure!(reader.reply()? == format!("message a {nth}{message}"), "message {nth}");
     }
     check_memory(&router, before, 192)?;
-    until("one subscriber", || Ok(publisher.ask("PUBSUB NUMSUB a")? == "a 1"))?;
+    until("one subscriber", || Ok(publisher.call("PUBSUB NUMSUB a")? == "a 1"))?;
     ensure!(router.metric("redis_evicted_clients_total")? == 5);
     let log = router.log()?;
     ensure!(
@@ -141,7 +141,7 @@ fn stalled_subscribers() -> Result<()> {
         "{log}"
     );
     for mut subscriber in stalled {
-        ensure!((0..450).any(|_| subscriber.reply().is_err()) && subscriber.ask("PING").is_err());
+        ensure!((0..450).any(|_| subscriber.reply().is_err()) && subscriber.call("PING").is_err());
     }
     Ok(())
 }
@@ -151,9 +151,9 @@ fn large_value() -> Result<()> {
     let masters = Masters::start(1, &[])?;
     let router = Router::start(&binary()?, &masters.addresses, |_| {})?;
     let (mut client, value) = (router.open()?, "x".repeat(70_000_000));
-    let reply = client.ask(&format!("SET a {value}"))?;
+    let reply = client.call(&format!("SET a {value}"))?;
     ensure!(reply == "OK", "{reply}");
-    let reply = client.ask("GET a")?;
+    let reply = client.call("GET a")?;
     ensure!(reply == value, "{reply:.200}");
     Ok(())
 }

@@ -78,7 +78,7 @@ fn created_keys_expire() -> Result<()> {
     let (mut master, mut cache) = (masters.open(0)?, Connection::open(&router.cache)?);
     master.must("SADD {k}set 1", "1")?;
     master.must("RPUSH {k}list 1 2 3", "3")?;
-    let digest = cache.ask("SCRIPT LOAD return(redis.call('set',KEYS[1],redis.call('scard',KEYS[2])))")?;
+    let digest = cache.call("SCRIPT LOAD return(redis.call('set',KEYS[1],redis.call('scard',KEYS[2])))")?;
     // The call is retried with the script's text, and the TTL must follow the retry.
     master.must("SCRIPT FLUSH", "OK")?;
     for (commands, keys) in [
@@ -98,7 +98,7 @@ fn created_keys_expire() -> Result<()> {
             ensure!(!reply.starts_with('-'), "{command}: {reply}");
         }
         for key in keys.split(' ') {
-            let ttl: i64 = cache.ask(&format!("TTL {key}"))?.parse()?;
+            let ttl: i64 = cache.call(&format!("TTL {key}"))?.parse()?;
             ensure!((1..=3600).contains(&ttl), "`{key}` has TTL {ttl} after {commands}");
         }
     }

@@ -29,11 +29,11 @@ fn greetings(world: &World) -> Result<()> {
     wire.must("CLIENT SETNAME app", &Value::Okay)?;
     wire.must("CLIENT GETNAME", &text("app"))?;
     wire.must("CLIENT SETINFO LIB-NAME x", &Value::Okay)?;
-    ensure!(matches!(wire.ask("COMMAND COUNT")?, Value::Int(200..)));
-    ensure!(matches!(wire.ask("HELLO 3 SETNAME other")?, Value::Map(_)));
+    ensure!(matches!(wire.call("COMMAND COUNT")?, Value::Int(200..)));
+    ensure!(matches!(wire.call("HELLO 3 SETNAME other")?, Value::Map(_)));
     wire.must("CLIENT GETNAME", &text("other"))?;
-    ensure!(matches!(wire.ask("HELLO 9")?, Value::ServerError(error) if error.code() == "NOPROTO"));
-    ensure!(matches!(wire.ask("MONITOR")?, Value::ServerError(_)));
+    ensure!(matches!(wire.call("HELLO 9")?, Value::ServerError(error) if error.code() == "NOPROTO"));
+    ensure!(matches!(wire.call("MONITOR")?, Value::ServerError(_)));
     wire.must("RESET", &Value::SimpleString("RESET".to_owned()))?;
     wire.must("QUIT", &Value::Okay)?;
     ensure!(wire.next().is_err(), "the connection is open after QUIT");
@@ -58,7 +58,7 @@ fn tensors(_: &World) -> Result<()> {
         }
         wire.send(std::slice::from_ref(&insert))?;
         ensure!(wire.next()? == Value::Okay);
-        let Value::Array(found) = wire.ask(&format!("HGETALL tensor{size}"))? else {
+        let Value::Array(found) = wire.call(&format!("HGETALL tensor{size}"))? else {
             bail!("fields of {size} bytes did not come back as an array");
         };
         let sent: Vec<Value> = insert.drain(2..).map(Value::BulkString).collect();
@@ -107,7 +107,7 @@ fn many_slots(world: &World) -> Result<()> {
     for expected in [KEYS as i64, KEYS as i64, 0] {
         ensure!(wire.next()? == Value::Int(expected));
     }
-    ensure!(matches!(wire.ask("SUNION a b")?, Value::ServerError(error) if error.code() == "CROSSSLOT"));
+    ensure!(matches!(wire.call("SUNION a b")?, Value::ServerError(error) if error.code() == "CROSSSLOT"));
     Ok(())
 }
 
@@ -127,8 +127,8 @@ fn transactions(world: &World) -> Result<()> {
     }
     one.must("MULTI", &Value::Okay)?;
     one.must("GET {w}a", &queued)?;
-    ensure!(matches!(one.ask("GET elsewhere")?, Value::ServerError(error) if error.code() == "CROSSSLOT"));
-    ensure!(matches!(one.ask("EXEC")?, Value::ServerError(error) if error.code() == "EXECABORT"));
+    ensure!(matches!(one.call("GET elsewhere")?, Value::ServerError(error) if error.code() == "CROSSSLOT"));
+    ensure!(matches!(one.call("EXEC")?, Value::ServerError(error) if error.code() == "EXECABORT"));
     one.must("GET {w}a", &text("2"))
 }
 
@@ -144,10 +144,10 @@ fn channels(world: &World) -> Result<()> {
         "PSUBSCRIBE b*",
         &Value::Array(vec![text("psubscribe"), text("b*"), count(2)]),
     )?;
-    ensure!(matches!(listener.ask("GET x")?, Value::ServerError(_)));
+    ensure!(matches!(listener.call("GET x")?, Value::ServerError(_)));
     listener.must("PING", &Value::Array(vec![text("pong"), text("")]))?;
-    speaker.ask("PUBLISH a 1")?;
-    speaker.ask("PUBLISH bb 2")?;
+    speaker.call("PUBLISH a 1")?;
+    speaker.call("PUBLISH bb 2")?;
     ensure!(listener.next()? == Value::Array(vec![text("message"), text("a"), text("1")]));
     ensure!(listener.next()? == Value::Array(vec![text("pmessage"), text("b*"), text("bb"), text("2")]));
     listener.must(
@@ -191,11 +191,11 @@ fn logins(world: &World) -> Result<()> {
     // The router sends this to every node.
     wire.must("ACL SETUSER reader on >secret ~open:* +@read +ping", &Value::Okay)?;
     wire.must("SET open:a 1", &Value::Okay)?;
-    ensure!(matches!(wire.ask("AUTH reader wrong")?, Value::ServerError(error) if error.code() == "WRONGPASS"));
+    ensure!(matches!(wire.call("AUTH reader wrong")?, Value::ServerError(error) if error.code() == "WRONGPASS"));
     wire.must("AUTH reader secret", &Value::Okay)?;
     wire.must("GET open:a", &text("1"))?;
     for refused in ["GET closed", "SET open:a 2"] {
-        let found = wire.ask(refused)?;
+        let found = wire.call(refused)?;
         ensure!(
             matches!(&found, Value::ServerError(error) if error.code() == "NOPERM"),
             "{refused}: {found:?}"
@@ -210,15 +210,15 @@ fn notifications(world: &World) -> Result<()> {
     const KEYS: usize = 12;
     let (mut listener, mut writer) = (Wire::open(&world.router()?)?, Wire::open(&world.router()?)?);
     writer.must("CONFIG SET notify-keyspace-events KEA", &Value::Okay)?;
-    listener.ask("PSUBSCRIBE __keyspace@0__:told*")?;
+    listener.call("PSUBSCRIBE __keyspace@0__:watched*")?;
     for nth in 0..KEYS {
-        writer.must(&format!("SET told{nth} 1"), &Value::Okay)?;
+        writer.must(&format!("SET watched{nth} 1"), &Value::Okay)?;
     }
-    let mut told = std::collections::BTreeSet::new();
+    let mut received = std::collections::BTreeSet::new();
     for _ in 0..KEYS {
-        told.insert(format!("{:?}", listener.next()?));
+        received.insert(format!("{:?}", listener.next()?));
     }
-    ensure!(told.len() == KEYS, "{told:?}");
+    ensure!(received.len() == KEYS, "{received:?}");
     writer.must("CONFIG SET notify-keyspace-events ", &Value::Okay)
 }
 
@@ -231,8 +231,8 @@ fn leaves(world: &World) -> Result<()> {
         let master = world.master(&format!("left{nth}"))?;
         let mut server = Wire::open(&master.address)?;
         let mut waits = |count: u32| {
-            let said = format!("{:?}", server.ask("INFO clients")?);
-            Ok(said.contains(&format!("blocked_clients:{count}\\r")))
+            let info_text = format!("{:?}", server.call("INFO clients")?);
+            Ok(info_text.contains(&format!("blocked_clients:{count}\\r")))
         };
         world.until("a client that waits", || waits(1))?;
         drop(waiting);
@@ -251,8 +251,8 @@ fn browser(world: &World) -> Result<()> {
         browser.raw(b"POST / HTTP/1.1\r\nHost: redis\r\n\r\nSET stolen 1\r\n")?;
         ensure!(browser.next().is_err(), "a browser was answered");
         ensure!(
-            matches!(writer.ask("INCR counted")?, Value::Int(_)),
-            "somebody else was disturbed"
+            matches!(writer.call("INCR counted")?, Value::Int(_)),
+            "another client was disturbed"
         );
     }
     writer.must("EXISTS stolen", &Value::Int(0))

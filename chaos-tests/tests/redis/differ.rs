@@ -149,7 +149,7 @@ const BLOCKS: &[&str] = &[
     "MULTI|WATCH t|EXEC",
 ];
 
-/// After these Redis 7 carries out the rest, and so does the router; Valkey 9 discards it.
+/// After these Redis 7 executes the rest, and so does the router; Valkey 9 discards it.
 const NESTED: [&str; 2] = ["MULTI|MULTI|EXEC", "MULTI|WATCH t|EXEC"];
 
 fn filled(template: &str, rng: &mut StdRng) -> String {
@@ -195,10 +195,10 @@ fn compare(world: &World, hello: &str, seed: u64) -> Result<()> {
     let mut rng = StdRng::seed_from_u64(seed);
     let (mut alone, mut through) = (Wire::open(world.alone())?, Wire::open(&world.router()?)?);
     for wire in [&mut alone, &mut through] {
-        wire.ask(hello)?;
-        wire.ask("FLUSHALL")?;
+        wire.call(hello)?;
+        wire.call("FLUSHALL")?;
     }
-    let valkey = format!("{:?}", alone.ask("INFO server")?).contains("valkey_version");
+    let valkey = format!("{:?}", alone.call("INFO server")?).contains("valkey_version");
     let blocks: Vec<&str> = BLOCKS
         .iter()
         .copied()

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use quorate_chaos::free_port;
 use quorate_chaos::lab::binary;
-use quorate_chaos::redis::ask;
+use quorate_chaos::redis::call;
 use quorate_chaos::signals::send_signal;
 use quorate_chaos::standalone::{Connection, Masters, Router, until};
 use quorate_chaos::workloads::{LedgerWorkload, Sink};
@@ -53,19 +53,19 @@ fn replica_of(master: &str) -> Result<world::Alone> {
         &bus,
     ];
     let replica = world::Alone::start(&[&own[..], &SETTINGS].concat())?;
-    until("a server", || Ok(ask(&replica.address, "PING")? == "PONG"))?;
-    let (id, own_id) = (ask(master, "CLUSTER MYID")?, ask(&replica.address, "CLUSTER MYID")?);
-    ask(
+    until("a server", || Ok(call(&replica.address, "PING")? == "PONG"))?;
+    let (id, own_id) = (call(master, "CLUSTER MYID")?, call(&replica.address, "CLUSTER MYID")?);
+    call(
         master,
         &format!("CLUSTER MEET {} {bus}", replica.address.replace(':', " ")),
     )?;
     until("a replica", || {
-        Ok(ask(&replica.address, &format!("CLUSTER REPLICATE {id}"))? == "OK")
+        Ok(call(&replica.address, &format!("CLUSTER REPLICATE {id}"))? == "OK")
     })?;
     until("a known replica", || {
-        Ok(ask(master, &format!("CLUSTER REPLICAS {id}"))?.contains(&own_id))
+        Ok(call(master, &format!("CLUSTER REPLICAS {id}"))?.contains(&own_id))
     })?;
-    until("a link", || Ok(ask(&replica.address, "ROLE")?.contains(" connected ")))?;
+    until("a link", || Ok(call(&replica.address, "ROLE")?.contains(" connected ")))?;
     Ok(replica)
 }
 
@@ -77,7 +77,7 @@ fn router(masters: &Masters, wait_ms: u64) -> Result<Router> {
 
 fn await_reply(router: &Router, command: &str, start: &str) -> Result<()> {
     until(command, || {
-        let reply = router.open()?.ask(command)?;
+        let reply = router.open()?.call(command)?;
         ensure!(reply.starts_with(start), "{reply}");
         Ok(true)
     })
@@ -112,8 +112,8 @@ fn every_kind() -> Result<()> {
     let (hasty, patient, mut master) = (router(&masters, 500)?, router(&masters, 60_000)?, masters.open(0)?);
     master.must("XGROUP CREATE stream g 0 MKSTREAM", "OK")?;
     for _ in 0..8 {
-        master.ask("RPUSH queue job job")?;
-        master.ask("XADD stream * f v")?;
+        master.call("RPUSH queue job job")?;
+        master.call("XADD stream * f v")?;
     }
     await_reply(&hasty, "SET a 1", "-NOREPLICAS")?;
     let changes = master.field("INFO", "rdb_changes_since_last_save")?;
@@ -137,14 +137,14 @@ fn every_kind() -> Result<()> {
     write_all(&patient, None)?;
 
     await_reply(&hasty, "SET a 1", "OK")?;
-    ask(&replica.address, STALL)?;
+    call(&replica.address, STALL)?;
     write_all(&hasty, Some("-UNCERTAIN master"))?;
     waiting.send(&["INCR n"])?;
-    until("the write", || Ok(master.ask("GET n")? == "101"))?;
-    ask(&replica.address, "CLIENT UNPAUSE")?;
+    until("the write", || Ok(master.call("GET n")? == "101"))?;
+    call(&replica.address, "CLIENT UNPAUSE")?;
     ensure!(waiting.reply()? == "101");
 
-    ask(
+    call(
         &replica.address,
         "CONFIG SET cluster-replica-no-failover yes replica-priority 65001",
     )?;
@@ -160,17 +160,17 @@ fn deposed_master() -> Result<()> {
     let workload = LedgerWorkload::start(&Sink::lists(&router.store), 1, Duration::from_millis(1));
     workload.wait_for(20, WAIT_MAX)?;
 
-    ask(&lagging.address, STALL)?;
+    call(&lagging.address, STALL)?;
     await_reply(&router, "INCR unconfirmed", "-UNCERTAIN")?;
-    ask(&lagging.address, "CLUSTER FAILOVER TAKEOVER")?;
-    ask(&lagging.address, "CLIENT UNPAUSE")?;
+    call(&lagging.address, "CLUSTER FAILOVER TAKEOVER")?;
+    call(&lagging.address, "CLIENT UNPAUSE")?;
     // In Redis 7.0, a replica that learns of the demotion before the promotion keeps following the old master.
-    let id = ask(&lagging.address, "CLUSTER MYID")?;
+    let id = call(&lagging.address, "CLUSTER MYID")?;
     until("a known new master", || {
-        Ok(ask(&other.address, &format!("CLUSTER REPLICATE {id}"))? == "OK")
+        Ok(call(&other.address, &format!("CLUSTER REPLICATE {id}"))? == "OK")
     })?;
     until("two known replicas", || {
-        Ok(ask(&lagging.address, &format!("CLUSTER REPLICAS {id}"))?
+        Ok(call(&lagging.address, &format!("CLUSTER REPLICAS {id}"))?
             .matches(id.as_str())
             .count()
             == 2)
@@ -178,7 +178,7 @@ fn deposed_master() -> Result<()> {
     let follows = format!("slave {} connected", lagging.address.replace(':', " "));
     for server in [master, &other.address] {
         until("a replica of the new master", || {
-            Ok(ask(server, "ROLE")?.starts_with(&follows))
+            Ok(call(server, "ROLE")?.starts_with(&follows))
         })?;
     }
     workload.wait_for(20, WAIT_MAX)?;
@@ -193,7 +193,7 @@ fn deposed_master() -> Result<()> {
     ensure!(lost.is_empty(), "{} acknowledged writes are lost", lost.len());
 
     // The ledger does notice a loss.
-    ask(&lagging.address, "LPOP ledger{a} 100000")?;
+    call(&lagging.address, "LPOP ledger{a} 100000")?;
     ensure!(!workload.lost(WAIT_MAX)?.is_empty());
     Ok(())
 }
@@ -206,13 +206,13 @@ fn migration() -> Result<()> {
     let (hasty, patient) = (router(&masters, 500)?, router(&masters, 60_000)?);
     await_reply(&hasty, "SET {b}old 1", "OK")?;
     hasty.open()?.must_fail("MSET {b}old 2 a 2", "UNCERTAIN")?;
-    ask(
+    call(
         target,
-        &format!("CLUSTER SETSLOT 3300 IMPORTING {}", ask(source, "CLUSTER MYID")?),
+        &format!("CLUSTER SETSLOT 3300 IMPORTING {}", call(source, "CLUSTER MYID")?),
     )?;
-    ask(
+    call(
         source,
-        &format!("CLUSTER SETSLOT 3300 MIGRATING {}", ask(target, "CLUSTER MYID")?),
+        &format!("CLUSTER SETSLOT 3300 MIGRATING {}", call(target, "CLUSTER MYID")?),
     )?;
     await_reply(&hasty, "INCR b", &format!("-NOREPLICAS master {target}"))?;
 
@@ -222,9 +222,9 @@ fn migration() -> Result<()> {
     for nth in 2..102 {
         ensure!(waiting.reply()? == (nth / 2).to_string(), "the pipeline was reordered");
     }
-    ensure!(ask(&replica.address, "DBSIZE")? == "1");
+    ensure!(call(&replica.address, "DBSIZE")? == "1");
     await_reply(&hasty, "SET b 1", "OK")?;
-    ask(&replica.address, STALL)?;
+    call(&replica.address, STALL)?;
     hasty
         .open()?
         .must_fail("SET b 2", &format!("UNCERTAIN master {target}"))?;

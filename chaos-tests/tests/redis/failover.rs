@@ -104,7 +104,7 @@ fn majority_frozen(world: &World) -> Result<()> {
     world.whole()
 }
 
-/// Scenario: A Redis master alone is frozen: its parent replaces and kills it.
+/// Scenario: A Redis master alone is frozen: its agent replaces and kills it.
 fn stopped(world: &World) -> Result<()> {
     // Where nothing was ever written there is nothing to take over.
     Wire::open(&world.router()?)?.must("SET a 1", &Value::Okay)?;
@@ -117,7 +117,7 @@ fn stopped(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// It finds its stream broken just now, and lacks everything that was written for seconds.
+/// The replica notices the broken link only when it resumes, so it seems fresh although it lacks seconds of writes.
 ///
 /// Scenario: The machine of a Redis replica stands still for some seconds of heavy writes, and wakes up as its master's server dies: the master leads again, with everything.
 fn stood_still(world: &World) -> Result<()> {
@@ -166,7 +166,7 @@ fn disk(world: &World) -> Result<()> {
 fn asleep(world: &World) -> Result<()> {
     let mut wire = Wire::open(&world.router()?)?;
     wire.must("SET a kept", &Value::Okay)?;
-    wire.ask("WAIT 1 5000")?;
+    wire.call("WAIT 1 5000")?;
     let (master, member) = (world.master("a")?, another(world, "a")?);
     let supervisors = world.freeze_supervisors()?;
     // It may have become one just now.
@@ -174,7 +174,7 @@ fn asleep(world: &World) -> Result<()> {
     let replicas = world.replicas(&master)?;
     let asleep = World::hang(&replicas);
     world.lose(&master, |_| true)?;
-    let known = |to: &Server| match Wire::open(&to.address)?.ask("CLUSTER NODES")? {
+    let known = |to: &Server| match Wire::open(&to.address)?.call("CLUSTER NODES")? {
         Value::BulkString(known) => Ok(String::from_utf8(known)?),
         other => anyhow::bail!("{other:?}"),
     };
@@ -226,9 +226,9 @@ fn memory(world: &World) -> Result<()> {
         World::master_among(&others, "a")
     };
     world.until("another master", || Ok(successor().is_ok()))?;
-    world.until("a word of it", || Ok(world.says("status")?.contains("node.stray")))?;
-    // A supervisor may have replaced it, or its own parent: each has other words for it.
-    world.until("an event", || Ok(world.says("events")?.contains(&lost.address)))?;
+    world.until("a finding", || Ok(world.output_of("status")?.contains("node.stray")))?;
+    // A supervisor may have replaced it, or its own agent, and their messages differ.
+    world.until("an event", || Ok(world.output_of("events")?.contains(&lost.address)))?;
     let (add, other) = (["redis", "add", "--delete-its-data", &lost.address], successor()?);
     let alias = lost.address.replace("127.0.0.1", "localhost");
     // For the supervisors, its own address names the cluster that it was part of. Without them, it would join itself.
@@ -238,7 +238,7 @@ fn memory(world: &World) -> Result<()> {
         &[&other.address, "--replica-of", "nobody"],
     ] {
         let added = world.must(&[&add, wrong].concat());
-        let keys = Wire::open(&lost.address)?.ask("DBSIZE")?;
+        let keys = Wire::open(&lost.address)?.call("DBSIZE")?;
         ensure!(
             added.is_err() && keys != Value::Int(0),
             "emptied for nothing: {wrong:?} gave {added:?}"
@@ -256,14 +256,14 @@ fn unowned(world: &World) -> Result<()> {
     // `fix` assigns no slot while a known node is absent, and other cases leave the IDs of replaced nodes behind.
     for server in world.servers()? {
         world.until("replaced nodes to be forgotten", || {
-            let nodes = Wire::open(&server.address)?.ask("CLUSTER NODES")?;
+            let nodes = Wire::open(&server.address)?.call("CLUSTER NODES")?;
             Ok(redis::from_redis_value::<String>(nodes)?.lines().count() == world.servers()?.len())
         })?;
     }
     let mut wire = Wire::open(&world.router()?)?;
     wire.must("SET a 1", &Value::Okay)?;
     let master = world.master("a")?;
-    let Value::Int(slot) = Wire::open(&master.address)?.ask("CLUSTER KEYSLOT a")? else {
+    let Value::Int(slot) = Wire::open(&master.address)?.call("CLUSTER KEYSLOT a")? else {
         anyhow::bail!("no slot");
     };
     for server in world.servers()? {
@@ -281,8 +281,8 @@ fn full(world: &World) -> Result<()> {
     let (master, other) = (world.master("a")?, another(world, "a")?);
     let mut wire = Wire::open(&master.address)?;
     wire.must("CONFIG SET maxmemory 1mb", &Value::Okay)?;
-    world.until("a word of it", || {
-        Ok(world.says("--json doctor")?.contains("refuses writes"))
+    world.until("a finding", || {
+        Ok(world.output_of("--json doctor")?.contains("refuses writes"))
     })?;
     let slots = ["--slots", "5", "--to", &master.address, "--from", &other.address];
     let moved = world.must(&[&["redis", "reshard"], &slots[..], &[master.address.as_str()]].concat());
@@ -321,18 +321,18 @@ fn both_hang(world: &World) -> Result<()> {
         wires.push(wire);
     }
     let mut other = Wire::open(&world.router()?)?;
-    ensure!(matches!(other.ask("INFO server")?, Value::BulkString(_)));
-    other.ask("PUBLISH news 1")?;
+    ensure!(matches!(other.call("INFO server")?, Value::BulkString(_)));
+    other.call("PUBLISH news 1")?;
     let mut cache = Wire::open(&world.cache()?)?;
     cache.must("GET a", &Value::Nil)?;
-    ensure!(matches!(cache.ask("DBSIZE")?, Value::ServerError(_)));
+    ensure!(matches!(cache.call("DBSIZE")?, Value::ServerError(_)));
     for mut wire in wires {
         let reply = wire.next()?;
         ensure!(matches!(reply, Value::ServerError(_)), "{reply:?}");
     }
-    let said = world.says("doctor")?;
+    let output = world.output_of("doctor")?;
     drop(hanging);
-    ensure!(said.contains("Redis Cluster"), "the doctor finds nothing: {said}");
+    ensure!(output.contains("Redis Cluster"), "the doctor finds nothing: {output}");
     world.whole()
 }
 
@@ -359,27 +359,27 @@ fn transaction(world: &World) -> Result<()> {
 fn channels(world: &World) -> Result<()> {
     let subscribe = || {
         let mut listener = Wire::open(&world.router()?)?;
-        listener.ask("SUBSCRIBE news")?;
-        listener.ask("SSUBSCRIBE shard")?;
+        listener.call("SUBSCRIBE news")?;
+        listener.call("SSUBSCRIBE shard")?;
         anyhow::Ok(listener)
     };
     let mut listener = subscribe()?;
     let mut speaker = Wire::open(&world.router()?)?;
     for key in ["a", "b", "c"] {
         world.kill(&world.master("shard")?)?;
-        world.until("a disconnect", || Ok(listener.ask("PING").is_err()))?;
+        world.until("a disconnect", || Ok(listener.call("PING").is_err()))?;
         world.whole()?;
         listener = subscribe()?;
         for (verb, channel) in [("NUMSUB", "news"), ("SHARDNUMSUB", "shard")] {
             let one = Value::Array(vec![text(channel), Value::Int(1)]);
             world.until("a listener", || {
-                Ok(speaker.ask(&format!("PUBSUB {verb} {channel}"))? == one)
+                Ok(speaker.call(&format!("PUBSUB {verb} {channel}"))? == one)
             })?;
         }
-        speaker.ask(&format!("PUBLISH news {key}"))?;
+        speaker.call(&format!("PUBLISH news {key}"))?;
         let expected = Value::Array(vec![text("message"), text("news"), text(key)]);
         ensure!(listener.next()? == expected, "a message on a channel was missed");
-        speaker.ask(&format!("SPUBLISH shard {key}"))?;
+        speaker.call(&format!("SPUBLISH shard {key}"))?;
         let expected = Value::Array(vec![text("smessage"), text("shard"), text(key)]);
         ensure!(
             listener.next()? == expected,
@@ -403,20 +403,20 @@ fn vouched(world: &World) -> Result<()> {
         let master = world.master(key)?;
         let hanging = World::hang(&world.replicas(&master)?);
         // What was sent to them would still arrive.
-        Wire::open(&master.address)?.ask("CLIENT KILL TYPE replica")?;
+        Wire::open(&master.address)?.call("CLIENT KILL TYPE replica")?;
         // The agent mistakes that for a takeover and keeps its fence. This test needs an unfenced master.
         world.until("a write without a replica", || {
-            Wire::open(&master.address)?.ask("CONFIG SET min-replicas-to-write 0")?;
+            Wire::open(&master.address)?.call("CONFIG SET min-replicas-to-write 0")?;
             wire.must(&format!("SET {key} new"), &Value::Okay).map(|()| true)
         })?;
-        for asked in ["WAIT 0 100", "WAIT 1 100", "WAIT 1 100"] {
-            wire.must(asked, &Value::Int(0))?;
+        for wait in ["WAIT 0 100", "WAIT 1 100", "WAIT 1 100"] {
+            wire.must(wait, &Value::Int(0))?;
         }
         World::signal(&master, Signal::KILL)?;
         drop(hanging);
         world.whole()?;
-        let kept = wire.ask(&format!("GET {key}"))? == text("new");
-        let confirmed = wire.ask("WAIT 1 100")? == Value::Int(1);
+        let kept = wire.call(&format!("GET {key}"))? == text("new");
+        let confirmed = wire.call("WAIT 1 100")? == Value::Int(1);
         ensure!(kept || !confirmed, "a write that is gone was confirmed");
         wire.must(&format!("SET {key} again"), &Value::Okay)?;
         wire.must("WAIT 1 5000", &Value::Int(1))?;
@@ -461,11 +461,11 @@ fn walk(world: &World) -> Result<()> {
     for _ in 0..KEYS {
         ensure!(wire.next()? == Value::Okay, "a key was not written");
     }
-    wire.ask("WAIT 1 5000")?;
+    wire.call("WAIT 1 5000")?;
     let mut found = std::collections::BTreeSet::new();
     let (mut position, mut steps) = ("0".to_owned(), 0);
     loop {
-        let Value::Array(reply) = wire.ask(&format!("SCAN {position} COUNT 100"))? else {
+        let Value::Array(reply) = wire.call(&format!("SCAN {position} COUNT 100"))? else {
             anyhow::bail!("no list after `SCAN {position}`");
         };
         let [Value::BulkString(next), Value::Array(keys)] = reply.as_slice() else {
@@ -488,7 +488,7 @@ fn walk(world: &World) -> Result<()> {
 /// Scenario: A Redis client lets replicas answer its reads (`READONLY`): they do, and when a replica hangs or dies, its master answers.
 fn near(world: &World) -> Result<()> {
     let reads = |server: &Server| {
-        let Value::BulkString(stats) = Wire::open(&server.address)?.ask("INFO commandstats")? else {
+        let Value::BulkString(stats) = Wire::open(&server.address)?.call("INFO commandstats")? else {
             anyhow::bail!("no statistics");
         };
         let stats = String::from_utf8(stats)?;
@@ -509,7 +509,7 @@ fn near(world: &World) -> Result<()> {
         wire.must("GET a", &text("1"))?;
         Ok(reads(&replica)? > before)
     })?;
-    let other = wire.ask("GET b")?;
+    let other = wire.call("GET b")?;
     wire.must("MGET a b", &Value::Array(vec![text("1"), other]))?;
     for kills in [false, true] {
         let hanging = World::hang(std::slice::from_ref(&replica));
@@ -519,9 +519,9 @@ fn near(world: &World) -> Result<()> {
         }
         for value in 2..50 {
             wire.must(&format!("SET a {value}"), &Value::Okay)?;
-            ensure!(matches!(wire.ask("GET a")?, Value::BulkString(_)));
+            ensure!(matches!(wire.call("GET a")?, Value::BulkString(_)));
         }
-        world.until("the last value", || Ok(wire.ask("GET a")? == text("49")))?;
+        world.until("the last value", || Ok(wire.call("GET a")? == text("49")))?;
     }
     wire.must("READWRITE", &Value::Okay)?;
     wire.must("SET a 50", &Value::Okay)?;
@@ -532,7 +532,7 @@ fn near(world: &World) -> Result<()> {
 /// Scenario: A script is called by its digest at a Redis master that never had it.
 fn scripts(world: &World) -> Result<()> {
     let mut wire = Wire::open(&world.router()?)?;
-    let Value::BulkString(digest) = wire.ask("SCRIPT LOAD return(KEYS[1])")? else {
+    let Value::BulkString(digest) = wire.call("SCRIPT LOAD return(KEYS[1])")? else {
         anyhow::bail!("no digest");
     };
     let digest = String::from_utf8(digest)?;
@@ -557,14 +557,14 @@ fn cache(world: &World) -> Result<()> {
         if !frozen {
             World::signal(&master, Signal::KILL)?;
         }
-        let found = wire.ask("HGETALL tensor")?;
+        let found = wire.call("HGETALL tensor")?;
         // A replica may have taken over already.
         let full = Value::Array(vec![text("f"), text("v")]);
         ensure!(found == Value::Array(Vec::new()) || found == full, "{found:?}");
         wire.must("HMSET other{tensor} f v", &Value::Okay)?;
         drop(wakes_up);
         world.whole()?;
-        world.until("the cache's data", || Ok(wire.ask("HGETALL tensor")? == full))?;
+        world.until("the cache's data", || Ok(wire.call("HGETALL tensor")? == full))?;
     }
     Ok(())
 }

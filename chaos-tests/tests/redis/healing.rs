@@ -31,7 +31,7 @@ pub(crate) const CASES: &[Case] = &[
 
 /// Enough for some on every master.
 const KEYS: usize = 60;
-/// Within this a server's parent has copied its `nodes.conf`.
+/// Within this a server's agent has copied its `nodes.conf`.
 const SETTLED: Duration = Duration::from_secs(1);
 
 /// Writes keys that the replicas have too, lets something happen, and finds them in a whole cluster.
@@ -49,8 +49,8 @@ fn survives(world: &World, fault: impl FnOnce() -> Result<()>) -> Result<()> {
     (0..KEYS).try_for_each(|nth| wire.must(&format!("GET kept{nth}"), &text(&value)))
 }
 
-fn said(server: &Server, command: &str) -> Result<String> {
-    Ok(redis::from_redis_value(Wire::open(&server.address)?.ask(command)?)?)
+fn reply_of(server: &Server, command: &str) -> Result<String> {
+    Ok(redis::from_redis_value(Wire::open(&server.address)?.call(command)?)?)
 }
 
 fn masters(world: &World) -> Result<Vec<Server>> {
@@ -77,12 +77,13 @@ fn masters_die(world: &World, count: usize) -> Result<()> {
     })
 }
 
-/// Scenario: Two of three Redis masters die, unnoticed by their parents. Redis alone would wait for ever; the supervisors replace both.
+/// Scenario: Two of three Redis masters die, unnoticed by their agents. Redis alone would wait forever; the supervisors
+/// replace both.
 fn two(world: &World) -> Result<()> {
     masters_die(world, 2)
 }
 
-/// Scenario: All three Redis masters die, unnoticed by their parents. The supervisors replace them.
+/// Scenario: All three Redis masters die, unnoticed by their agents. The supervisors replace them.
 fn three(world: &World) -> Result<()> {
     masters_die(world, 3)
 }
@@ -94,7 +95,7 @@ fn late(world: &World) -> Result<()> {
         let (masters, supervisors) = (masters(world)?, world.freeze_supervisors()?);
         let _down = keep_down(world, &masters[..2])?;
         world.until("a cluster that is down", || {
-            Ok(said(&masters[2], "CLUSTER INFO")?.contains("cluster_state:fail"))
+            Ok(reply_of(&masters[2], "CLUSTER INFO")?.contains("cluster_state:fail"))
         })?;
         drop(supervisors);
         served(world)
@@ -108,7 +109,7 @@ fn lonely(world: &World) -> Result<()> {
         let _replicas = keep_down(world, &world.replicas(&masters[0])?)?;
         let master = world.keep_down(&masters[0])?;
         world.until("its failure to be agreed", || {
-            Ok(said(&masters[1], "CLUSTER NODES")?.contains("master,fail "))
+            Ok(reply_of(&masters[1], "CLUSTER NODES")?.contains("master,fail "))
         })?;
         drop(master);
         served(world)
@@ -119,31 +120,36 @@ fn lonely(world: &World) -> Result<()> {
 fn keeps_its_name(world: &World, left: Option<u64>) -> Result<()> {
     survives(world, || {
         let master = world.master("kept0")?;
-        let (name, file) = (said(&master, "CLUSTER MYID")?, world.folder(&master).join("nodes.conf"));
+        let (name, file) = (
+            reply_of(&master, "CLUSTER MYID")?,
+            world.folder(&master).join("nodes.conf"),
+        );
         let down = world.keep_down(&master)?;
         match left {
             Some(bytes) => fs::File::options().write(true).open(file)?.set_len(bytes)?,
             None => fs::remove_file(file)?,
         }
         drop(down);
-        world.until("the server under its name", || {
-            Ok(said(&master, "CLUSTER MYID")? == name)
+        world.until("the server under its node id", || {
+            Ok(reply_of(&master, "CLUSTER MYID")? == name)
         })
     })
 }
 
-/// Scenario: The `nodes.conf` of a Redis master is deleted. It comes back under its name.
+/// Scenario: The `nodes.conf` of a Redis master is deleted. It comes back under its node id.
 fn deleted(world: &World) -> Result<()> {
     keeps_its_name(world, None)
 }
 
-/// Scenario: The `nodes.conf` of a Redis master is cut short, then that of the next one is empty. Both come back under their names.
+/// Scenario: The `nodes.conf` of a Redis master is cut short, then that of the next one is empty. Both come back under
+/// their node ids.
 fn truncated(world: &World) -> Result<()> {
     keeps_its_name(world, Some(200))?;
     keeps_its_name(world, Some(0))
 }
 
-/// Scenario: A Redis master dies while its parent and all supervisors hang. Redis elects its replica, and the supervisors leave it at that.
+/// Scenario: A Redis master dies while its agent and all supervisors hang. Redis elects its replica, and the
+/// supervisors leave it at that.
 fn unaided(world: &World) -> Result<()> {
     survives(world, || {
         let supervisors = world.freeze_supervisors()?;
@@ -157,9 +163,9 @@ fn unaided(world: &World) -> Result<()> {
     })
 }
 
-fn signal_parent(server: &Server, signal: Signal) -> Result<()> {
+fn signal_agent(server: &Server, signal: Signal) -> Result<()> {
     Ok(kill_process(
-        server.agent_pid.and_then(Pid::from_raw).context("no parent")?,
+        server.agent_pid.and_then(Pid::from_raw).context("no agent")?,
         signal,
     )?)
 }
@@ -177,14 +183,15 @@ fn restarted(world: &World, server: &Server) -> Result<()> {
 fn rolling(world: &World) -> Result<()> {
     let load = Load::start(world, Writes::Set, 2)?;
     for server in world.servers()? {
-        signal_parent(&server, Signal::TERM)?;
+        signal_agent(&server, Signal::TERM)?;
         restarted(world, &server)?;
         world.whole()?;
     }
     load.check(world).map(drop)
 }
 
-/// Scenario: All Redis servers, their parents and all supervisors are killed at the same moment. Everything comes back with its data.
+/// Scenario: All Redis servers, their agents and all supervisors are killed at the same moment. Everything comes back
+/// with its data.
 fn blackout(world: &World) -> Result<()> {
     survives(world, || {
         let servers = world.servers()?;
@@ -198,7 +205,8 @@ fn blackout(world: &World) -> Result<()> {
     })
 }
 
-/// Scenario: The log of a Redis replica is damaged while its master is down. It is not touched until the master is back; then it is kept aside.
+/// Scenario: The AOF of a Redis replica is damaged while its master is down. It is not touched until the master is
+/// back; then it is quarantined.
 fn damaged(world: &World) -> Result<()> {
     survives(world, || {
         let master = world.master("kept0")?;
@@ -212,18 +220,18 @@ fn damaged(world: &World) -> Result<()> {
             }
         }
         drop(replica_down);
-        let is_aside = || {
+        let is_quarantined = || {
             Ok(fs::read_dir(&folder)?
                 .flatten()
                 .any(|it| it.file_name().to_string_lossy().contains(".damaged-")))
         };
         let log = folder.join(format!("../../log/{}.log", replica.id));
-        world.until("a word of it", || {
+        world.until("a finding", || {
             Ok(fs::read_to_string(&log)?.contains("no master is known to have its data"))
         })?;
-        ensure!(!is_aside()?, "what may be the only copy was put aside");
+        ensure!(!is_quarantined()?, "what may be the only copy was quarantined");
         drop(master_down);
-        world.until("the log to be put aside", is_aside)
+        world.until("the AOF to be quarantined", is_quarantined)
     })
 }
 
@@ -233,10 +241,10 @@ fn epochs(world: &World) -> Result<()> {
         let _down = world.keep_down(&world.master("kept0")?)?;
         served(world)
     })?;
-    let new = said(&world.master("kept0")?, "CLUSTER MYID")?;
+    let new = reply_of(&world.master("kept0")?, "CLUSTER MYID")?;
     for server in world.servers()? {
         world.until("the highest epoch", || {
-            let nodes = said(&server, "CLUSTER NODES")?;
+            let nodes = reply_of(&server, "CLUSTER NODES")?;
             let lines = nodes.lines().filter(|line| line.contains("master"));
             let (own, others): (Vec<&str>, Vec<&str>) = lines.partition(|line| line.starts_with(&new));
             let highest = |lines: Vec<&str>| {

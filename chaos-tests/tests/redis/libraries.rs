@@ -65,88 +65,88 @@ fn java(world: &World) -> Result<()> {
 /// Scenario: An application uses Redis with the `redis` crate.
 fn rust(world: &World) -> Result<()> {
     both(world, |address| {
-        let mut said = String::new();
+        let mut transcript = String::new();
         for protocol in ["", "?protocol=resp3"] {
             let client = redis::Client::open(format!("redis://{address}/{protocol}"))?;
             let mut connection = client.get_connection()?;
             connection.set_read_timeout(Some(ANSWER_MAX))?;
             cmd("FLUSHALL").exec(&mut connection)?;
-            suite(&client, &mut connection, &mut said)?;
+            suite(&client, &mut connection, &mut transcript)?;
         }
-        Ok(said)
+        Ok(transcript)
     })
 }
 
 /// One step and what it got.
-fn step<T: Debug>(said: &mut String, name: &str, got: Result<T, RedisError>) -> Result<()> {
+fn step<T: Debug>(transcript: &mut String, name: &str, got: Result<T, RedisError>) -> Result<()> {
     match got {
-        Ok(got) => writeln!(said, "{name}\n  {got:?}")?,
-        Err(error) => writeln!(said, "{name}\n  error {:?} {error}", error.kind())?,
+        Ok(got) => writeln!(transcript, "{name}\n  {got:?}")?,
+        Err(error) => writeln!(transcript, "{name}\n  error {:?} {error}", error.kind())?,
     }
     Ok(())
 }
 
-fn suite(client: &redis::Client, on: &mut Connection, said: &mut String) -> Result<()> {
-    step(said, "set", on.set::<_, _, Value>("rs:a", "zwölf"))?;
-    step(said, "get", on.get::<_, Option<String>>("rs:a"))?;
-    step(said, "get nothing", on.get::<_, Option<String>>("rs:none"))?;
+fn suite(client: &redis::Client, on: &mut Connection, transcript: &mut String) -> Result<()> {
+    step(transcript, "set", on.set::<_, _, Value>("rs:a", "zwölf"))?;
+    step(transcript, "get", on.get::<_, Option<String>>("rs:a"))?;
+    step(transcript, "get nothing", on.get::<_, Option<String>>("rs:none"))?;
     step(
-        said,
+        transcript,
         "mset",
         on.mset::<_, _, Value>(&[("rs:1", 1), ("rs:2", 2), ("rs:3", 3)]),
     )?;
     step(
-        said,
+        transcript,
         "mget",
         on.mget::<_, Vec<Option<i32>>>(&["rs:3", "rs:none", "rs:1"]),
     )?;
-    step(said, "del", on.del::<_, i32>(&["rs:1", "rs:2", "rs:none"]))?;
+    step(transcript, "del", on.del::<_, i32>(&["rs:1", "rs:2", "rs:none"]))?;
     step(
-        said,
+        transcript,
         "hash",
         on.hset_multiple::<_, _, _, Value>("rs:h", &[("a", 1), ("b", 2)]),
     )?;
-    step(said, "hgetall", on.hgetall::<_, BTreeMap<String, i32>>("rs:h"))?;
+    step(transcript, "hgetall", on.hgetall::<_, BTreeMap<String, i32>>("rs:h"))?;
     step(
-        said,
+        transcript,
         "zset",
         on.zadd_multiple::<_, _, _, Value>("rs:z", &[(1.5, "a"), (2.0, "b")]),
     )?;
     step(
-        said,
+        transcript,
         "zrange",
         on.zrange_withscores::<_, Vec<(String, f64)>>("rs:z", 0, -1),
     )?;
-    step(said, "wrong type", on.lpush::<_, _, i32>("rs:h", 1))?;
-    together(on, said)?;
+    step(transcript, "wrong type", on.lpush::<_, _, i32>("rs:h", 1))?;
+    together(on, transcript)?;
     let found = on.scan_match::<_, String>("rs:p*");
     step(
-        said,
+        transcript,
         "scan",
         found.and_then(Iterator::collect::<Result<BTreeSet<_>, _>>),
     )?;
     let mut listener = client.get_connection()?;
     listener.set_read_timeout(Some(ANSWER_MAX))?;
     let mut listener = listener.as_pubsub();
-    step(said, "subscribe", listener.subscribe("rs:news"))?;
+    step(transcript, "subscribe", listener.subscribe("rs:news"))?;
     on.publish::<_, _, Value>("rs:news", "extra")?;
     step(
-        said,
+        transcript,
         "message",
         listener.get_message().and_then(|it| it.get_payload::<String>()),
     )?;
-    step(said, "unknown", cmd("NONSENSE").arg("a").query::<Value>(on))
+    step(transcript, "unknown", cmd("NONSENSE").arg("a").query::<Value>(on))
 }
 
-fn together(on: &mut Connection, said: &mut String) -> Result<()> {
+fn together(on: &mut Connection, transcript: &mut String) -> Result<()> {
     let mut many = pipe();
     for nth in 0..50 {
         many.incr(format!("rs:p{}", nth % 9), nth);
     }
-    step(said, "pipeline", many.query::<Vec<i32>>(on))?;
+    step(transcript, "pipeline", many.query::<Vec<i32>>(on))?;
     let mut transaction = pipe();
     transaction.atomic().set("{rs}x", 1).ignore().incr("{rs}x", 1);
-    step(said, "transaction", transaction.query::<Vec<i32>>(on))?;
+    step(transcript, "transaction", transaction.query::<Vec<i32>>(on))?;
     let watched = redis::transaction(on, &["{rs}x"], |on, transaction| {
         let value: i32 = on.get("{rs}x")?;
         transaction
@@ -154,11 +154,11 @@ fn together(on: &mut Connection, said: &mut String) -> Result<()> {
             .get("{rs}x")
             .query::<Option<Vec<Value>>>(on)
     });
-    step(said, "watch", watched)?;
+    step(transcript, "watch", watched)?;
     let script = redis::Script::new("return {KEYS[1], ARGV[1], redis.call('INCR', KEYS[1])}");
     for _ in 0..2 {
-        step(said, "script", script.key("rs:s").arg("x").invoke::<Value>(on))?;
+        step(transcript, "script", script.key("rs:s").arg("x").invoke::<Value>(on))?;
     }
-    step(said, "queue", on.rpush::<_, _, i32>("rs:q", "job"))?;
-    step(said, "blpop", on.blpop::<_, Value>("rs:q", 20.0))
+    step(transcript, "queue", on.rpush::<_, _, i32>("rs:q", "job"))?;
+    step(transcript, "blpop", on.blpop::<_, Value>("rs:q", 20.0))
 }

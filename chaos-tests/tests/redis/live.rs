@@ -64,14 +64,14 @@ fn slots(_: &World) -> Result<()> {
     let masters = Masters::start(2, &[])?;
     let router = Router::start(&binary()?, &masters.addresses, |_| {})?;
     let mut nodes = [masters.open(0)?, masters.open(1)?];
-    let slot = nodes[0].ask("CLUSTER KEYSLOT c")?;
+    let slot = nodes[0].call("CLUSTER KEYSLOT c")?;
     router.open()?.must("SET b 0", "OK")?;
     let shared = nodes[0].shared_connections()?;
     let maps = || anyhow::Ok(router.log()?.matches("masters or replicas changed").count());
     let mut client = router.open()?;
     under_load(&router.store, "b", || {
         for to in [1, 0, 1] {
-            let (seen, id) = (maps()?, nodes[to].ask("CLUSTER MYID")?);
+            let (seen, id) = (maps()?, nodes[to].call("CLUSTER MYID")?);
             // In one piece: a ping of the former owner in between would take the slot back.
             nodes[to].send(&[&format!("CLUSTER SETSLOT {slot} NODE {id}"), "CLUSTER BUMPEPOCH"])?;
             ensure!(nodes[to].reply()? == "OK");
@@ -107,7 +107,7 @@ fn limits(_: &World) -> Result<()> {
         router.change(|side| side.cache_keep_s = 3600)?;
         until("a time to live", || {
             cache.must("SET kept 1", "OK")?;
-            Ok(cache.ask("TTL kept")?.parse::<i64>()? > 0)
+            Ok(cache.call("TTL kept")?.parse::<i64>()? > 0)
         })
     })?;
     let changes = |router: &Router| anyhow::Ok(router.log()?.matches("configuration is in effect").count());
@@ -129,7 +129,7 @@ fn limits(_: &World) -> Result<()> {
     other.open(0)?.must("SET a other", "OK")?;
     router.change(|side| side.nodes.clone_from(&other.addresses))?;
     drop(masters);
-    until("the other cluster", || Ok(store.ask("GET a")? == "other"))
+    until("the other cluster", || Ok(store.call("GET a")? == "other"))
 }
 
 /// Scenario: The router's Redis user is changed, and then only its password file, first to a password that the servers do not know yet: no client notices.
@@ -141,21 +141,21 @@ fn login(_: &World) -> Result<()> {
         "ACL SETUSER quorate on >first +cluster|nodes +command +info +auth",
         "OK",
     )?;
-    let looks = |master: &mut Connection| master.clients(|line| line.contains("cmd=cluster|nodes user=quorate"));
+    let pollers = |master: &mut Connection| master.clients(|line| line.contains("cmd=cluster|nodes user=quorate"));
     under_load(&router.store.clone(), "a", || {
         fs::write(&file, "first\n")?;
         router.change(|side| (side.user, side.password_file) = (Some("quorate".to_owned()), Some(file.clone())))?;
-        until("a look by the new user", || {
+        until("a poll by the new user", || {
             let by_others = |line: &str| line.contains("cmd=cluster|nodes user=default");
-            Ok(master.clients(by_others)?.is_empty() && looks(&mut master)?.len() == 1)
+            Ok(master.clients(by_others)?.is_empty() && pollers(&mut master)?.len() == 1)
         })?;
-        let first = looks(&mut master)?;
+        let first = pollers(&mut master)?;
         fs::write(&file, "second\n")?;
         until("a refusal", || Ok(router.log()?.contains("cannot be used yet")))?;
-        ensure!(!looks(&mut master)?.is_empty(), "the working login was given up");
+        ensure!(!pollers(&mut master)?.is_empty(), "the working login was given up");
         master.must("ACL SETUSER quorate >second <first", "OK")?;
-        until("a look with the new password", || {
-            let now = looks(&mut master)?;
+        until("a poll with the new password", || {
+            let now = pollers(&mut master)?;
             Ok(!now.is_empty() && now.is_disjoint(&first))
         })
     })?;
@@ -205,26 +205,26 @@ fn no_address(_: &World) -> Result<()> {
     let masters = Masters::start(3, &[])?;
     let router = Router::start(&binary()?, &masters.addresses, |side| side.wait_ms = 500)?;
     let (mut first, mut lost, mut client) = (masters.open(0)?, masters.open(2)?, router.open()?);
-    let (id, slot) = (lost.ask("CLUSTER MYID")?, first.ask("CLUSTER KEYSLOT b")?);
+    let (id, slot) = (lost.call("CLUSTER MYID")?, first.call("CLUSTER KEYSLOT b")?);
     // Another node answers at its address from now on.
     lost.must("CLUSTER RESET HARD", "OK")?;
     for nth in [0, 1] {
         let mut other = masters.open(nth)?;
         until("a node without an address", || {
-            Ok(other.ask("CLUSTER NODES")?.contains("noaddr"))
+            Ok(other.call("CLUSTER NODES")?.contains("noaddr"))
         })?;
     }
     first.must(&format!("CLUSTER SETSLOT {slot} NODE {id}"), "OK")?;
     first
         .must("GET b", &format!("-MOVED {slot} :0"))
         .context("the fault was not made")?;
-    let said = client.ask("SET b 1")?;
+    let reply = client.call("SET b 1")?;
     let expected = format!("-CLUSTERDOWN slot {slot} is redirected to a node without an address");
-    ensure!(said.starts_with(&expected), "{said}");
+    ensure!(reply.starts_with(&expected), "{reply}");
     client.must("SET c 1", "OK")
 }
 
-/// Parsing them held up the clients of every shard, at each restart of any node.
+/// Parsing the list at each restart of a node would hold up the clients of every shard.
 ///
 /// Scenario: The router connects to a Redis node again. It does not read the list of commands that it knows already.
 fn returns(_: &World) -> Result<()> {
@@ -232,15 +232,15 @@ fn returns(_: &World) -> Result<()> {
     let router = Router::start(&binary()?, &masters.addresses, |_| ())?;
     router.open()?.must("SET a 1", "OK")?;
     let mut master = masters.open(0)?;
-    let is_looked_at = |master: &mut Connection| Ok(master.ask("INFO commandstats")?.contains("cmdstat_cluster|nodes"));
+    let is_polled = |master: &mut Connection| Ok(master.call("INFO commandstats")?.contains("cmdstat_cluster|nodes"));
     for command in ["CONFIG RESETSTAT", "CLIENT KILL TYPE normal"] {
-        until("a look of the router", || is_looked_at(&mut master))?;
+        until("a poll by the router", || is_polled(&mut master))?;
         master.send(&[command, "CONFIG RESETSTAT"])?;
         master.reply()?;
         master.reply()?;
     }
-    until("a look over a new connection", || is_looked_at(&mut master))?;
-    let stats = master.ask("INFO commandstats")?;
+    until("a poll over a new connection", || is_polled(&mut master))?;
+    let stats = master.call("INFO commandstats")?;
     ensure!(!stats.contains("cmdstat_command:"), "{stats}");
     Ok(())
 }

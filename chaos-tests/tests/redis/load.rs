@@ -25,7 +25,7 @@ pub(crate) enum Writes {
 
 /// One client's record of its keys: the last confirmed value, and the number of uncertain writes.
 #[derive(Debug, Default)]
-struct Told {
+struct Outcomes {
     confirmed: Vec<u64>,
     uncertain: Vec<u64>,
     errors: Vec<String>,
@@ -37,7 +37,7 @@ pub(crate) struct Load {
     writes: Writes,
     stop: Arc<AtomicBool>,
     answered: Arc<AtomicU64>,
-    clients: Vec<JoinHandle<Result<Told>>>,
+    clients: Vec<JoinHandle<Result<Outcomes>>>,
 }
 
 impl Load {
@@ -70,17 +70,17 @@ impl Load {
         let mut wire = Wire::open(&world.router()?)?;
         let mut uncertain = 0;
         for (nth, client) in std::mem::take(&mut self.clients).into_iter().enumerate() {
-            let told = client.join().map_err(|_| anyhow!("a client panicked"))??;
-            ensure!(told.errors.is_empty(), "clients got errors: {:?}", told.errors);
-            for (key, (confirmed, open)) in told.confirmed.iter().zip(&told.uncertain).enumerate() {
+            let outcomes = client.join().map_err(|_| anyhow!("a client panicked"))??;
+            ensure!(outcomes.errors.is_empty(), "clients got errors: {:?}", outcomes.errors);
+            for (key, (confirmed, open)) in outcomes.confirmed.iter().zip(&outcomes.uncertain).enumerate() {
                 let name = name(self.writes, nth as u64, key as u64);
-                let found = match wire.ask(&format!("GET {name}"))? {
+                let found = match wire.call(&format!("GET {name}"))? {
                     Value::BulkString(text) => String::from_utf8(text)?.parse()?,
                     Value::Nil => 0,
                     other => return Err(anyhow!("{name}: {other:?}")),
                 };
                 let most = match self.writes {
-                    // The next one may have been on its way.
+                    // The next one may have been in flight.
                     Writes::Set => confirmed + KEYS,
                     Writes::Increment | Writes::Watched => confirmed + open,
                 };
@@ -106,49 +106,51 @@ fn name(writes: Writes, client: u64, key: u64) -> String {
     format!("{writes:?}:{client}:{key}")
 }
 
-fn work(address: &str, client: u64, writes: Writes, stop: &AtomicBool, answered: &AtomicU64) -> Result<Told> {
+fn work(address: &str, client: u64, writes: Writes, stop: &AtomicBool, answered: &AtomicU64) -> Result<Outcomes> {
     let mut wire = Wire::open(address)?;
-    let mut told = Told {
+    let mut outcomes = Outcomes {
         confirmed: vec![0; KEYS as usize],
         uncertain: vec![0; KEYS as usize],
         errors: Vec::new(),
     };
     for key in 0..KEYS {
-        wire.ask(&format!("DEL {}", name(writes, client, key)))?;
+        wire.call(&format!("DEL {}", name(writes, client, key)))?;
     }
     for round in 1.. {
         for key in 0..KEYS {
             if stop.load(Ordering::Relaxed) {
-                return Ok(told);
+                return Ok(outcomes);
             }
             let name = name(writes, client, key);
             let reply = match writes {
-                Writes::Set => wire.ask(&format!("SET {name} {round}"))?,
-                Writes::Increment => wire.ask(&format!("INCR {name}"))?,
+                Writes::Set => wire.call(&format!("SET {name} {round}"))?,
+                Writes::Increment => wire.call(&format!("INCR {name}"))?,
                 Writes::Watched => {
-                    wire.ask(&format!("WATCH {name}"))?;
-                    wire.ask("MULTI")?;
-                    wire.ask(&format!("INCR {name}"))?;
-                    wire.ask("EXEC")?
+                    wire.call(&format!("WATCH {name}"))?;
+                    wire.call("MULTI")?;
+                    wire.call(&format!("INCR {name}"))?;
+                    wire.call("EXEC")?
                 }
             };
             answered.fetch_add(1, Ordering::Relaxed);
             match reply {
-                Value::Okay => told.confirmed[key as usize] = round,
-                Value::Int(now) if now.unsigned_abs() <= told.confirmed[key as usize] => {
-                    let confirmed = told.confirmed[key as usize];
-                    told.errors.push(format!("{name} went back from {confirmed} to {now}"));
-                    told.confirmed[key as usize] = now.unsigned_abs();
+                Value::Okay => outcomes.confirmed[key as usize] = round,
+                Value::Int(now) if now.unsigned_abs() <= outcomes.confirmed[key as usize] => {
+                    let confirmed = outcomes.confirmed[key as usize];
+                    outcomes
+                        .errors
+                        .push(format!("{name} went back from {confirmed} to {now}"));
+                    outcomes.confirmed[key as usize] = now.unsigned_abs();
                 }
-                Value::Int(_) | Value::Array(_) => told.confirmed[key as usize] += 1,
+                Value::Int(_) | Value::Array(_) => outcomes.confirmed[key as usize] += 1,
                 // It was unknown whether the key had changed.
                 Value::Nil if writes == Writes::Watched => {}
                 Value::ServerError(error) if error.code() == "UNCERTAIN" && writes != Writes::Set => {
-                    told.uncertain[key as usize] += 1;
+                    outcomes.uncertain[key as usize] += 1;
                 }
-                other => told.errors.push(format!("{name}: {other:?}")),
+                other => outcomes.errors.push(format!("{name}: {other:?}")),
             }
         }
     }
-    Ok(told)
+    Ok(outcomes)
 }

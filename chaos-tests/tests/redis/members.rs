@@ -25,7 +25,7 @@ pub(crate) const CASES: &[Case] = &[
     ("a_master_dies_after_it_had_given_slots_up", given_up),
 ];
 
-/// Keys that are on their way beside those of the load.
+/// Keys that migrate beside those of the load.
 const KEYS: usize = 5000;
 /// The time until all nodes have received gossip from a master again.
 const LEARNT: Duration = Duration::from_secs(2);
@@ -59,7 +59,7 @@ fn master(world: &World) -> Result<()> {
     let spare = spare(world)?;
     let member = world.servers()?[0].address.clone();
     world.must(&["redis", "add", "--master", &spare.address, &member])?;
-    let has = Wire::open(&spare.address)?.ask("DBSIZE")?;
+    let has = Wire::open(&spare.address)?.call("DBSIZE")?;
     ensure!(
         matches!(has, Value::Int(1..)),
         "nothing came to the new master: {has:?}"
@@ -78,7 +78,7 @@ fn replica(world: &World) -> Result<()> {
     let spare = spare(world)?;
     let member = world.servers()?[0].address.clone();
     world.must(&["redis", "add", &spare.address, &member])?;
-    let role = Wire::open(&spare.address)?.ask("ROLE")?;
+    let role = Wire::open(&spare.address)?.call("ROLE")?;
     ensure!(
         matches!(&role, Value::Array(role) if role[0] == crate::world::text("slave")),
         "{role:?}"
@@ -88,7 +88,7 @@ fn replica(world: &World) -> Result<()> {
     world.whole()
 }
 
-/// Its clients got `WRONGPASS` as soon as it took over, and `check` found nothing.
+/// Without the users, its clients would get `WRONGPASS` as soon as it takes over.
 ///
 /// Scenario: A server that joins a Redis Cluster gets its ACL users; `check` names a server that lacks one.
 fn users(world: &World) -> Result<()> {
@@ -102,20 +102,23 @@ fn users(world: &World) -> Result<()> {
     world.must(&["redis", "add", &spare.address, &member])?;
     let mut new = Wire::open(&spare.address)?;
     let (has, wanted) = (
-        new.ask("ACL GETUSER shop")?,
-        Wire::open(&member)?.ask("ACL GETUSER shop")?,
+        new.call("ACL GETUSER shop")?,
+        Wire::open(&member)?.call("ACL GETUSER shop")?,
     );
     ensure!(has == wanted, "{has:?}, not {wanted:?}");
     new.must("ACL DELUSER shop", &Value::Int(1))?;
-    let said = world.says(&format!("redis check {member}"))?;
-    ensure!(said.contains("node.users") && said.contains("WRONGPASS"), "{said}");
-    admin.ask("ACL DELUSER shop")?;
+    let output = world.output_of(&format!("redis check {member}"))?;
+    ensure!(
+        output.contains("node.users") && output.contains("WRONGPASS"),
+        "{output}"
+    );
+    admin.call("ACL DELUSER shop")?;
     world.must(&["redis", "remove", &spare.address, &member])?;
     drop(spare);
     world.whole()
 }
 
-/// Of two that moved the same slots to different masters each deleted the other's keys.
+/// Two concurrent migrations of the same slots would delete each other's keys.
 ///
 /// Scenario: Two operators move the same slots of a Redis Cluster to different masters at the same time: one of them is refused.
 fn rivals(world: &World) -> Result<()> {
@@ -154,8 +157,6 @@ fn restarted(world: &World) -> Result<()> {
     amid_moves(world, |master| world.must(&["lab", "restart", &master.id]).map(drop))
 }
 
-/// The command ended with "is no master".
-///
 /// Scenario: A Redis master is restarted, and hands over, while slots move to it: its successor gets the rest.
 fn receiver(world: &World) -> Result<()> {
     fill(world)?;
@@ -166,7 +167,7 @@ fn receiver(world: &World) -> Result<()> {
     ];
     std::thread::scope(|scope| {
         let moving = scope.spawn(|| world.must(&words));
-        world.until("a slot on its way", || Ok(imports(&to)? || moving.is_finished()))?;
+        world.until("a slot migration", || Ok(imports(&to)? || moving.is_finished()))?;
         world.must(&["lab", "restart", &to.id])?;
         moving.join().map_err(|_| anyhow!("the move panicked"))?
     })?;
@@ -175,7 +176,7 @@ fn receiver(world: &World) -> Result<()> {
 }
 
 fn imports(server: &Server) -> Result<bool> {
-    let nodes = Wire::open(&server.address)?.ask("CLUSTER NODES")?;
+    let nodes = Wire::open(&server.address)?.call("CLUSTER NODES")?;
     Ok(matches!(nodes, Value::BulkString(text) if String::from_utf8_lossy(&text).contains("-<-")))
 }
 
@@ -192,7 +193,7 @@ fn amid_moves(world: &World, end: impl Fn(&Server) -> Result<()>) -> Result<()> 
         ];
         std::thread::scope(|scope| {
             let moving = scope.spawn(|| world.must(&words));
-            world.until("a slot on its way", || Ok(imports(&to)? || moving.is_finished()))?;
+            world.until("a slot migration", || Ok(imports(&to)? || moving.is_finished()))?;
             end(&from)?;
             // It may have come to its end all the same.
             drop(moving.join());
@@ -201,8 +202,8 @@ fn amid_moves(world: &World, end: impl Fn(&Server) -> Result<()>) -> Result<()> 
         world.whole()?;
         world.until("every key", || Ok(all_there(world).is_ok()))?;
         world.must(&["redis", "fix", &member])?;
-        let said = world.must(&["redis", "check", &member])?;
-        ensure!(!said.contains("slot."), "{said}");
+        let output = world.must(&["redis", "check", &member])?;
+        ensure!(!output.contains("slot."), "{output}");
         all_there(world)?;
     }
     load.check(world)?;
@@ -222,7 +223,7 @@ fn given_up(world: &World) -> Result<()> {
             wire.must("WAIT 1 5000", &Value::Int(1))?;
             let master = world.master(tag)?;
             let mut there = Wire::open(&master.address)?;
-            let Value::Int(slot) = there.ask(&format!("CLUSTER KEYSLOT {tag}"))? else {
+            let Value::Int(slot) = there.call(&format!("CLUSTER KEYSLOT {tag}"))? else {
                 anyhow::bail!("no slot");
             };
             let supervisors = world.freeze_supervisors()?;
@@ -230,7 +231,7 @@ fn given_up(world: &World) -> Result<()> {
             std::thread::sleep(LEARNT);
             drop(supervisors);
             world.until("the slot to be served again", || {
-                let reply = Wire::open(&master.address)?.ask(&format!("EXISTS {}", key(0)))?;
+                let reply = Wire::open(&master.address)?.call(&format!("EXISTS {}", key(0)))?;
                 Ok(reply == Value::Int(1))
             })?;
             std::thread::sleep(LEARNT);
@@ -250,11 +251,11 @@ fn slots(world: &World) -> Result<()> {
     let load = Load::start(world, Writes::Increment, 4)?;
     let (member, to) = (world.servers()?[0].address.clone(), world.master("a")?.address);
     world.must(&["redis", "reshard", "--slots", "600", "--to", &to, &member])?;
-    let said = world.must(&["redis", "rebalance", "--dry-run", &member])?;
-    ensure!(said.contains("slots go from"), "{said}");
+    let output = world.must(&["redis", "rebalance", "--dry-run", &member])?;
+    ensure!(output.contains("slots go from"), "{output}");
     world.must(&["redis", "rebalance", &member])?;
-    let said = world.must(&["redis", "rebalance", "--dry-run", &member])?;
-    ensure!(said.contains("nothing would move"), "{said}");
+    let output = world.must(&["redis", "rebalance", "--dry-run", &member])?;
+    ensure!(output.contains("nothing would move"), "{output}");
     ensure!(load.check(world)? == 0, "a move made a write uncertain");
     all_there(world)?;
     world.whole()

@@ -206,7 +206,7 @@ fn compare_all() -> Result<()> {
     let mut rng = StdRng::seed_from_u64(seed);
     let (plain, masters) = (Alone::start(&["--bind", "127.0.0.1"])?, Masters::start(3, &[])?);
     until("the plain server", || {
-        Ok(Connection::open(&plain.address)?.ask("PING")? == "PONG")
+        Ok(Connection::open(&plain.address)?.call("PING")? == "PONG")
     })?;
     let router = Router::start(&binary()?, &masters.addresses, |_| {})?;
     let (addresses, before) = ([&*plain.address, &*router.store], peak_mib(&router)?);

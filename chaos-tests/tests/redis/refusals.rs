@@ -19,7 +19,7 @@ const COUNT: &str = "return(redis.call('incr',KEYS[1]))";
 
 /// How many writes the master has refused.
 fn refusals(master: &mut Connection) -> Result<u64> {
-    let info = master.ask("INFO errorstats")?;
+    let info = master.call("INFO errorstats")?;
     let count = info
         .lines()
         .find_map(|line| line.strip_prefix("errorstat_NOREPLICAS:count="));
@@ -31,12 +31,12 @@ fn wait(_: &World) -> Result<()> {
     let masters = Masters::start(1, &[])?;
     let router = Router::start(&binary()?, &masters.addresses, |side| side.wait_ms = 600_000)?;
     let (mut master, mut client) = (masters.open(0)?, router.open()?);
-    let digest = client.ask(&format!("SCRIPT LOAD {COUNT}"))?;
+    let digest = client.call(&format!("SCRIPT LOAD {COUNT}"))?;
     let library = "#!lua\tname=l\nredis.register_function('count',function(k)return(redis.call('incr',k[1]))end)";
     client.must(&format!("FUNCTION LOAD {library}"), "l")?;
     client.must("RPUSH queue job", "1")?;
     // As ioredis does it: the router sees no `SCRIPT LOAD`.
-    let evaluated = master.ask(&format!("SCRIPT LOAD {COUNT};"))?;
+    let evaluated = master.call(&format!("SCRIPT LOAD {COUNT};"))?;
     client.must(&format!("EVAL {COUNT}; 1 m"), "1")?;
     let scripts = [
         format!("EVAL {COUNT} 1 n"),
@@ -130,8 +130,8 @@ fn worker(_: &World) -> Result<()> {
     let router = Router::start(&binary()?, &masters.addresses, |side| side.wait_ms = 500)?;
     let (mut master, mut worker, mut other) = (masters.open(0)?, router.open()?, router.open()?);
     master.must("RPUSH queue job", "1")?;
-    until("the queue", || Ok(worker.ask("LLEN queue")? == "1"))?;
-    let slot = master.ask("CLUSTER KEYSLOT queue")?;
+    until("the queue", || Ok(worker.call("LLEN queue")? == "1"))?;
+    let slot = master.call("CLUSTER KEYSLOT queue")?;
     master.must(&format!("CLUSTER DELSLOTS {slot}"), "OK")?;
     worker.send(&["BRPOP queue 0.1"])?;
     // Each takes `wait_ms`.

@@ -55,11 +55,11 @@ fn subscription_gap() -> Result<()> {
     let (mut master, mut former) = (masters.open(0)?, router.open()?);
     former.must("SUBSCRIBE a", "subscribe a 1")?;
     former.must("UNSUBSCRIBE", "unsubscribe a 0")?;
-    master.ask("CLIENT KILL TYPE normal")?;
+    master.call("CLIENT KILL TYPE normal")?;
     for command in ["subscribe a", "psubscribe a*", "ssubscribe a", "psubscribe __keyspace*"] {
         let mut subscriber = router.open()?;
         subscriber.must(command, &format!("{command} 1"))?;
-        master.ask("CLIENT KILL TYPE pubsub")?;
+        master.call("CLIENT KILL TYPE pubsub")?;
         let end = subscriber.reply().map_err(|error| error.to_string());
         ensure!(end == Err("the connection is closed".to_owned()), "{command}: {end:?}");
     }

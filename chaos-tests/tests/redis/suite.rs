@@ -67,23 +67,23 @@ fn rare(_: &World) -> Result<()> {
     let (mut client, mut other, mut master) = (router.open()?, router.open()?, masters.open(0)?);
 
     client.must("MSET a 1 b 1", "OK")?;
-    let keys: Result<BTreeSet<String>> = (0..64).map(|_| client.ask("RANDOMKEY")).collect();
+    let keys: Result<BTreeSet<String>> = (0..64).map(|_| client.call("RANDOMKEY")).collect();
     ensure!(keys?.len() == 2, "one master's key never comes");
 
-    let digest = client.ask("SCRIPT LOAD return(1)")?;
+    let digest = client.call("SCRIPT LOAD return(1)")?;
     client.must("SCRIPT FLUSH", "OK")?;
     client.must_fail(&format!("EVALSHA {digest} 0"), "NOSCRIPT")?;
 
     let library = "#!lua\tname=l\nredis.register_function('spin',function()while(true)do\tend\tend)";
     client.must(&format!("FUNCTION LOAD {library}"), "l")?;
     other.send(&["FCALL spin 1 b"])?;
-    until("a busy master", || Ok(master.ask("PING")?.starts_with("-BUSY")))?;
-    ensure!(client.ask("FUNCTION STATS")?.starts_with("running_script name spin"));
+    until("a busy master", || Ok(master.call("PING")?.starts_with("-BUSY")))?;
+    ensure!(client.call("FUNCTION STATS")?.starts_with("running_script name spin"));
     client.must("FUNCTION KILL", "OK")?;
     ensure!(other.reply()?.contains("killed"));
 
     other.send(&["EVAL while(true)do\tend 1 b"])?;
-    until("a busy master", || Ok(master.ask("PING")?.starts_with("-BUSY")))?;
+    until("a busy master", || Ok(master.call("PING")?.starts_with("-BUSY")))?;
     client.must("SCRIPT KILL", "OK")?;
     ensure!(other.reply()?.contains("killed"));
 
@@ -93,12 +93,12 @@ fn rare(_: &World) -> Result<()> {
         Ok(master.field("INFO clients", "blocked_clients")? == "1")
     })?;
     client.must("DEL {b}s", "1")?;
-    let said = other.reply()?;
+    let reply = other.reply()?;
     // Later versions have another error for it, which the router never took for a failover.
     let is_7_0 = master.field("INFO server", "redis_version")?.starts_with("7.0.");
     ensure!(
-        said.starts_with(if is_7_0 { "-UNBLOCKED" } else { "-NOGROUP" }),
-        "{said}"
+        reply.starts_with(if is_7_0 { "-UNBLOCKED" } else { "-NOGROUP" }),
+        "{reply}"
     );
     Ok(())
 }

@@ -13,7 +13,7 @@ use crate::world::{ANSWER_MAX, Wire, World};
 pub(crate) const CASES: &[Case] = &[("everything_is_encrypted", encrypted)];
 
 /// Sends a command as a client with a certificate.
-fn ask(lab: &Lab, address: &str, words: &[&str]) -> Result<String> {
+fn call(lab: &Lab, address: &str, words: &[&str]) -> Result<String> {
     let (host, port) = address.rsplit_once(':').context("no port")?;
     let file = |name: &str| lab.dir().join("pki").join(name);
     let mut command = Command::new("redis-cli");
@@ -33,13 +33,13 @@ fn encrypted(world: &World) -> Result<()> {
     let lab = Lab::up_with(&binary()?, &["--redis", "6", "--redis-tls", "--restart-delay", "1s"])?;
     let info = lab.info()?;
     let router = info.routers[0].redis.clone().context("no Redis in the lab")?;
-    let plain = Wire::open(&info.redis[0].address)?.ask("PING");
+    let plain = Wire::open(&info.redis[0].address)?.call("PING");
     ensure!(
         !matches!(plain, Ok(Value::SimpleString(_))),
         "a node answers without encryption: {plain:?}"
     );
     world.until("replicas that have everything", || {
-        let roles: Result<Vec<String>> = info.redis.iter().map(|it| ask(&lab, &it.address, &["ROLE"])).collect();
+        let roles: Result<Vec<String>> = info.redis.iter().map(|it| call(&lab, &it.address, &["ROLE"])).collect();
         Ok(roles?
             .iter()
             .all(|role| role.starts_with("master") || role.contains("connected")))
@@ -53,16 +53,19 @@ fn encrypted(world: &World) -> Result<()> {
     plain.must("WAIT 1 60000", &Value::Int(1))?;
     World::signal(&info.redis[0], Signal::KILL)?;
     for (words, expected) in [(["SET", "b", "after"].as_slice(), "OK"), (&["GET", "a"], &large)] {
-        let said = ask(&lab, &router, words)?;
-        ensure!(said == expected, "{words:?}: {said:.200}");
+        let printed = call(&lab, &router, words)?;
+        ensure!(printed == expected, "{words:?}: {printed:.200}");
     }
-    lab.must_say(&["redis", "check"], "nothing was found", ANSWER_MAX)?;
-    let owner = ask(&lab, &info.redis[1].address, &["CLUSTER", "MYID"])?;
+    lab.await_output(&["redis", "check"], "nothing was found", ANSWER_MAX)?;
+    let owner = call(&lab, &info.redis[1].address, &["CLUSTER", "MYID"])?;
     let moved = lab.run(&["redis", "reshard", "--range", "0-20", "--to", &owner])?;
-    let said = String::from_utf8_lossy(&moved.stderr).into_owned();
+    let printed = String::from_utf8_lossy(&moved.stderr).into_owned();
     // Roles may have changed by now.
-    ensure!(moved.status.success() || said.contains("is not a master"), "{said}");
-    let found = ask(&lab, &router, &["GET", "b"])?;
+    ensure!(
+        moved.status.success() || printed.contains("is not a master"),
+        "{printed}"
+    );
+    let found = call(&lab, &router, &["GET", "b"])?;
     ensure!(found == "after", "{found}");
     Ok(())
 }

@@ -89,8 +89,8 @@ fn prefixes(_: &World) -> Result<()> {
     }
     red.must("SUBSCRIBE red:news", "subscribe red:news 1")?;
     red.must_fail("SUBSCRIBE red:news blue:news", "NOPERM")?;
-    admin.ask("PUBLISH blue:news secret")?;
-    admin.ask("PUBLISH red:news hello")?;
+    admin.call("PUBLISH blue:news secret")?;
+    admin.call("PUBLISH red:news hello")?;
     ensure!(red.reply()? == "message red:news hello");
     red.must("UNSUBSCRIBE", "unsubscribe red:news 0")?;
 
@@ -99,7 +99,7 @@ fn prefixes(_: &World) -> Result<()> {
     red.must("KEYS blue:0", "blue:0")?;
     let (mut cursor, mut found) = ("0".to_owned(), Vec::new());
     loop {
-        let reply = red.ask(&format!("SCAN {cursor} MATCH *:? COUNT 100"))?;
+        let reply = red.call(&format!("SCAN {cursor} MATCH *:? COUNT 100"))?;
         let mut words = reply.split_whitespace().map(str::to_owned);
         cursor = words.next().unwrap_or_default();
         found.extend(words);
@@ -113,9 +113,9 @@ fn prefixes(_: &World) -> Result<()> {
 
 /// The client must receive the error `code` and then be disconnected.
 fn must_end(mut listener: Connection, code: &str) -> Result<()> {
-    let said = listener.reply()?;
-    ensure!(said.starts_with(code), "{said}");
-    let after = listener.ask("PING");
+    let reply = listener.reply()?;
+    ensure!(reply.starts_with(code), "{reply}");
+    let after = listener.call("PING");
     ensure!(after.is_err(), "the connection is open: {after:?}");
     Ok(())
 }
@@ -154,7 +154,7 @@ fn changed(_: &World) -> Result<()> {
     blue.must(&format!("EXISTS {}", keys("blue")), &KEYS.to_string())
 }
 
-/// They used the shared connections from before, for as long as these were busy.
+/// New clients must not use the shared connections that were opened before the password was set.
 ///
 /// Scenario: A Redis Cluster gets a password while clients use the router. No new client gets in without it.
 fn password_set(_: &World) -> Result<()> {

@@ -28,7 +28,7 @@ pub(crate) struct World {
     alone: Alone,
 }
 
-/// An empty server beside the cluster. Ends with this, and with the tests.
+/// An empty server beside the cluster. Killed on drop, and when the test process exits.
 #[derive(Debug)]
 pub(crate) struct Alone {
     process: Child,
@@ -123,21 +123,21 @@ impl Wire {
         Ok(self.parser.parse_value(&mut self.stream)?)
     }
 
-    /// Sends one command, given as words with blanks between, and waits for its reply.
-    pub(crate) fn ask(&mut self, command: &str) -> Result<Value> {
+    /// Sends one command, whose arguments are separated by spaces, and waits for its reply.
+    pub(crate) fn call(&mut self, command: &str) -> Result<Value> {
         self.send(&[words(command)])?;
         self.next().with_context(|| format!("after `{command}`"))
     }
 
-    /// As [`Wire::ask`], but the reply must be this.
+    /// As [`Wire::call`], but the reply must be this.
     pub(crate) fn must(&mut self, command: &str, expected: &Value) -> Result<()> {
-        let found = self.ask(command)?;
+        let found = self.call(command)?;
         ensure!(found == *expected, "`{command}`: {found:?}, not {expected:?}");
         Ok(())
     }
 }
 
-/// Words with blanks between.
+/// The arguments are separated by spaces.
 pub(crate) fn words(command: &str) -> Vec<Vec<u8>> {
     command.split(' ').map(|word| word.as_bytes().to_vec()).collect()
 }
@@ -166,7 +166,7 @@ impl World {
     /// Waits until a server that was started serves.
     pub(crate) fn answers(&self, server: &Alone) -> Result<()> {
         self.until("an empty server", || {
-            Ok(Wire::open(&server.address)?.ask("PING").is_ok())
+            Ok(Wire::open(&server.address)?.call("PING").is_ok())
         })
     }
 
@@ -208,7 +208,7 @@ impl World {
                 "the lab has not noted the process of {}",
                 server.id
             );
-            let Value::Array(role) = Wire::open(&server.address)?.ask("ROLE")? else {
+            let Value::Array(role) = Wire::open(&server.address)?.call("ROLE")? else {
                 return Ok(false);
             };
             if role.first() == Some(&text("slave")) && role.get(3) != Some(&text("connected")) {
@@ -216,8 +216,8 @@ impl World {
             }
             if let [_, _, Value::Int(port), _, before] = role.as_slice() {
                 // After a first copy the stream begins up to a second late. A `WAIT` that blocks sends something through it.
-                Wire::open(&format!("127.0.0.1:{port}"))?.ask("WAIT 1000 10")?;
-                let now = Wire::open(&server.address)?.ask("ROLE")?;
+                Wire::open(&format!("127.0.0.1:{port}"))?.call("WAIT 1000 10")?;
+                let now = Wire::open(&server.address)?.call("ROLE")?;
                 if !matches!(now, Value::Array(now) if now.get(3) == role.get(3) && now.get(4) != Some(before)) {
                     return Ok(false);
                 }
@@ -240,21 +240,21 @@ impl World {
     /// The same among some servers. One that has left the cluster with its data takes itself for the master of its keys.
     pub(crate) fn master_among(servers: &[Server], key: &str) -> Result<Server> {
         // A master may be silent for a moment on a busy machine.
-        const LOOKS: usize = 6;
-        let look = || Self::look_for_master(servers, key);
-        (1..LOOKS).find_map(|_| look().ok()).map_or_else(look, Ok)
+        const ATTEMPTS: usize = 6;
+        let attempt = || Self::find_master(servers, key);
+        (1..ATTEMPTS).find_map(|_| attempt().ok()).map_or_else(attempt, Ok)
     }
 
-    fn look_for_master(servers: &[Server], key: &str) -> Result<Server> {
+    fn find_master(servers: &[Server], key: &str) -> Result<Server> {
         for server in servers {
             let Ok(mut wire) = Wire::open(&server.address) else {
                 continue;
             };
             wire.stream.set_read_timeout(Some(SILENCE_MAX))?;
             // An unresponsive server does not count as a master.
-            let Ok(role) = wire.ask("ROLE") else { continue };
+            let Ok(role) = wire.call("ROLE") else { continue };
             let is_master = matches!(role, Value::Array(role) if role.first() == Some(&text("master")));
-            if is_master && !matches!(wire.ask(&format!("EXISTS {key}"))?, Value::ServerError(_)) {
+            if is_master && !matches!(wire.call(&format!("EXISTS {key}"))?, Value::ServerError(_)) {
                 return Ok(server.clone());
             }
         }
@@ -266,7 +266,7 @@ impl World {
         let port = master.address.rsplit_once(':').context("no port")?.1.parse()?;
         let mut replicas = Vec::new();
         for server in self.servers()? {
-            if let Value::Array(role) = Wire::open(&server.address)?.ask("ROLE")?
+            if let Value::Array(role) = Wire::open(&server.address)?.call("ROLE")?
                 && role.first() == Some(&text("slave"))
                 && role.get(2) == Some(&Value::Int(port))
             {
@@ -281,24 +281,24 @@ impl World {
         send_signal(pid, signal)
     }
 
-    /// What an operator's verb prints; it must succeed.
+    /// What an operator command prints; it must succeed.
     pub(crate) fn must(&self, arguments: &[&str]) -> Result<String> {
         self.lab.must(arguments)
     }
 
-    /// What an operator's verb prints.
-    pub(crate) fn says(&self, command: &str) -> Result<String> {
+    /// What an operator command prints.
+    pub(crate) fn output_of(&self, command: &str) -> Result<String> {
         let words: Vec<&str> = command.split(' ').collect();
         Ok(String::from_utf8(self.lab.run(&words)?.stdout)?)
     }
 
-    /// Stops servers with their parents, as machines that hang, until the result is dropped.
+    /// Stops servers with their agents, as machines that hang, until the result is dropped.
     pub(crate) fn hang(servers: &[Server]) -> Hanging {
-        let parents = servers.iter().filter_map(|server| server.agent_pid);
-        Hanging::stop(parents.chain(servers.iter().filter_map(|server| server.pid)))
+        let agents = servers.iter().filter_map(|server| server.agent_pid);
+        Hanging::stop(agents.chain(servers.iter().filter_map(|server| server.pid)))
     }
 
-    /// Stops a server alone until the result is dropped. Its parent may kill it meanwhile.
+    /// Stops a server alone until the result is dropped. Its agent may kill it meanwhile.
     pub(crate) fn freeze(server: &Server) -> Hanging {
         Hanging::stop(server.pid)
     }
@@ -321,16 +321,16 @@ impl World {
         self.lab.dir().join("data").join(&server.id)
     }
 
-    /// Kills a server. Its parent neither notices nor starts it again until the result is dropped.
+    /// Kills a server. Its agent neither notices nor starts it again until the result is dropped.
     pub(crate) fn keep_down(&self, server: &Server) -> Result<Hanging> {
-        let parent = Hanging::stop(server.agent_pid);
+        let agent = Hanging::stop(server.agent_pid);
         self.kill(server)?;
-        Ok(parent)
+        Ok(agent)
     }
 
     /// Kills a server and deletes files of its folder before it is started again; its settings stay.
     pub(crate) fn lose(&self, server: &Server, which: fn(&str) -> bool) -> Result<()> {
-        let parent = self.keep_down(server)?;
+        let agent = self.keep_down(server)?;
         for entry in std::fs::read_dir(self.folder(server))? {
             let entry = entry?;
             let name = entry.file_name();
@@ -343,14 +343,14 @@ impl World {
                 std::fs::remove_file(entry.path())?;
             }
         }
-        drop(parent);
+        drop(agent);
         Ok(())
     }
 
     /// Kills a server, and returns when it is gone: what is sent to a server that is about to die is uncertain by right.
     pub(crate) fn kill(&self, server: &Server) -> Result<()> {
         Self::signal(server, Signal::KILL)?;
-        // Its port is closed only until the next start, and its process stays while its parent hangs.
+        // Its port is closed only until the next start, and its process stays while its agent hangs.
         let process = PathBuf::from(format!("/proc/{}", server.pid.context("it does not run")?));
         self.until("the end of a server", || {
             Ok(!process.exists() || Wire::open(&server.address).is_err())

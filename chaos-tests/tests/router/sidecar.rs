@@ -16,7 +16,7 @@ use quorate_testkit::free_address;
 
 use crate::world::{Helper, RECOVERY, World};
 
-/// How often a process is looked at.
+/// How often a process is polled.
 const POLL: Duration = Duration::from_millis(20);
 
 /// A router of its own id and ports, in the lab's cluster.

@@ -81,7 +81,7 @@ impl World {
 
     /// Who leads.
     pub(crate) fn primary(&self) -> Result<String> {
-        self.lab.status()?.primary.context("nobody leads")
+        self.lab.status()?.primary.context("there is no primary")
     }
 
     /// The primary's `server_id`, as a server would return it.
@@ -235,7 +235,7 @@ impl World {
     pub(crate) fn fail_over(&self) -> Result<()> {
         self.lab.wait_healthy(RECOVERY)?;
         let before = self.lab.status()?;
-        nemesis::kill_server(&self.lab, before.primary.as_deref().context("nobody leads")?)?;
+        nemesis::kill_server(&self.lab, before.primary.as_deref().context("there is no primary")?)?;
         self.open_after(before.epoch)
     }
 
@@ -295,10 +295,13 @@ pub(crate) fn difference(around: &Reply, through: &Reply) -> String {
     let first = pairs.into_iter().position(|(one, two)| one != two);
     let nth = first.unwrap_or_else(|| around.packets.len().min(through.packets.len()));
     let show = |reply: &Reply| {
-        let said: String = format!("{:?}", reply.sets).chars().take(500).collect();
+        let sets_text: String = format!("{:?}", reply.sets).chars().take(500).collect();
         let packet = reply.packets.get(nth).map(|packet| packet.escape_ascii().to_string());
         let packet: String = packet.unwrap_or_else(|| "none".to_owned()).chars().take(300).collect();
-        format!("{said}\n            packet {nth} of {}: {packet}", reply.packets.len())
+        format!(
+            "{sets_text}\n            packet {nth} of {}: {packet}",
+            reply.packets.len()
+        )
     };
     format!("\n  directly: {}\n  through:  {}", show(around), show(through))
 }

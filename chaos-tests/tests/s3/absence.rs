@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use crate::Case;
 use crate::cases::Alone;
-use crate::world::{Hanging, VERSIONED, World, hang_parent, is_made, signal, until, whole};
+use crate::world::{Hanging, VERSIONED, World, hang_agent, is_made, signal, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
     ("nothing_is_called_missing_while_the_filers_are_away", filers_away),
@@ -41,9 +41,9 @@ const SPREAD: Duration = Duration::from_millis(500);
 
 /// Kills servers. They are started again when the result is dropped.
 fn keep_down(servers: &[Server]) -> Result<Vec<Hanging>> {
-    let parents = servers.iter().map(hang_parent).collect();
+    let agents = servers.iter().map(hang_agent).collect();
     servers.iter().try_for_each(|server| signal(server, Signal::KILL))?;
-    parents
+    agents
 }
 
 /// A request, and a text that a true answer has.
@@ -107,10 +107,10 @@ pub(crate) fn filers_away(world: &World) -> Result<()> {
         .await
     })?;
     whole(world)?;
-    world.run(until("no trouble", async || Ok(world.troubles()?.is_empty())))
+    world.run(until("no finding", async || Ok(world.findings()?.is_empty())))
 }
 
-/// Every upload through the router got 500 from then on, for its condition. The object stayed missing.
+/// The gateway then answers 500 to conditional uploads, which the router must not pass on.
 ///
 /// Scenario: A gateway has taken back the version that it had made the newest, or the first one. An object with older versions is not called missing, and the next upload succeeds.
 fn taken_back(world: &World) -> Result<()> {
@@ -171,7 +171,7 @@ fn versions_stay(world: &World) -> Result<()> {
             world.run(until(name, async || version(&gateway, "object").await.map(|_| true)))?;
         }
     }
-    world.run(until("no trouble", async || Ok(world.troubles()?.is_empty())))
+    world.run(until("no finding", async || Ok(world.findings()?.is_empty())))
 }
 
 /// Regression: a gateway that could not reach a filer missed the setting, and later overwrote objects.
@@ -194,7 +194,7 @@ fn versioning_everywhere(world: &World) -> Result<()> {
     })?;
     drop(down);
     whole(world)?;
-    world.run(until("no trouble", async || Ok(world.troubles()?.is_empty())))
+    world.run(until("no finding", async || Ok(world.findings()?.is_empty())))
 }
 
 /// Regression: the gateway took the bucket for missing, and replaced its entry.
@@ -255,20 +255,23 @@ async fn version(client: &Client, key: &str) -> Result<String> {
 fn last_ones() -> Result<()> {
     let world = &World::up()?;
     whole(world)?;
-    world.run(until("no trouble", async || Ok(world.troubles()?.is_empty())))?;
+    world.run(until("no finding", async || Ok(world.findings()?.is_empty())))?;
     let servers = world.servers()?;
     world.run(async {
         for (code, all) in [("gateways.one", servers.gateways), ("filers.one", servers.filers)] {
             let down = keep_down(&all[1..])?;
-            until(code, async || Ok(world.troubles()?.iter().any(|told| told == code))).await?;
+            until(code, async || {
+                Ok(world.findings()?.iter().any(|reported| reported == code))
+            })
+            .await?;
             drop(down);
-            until("no trouble", async || Ok(world.troubles()?.is_empty())).await?;
+            until("no finding", async || Ok(world.findings()?.is_empty())).await?;
             // The masters know a gateway by its machine's address and its port for gRPC, which is the next one in a lab.
             let port = all[1].address.parse::<SocketAddr>()?.port() + u16::from(code == "gateways.one");
-            let told = [format!(":{port}. Only "), format!("{code} is over")];
+            let expected_texts = [format!(":{port}. Only "), format!("{code} is over")];
             until("both events", async || {
                 let events = world.must(&["events"])?;
-                Ok(told.iter().all(|told| events.contains(told)))
+                Ok(expected_texts.iter().all(|text| events.contains(text)))
             })
             .await?;
         }

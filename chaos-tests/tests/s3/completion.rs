@@ -1,4 +1,5 @@
-//! A gateway has made an object of its parts and has not learned of it: their list is still there (docs/decisions/s3-retries.md).
+//! A gateway has completed a multipart upload without learning of it: their list is still there
+//! (docs/decisions/s3-retries.md).
 
 use std::time::Duration;
 
@@ -25,9 +26,10 @@ pub(crate) const CASES: &[Case] = &[
     ("old_uploads_and_change_logs_are_purged_but_no_object", purged),
 ];
 
-/// The second answer was 200, and the object's data was deleted. The name has a backslash, which filers know as a slash.
+/// A repeated completion must not delete the object's data. The name has a backslash, which filers store as a slash.
 ///
-/// Scenario: A gateway has made an object of its parts and has not learned of it; the request is repeated: the object stays whole.
+/// Scenario: A gateway has completed a multipart upload without learning of it; the request is repeated: the object
+/// stays whole.
 fn completed_twice(world: &World) -> Result<()> {
     // The key differs from its path at the filers, which a router accepts only with this setting.
     let filers = world.servers()?.filers.into_iter().map(|it| it.address).collect();
@@ -39,9 +41,11 @@ fn completed_twice(world: &World) -> Result<()> {
     upload.stays_whole(world, "/buckets/plain/twice/object")
 }
 
-/// SDKs abort an upload whose completion failed. The object had replaced the former one by then, and lost its data.
+/// SDKs abort an upload whose completion failed. The object may have replaced the former one by then, and must keep its
+/// data.
 ///
-/// Scenario: A gateway has made an object of its parts and has not learned of it; the client aborts the upload: the object stays whole.
+/// Scenario: A gateway has completed a multipart upload without learning of it; the client aborts the upload: the
+/// object stays whole.
 fn aborted(world: &World) -> Result<()> {
     let upload = Unfinished::make(world, "plain", "aborted/object")?;
     let aborted = world.run(async { Ok(upload.client.abort_parts(upload.key, &upload.id).await) })?;

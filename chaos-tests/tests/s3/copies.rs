@@ -1,4 +1,4 @@
-//! A copy has the content and metadata that the client asked for, or is refused.
+//! A copy has the content and metadata that the client requested, or is refused.
 
 use anyhow::{Result, ensure};
 use quorate_chaos::seaweedfs::version_is;

@@ -1,4 +1,4 @@
-//! Something that takes a while is under way when a server is lost.
+//! Something that takes a while is in progress when a server is lost.
 
 use anyhow::{Context as _, Result, ensure};
 use futures_util::future::try_join_all;
@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use crate::Case;
 use crate::cases::Alone;
 use crate::load::Load;
-use crate::world::{World, hang, hang_parent, signal, until, whole};
+use crate::world::{World, hang, hang_agent, signal, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
     ("an_upload_in_parts_outlives_a_volume_server", parts),
@@ -26,7 +26,8 @@ pub(crate) const ALONE: &[Alone] = &[
 /// The least that S3 allows for a part, in bytes.
 pub(crate) const PART: usize = 5 << 20;
 
-/// Scenario: A SeaweedFS volume server hangs and another is killed between the parts of an upload: the object is whole, with the usual `ETag`.
+/// Scenario: A SeaweedFS volume server hangs and another is killed between the parts of a multipart upload: the object
+/// is whole, with the usual `ETag`.
 fn parts(world: &World) -> Result<()> {
     let (client, volumes) = (world.plain()?, world.servers()?.volumes);
     let part = |nth: u16| vec![u8::try_from(nth).unwrap_or_default(); PART];
@@ -88,7 +89,7 @@ fn model(world: &World) -> Result<()> {
     whole(world)
 }
 
-/// A read had eight tries, and each went to that server by the toss of a coin. So long a hang starts repairs: hence a lab of its own.
+/// Each attempt picks one of the two servers at random. A hang this long starts repairs, so the test has its own lab.
 ///
 /// Scenario: An object is read a thousand times while one of its two SeaweedFS volume servers hangs: no read fails.
 fn many_reads() -> Result<()> {
@@ -107,7 +108,7 @@ fn many_reads() -> Result<()> {
     })
 }
 
-/// The ninth chunk that hung ended the download.
+/// More chunks hang than a single request has attempts.
 ///
 /// Scenario: An object of eighty chunks is read while a SeaweedFS volume server with many of them hangs: it arrives whole.
 fn large_model() -> Result<()> {
@@ -150,10 +151,10 @@ fn rolling(world: &World) -> Result<()> {
 /// Scenario: A bucket gets a policy while one filer is down: what is written through that filer afterwards has those copies.
 fn policy(world: &World) -> Result<()> {
     let away = &world.servers()?.filers[1];
-    let parent = hang_parent(away)?;
+    let agent = hang_agent(away)?;
     signal(away, Signal::KILL)?;
     world.must(&["storage", "policy", "later", "--copies", "3", "--minimum", "3"])?;
-    drop(parent);
+    drop(agent);
     world.run(until("a write through that filer", async || {
         let write = reqwest::Client::new().put(format!("http://{}/buckets/later/x", away.address));
         Ok(write.body(vec![1; 9000]).send().await?.status().is_success())
@@ -167,8 +168,8 @@ fn policy(world: &World) -> Result<()> {
     );
     // The master goes on making volumes after the first, copy by copy.
     world.run(until("three volumes with three copies", async || {
-        let said: serde_json::Value = serde_json::from_str(&world.must(&["--json", "storage", "policy"])?)?;
-        let copies = said[0]["copies_of_volumes"].as_array().context("no policy")?;
+        let policies: serde_json::Value = serde_json::from_str(&world.must(&["--json", "storage", "policy"])?)?;
+        let copies = policies[0]["copies_of_volumes"].as_array().context("no policy")?;
         Ok(copies.len() >= 3 && copies.iter().all(|copies| *copies == 3))
     }))?;
     world.must(&["storage", "policy", "later", "--remove"])?;
@@ -197,7 +198,7 @@ fn completions(world: &World) -> Result<()> {
             let tags = [client.put_part(&key, &id, 1, vec![8; 9000]).await?];
             uploads.push((key, id, tags));
         }
-        let _down = hang_parent(&filer)?;
+        let _down = hang_agent(&filer)?;
         signal(&filer, Signal::KILL)?;
         let completing = try_join_all(uploads.iter().map(|(key, id, tags)| client.end_parts(key, id, tags)));
         let others = until("the completions", async || {

@@ -14,7 +14,7 @@ use crate::Case;
 use crate::cases::Alone;
 use crate::load::Load;
 use crate::masters;
-use crate::world::{World, hang, hang_parent, signal, until, whole};
+use crate::world::{World, hang, hang_agent, signal, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
     ("a_volume_server_is_killed", |world| {
@@ -49,7 +49,7 @@ pub(crate) const CASES: &[Case] = &[
 pub(crate) const ALONE: &[Alone] = &[("an_object_is_read_after_all_its_copies_have_moved", moved)];
 
 /// A client's timeout.
-const PATIENCE: Duration = Duration::from_secs(3);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(3);
 
 fn kill(server: &Server) -> Result<()> {
     signal(server, Signal::KILL)
@@ -68,7 +68,7 @@ fn under_load(world: &World, fault: impl Fn(&Seaweedfs) -> Result<()>) -> Result
     whole(world)
 }
 
-/// Scenario: A SeaweedFS volume server is restarted in order while applications write and read: no request fails.
+/// Scenario: A SeaweedFS volume server is restarted gracefully while applications write and read: no request fails.
 fn planned_restart(world: &World) -> Result<()> {
     under_load(world, |all| {
         world.must(&["lab", "restart", &all.volumes[2].id]).map(drop)
@@ -83,8 +83,8 @@ fn leader_change(world: &World) -> Result<()> {
     })
 }
 
-/// A broken connection was taken for an answer. After an election of the masters a dead server then counted as running, and no copy was made
-/// for a minute.
+/// A broken connection is no answer. Otherwise a dead server counts as running after an election of the masters, which
+/// delays its repair by a minute.
 ///
 /// Scenario: A SeaweedFS volume server dies while the supervisors have a connection to it.
 fn killed_is_silent(world: &World) -> Result<()> {
@@ -99,7 +99,7 @@ fn killed_is_silent(world: &World) -> Result<()> {
                 && client.unresponsive_servers(&topology).await.is_empty())
         })
         .await?;
-        let _parent = hang_parent(lost)?;
+        let _agent = hang_agent(lost)?;
         kill(lost)?;
         until("its end", async || {
             Ok(reqwest::get(format!("http://{}", lost.address)).await.is_err())
@@ -153,7 +153,7 @@ fn gateway_lost(world: &World) -> Result<()> {
     whole(world)
 }
 
-/// Without the router the old content comes back: gateways carry out what their client gave up.
+/// Without the router the old content comes back: gateways execute what their client gave up.
 ///
 /// Scenario: A client gives up an upload that hangs, and writes something newer; then the frozen servers go on.
 fn late(world: &World) -> Result<()> {
@@ -167,15 +167,15 @@ fn late(world: &World) -> Result<()> {
             let key = format!("late/{nth}");
             let old = client.upload(&key, vec![b'o'; 9_000]).send();
             // Given up or answered: the next content counts either way.
-            let _ = timeout(PATIENCE / 10, old).await;
-            let written = timeout(PATIENCE, client.put(&key, vec![b'n'; 9_000])).await;
+            let _ = timeout(CLIENT_TIMEOUT / 10, old).await;
+            let written = timeout(CLIENT_TIMEOUT, client.put(&key, vec![b'n'; 9_000])).await;
             if matches!(written, Ok(Ok(()))) {
                 newer.push(key);
             }
         }
         drop(hanging);
-        // What was given up is carried out now, or never.
-        sleep(2 * PATIENCE).await;
+        // What was given up is executed now, or never.
+        sleep(2 * CLIENT_TIMEOUT).await;
         ensure!(!newer.is_empty(), "nothing could be written with three of four servers");
         for key in newer {
             let found = client.get(&key).await?;
@@ -186,7 +186,7 @@ fn late(world: &World) -> Result<()> {
     whole(world)
 }
 
-/// Scenario: A SeaweedFS volume server is away for longer than a restart takes, and comes back with old copies.
+/// Scenario: A SeaweedFS volume server is down for longer than a restart takes, and comes back with old copies.
 fn lost_and_back(world: &World) -> Result<()> {
     let client = world.plain()?;
     let lost = &world.servers()?.volumes[2];
@@ -195,7 +195,7 @@ fn lost_and_back(world: &World) -> Result<()> {
         load.goes_on().await?;
         Ok(load)
     })?;
-    let parent = hang_parent(lost)?;
+    let agent = hang_agent(lost)?;
     kill(lost)?;
     // How much there is to copy depends on the tests before, so the limit is for each step.
     let mut lacking = u64::MAX;
@@ -209,7 +209,7 @@ fn lost_and_back(world: &World) -> Result<()> {
             Ok(has_advanced)
         }))?;
     }
-    drop(parent);
+    drop(agent);
     world.run(async {
         until("nothing too much", async || {
             let [servers, volumes, complete] = world.volumes()?;
@@ -235,7 +235,7 @@ fn moved() -> Result<()> {
         }
         let mut lost = Vec::new();
         for holder in world.holders("first").await? {
-            lost.push(hang_parent(&holder)?);
+            lost.push(hang_agent(&holder)?);
             kill(&holder)?;
             until("a copy elsewhere", async || {
                 let now = world.holders("first").await?;
@@ -289,7 +289,7 @@ fn old_copies(world: &World) -> Result<()> {
         }
         bail!("{old:?} has no volume")
     })?;
-    let first = hang_parent(old)?;
+    let first = hang_agent(old)?;
     kill(old)?;
     world.run(until("another copy", async || {
         let now = holders(volume).await?;
@@ -312,7 +312,7 @@ fn old_copies(world: &World) -> Result<()> {
     })?;
     let other = servers.volumes.iter().find(|it| now.contains(&it.address));
     let other = other.context("no other copy")?;
-    let second = hang_parent(other)?;
+    let second = hang_agent(other)?;
     kill(other)?;
     drop(first);
     world.run(until("the old copy to be complete", async || {
@@ -348,16 +348,19 @@ fn machine_hangs(world: &World) -> Result<()> {
 ///
 /// Scenario: All S3 gateways hang, or all filers: a finding reports it.
 fn doors_hang(world: &World) -> Result<()> {
-    let told = |code: &'static str| async move {
-        until(code, async || Ok(world.troubles()?.iter().any(|told| told == code))).await
+    let await_finding = |code: &'static str| async move {
+        until(code, async || {
+            Ok(world.findings()?.iter().any(|reported| reported == code))
+        })
+        .await
     };
     let servers = world.servers()?;
     world.run(async {
         for (code, all) in [("gateways.hang", servers.gateways), ("filers.hang", servers.filers)] {
             let hanging = hang(&all);
-            told(code).await?;
+            await_finding(code).await?;
             drop(hanging);
-            until("no trouble", async || Ok(world.troubles()?.is_empty())).await?;
+            until("no finding", async || Ok(world.findings()?.is_empty())).await?;
         }
         Ok(())
     })?;
@@ -367,15 +370,15 @@ fn doors_hang(world: &World) -> Result<()> {
 /// Scenario: Two of four SeaweedFS volume servers are lost, and a bucket shall have three copies: it goes on with two, and has three again in the end.
 fn fewer_copies(world: &World) -> Result<()> {
     let copies = || -> Result<Vec<u64>> {
-        let said = world.must(&["--json", "storage", "policy"])?;
-        let said: serde_json::Value = serde_json::from_str(&said)?;
-        let volumes = said[0]["copies_of_volumes"].as_array().context("no volumes")?;
+        let policies = world.must(&["--json", "storage", "policy"])?;
+        let policies: serde_json::Value = serde_json::from_str(&policies)?;
+        let volumes = policies[0]["copies_of_volumes"].as_array().context("no volumes")?;
         Ok(volumes.iter().filter_map(serde_json::Value::as_u64).collect())
     };
     let load = world.run(async { Ok(Load::start(&world.plain()?)) })?;
     world.must(&["storage", "policy", "plain", "--copies", "3", "--minimum", "2"])?;
     let lost = world.servers()?.volumes;
-    let parents = [hang_parent(&lost[0])?, hang_parent(&lost[1])?];
+    let agents = [hang_agent(&lost[0])?, hang_agent(&lost[1])?];
     kill(&lost[0])?;
     kill(&lost[1])?;
     world.run(async {
@@ -393,7 +396,7 @@ fn fewer_copies(world: &World) -> Result<()> {
         // Until the supervisors' next survey, the command shows only the earlier volumes, which have lost up to two of three copies.
         until("two copies in the report", async || Ok(copies()?.contains(&2))).await
     })?;
-    drop(parents);
+    drop(agents);
     world.run(until("three copies of everything", async || {
         let found = copies()?;
         Ok(!found.is_empty() && found.iter().all(|copies| *copies >= 3))

@@ -1,4 +1,5 @@
-//! A server hangs together with its parent, for longer than clients wait. Each test has a lab of its own, since repairs begin.
+//! A server hangs together with its agent, for longer than clients wait. Each test has a lab of its own, since repairs
+//! begin.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use tokio::time::sleep;
 
 use crate::cases::Alone;
 use crate::load::Load;
-use crate::world::{World, hang, hang_parent, signal, until, whole};
+use crate::world::{World, hang, hang_agent, signal, until, whole};
 
 pub(crate) const ALONE: &[Alone] = &[
     ("no_request_fails_while_a_filer_hangs", filer),
@@ -25,9 +26,10 @@ pub(crate) const ALONE: &[Alone] = &[
     ("a_bucket_gets_a_volume_beside_the_server_that_hangs", allocation),
 ];
 
-/// The other filer passed locks on to it for 80 s.
+/// By itself, the other filer forwards lock requests to the hung one for 80 s.
 ///
-/// Scenario: A SeaweedFS filer hangs with its parent while applications write and read, with mutual TLS: no request fails, nor when it wakes.
+/// Scenario: A SeaweedFS filer hangs with its agent while applications write and read, with mutual TLS: no request
+/// fails, nor when it wakes.
 fn filer() -> Result<()> {
     let world = World::up_with(&["--seaweedfs-tls"])?;
     world.run(async {
@@ -36,13 +38,13 @@ fn filer() -> Result<()> {
         let hanging = hang(&world.servers()?.filers[1..]);
         load.goes_on().await?;
         drop(hanging);
-        until("both filers", async || Ok(world.troubles()?.is_empty())).await?;
+        until("both filers", async || Ok(world.findings()?.is_empty())).await?;
         load.goes_on().await?;
         load.end().await
     })
 }
 
-/// The master tried to make three of four volumes there, one after the other, for 20 s each.
+/// By itself, the master tries to create three of four volumes on that server, one after the other, for 20 s each.
 ///
 /// Scenario: Buckets with three copies get their first objects while one of four SeaweedFS volume servers hangs: no upload fails.
 fn growth() -> Result<()> {
@@ -68,7 +70,7 @@ fn growth() -> Result<()> {
     })
 }
 
-/// Uploads waited until the masters had dropped the server. Their parents are stopped here, or that would be a race.
+/// Uploads must not wait until the masters drop the server. The masters' agents are stopped, or that would be a race.
 ///
 /// Scenario: All volumes of a bucket have a copy on a SeaweedFS server that hangs: it gets one on the others, with all copies after the return.
 fn allocation() -> Result<()> {
@@ -89,7 +91,7 @@ fn allocation() -> Result<()> {
         world.must(&["storage", "policy", "four", "--copies", "4", "--minimum", "3"])?;
         bucket.put("before", vec![5; 9000]).await?;
         until("the first object", async || Ok(copies().await? == [4])).await?;
-        let parents = servers.masters.iter().map(hang_parent).collect::<Result<Vec<_>>>()?;
+        let agents = servers.masters.iter().map(hang_agent).collect::<Result<Vec<_>>>()?;
         let hanging = hang(&servers.volumes[..1]);
         until("the volume", async || {
             Ok(world
@@ -111,14 +113,14 @@ fn allocation() -> Result<()> {
             .into_iter()
             .filter(|id| of_four.volume(*id).is_some_and(lowered));
         ensure!(made.count() == 1, "the masters had to make volumes too: {of_four:?}");
-        drop((hanging, parents));
+        drop((hanging, agents));
         until("all copies", async || Ok(copies().await? == [4, 4])).await?;
         ensure!(bucket.get("before").await? == [5; 9000] && bucket.get("during").await? == [6; 9000]);
         Ok(())
     })
 }
 
-/// The parent wakes first here. Who wins when both wake at once is a matter of timing, which no test asserts.
+/// The agent resumes first here. Which one wins when both wake at once is a matter of timing, which no test asserts.
 ///
 /// Scenario: A SeaweedFS gateway is paused with a `DELETE` in its socket, and the object is written again meanwhile: the new one stays.
 fn late_delete() -> Result<()> {
@@ -133,7 +135,7 @@ fn late_delete() -> Result<()> {
         let (deleted, written) = tokio::join!(direct.ask(Method::DELETE, "first"), async {
             sleep(Duration::from_secs(6)).await;
             client.put("first", vec![2; 9000]).await?;
-            drop(hang_parent(&gateway)?);
+            drop(hang_agent(&gateway)?);
             let log = world.dir().join(format!("log/{}.log", gateway.id));
             until("the restart", async || {
                 Ok(std::fs::read_to_string(&log)?.contains("was suspended"))
@@ -150,9 +152,9 @@ fn late_delete() -> Result<()> {
     Ok(())
 }
 
-/// Both gateways stayed with the dead one for as long as only new objects were written.
+/// By themselves, both gateways stay with the dead filer for as long as only new objects are written.
 ///
-/// Scenario: A SeaweedFS filer dies and returns, then the other one dies for good: uploads of new objects succeed.
+/// Scenario: A SeaweedFS filer dies and returns, then the other one dies permanently: uploads of new objects succeed.
 fn filers_in_turn() -> Result<()> {
     let world = World::up()?;
     let (client, filers, gateways) = (world.plain()?, world.servers()?.filers, world.at_gateways("plain")?);
@@ -160,7 +162,7 @@ fn filers_in_turn() -> Result<()> {
         let put = async |nth| client.put(&format!("{round}/{nth}"), vec![4; 9000]).await;
         try_join_all((0..8).map(put)).await
     };
-    let down = hang_parent(&filers[1])?;
+    let down = hang_agent(&filers[1])?;
     signal(&filers[1], Signal::KILL)?;
     world.run(until("both at the first filer", async || {
         try_join_all(gateways.iter().map(|it| it.get("first")))
@@ -170,18 +172,19 @@ fn filers_in_turn() -> Result<()> {
     drop(down);
     whole(&world)?;
     world.run(write("before"))?;
-    let _down = hang_parent(&filers[0])?;
+    let _down = hang_agent(&filers[0])?;
     signal(&filers[0], Signal::KILL)?;
     world.run(write("after")).map(drop)
 }
 
-/// Each retry of its own filer was the lookup of a new key, which the gateway counted as a further failure.
+/// Each retry of its own filer is the lookup of a new key, which the gateway counts as a further failure.
 ///
-/// Scenario: An S3 gateway has moved to the other SeaweedFS filer, which then dies for good: conditional uploads of new objects succeed.
+/// Scenario: An S3 gateway has moved to the other SeaweedFS filer, which then dies permanently: conditional uploads of
+/// new objects succeed.
 fn stuck_gateway() -> Result<()> {
     let world = World::up_with(&["--seaweedfs-tls"])?;
     let (filers, gateway) = (world.servers()?.filers, world.at_gateways("plain")?.swap_remove(1));
-    let down = hang_parent(&filers[1])?;
+    let down = hang_agent(&filers[1])?;
     signal(&filers[1], Signal::KILL)?;
     world.run(until("the move to the other filer", async || {
         gateway.get("first").await.map(|_| true)
@@ -193,7 +196,7 @@ fn stuck_gateway() -> Result<()> {
         for _ in 0..3 {
             gateway.ask(Method::HEAD, "missing").await?;
         }
-        let _down = hang_parent(&filers[0])?;
+        let _down = hang_agent(&filers[0])?;
         signal(&filers[0], Signal::KILL)?;
         let mut nth = 0_u32;
         until("a conditional upload", async || {

@@ -43,7 +43,7 @@ fn python(world: &World) -> Result<()> {
     compare(world, "boto3", &clients()?.python()?)
 }
 
-/// It waited for a minute and failed, as it does at a gateway.
+/// Directly at a gateway, this waits for a minute and fails.
 ///
 /// Scenario: `aws s3 sync` uploads an empty file and then another one: both succeed through the router.
 fn after_an_empty_object(world: &World) -> Result<()> {
@@ -57,7 +57,7 @@ for body in (b'', b'full') * 3:
 ";
     let python = clients()?.python()?;
     let [_, router] = world.ways()?;
-    // The last word is the usual script.
+    // The last argument is the usual script.
     let interpreter = python.get_args().take(python.get_args().len() - 1);
     let mut command = Command::new(python.get_program());
     command.args(interpreter).args(["-c", PROGRAM, &router]);

@@ -34,7 +34,7 @@ struct Pace {
 
 /// The outcomes of one client's requests.
 #[derive(Debug, Default)]
-struct Told {
+struct Outcomes {
     /// The last content that was confirmed of each key.
     confirmed: BTreeMap<String, Vec<u8>>,
     failures: Vec<String>,
@@ -46,7 +46,7 @@ struct Told {
 pub(crate) struct Load {
     client: Client,
     pace: Arc<Pace>,
-    running: Vec<JoinHandle<Told>>,
+    running: Vec<JoinHandle<Outcomes>>,
 }
 
 impl Load {
@@ -74,9 +74,9 @@ impl Load {
     pub(crate) async fn end(mut self) -> Result<()> {
         self.pace.stop.store(true, Ordering::Relaxed);
         for running in std::mem::take(&mut self.running) {
-            let told = running.await?;
-            ensure!(told.failures.is_empty(), "{:?}", told.failures);
-            for (key, content) in told.confirmed {
+            let outcomes = running.await?;
+            ensure!(outcomes.failures.is_empty(), "{:?}", outcomes.failures);
+            for (key, content) in outcomes.confirmed {
                 let found = self.client.get(&key).await?;
                 ensure!(
                     found == content,
@@ -97,34 +97,36 @@ impl Drop for Load {
     }
 }
 
-async fn work(client: Client, nth: usize, pace: Arc<Pace>) -> Told {
-    let mut told = Told::default();
+async fn work(client: Client, nth: usize, pace: Arc<Pace>) -> Outcomes {
+    let mut outcomes = Outcomes::default();
     while !pace.stop.load(Ordering::Relaxed) {
-        let key = format!("load/{nth}/{}", told.writes % KEYS);
+        let key = format!("load/{nth}/{}", outcomes.writes % KEYS);
         let waited_for = pace.written.load(Ordering::Relaxed) < pace.wanted.load(Ordering::Relaxed);
         // Mostly small ones.
         let size = if waited_for {
-            SIZES[[0, 1, 1, 2, 1, 0, 1, 2, 1, 3][told.writes % 10]]
+            SIZES[[0, 1, 1, 2, 1, 0, 1, 2, 1, 3][outcomes.writes % 10]]
         } else {
             SIZES[1]
         };
         // Unoptimised, `resize` fills a large object byte by byte.
         let mut content = vec![7; size.max(8)];
-        content[..8].copy_from_slice(&told.writes.to_le_bytes());
+        content[..8].copy_from_slice(&outcomes.writes.to_le_bytes());
         match client.put(&key, content.clone()).await {
-            Ok(()) => drop(told.confirmed.insert(key.clone(), content.clone())),
-            Err(error) => told.failures.push(format!("{error:#}")),
+            Ok(()) => drop(outcomes.confirmed.insert(key.clone(), content.clone())),
+            Err(error) => outcomes.failures.push(format!("{error:#}")),
         }
-        told.writes += 1;
+        outcomes.writes += 1;
         pace.written.fetch_add(1, Ordering::Relaxed);
         match client.get(&key).await {
             Ok(found) if found == content => {}
-            Ok(found) => told.failures.push(format!("{key}: {} bytes, not {size}", found.len())),
-            Err(error) => told.failures.push(format!("{error:#}")),
+            Ok(found) => outcomes
+                .failures
+                .push(format!("{key}: {} bytes, not {size}", found.len())),
+            Err(error) => outcomes.failures.push(format!("{error:#}")),
         }
         if !waited_for {
             sleep(TICK).await;
         }
     }
-    told
+    outcomes
 }

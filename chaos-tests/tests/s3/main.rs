@@ -16,7 +16,7 @@
 //!   outage     the requests of SDKs are answered from the cache
 //!   integrity  corrupt copies and the cache
 //!   hazards    requests with which SeaweedFS destroys objects are refused
-//!   copies     a copy has what the client asked for, or is refused
+//!   copies     a copy has what the client requested, or is refused
 //!   versioning writes that SeaweedFS gets wrong in buckets with versioning
 //!   metadata   reused bucket names, and keys with trailing spaces
 //!   upgrade    from one release of SeaweedFS to another

@@ -15,10 +15,10 @@ pub(crate) async fn leading(servers: &Seaweedfs, without: Option<&Server>) -> Re
         .masters
         .iter()
         .filter(|master| without.is_none_or(|away| away.id != master.id));
-    let asked = others.next().context("no master")?;
-    let said = reqwest::get(format!("http://{}/cluster/status", asked.address)).await?;
-    let said: serde_json::Value = serde_json::from_str(&said.text().await?)?;
-    let leader = said["Leader"].as_str().context("no leader")?;
+    let other = others.next().context("no master")?;
+    let response = reqwest::get(format!("http://{}/cluster/status", other.address)).await?;
+    let response: serde_json::Value = serde_json::from_str(&response.text().await?)?;
+    let leader = response["Leader"].as_str().context("no leader")?;
     let port = leader.rsplit(':').next().and_then(|ports| ports.split('.').next());
     let is_it = |master: &&Server| master.address.rsplit(':').next() == port;
     let leader = servers.masters.iter().find(is_it).context("an unknown leader")?;
@@ -41,14 +41,14 @@ pub(crate) fn keeps_copies(world: &World) -> Result<()> {
         })
         .await?;
         until("the master that hangs to be named", async || {
-            Ok(world.troubles()?.iter().any(|told| told == "masters.hang"))
+            Ok(world.findings()?.iter().any(|code| code == "masters.hang"))
         })
         .await?;
         // Longer than the time that all servers get to register with a new leader.
         sleep(Duration::from_secs(20)).await;
         drop(hanging);
         until("all volume servers at the new leader", async || {
-            Ok(world.volumes()?[0] == 4 && world.troubles()?.is_empty())
+            Ok(world.volumes()?[0] == 4 && world.findings()?.is_empty())
         })
         .await
     })?;
@@ -58,10 +58,11 @@ pub(crate) fn keeps_copies(world: &World) -> Result<()> {
     whole(world)
 }
 
-/// Volume servers and filers stayed with it for over a minute, and uploads failed. Empty objects need no master, and their success made the
-/// router give up on the others.
+/// By themselves, volume servers and filers stay with that master for over a minute. Empty objects need no master, and
+/// their success must not make the router give up on the other uploads.
 ///
-/// Scenario: The machine of SeaweedFS's leading master hangs for good while applications write and read: no request fails.
+/// Scenario: The machine of SeaweedFS's leading master hangs permanently while applications write and read: no request
+/// fails.
 pub(crate) fn uploads_go_on(world: &World) -> Result<()> {
     let (servers, client) = (world.servers()?, world.plain()?);
     world.run(async {

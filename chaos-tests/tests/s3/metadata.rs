@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::Case;
-use crate::world::{World, hang_parent, signal, until, whole};
+use crate::world::{World, hang_agent, signal, until, whole};
 
 pub(crate) const QUIET: &[Case] = &[
     ("keys_that_differ_in_trailing_spaces_are_distinct", |world| {
@@ -82,7 +82,7 @@ fn recreated(world: &World) -> Result<()> {
 
         // Replaying a bucket's creation creates its table, which shows how far the replay has come.
         let mut database = world.filer_store().await?;
-        let down = hang_parent(&filers[1])?;
+        let down = hang_agent(&filers[1])?;
         signal(&filers[1], Signal::KILL)?;
         http.post(at_first("replayed/")).send().await?.error_for_status()?;
         let mut drop_table = async || Ok(database.query_drop("DROP TABLE replayed").await.map(|()| true)?);

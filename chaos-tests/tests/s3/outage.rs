@@ -8,7 +8,7 @@ use rustix::process::Signal;
 
 use crate::Case;
 use crate::reply::{Reply, content};
-use crate::world::{World, hang, hang_parent, signal, until, whole};
+use crate::world::{World, hang, hang_agent, signal, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
     ("cache_serves_ranges_and_conditions_without_gateways", without_gateways),
@@ -88,7 +88,7 @@ fn without_volumes(world: &World) -> Result<()> {
     world.run(async {
         let requests = upload(&client).await?;
         let replies = load(&requests).await?;
-        let _down = volumes.iter().map(hang_parent).collect::<Result<Vec<_>>>()?;
+        let _down = volumes.iter().map(hang_agent).collect::<Result<Vec<_>>>()?;
         volumes.iter().try_for_each(|server| signal(server, Signal::KILL))?;
         reload(&requests, &replies).await
     })?;

@@ -37,7 +37,7 @@ fn alike(world: &World) -> Result<()> {
     })
 }
 
-/// The router took them off, and the gateway answered 403.
+/// If the router removed a signed header, the gateway would answer 403.
 ///
 /// Scenario: rclone signs `Expect` when it repeats a part: the upload succeeds through the router as it does past it.
 fn signed(world: &World) -> Result<()> {

@@ -106,7 +106,7 @@ fn comes_late(world: &World, key: &str, request: impl FnOnce(&Client) -> Request
             Ok(client.ask(Method::HEAD, key).await?.status().is_success())
         })
         .await?;
-        // What was given up is carried out now, or never.
+        // What was given up is executed now, or never.
         sleep(LATER).await;
         ensure!(other.get(key).await? == b"newer", "the older write came last");
         Ok(())
@@ -258,15 +258,15 @@ fn failed_upload(world: &World) -> Result<()> {
 
 /// Deletes `keys`, and wakes a gateway that has uploads of them in its sockets.
 async fn stay_deleted(client: &Client, keys: &[String], hanging: Hanging) -> Result<()> {
-    let ask = |method: Method| try_join_all(keys.iter().map(move |key| client.ask(method.clone(), key)));
-    let (deleted, ()) = tokio::join!(ask(Method::DELETE), async {
+    let call = |method: Method| try_join_all(keys.iter().map(move |key| client.ask(method.clone(), key)));
+    let (deleted, ()) = tokio::join!(call(Method::DELETE), async {
         sleep(Duration::from_millis(700)).await;
         drop(hanging);
     });
     ensure!(deleted?.iter().all(|answer| answer.status().is_success()));
-    // What was left behind is carried out now, or never.
+    // What was left behind is executed now, or never.
     sleep(LATER).await;
-    for answer in ask(Method::HEAD).await? {
+    for answer in call(Method::HEAD).await? {
         ensure!(answer.status() == 404, "{} is back", answer.url().path());
     }
     Ok(())
@@ -284,8 +284,8 @@ fn own_object(world: &World) -> Result<()> {
     let (_router, client) = world.own_router("plain", |side| side.gateways = vec![address])?;
     world.run(async {
         let only_new = client.upload("own/lock", vec![8]).header("if-none-match", "*");
-        let said = only_new.send().await?.text().await?;
-        ensure!(said.contains("is unknown"), "{said}");
+        let body_text = only_new.send().await?.text().await?;
+        ensure!(body_text.contains("is unknown"), "{body_text}");
         ensure!(world.direct()?.get("own/lock").await? == [8]);
         Ok(())
     })

@@ -19,7 +19,7 @@ pub(crate) const ALONE: &[Alone] = &[
 fn strangers() -> Result<()> {
     let world = World::up_with(&["--seaweedfs-tls"])?;
     let servers = world.servers()?;
-    let http = stranger()?;
+    let http = anonymous_client()?;
     let mut requests = Vec::new();
     for scheme in ["http", "https"] {
         for filer in &servers.filers {
@@ -45,7 +45,7 @@ fn strangers() -> Result<()> {
     filers_away(&world)
 }
 
-fn stranger() -> Result<reqwest::Client> {
+fn anonymous_client() -> Result<reqwest::Client> {
     Ok(reqwest::Client::builder()
         .no_proxy()
         .tls_danger_accept_invalid_certs(true)
@@ -56,7 +56,7 @@ fn stranger() -> Result<reqwest::Client> {
 /// multipart uploads and copies work, also after certificate renewal.
 fn content() -> Result<()> {
     let world = World::up_with(&["--seaweedfs-tls", "--encrypt-content"])?;
-    let (before, client, http) = (world.servers()?, world.plain()?, stranger()?);
+    let (before, client, http) = (world.servers()?, world.plain()?, anonymous_client()?);
     let works = async |key: &str| {
         let (content, id) = (vec![7; 9_000_000], client.begin_parts("parts").await?);
         let tag = client.put_part("parts", &id, 1, content.clone()).await?;
@@ -84,7 +84,7 @@ fn content() -> Result<()> {
             let file = |id: &str| world.dir().join(format!("pki/{id}.{end}"));
             std::fs::copy(file(&other.id), file(&server.id))?;
         }
-        until("a restart by its parent", async || {
+        until("a restart by its agent", async || {
             let now = &world.servers()?.volumes[0];
             Ok(now.pid.is_some() && now.pid != server.pid && now.agent_pid == server.agent_pid)
         })

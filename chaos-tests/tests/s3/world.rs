@@ -84,12 +84,12 @@ impl World {
     /// Adds the supervisors' current view to an error, because the lab is gone by the time the error is read.
     pub(crate) fn run<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
         self.runtime.block_on(work).map_err(|error| {
-            let said = self
+            let printed = self
                 .lab
                 .run(&["status"])
                 .map(|output| output.stdout)
                 .unwrap_or_default();
-            error.context(String::from_utf8_lossy(&said).into_owned())
+            error.context(String::from_utf8_lossy(&printed).into_owned())
         })
     }
 
@@ -141,7 +141,7 @@ impl World {
                 .get(&server.address)
                 .is_some_and(|it| it.volumes.contains_key(&volume))
         });
-        ensure!(!volumes.is_empty(), "nobody has volume {volume}");
+        ensure!(!volumes.is_empty(), "no server has volume {volume}");
         Ok(volumes)
     }
 
@@ -247,7 +247,7 @@ impl World {
         let partial = store["troubles"].to_string().contains("servers.unheard");
         ensure!(
             !partial,
-            "the numbers are from before: the masters' leader has not heard of all servers"
+            "the numbers are from before: the masters' leader has not registered all servers"
         );
         let number = |value: &serde_json::Value| value.as_u64().context("no number");
         Ok([
@@ -258,15 +258,15 @@ impl World {
     }
 
     /// Codes of what the supervisors find wrong.
-    pub(crate) fn troubles(&self) -> Result<Vec<String>> {
+    pub(crate) fn findings(&self) -> Result<Vec<String>> {
         let status = self.lab.run(&["--json", "status"])?.stdout;
         let status: serde_json::Value = serde_json::from_slice(&status)?;
-        let troubles = status["seaweedfs"][0]["troubles"].as_array().context("no SeaweedFS")?;
-        let codes = troubles.iter().filter_map(|trouble| trouble["code"].as_str());
+        let findings = status["seaweedfs"][0]["troubles"].as_array().context("no SeaweedFS")?;
+        let codes = findings.iter().filter_map(|finding| finding["code"].as_str());
         Ok(codes.map(str::to_owned).collect())
     }
 
-    /// What an operator's verb prints; it must succeed.
+    /// What an operator command prints; it must succeed.
     pub(crate) fn must(&self, arguments: &[&str]) -> Result<String> {
         self.lab.must(arguments)
     }
@@ -281,11 +281,11 @@ impl World {
     }
 }
 
-/// Stops a server's parent until the result is dropped: what dies then is not started again.
-pub(crate) fn hang_parent(server: &Server) -> Result<Hanging> {
-    let parent = server.agent_pid.and_then(Pid::from_raw).context("it has no parent")?;
-    send_signal(parent, Signal::STOP)?;
-    Ok(Hanging(vec![parent]))
+/// Stops a server's agent until the result is dropped: what dies then is not started again.
+pub(crate) fn hang_agent(server: &Server) -> Result<Hanging> {
+    let agent = server.agent_pid.and_then(Pid::from_raw).context("it has no agent")?;
+    send_signal(agent, Signal::STOP)?;
+    Ok(Hanging(vec![agent]))
 }
 
 /// Waits until something is so.
@@ -313,11 +313,11 @@ pub(crate) fn signal(server: &Server, signal: Signal) -> Result<()> {
     send_signal(pid, signal)
 }
 
-/// Stops servers with their parents, as machines that hang, until the result is dropped.
+/// Stops servers with their agents, as machines that hang, until the result is dropped.
 pub(crate) fn hang(servers: &[Server]) -> Hanging {
-    let parents = servers.iter().filter_map(|server| server.agent_pid);
+    let agents = servers.iter().filter_map(|server| server.agent_pid);
     let servers = servers.iter().filter_map(|server| server.pid);
-    let hanging: Vec<Pid> = parents.chain(servers).filter_map(Pid::from_raw).collect();
+    let hanging: Vec<Pid> = agents.chain(servers).filter_map(Pid::from_raw).collect();
     for pid in &hanging {
         let _ = send_signal(*pid, Signal::STOP);
     }

@@ -1,11 +1,11 @@
-//! A server is away for less than its grace period.
+//! A server is down for less than its grace period.
 
 use quorate_api::clock::Clock;
 use rustix::process::Signal;
 
 use super::*;
 
-/// Scenario: A SeaweedFS volume server hangs: the masters give out no places there, and do again when it goes on.
+/// Scenario: A SeaweedFS volume server hangs: the masters assign no writes to it until it resumes.
 #[test]
 fn a_silent_server_is_fenced() -> Result<()> {
     let (mut store, volume, [a, b, _]) = with_a_volume()?;
@@ -16,15 +16,16 @@ fn a_silent_server_is_fenced() -> Result<()> {
         store.holders(volume)?.contains(&a),
         "the masters have noticed it by themselves"
     );
-    store.told("servers.hang")?;
+    store.await_finding("servers.hang")?;
     store.servers[a].signal(Signal::CONT)?;
     store.settles(volume, &[a, b])?;
     no_steps(&store).map(drop)
 }
 
-/// SeaweedFS 4.18 never lifts a fence by itself: the volume took no writes until the masters' next election.
+/// SeaweedFS 4.18 never lifts a fence by itself, so the volume would take no writes until the masters' next election.
 ///
-/// Scenario: The supervisor that has fenced a SeaweedFS volume server dies, and the server goes on: its successor lifts the fence.
+/// Scenario: The supervisor that has fenced a SeaweedFS volume server dies, and the server resumes: its successor lifts
+/// the fence.
 #[test]
 fn a_fence_does_not_outlive_its_reason() -> Result<()> {
     let (mut store, volume, [a, b, _]) = with_a_volume()?;
@@ -43,12 +44,12 @@ fn a_server_that_is_back_in_time_costs_no_copy() -> Result<()> {
     let (mut store, volume, [a, b, _]) = with_a_volume()?;
     store.supervise(&json!({"grace_s": 3600}))?;
     store.kill(a)?;
-    store.told("volumes.copies")?;
+    store.await_finding("volumes.copies")?;
     until("the reason and the forecast", || {
-        let said = store.group()?.says("explain")?;
-        ensure!(said.contains("waits for the end of the grace period"), "{said}");
+        let output = store.group()?.output_of("explain")?;
+        ensure!(output.contains("waits for the end of the grace period"), "{output}");
         let forecast = format!("if {} died now: 1 of its", store.servers[b].address);
-        ensure!(said.contains(&forecast), "{said}");
+        ensure!(output.contains(&forecast), "{output}");
         Ok(true)
     })?;
     stays("no copy", WATCHED, || no_steps(&store))?;
@@ -57,7 +58,7 @@ fn a_server_that_is_back_in_time_costs_no_copy() -> Result<()> {
     no_steps(&store).map(drop)
 }
 
-/// All was called well: the masters forget a server at once.
+/// The masters forget a server at once, so only the supervisors' record shows that it is missing.
 ///
 /// Scenario: A SeaweedFS volume server without volumes dies, and then all supervisors start again: it is still missed.
 #[test]
@@ -65,9 +66,9 @@ fn a_server_that_is_gone_is_missed_after_a_restart_of_the_supervisors() -> Resul
     let (mut store, _, [_, _, spare]) = with_a_volume()?;
     store.supervise(&json!({"grace_s": 3600}))?;
     store.kill(spare)?;
-    store.told("servers.gone")?;
+    store.await_finding("servers.gone")?;
     store.restart_supervisors()?;
-    store.told("servers.gone")
+    store.await_finding("servers.gone")
 }
 
 /// Restarts these servers in turn, for longer than the grace period.
@@ -79,7 +80,7 @@ fn restarts(choose: impl Fn([usize; 3]) -> Vec<usize>) -> Result<()> {
     while Clock.now().since(begun).as_secs() <= GRACE_S {
         for nth in choose(servers) {
             store.kill(nth)?;
-            store.told("servers.gone")?;
+            store.await_finding("servers.gone")?;
             store.start(nth)?;
             until("all copies", || {
                 let status = store.status()?;

@@ -26,10 +26,10 @@ fn succeeds(store: &Store, command: &str) -> Result<()> {
 fn a_pause_holds_without_supervisors_and_across_a_restart() -> Result<()> {
     let mut store = up(&Layout::of(&[1]))?;
     store.supervise(&json!({}))?;
-    let dir = store.servers[0].dir.clone();
+    let dir = store.server().dir.clone();
     let agent = LinkedAgent::new(dir.parent().context("no folder")?, Role::Seaweedfs, "store", "v1")?;
     store.kill(0)?;
-    let server = &mut store.servers[0];
+    let server = store.server_mut();
     server.wrapper = vec![
         binary()?.display().to_string(),
         "storage".to_owned(),

@@ -33,7 +33,7 @@ fn a_scrub_reports_objects_whose_chunks_are_gone() -> Result<()> {
     };
     let (deleted, lost) = ("/buckets/one/folder/last", "/buckets/two/lost");
     for bucket in ["one", "two"] {
-        store.ask(&format!("/vol/grow?count=1&collection={bucket}"))?;
+        store.get_json(&format!("/vol/grow?count=1&collection={bucket}"))?;
     }
     // The damaged entry is on the second page of its folder.
     (0..260).try_for_each(|nth| put(&format!("/buckets/one/folder/{nth}")))?;
@@ -50,12 +50,12 @@ fn a_scrub_reports_objects_whose_chunks_are_gone() -> Result<()> {
     let chunk = entry["chunks"][0]["file_id"].as_str().context("no chunk")?;
     call(
         Method::DELETE,
-        format!("{}/{chunk}", store.servers[0].address),
+        format!("{}/{chunk}", store.server().address),
         Vec::new(),
     )?;
     call(
         Method::GET,
-        format!("{}/col/delete?collection=two", store.masters[0].address),
+        format!("{}/col/delete?collection=two", store.master().address),
         Vec::new(),
     )?;
     until("the masters forget the volume", || {

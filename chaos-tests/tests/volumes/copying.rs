@@ -17,12 +17,12 @@ pub(super) fn large(store: &Store, volume: u32, count: u64, at: &[usize]) -> Res
     Ok(objects)
 }
 
-/// Waits until a copy is under way; which server gets it.
+/// Waits until a copy is in progress, and returns its target server.
 pub(super) fn receiver(store: &Store, volume: u32) -> Result<usize> {
     // 4.18 marks an unfinished copy with a note, and 4.53 keeps it in a subdirectory.
     let staged = format!("copying/b_{volume}.dat.copying");
     let mut found = None;
-    until("a copy under way", || {
+    until("a copy in progress", || {
         found = store
             .servers
             .iter()
@@ -105,15 +105,15 @@ fn a_copy_to_a_server_that_hangs_is_given_up() -> Result<()> {
     store.kill(a)?;
     let first = receiver(&store, volume)?;
     store.servers[first].signal(Signal::STOP)?;
-    let told = format!("given up: {} hangs", store.servers[first].address);
-    until(&told, || Ok(store.group()?.says("events")?.contains(&told)))?;
+    let event = format!("given up: {} hangs", store.servers[first].address);
+    until(&event, || Ok(store.group()?.output_of("events")?.contains(&event)))?;
     let other = if first == c { d } else { c };
     until("another copy", || Ok(store.holders(volume)?.contains(&other)))?;
     ensure!(store.has(volume, &objects, &[other])?);
     Ok(())
 }
 
-/// The server goes on with the copy. A second one would write the same files.
+/// The server continues the copy. A second one would write the same files.
 ///
 /// Scenario: The leading supervisor dies while a SeaweedFS volume is copied: its successor lets that copy end, and makes it again.
 #[test]
@@ -167,13 +167,13 @@ fn the_leading_master_dies_during_a_copy() -> Result<()> {
     let (volume, [a, b, c]) = store.volume("010")?;
     let objects = large(&store, volume, 6, &[a, b])?;
     store.supervise(&json!({"grace_s": 0, "rate_mib": 1}))?;
-    let leader = store.ask("/cluster/status")?["Leader"].clone();
+    let leader = store.get_json("/cluster/status")?["Leader"].clone();
     store.kill(a)?;
     receiver(&store, volume)?;
     store
         .masters
         .iter_mut()
-        .find(|it| leader == it.both())
+        .find(|it| leader == it.grpc_name())
         .context("no leader")?
         .kill();
     store.settles(volume, &[b, c])?;
@@ -188,11 +188,14 @@ fn the_leading_master_dies_during_a_copy() -> Result<()> {
 fn repairs_wait_for_the_lock_and_fences_do_not() -> Result<()> {
     let (mut store, volume, [a, b, c, d]) = with_a_volume()?;
     store.supervise(&json!({"grace_s": 0}))?;
-    let mut lock = store.run(store.client().lock("somebody"))?;
+    let mut lock = store.run(store.client().lock("operator"))?;
     store.servers[a].signal(Signal::STOP)?;
     until("the lock to be named", || {
         store.run(lock.renew())?;
-        Ok(store.group()?.says("explain")?.contains("already locked by somebody"))
+        Ok(store
+            .group()?
+            .output_of("explain")?
+            .contains("already locked by operator"))
     })?;
     ensure!(!store.is_writable(volume)? && no_steps(&store)?);
     store.kill(a)?;
@@ -228,23 +231,23 @@ fn a_repair_that_has_lost_its_lock_stops() -> Result<()> {
     .and_then(|()| send_signal(pid, Signal::STOP))
     .and_then(|()| {
         until("the lock", || {
-            Ok(taken.insert(store.run(client.lock("somebody"))).is_ok())
+            Ok(taken.insert(store.run(client.lock("operator"))).is_ok())
         })
     });
     if paused.is_err() {
         repair.kill()?;
     }
     send_signal(pid, Signal::CONT)?;
-    let said = String::from_utf8(repair.wait_with_output()?.stderr)?;
+    let output = String::from_utf8(repair.wait_with_output()?.stderr)?;
     paused?;
     ensure!(
-        said.contains("cannot hold SeaweedFS's lock") && store.holders(volume)?.len() == 3,
-        "{said}"
+        output.contains("cannot hold SeaweedFS's lock") && store.holders(volume)?.len() == 3,
+        "{output}"
     );
     Ok(())
 }
 
-/// No step was begun until the slowest of a round had ended.
+/// A step must not wait for the slowest one of the previous round.
 ///
 /// Scenario: A large SeaweedFS volume is copied slowly, and another one loses a copy meanwhile. That is repaired beside it.
 #[test]
@@ -263,7 +266,7 @@ fn a_long_copy_holds_up_no_other_servers() -> Result<()> {
     [spare, source].into_iter().try_for_each(|nth| store.start(nth))?;
     until("the small copy", || Ok(store.holders(small)?.contains(&spare)))?;
     ensure!(store.holders(big)? == [b], "it has waited for the large one");
-    let explained = store.group()?.says("explain")?;
+    let explained = store.group()?.output_of("explain")?;
     let runs = |line: &str| line.starts_with(&format!("runs: copy volume {big} ")) && line.contains(" of about ");
     ensure!(explained.lines().any(runs), "{explained}");
     Ok(())
@@ -281,10 +284,10 @@ fn a_copy_outlasts_a_short_stall() -> Result<()> {
     store.kill(a)?;
     receiver(&store, volume)?;
     store.servers[b].signal(Signal::STOP)?;
-    store.told("servers.hang")?;
+    store.await_finding("servers.hang")?;
     store.servers[b].signal(Signal::CONT)?;
     store.settles(volume, &[b, c])?;
-    let events = store.group()?.says("events")?;
+    let events = store.group()?.output_of("events")?;
     ensure!(!events.contains("given up"), "{events}");
     Ok(())
 }

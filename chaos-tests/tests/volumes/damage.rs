@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt as _;
 
 use super::*;
 
-/// What a death during a write leaves of a data file.
+/// What a crash during a write leaves of a data file.
 type Tear = fn(&mut Vec<u8>);
 
 /// The process died while it wrote an object. 4.18 loads such a copy read-only, and 4.53 cuts the end off.
@@ -15,7 +15,7 @@ const LONGER: Tear = |data| data.extend([0; 4096]);
 /// The power went, and the index had reached the disk but the data had not.
 const SHORTER: Tear = |data| data.truncate(data.len() - 4096);
 const ZEROS: Tear = |data| data.iter_mut().rev().take(2 * SMALL).for_each(|byte| *byte = 0);
-/// No death: a bit of the first object.
+/// Bit rot in the first object.
 const FLIP: Tear = |data| data[SMALL / 2] ^= 1;
 
 /// Changes a data file while its server is down.
@@ -29,7 +29,7 @@ fn change(store: &mut Store, volume: u32, at: usize, how: Tear) -> Result<Vec<u8
     Ok(data)
 }
 
-/// It was read-only for ever, and counted as complete.
+/// Otherwise the copy stays read-only, and still counts towards the replication.
 ///
 /// Scenario: A SeaweedFS volume server dies during a write, and takes no writes for that volume after its start: the copy is replaced.
 #[test]
@@ -37,7 +37,7 @@ fn a_torn_copy_is_replaced() -> Result<()> {
     let (mut store, volume, [mut a, mut b, mut c]) = with_a_volume()?;
     for tear in [LONGER, SHORTER] {
         let torn = change(&mut store, volume, a, tear)?;
-        says(&store, "check", "volumes.torn")?;
+        await_output(&store, "check", "volumes.torn")?;
         store.storage("repair")?;
         store.settles(volume, &[b, c])?;
         ensure!(store.has(volume, &FIRST, &[b, c])?);
@@ -54,7 +54,7 @@ fn a_torn_copy_is_replaced() -> Result<()> {
     Ok(())
 }
 
-/// What the returned copy alone had was written to the torn one, which refused it again and again.
+/// A torn copy refuses writes, so the missing object cannot be merged into it.
 ///
 /// Scenario: Of too many copies of a SeaweedFS volume one is torn and lacks an object: that one goes.
 #[test]
@@ -90,14 +90,14 @@ fn without_an_intact_copy_an_operator_decides() -> Result<()> {
     let (mut store, volume, [a, b, _]) = with_a_volume()?;
     change(&mut store, volume, a, LONGER)?;
     change(&mut store, volume, b, LONGER)?;
-    let said = store.storage("repair")?;
+    let output = store.storage("repair")?;
     ensure!(store.holders(volume)?.len() == 2 && store.has(volume, &FIRST, &[a, b])?);
-    let commands: Vec<&str> = said.split('`').filter(|part| part.starts_with("volume.")).collect();
+    let commands: Vec<&str> = output.split('`').filter(|part| part.starts_with("volume.")).collect();
     let [mark, vacuum] = commands[..] else {
-        anyhow::bail!("{said}")
+        anyhow::bail!("{output}")
     };
     for nth in [a, b] {
-        store.shell(&mark.replace("ADDRESS", &store.servers[nth].both()))?;
+        store.shell(&mark.replace("ADDRESS", &store.servers[nth].grpc_name()))?;
     }
     store.shell(vacuum)?;
     store.settles(volume, &[a, b])?;
@@ -116,15 +116,15 @@ fn a_flipped_bit_is_found_and_repaired() -> Result<()> {
     store.put(volume, &[3], 2 * SMALL, &[a])?;
     change(&mut store, volume, a, FLIP)?;
     store.kill(c)?;
-    let said = store.storage("check --scrub")?;
+    let output = store.storage("check --scrub")?;
     let copy = format!("copy volume {volume} from {}", store.servers[b].address);
     ensure!(
-        said.contains("1 objects do not match") && said.contains(&copy),
-        "{said}"
+        output.contains("1 objects do not match") && output.contains(&copy),
+        "{output}"
     );
     store.supervise(&json!({"grace_s": 3600}))?;
     until("the object", || store.has(volume, &FIRST, &[a]))?;
-    until("no trouble", || {
+    until("no finding", || {
         Ok(store
             .status()?
             .findings
@@ -152,13 +152,13 @@ fn flip_index(store: &mut Store, volume: u32, at: usize) -> Result<()> {
 fn a_flipped_index_is_found_and_repaired() -> Result<()> {
     let (mut store, volume, [a, b]) = with_a_volume()?;
     flip_index(&mut store, volume, a)?;
-    let said = store.storage("repair --scrub")?;
+    let output = store.storage("repair --scrub")?;
     ensure!(
-        said.contains("restore 2 objects") && store.has(volume, &FIRST, &[a, b])?,
-        "{said}"
+        output.contains("restore 2 objects") && store.has(volume, &FIRST, &[a, b])?,
+        "{output}"
     );
-    let said = store.storage("check --scrub")?;
-    ensure!(!said.contains("(volumes."), "{said}");
+    let output = store.storage("check --scrub")?;
+    ensure!(!output.contains("(volumes."), "{output}");
     Ok(())
 }
 
@@ -167,15 +167,15 @@ fn a_flipped_index_is_found_and_repaired() -> Result<()> {
 /// Scenario: A copy of a SeaweedFS volume with a damaged index is copied before the damage is detected, and then the
 /// intact one comes back.
 #[test]
-fn two_damaged_copies_do_not_outvote_a_sound_one() -> Result<()> {
+fn two_damaged_copies_do_not_outvote_an_intact_one() -> Result<()> {
     let (mut store, volume, [a, b, _]) = with_a_volume()?;
     flip_index(&mut store, volume, a)?;
     store.kill(b)?;
     store.storage("repair")?;
     store.start(b)?;
-    let said = store.storage("repair")?;
+    let output = store.storage("repair")?;
     let holders = store.holders(volume)?;
-    ensure!(holders.len() == 2 && store.has(volume, &FIRST, &holders)?, "{said}");
+    ensure!(holders.len() == 2 && store.has(volume, &FIRST, &holders)?, "{output}");
     Ok(())
 }
 
@@ -192,9 +192,9 @@ fn a_quarantined_copy_restores_objects_corrupt_in_all_other_copies() -> Result<(
     store.put(volume, &[4], SMALL, &[a, c])?;
     store.start(b)?;
     ensure!(!store.has(volume, &[1], &[a])? && !store.has(volume, &[1], &[c])?);
-    let said = store.storage("repair")?;
+    let output = store.storage("repair")?;
     store.settles(volume, &[a, c])?;
-    ensure!(store.has(volume, &[1, 2, 3, 4], &[a, c])?, "{said}");
+    ensure!(store.has(volume, &[1, 2, 3, 4], &[a, c])?, "{output}");
     Ok(())
 }
 
@@ -212,8 +212,8 @@ fn flip(store: &Store, volume: u32, at: usize, (extension, byte): (&str, usize))
 const CONTENT: (&str, usize) = ("dat", SMALL / 2);
 const NUMBER: (&str, usize) = ("idx", 5);
 
-/// A volume at `a` and `c`. `b` has put a copy aside that lacks object 4.
-fn with_a_copy_aside() -> Result<(Store, u32, [usize; 3])> {
+/// A volume at `a` and `c`. `b` has a quarantined copy that lacks object 4.
+fn with_a_quarantined_copy() -> Result<(Store, u32, [usize; 3])> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
     store.kill(b)?;
     store.storage("repair")?;
@@ -231,14 +231,14 @@ fn with_a_copy_aside() -> Result<(Store, u32, [usize; 3])> {
 /// and repairs its damaged source.
 #[test]
 fn a_quarantined_copy_is_used_again() -> Result<()> {
-    let (mut store, volume, [a, b, c]) = with_a_copy_aside()?;
-    let aside = fs::read(store.servers[b].file(volume, "dat"))?;
+    let (mut store, volume, [a, b, c]) = with_a_quarantined_copy()?;
+    let quarantined = fs::read(store.servers[b].file(volume, "dat"))?;
     flip(&store, volume, a, CONTENT)?;
     store.kill(c)?;
     store.storage("repair")?;
     store.settles(volume, &[a, b])?;
     ensure!(
-        fs::read(store.servers[b].file(volume, "dat"))?.starts_with(&aside),
+        fs::read(store.servers[b].file(volume, "dat"))?.starts_with(&quarantined),
         "it was overwritten"
     );
     ensure!(store.has(volume, &[1, 2, 3, 4], &[b])?);
@@ -249,23 +249,23 @@ fn a_quarantined_copy_is_used_again() -> Result<()> {
 
 /// Repairs a volume onto the server of a torn, quarantined copy that alone has object 1 intact.
 fn repair_onto_a_torn_copy(tear: Tear) -> Result<(Store, u32, [usize; 2])> {
-    let (mut store, volume, [a, b, c]) = with_a_copy_aside()?;
+    let (mut store, volume, [a, b, c]) = with_a_quarantined_copy()?;
     let file = store.servers[b].file(volume, "dat");
     let mut data = fs::read(&file)?;
     tear(&mut data);
     fs::write(file, data)?;
     flip(&store, volume, a, CONTENT)?;
     store.kill(c)?;
-    let said = store.storage("repair")?;
+    let output = store.storage("repair")?;
     store.settles(volume, &[a, b])?;
-    ensure!(store.has(volume, &[1, 2, 3, 4], &[b])?, "{said}");
+    ensure!(store.has(volume, &[1, 2, 3, 4], &[b])?, "{output}");
     Ok((store, volume, [a, b]))
 }
 
 /// Scenario: A quarantined torn copy of a SeaweedFS volume has the last intact version of an object: the object is
 /// saved before the copy is overwritten.
 #[test]
-fn a_new_copy_does_not_overwrite_the_last_sound_object() -> Result<()> {
+fn a_new_copy_does_not_overwrite_the_last_intact_object() -> Result<()> {
     let (store, volume, [a, _]) = repair_onto_a_torn_copy(LONGER)?;
     ensure!(store.has(volume, &[1, 2, 3, 4], &[a])?);
     Ok(())
@@ -276,7 +276,7 @@ fn a_new_copy_does_not_overwrite_the_last_sound_object() -> Result<()> {
 /// Scenario: A quarantined copy of a SeaweedFS volume ends in a partial write, and has the last intact version of an
 /// object: the object stays readable.
 #[test]
-fn the_last_sound_object_outlasts_a_partial_write() -> Result<()> {
+fn the_last_intact_object_outlasts_a_partial_write() -> Result<()> {
     let (store, volume, [a, _]) = repair_onto_a_torn_copy(PARTIAL)?;
     if !version_is("4.18")? {
         store.storage("repair --scrub")?;
@@ -293,18 +293,18 @@ fn the_last_sound_object_outlasts_a_partial_write() -> Result<()> {
 fn an_index_that_flips_under_a_running_server_is_repaired() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
     flip(&store, volume, a, NUMBER)?;
-    says(&store, "check --scrub", "1 objects do not match")?;
+    await_output(&store, "check --scrub", "1 objects do not match")?;
     store.kill(b)?;
     store.storage("repair")?;
     store.start(b)?;
-    let said = store.storage("repair --scrub")?;
+    let output = store.storage("repair --scrub")?;
     let holders = store.holders(volume)?;
-    ensure!(holders.len() == 2, "{said}");
+    ensure!(holders.len() == 2, "{output}");
     for nth in [a, b, c].into_iter().filter(|nth| holders.contains(nth)) {
         store.kill(nth)?;
         store.start(nth)?;
     }
-    ensure!(store.has(volume, &FIRST, &holders)?, "{said}");
+    ensure!(store.has(volume, &FIRST, &holders)?, "{output}");
     Ok(())
 }
 
@@ -318,10 +318,10 @@ fn copies_on_a_full_disk_still_count() -> Result<()> {
     until("a read-only copy", || {
         Ok(store.topology()?.copies(volume).any(|(_, _, copy)| copy.read_only))
     })?;
-    let said = store.storage("repair")?;
+    let output = store.storage("repair")?;
     ensure!(
-        said.contains("1 of 1 volumes have all") && !said.contains("done"),
-        "{said}"
+        output.contains("1 of 1 volumes have all") && !output.contains("done"),
+        "{output}"
     );
     ensure!(store.has(volume, &FIRST, &[a])?);
     Ok(())
@@ -335,7 +335,7 @@ fn a_copy_that_an_operator_has_marked_is_left_alone() -> Result<()> {
     store.storage("repair")?;
     store.shell(&format!(
         "volume.mark -readonly -volumeId {volume} -node {}",
-        store.servers[a].both()
+        store.servers[a].grpc_name()
     ))?;
     let marked = change(&mut store, volume, a, |_| {})?;
     store.start(b)?;
@@ -344,8 +344,8 @@ fn a_copy_that_an_operator_has_marked_is_left_alone() -> Result<()> {
     ensure!(holders.len() == 2 && holders.contains(&a), "{holders:?}");
     store.put(volume, &[4], SMALL, &[if holders.contains(&b) { b } else { c }])?;
     until("the advice", || {
-        let said = store.command("storage repair").output()?.stderr;
-        Ok(String::from_utf8(said)?.contains("lacks objects and is read-only"))
+        let output = store.command("storage repair").output()?.stderr;
+        Ok(String::from_utf8(output)?.contains("lacks objects and is read-only"))
     })?;
     ensure!(!store.is_writable(volume)? && fs::read(store.servers[a].file(volume, "dat"))? == marked);
     Ok(())
@@ -357,7 +357,7 @@ fn the_agent_syncs_the_writes_of_its_volume_server() -> Result<()> {
     let (mut store, volume, [a, b]) = with_a_volume()?;
     store.kill(a)?;
     let trace = store.servers[a].dir.with_extension("trace");
-    let (file, parent) = (trace.display().to_string(), binary()?.display().to_string());
+    let (file, agent) = (trace.display().to_string(), binary()?.display().to_string());
     // The trace ends where the server begins.
     let strace = [
         "strace",
@@ -373,7 +373,7 @@ fn the_agent_syncs_the_writes_of_its_volume_server() -> Result<()> {
     ];
     let wrapper = strace
         .into_iter()
-        .chain([&parent, "storage", "serve", "--fsync-interval=1", "--"]);
+        .chain([&agent, "storage", "serve", "--fsync-interval=1", "--"]);
     store.servers[a].wrapper = wrapper.map(str::to_owned).collect();
     store.start(a)?;
     let syncs = |extension: &str| {

@@ -29,7 +29,7 @@ impl S3 {
         until("a bucket", || s3.call(Method::PUT, "old", Vec::new()).map(|_| true))?;
         s3.put("old/first")?;
         // This creates no volume, and waits for those that the master is still creating.
-        s3.store.ask("/vol/grow?count=0&collection=old")?;
+        s3.store.get_json("/vol/grow?count=0&collection=old")?;
         Ok(s3)
     }
 
@@ -160,7 +160,7 @@ fn with_001_a_single_copy_needs_consent() -> Result<()> {
     let is_advised = |store: &Store| {
         Ok(store
             .group()?
-            .says("--json doctor")?
+            .output_of("--json doctor")?
             .contains("`quorate storage policy --default`"))
     };
     until("the advice", || is_advised(&s3.store))?;
@@ -170,7 +170,7 @@ fn with_001_a_single_copy_needs_consent() -> Result<()> {
     s3.put("old/second")?;
     s3.await_copies(&["old/second"], 2)?;
     s3.store.kill(1)?;
-    s3.store.told("bucket.unwritable")?;
+    s3.store.await_finding("bucket.unwritable")?;
     // Long enough for the supervisors' warm-up to pass.
     stays("two copies", 4 * WATCHED, || {
         Ok(s3.store.run(s3.store.client().filer_config())?.default_rule.is_none())
@@ -188,7 +188,7 @@ fn a_lifecycle_rule_follows_the_buckets_policy() -> Result<()> {
     s3.store.storage("policy old --copies 3 --minimum 2")?;
     s3.call(Method::PUT, "old?lifecycle", LIFECYCLE.into())?;
     s3.store.kill(0)?;
-    says(&s3.store, "policy", "(001)")?;
+    await_output(&s3.store, "policy", "(001)")?;
     s3.put("old/tmp/first")?;
     s3.await_copies(&["old/tmp/first"], 2)?;
     let rules = s3
@@ -198,7 +198,7 @@ fn a_lifecycle_rule_follows_the_buckets_policy() -> Result<()> {
     ensure!(rules.contains("7d") == version_is("4.18")?, "{rules}");
     let lifecycle = String::from_utf8(s3.call(Method::GET, "old?lifecycle", Vec::new())?)?;
     ensure!(lifecycle.contains("<Days>7</Days>"), "the expiry is gone: {lifecycle}");
-    s3.store.told("policy.overridden")?;
+    s3.store.await_finding("policy.overridden")?;
     ensure!(
         s3.store
             .status()?

@@ -23,7 +23,7 @@ const IN_SUBDIRECTORY: &str = "-dir=./quorate-volumes";
 fn under_agent(store: &mut Store, wrapper: &[&str], flags: &[&str]) -> Result<LinkedAgent> {
     store.supervise(&json!({}))?;
     let agent = LinkedAgent::new(
-        store.servers[0].dir.parent().context("no folder")?,
+        store.server().dir.parent().context("no folder")?,
         Role::Seaweedfs,
         "store",
         "v1",
@@ -34,7 +34,7 @@ fn under_agent(store: &mut Store, wrapper: &[&str], flags: &[&str]) -> Result<Li
         Vec::from_iter(agent.arguments.iter().map(String::as_str)),
     );
     let words = [wrapper, &[&program, "storage", "serve"], &link, flags, &["--"]].concat();
-    store.servers[0].wrapper = words.into_iter().map(str::to_owned).collect();
+    store.server_mut().wrapper = words.into_iter().map(str::to_owned).collect();
     store.start(0)?;
     Ok(agent)
 }
@@ -42,9 +42,9 @@ fn under_agent(store: &mut Store, wrapper: &[&str], flags: &[&str]) -> Result<Li
 /// Restarts the only volume server under an agent without supervisors, after `prepare` has run on its directory.
 fn under_lone_agent<T>(store: &mut Store, wrapper: &[&str], prepare: impl FnOnce(&Path) -> Result<T>) -> Result<T> {
     store.kill(0)?;
-    let (prepared, program) = (prepare(&store.servers[0].dir)?, binary()?.display().to_string());
+    let (prepared, program) = (prepare(&store.server().dir)?, binary()?.display().to_string());
     let words = [wrapper, &[&program, "storage", "serve", "--"]].concat();
-    store.servers[0].wrapper = words.into_iter().map(str::to_owned).collect();
+    store.server_mut().wrapper = words.into_iter().map(str::to_owned).collect();
     store.start(0)?;
     Ok(prepared)
 }
@@ -63,14 +63,14 @@ fn reports(store: &Store, code: &str) -> Result<()> {
 #[test]
 fn new_volumes_are_synchronous_in_a_directory_of_another_owner() -> Result<()> {
     let mut store = up(&Layout::of(&[1]))?;
-    chown(&store.servers[0].dir, Some(65534), None)?;
+    chown(&store.server().dir, Some(65534), None)?;
     let _agent = under_agent(&mut store, &AS_NO_OWNER, &[])?;
     let (volume, [_]) = store.volume::<1>("000")?;
     for extension in ["dat", "idx"] {
-        until(extension, || is_synchronous(&store.servers[0].file(volume, extension)))?;
+        until(extension, || is_synchronous(&store.server().file(volume, extension)))?;
     }
     ensure!(
-        !is_synchronous(&store.servers[0].dir)?,
+        !is_synchronous(&store.server().dir)?,
         "the files inherited the attribute"
     );
     Ok(())
@@ -97,7 +97,7 @@ fn objects_are_checked_after_an_unclean_start() -> Result<()> {
     })?;
     let _agent = under_agent(&mut store, &[], &["--fsync-interval=1"])?;
     let (volume, [_]) = store.volume::<1>("000")?;
-    let files = ["dat", "idx"].map(|extension| store.servers[0].file(volume, extension));
+    let files = ["dat", "idx"].map(|extension| store.server().file(volume, extension));
     let synced = files.each_ref().map(fs::read);
     let url = format!(
         "{}/data/lost?collection=b",
@@ -122,7 +122,7 @@ fn objects_are_checked_after_an_unclean_start() -> Result<()> {
 #[test]
 fn a_new_kubernetes_volume_gets_a_synchronous_subdirectory() -> Result<()> {
     let mut store = up(&Layout::of(&[1]))?;
-    store.servers[0].arguments.push(IN_SUBDIRECTORY.to_owned());
+    store.server_mut().arguments.push(IN_SUBDIRECTORY.to_owned());
     under_lone_agent(&mut store, &AS_NO_OWNER, |root| {
         fs::remove_dir_all(root)?;
         fs::create_dir(root)?;
@@ -130,9 +130,9 @@ fn a_new_kubernetes_volume_gets_a_synchronous_subdirectory() -> Result<()> {
     })?;
     let (volume, servers) = store.volume::<1>("000")?;
     store.put(volume, &FIRST, SMALL, &servers)?;
-    let subdirectory = store.servers[0].dir.join("quorate-volumes");
+    let subdirectory = store.server().dir.join("quorate-volumes");
     ensure!(is_synchronous(&subdirectory)? && is_synchronous(&subdirectory.join(format!("b_{volume}.dat")))?);
-    store.servers[0].arguments.pop();
+    store.server_mut().arguments.pop();
     under_lone_agent(&mut store, &AS_NO_OWNER, |_| Ok(()))?;
     ensure!(store.has(volume, &FIRST, &servers)?);
     Ok(())
@@ -145,10 +145,10 @@ fn new_manifests_hide_no_existing_volume() -> Result<()> {
     let mut store = up(&Layout::of(&[1]))?;
     let (volume, servers) = store.volume::<1>("000")?;
     store.put(volume, &FIRST, SMALL, &servers)?;
-    store.servers[0].arguments.push(IN_SUBDIRECTORY.to_owned());
+    store.server_mut().arguments.push(IN_SUBDIRECTORY.to_owned());
     under_lone_agent(&mut store, &AS_NO_OWNER, |root| Ok(chown(root, Some(65534), None)?))?;
-    ensure!(store.has(volume, &FIRST, &servers)? && store.servers[0].file(volume, "dat").exists());
-    ensure!(!store.servers[0].dir.join("quorate-volumes").exists());
+    ensure!(store.has(volume, &FIRST, &servers)? && store.server().file(volume, "dat").exists());
+    ensure!(!store.server().dir.join("quorate-volumes").exists());
     Ok(())
 }
 
@@ -163,12 +163,12 @@ fn new_volumes_are_synchronous_on_btrfs() -> Result<()> {
     })?;
     let (volume, [_]) = store.volume::<1>("000")?;
     for extension in ["dat", "idx"] {
-        until(extension, || is_synchronous(&store.servers[0].file(volume, extension)))?;
+        until(extension, || is_synchronous(&store.server().file(volume, extension)))?;
     }
     Ok(())
 }
 
-/// With two flushes per object, the vacuum exceeded the master's timeout on a disk that takes 3.5 ms for one.
+/// With two flushes per object, the vacuum would exceed the master's timeout on a disk that takes 3.5 ms for one.
 ///
 /// Scenario: A volume with 150,000 small objects is vacuumed. That takes few disk flushes, and the new files are synchronous.
 #[test]
@@ -182,7 +182,7 @@ fn a_vacuum_does_not_flush_the_disk_for_each_object() -> Result<()> {
     })?;
     let (volume, servers) = store.volume::<1>("000")?;
     store.put(volume, &[1], 64, &servers)?;
-    let files = ["dat", "idx"].map(|extension| store.servers[0].file(volume, extension));
+    let files = ["dat", "idx"].map(|extension| store.server().file(volume, extension));
     let disk = under_lone_agent(&mut store, &[], |dir| {
         // Repeats the one object under further ids, which its checksum does not cover.
         let (mut data, mut index) = (fs::read(&files[0])?, fs::read(&files[1])?);
@@ -209,7 +209,7 @@ fn a_vacuum_does_not_flush_the_disk_for_each_object() -> Result<()> {
         .try_for_each(|file| until("the attribute", || is_synchronous(file)))?;
     let last = store.request(
         Method::GET,
-        &format!("{}/{volume},{OBJECTS:x}00000001", store.servers[0].address),
+        &format!("{}/{volume},{OBJECTS:x}00000001", store.server().address),
         Vec::new(),
     )?;
     ensure!(last.1 == content(1, 64));

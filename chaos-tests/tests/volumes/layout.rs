@@ -1,21 +1,22 @@
-//! Where copies stand, and where there is room.
+//! The placement of copies, and free space.
 
 use std::fs;
 
 use super::*;
 
-/// Scenario: Both copies of a SeaweedFS volume stand in one rack: a third is made elsewhere before one of them goes.
+/// Scenario: Both copies of a SeaweedFS volume are in one rack: a third is made elsewhere before one of them goes.
 #[test]
 fn copies_in_one_rack_are_spread() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
     store.kill(b)?;
     store.servers[b].arguments.push(format!("-rack=r{}", a + 1));
     store.start(b)?;
-    let said = store.storage("repair")?;
+    let output = store.storage("repair")?;
     ensure!(
-        said.find("copy volume")
-            .is_some_and(|copy| Some(copy) < said.find("files are kept")),
-        "{said}"
+        output
+            .find("copy volume")
+            .is_some_and(|copy| Some(copy) < output.find("files are kept")),
+        "{output}"
     );
     let holders = store.holders(volume)?;
     ensure!(holders.len() == 2 && holders.contains(&c) && store.has(volume, &FIRST, &holders)?);
@@ -33,7 +34,7 @@ fn no_copy_goes_to_a_full_disk() -> Result<()> {
     // By its slots it would be the first choice.
     store.servers[c].arguments.push("-max=99".to_owned());
     store.start(c)?;
-    says(&store, "check", "servers.disk")?;
+    await_output(&store, "check", "servers.disk")?;
     until("the size of both copies", || {
         Ok(store
             .topology()?
@@ -56,9 +57,9 @@ fn used_slots_are_reported_before_a_failure() -> Result<()> {
     let (volume, servers) = store.volume::<2>("010")?;
     store.put(volume, &FIRST, SMALL, &servers)?;
     store.supervise(&json!({}))?;
-    store.told("servers.room")?;
+    store.await_finding("servers.room")?;
     store.volume::<2>("010")?;
-    store.told("servers.full")?;
+    store.await_finding("servers.full")?;
     ensure!(store.group()?.logged("SeaweedFS could not be changed")?.is_empty());
     Ok(())
 }
@@ -68,7 +69,7 @@ fn used_slots_are_reported_before_a_failure() -> Result<()> {
 fn buckets_with_data_get_a_volume_for_every_loss() -> Result<()> {
     let (mut store, ..) = with_a_volume::<4>()?;
     store.supervise(&json!({}))?;
-    store.ask("/vol/grow?count=1&collection=empty&replication=010")?;
+    store.get_json("/vol/grow?count=1&collection=empty&replication=010")?;
     let of = |bucket: &str| -> Result<Vec<Vec<String>>> {
         let topology = store.topology()?;
         let own = topology
@@ -92,7 +93,7 @@ fn buckets_with_data_get_a_volume_for_every_loss() -> Result<()> {
     })
 }
 
-/// Scenario: A change of a SeaweedFS volume's replication was broken off between its copies: all get the higher one.
+/// Scenario: A change of a SeaweedFS volume's replication was interrupted between its copies: all get the higher one.
 #[test]
 fn a_change_of_replication_is_finished() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
@@ -101,7 +102,7 @@ fn a_change_of_replication_is_finished() -> Result<()> {
         "volume.configure.replication -volumeId {volume} -replication 020"
     ))?;
     store.start(b)?;
-    says(&store, "check", "volumes.unsettled")?;
+    await_output(&store, "check", "volumes.unsettled")?;
     store.storage("repair")?;
     store.settles(volume, &[a, b, c])?;
     ensure!(
@@ -130,10 +131,10 @@ fn volumes_that_share_a_number_are_left_alone() -> Result<()> {
     if version_is("4.18")? {
         store.put(volume, &[4], SMALL, &[c])?;
     }
-    let said = store.storage("repair")?;
+    let output = store.storage("repair")?;
     ensure!(
-        said.contains("volumes.duplicate") && store.holders(volume)?.len() == 3,
-        "{said}"
+        output.contains("volumes.duplicate") && store.holders(volume)?.len() == 3,
+        "{output}"
     );
     ensure!(!store.has(volume, &[4], &[a])? && !store.has(volume, &[5], &[c])?);
     Ok(())
@@ -160,7 +161,7 @@ fn shards_are_not_touched_and_their_risk_is_reported() -> Result<()> {
         }
         Ok(counts.iter().sum::<u32>() == 14 && !counts.contains(&14))
     })?;
-    says(&store, "check", "shards.risk")?;
+    await_output(&store, "check", "shards.risk")?;
     let before = store.topology()?.servers;
     ensure!(!store.storage("repair")?.contains("done") && store.topology()?.servers == before);
     let shards = |nth: &usize| {
@@ -170,5 +171,5 @@ fn shards_are_not_touched_and_their_risk_is_reported() -> Result<()> {
             .map(|bits| bits.count_ones())
     };
     store.kill((0..3).max_by_key(shards).unwrap_or(a))?;
-    says(&store, "check", "shards.lost")
+    await_output(&store, "check", "shards.lost")
 }

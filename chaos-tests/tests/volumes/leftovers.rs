@@ -1,4 +1,4 @@
-//! What a repair that was broken off leaves behind.
+//! What an interrupted repair leaves behind.
 
 use std::fs;
 
@@ -10,14 +10,14 @@ fn unlink(store: &Store, volume: u32, at: usize) -> Result<()> {
     Ok(["dat", "idx", "vif"].into_iter().try_for_each(remove)?)
 }
 
-/// It counted as a copy, and every repair of its volume failed.
+/// If it counted as a copy, every repair of its volume would fail.
 ///
 /// Scenario: The files of a copy of a SeaweedFS volume are deleted under its server: it is replaced, unless it alone still has an object.
 #[test]
 fn a_copy_without_files_is_replaced() -> Result<()> {
     let (store, volume, [a, b, c]) = with_a_volume()?;
     unlink(&store, volume, a)?;
-    says(&store, "check", "volumes.torn")?;
+    await_output(&store, "check", "volumes.torn")?;
     store.storage("repair")?;
     store.settles(volume, &[b, c])?;
     ensure!(store.has(volume, &FIRST, &[b, c])?);
@@ -25,14 +25,14 @@ fn a_copy_without_files_is_replaced() -> Result<()> {
     store.put(volume, &[4], SMALL, &[b])?;
     unlink(&store, volume, b)?;
     until("the advice", || {
-        let said = store.command("storage repair").output()?.stderr;
-        Ok(String::from_utf8(said)?.contains("still serves 1 of its objects"))
+        let output = store.command("storage repair").output()?.stderr;
+        Ok(String::from_utf8(output)?.contains("still serves 1 of its objects"))
     })?;
     ensure!(store.has(volume, &[4], &[b])?);
     Ok(())
 }
 
-/// It never got what it lacked, and those objects stayed on one server.
+/// While the mark is set, the copy cannot receive its missing objects, which stay on one server.
 ///
 /// Scenario: A copy of a SeaweedFS volume that lacks an object still has the read-only mark of a repair that died: it is completed.
 #[test]
@@ -45,7 +45,7 @@ fn the_mark_of_a_repair_that_died_is_lifted() -> Result<()> {
     store.settles(volume, &[a, b])
 }
 
-/// It was critical for the whole grace period, though no server was away.
+/// No server is down, so waiting would only leave the volume with one copy for the whole grace period.
 ///
 /// Scenario: A volume server dies while a SeaweedFS volume is made, and returns with its only copy: it is completed without a grace period.
 #[test]

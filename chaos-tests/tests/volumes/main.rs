@@ -61,10 +61,10 @@ fn with_a_volume<const N: usize>() -> Result<(Store, u32, [usize; N])> {
 }
 
 /// Waits until the output of `quorate storage` with these arguments contains `text`.
-fn says(store: &Store, words: &str, text: &str) -> Result<()> {
+fn await_output(store: &Store, words: &str, text: &str) -> Result<()> {
     until(text, || {
-        let said = store.storage(words)?;
-        ensure!(said.contains(text), "{said}");
+        let printed = store.storage(words)?;
+        ensure!(printed.contains(text), "{printed}");
         Ok(true)
     })
 }

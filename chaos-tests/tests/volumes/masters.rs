@@ -1,4 +1,4 @@
-//! What the masters forget, what they do by themselves, and who may call them.
+//! The masters: volume ids after a loss of state, volume growth, maintenance scripts and mutual TLS.
 
 use std::fs;
 
@@ -6,26 +6,27 @@ use quorate_chaos::seaweedfs::Server;
 
 use super::*;
 
-/// Scenario: SeaweedFS's master starts without its state while the servers of the last volume are away: new volumes get other ids.
+/// Scenario: SeaweedFS's master starts without its state while the servers of the last volume are down: new volumes get
+/// other ids.
 #[test]
 fn a_master_that_has_forgotten_its_ids_skips_them() -> Result<()> {
     let (mut store, volume, [a, b, _, _]) = with_a_volume()?;
     store.supervise(&json!({"grace_s": 3600}))?;
-    store.masters[0].kill();
+    store.master_mut().kill();
     [a, b].into_iter().for_each(|nth| store.servers[nth].kill());
-    fs::remove_dir_all(&store.masters[0].dir)?;
-    fs::create_dir(&store.masters[0].dir)?;
-    store.masters[0].start()?;
-    store.heard()?;
+    fs::remove_dir_all(&store.master().dir)?;
+    fs::create_dir(&store.master().dir)?;
+    store.master_mut().start()?;
+    store.await_registration()?;
     until("the ids to be skipped", || {
         Ok(!store.group()?.logged("new volumes get ids above")?.is_empty())
     })?;
-    until("the master to know", || {
+    until("the master's highest id", || {
         Ok(store.run(store.client().highest_id())? > volume)
     })?;
     until("the placeholder to go", || Ok(store.topology()?.volumes().is_empty()))?;
     let next = new_volume(&store)?;
-    ensure!(next > volume, "{next} was given out again");
+    ensure!(next > volume, "{next} was assigned again");
     // A master of 4.53 stops creating volumes again for each server that it knew before the loss.
     [a, b].into_iter().try_for_each(|nth| store.start(nth))?;
     ensure!(new_volume(&store)? > next);
@@ -49,12 +50,12 @@ fn a_master_without_its_state_is_left_alone_during_a_pause() -> Result<()> {
     let (mut store, volume, [a, b, _, _]) = with_a_volume()?;
     store.supervise(&json!({"grace_s": 3600}))?;
     operate(&store, "pause --cluster store")?;
-    store.masters[0].kill();
+    store.master_mut().kill();
     [a, b].into_iter().for_each(|nth| store.servers[nth].kill());
-    fs::remove_dir_all(&store.masters[0].dir)?;
-    fs::create_dir(&store.masters[0].dir)?;
-    store.masters[0].start()?;
-    store.heard()?;
+    fs::remove_dir_all(&store.master().dir)?;
+    fs::create_dir(&store.master().dir)?;
+    store.master_mut().start()?;
+    store.await_registration()?;
     let refuses_growth = !version_is("4.18")?;
     stays("the master's state", 3 * WATCHED, || {
         let is_unchanged = store.run(store.client().highest_id())? < volume;
@@ -86,8 +87,8 @@ fn masters_that_resume_their_state_keep_their_ids() -> Result<()> {
     store.masters.iter_mut().try_for_each(Server::start)?;
     // 4.48 has no warm-up after a start, so a master does not report that it is new.
     until("a warning", || {
-        let said = store.storage("check")?;
-        Ok(said.contains("masters.new") || said.contains("servers.unheard"))
+        let output = store.storage("check")?;
+        Ok(output.contains("masters.new") || output.contains("servers.unheard"))
     })?;
     until("the highest id", || {
         Ok(store.run(store.client().highest_id())? == volume)
@@ -99,19 +100,19 @@ fn masters_that_resume_their_state_keep_their_ids() -> Result<()> {
 #[test]
 fn a_bucket_grows_by_one_volume_unless_configured() -> Result<()> {
     let mut store = up(&Layout::of(&[1, 2, 3]))?;
-    store.masters[0].kill();
+    store.master_mut().kill();
     fs::write(
-        store.masters[0].dir.join("master.toml"),
+        store.master().dir.join("master.toml"),
         "[master.volume_growth]\ncopy_3 = 2\n",
     )?;
     let program = binary()?.display().to_string();
-    store.masters[0].wrapper = [&program, "storage", "serve", "--"].map(str::to_owned).into();
-    store.masters[0].start()?;
-    store.heard()?;
+    store.master_mut().wrapper = [&program, "storage", "serve", "--"].map(str::to_owned).into();
+    store.master_mut().start()?;
+    store.await_registration()?;
     // The master creates volumes for one request after the other, so an assignment shows that the one before is complete.
     for (bucket, replication) in [("two", "010"), ("three", "020"), ("last", "010")] {
         let path = format!("/dir/assign?collection={bucket}&replication={replication}");
-        until("an assignment", || Ok(store.ask(&path)?["fid"].is_string()))?;
+        until("an assignment", || Ok(store.get_json(&path)?["fid"].is_string()))?;
     }
     let topology = store.topology()?;
     let counts = ["two", "three"].map(|bucket| {
@@ -122,23 +123,24 @@ fn a_bucket_grows_by_one_volume_unless_configured() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: SeaweedFS's masters have maintenance scripts that repair and balance too: they are named.
+/// Scenario: SeaweedFS's masters have maintenance scripts that repair and balance too: they are reported.
 #[test]
 fn competing_scripts_are_found() -> Result<()> {
     let mut store = up(&Layout::of(&[1]))?;
     let scripts =
         "lock\n ec.encode -fullPercent=95\n volume.deleteEmpty -quietFor=24h\n volume.fix.replication -apply\n unlock";
     fs::write(
-        store.masters[0].dir.join("master.toml"),
+        store.master().dir.join("master.toml"),
         format!("[master.maintenance]\nscripts = \"\"\"{scripts}\"\"\"\n"),
     )?;
     ensure!(!store.storage("check")?.contains("masters.scripts"));
-    store.masters[0].kill();
-    store.masters[0].start()?;
-    says(&store, "check", ": ec.encode, volume.fix.replication (masters.scripts)")
+    store.master_mut().kill();
+    store.master_mut().start()?;
+    await_output(&store, "check", ": ec.encode, volume.fix.replication (masters.scripts)")
 }
 
-/// Scenario: SeaweedFS's servers have mutual TLS: supervisors repair, and neither a router's certificate nor none gets in.
+/// Scenario: SeaweedFS's servers have mutual TLS: supervisors repair, and a client with a router's certificate or
+/// without one is refused.
 #[test]
 fn only_supervisors_and_servers_may_call_with_tls() -> Result<()> {
     let mut store = up(&Layout {
@@ -149,10 +151,13 @@ fn only_supervisors_and_servers_may_call_with_tls() -> Result<()> {
     let (volume, [a, b, c]) = store.volume("010")?;
     store.put(volume, &FIRST, SMALL, &[a, b])?;
     let topology = store.topology()?;
-    for stranger in [None, store.certificate("r1")].map(|tls| store.client_with(tls)) {
-        ensure!(store.run(stranger.poll_topology()).is_err(), "a master has answered");
+    for unauthorized in [None, store.certificate("r1")].map(|tls| store.client_with(tls)) {
         ensure!(
-            store.run(stranger.disks(&topology)).is_empty(),
+            store.run(unauthorized.poll_topology()).is_err(),
+            "a master has answered"
+        );
+        ensure!(
+            store.run(unauthorized.disks(&topology)).is_empty(),
             "a volume server has answered"
         );
     }

@@ -16,16 +16,16 @@ fn with_policy(racks: &[u8], policy: &str) -> Result<Store> {
     store.storage(&format!("policy data {policy}"))?;
     store.supervise(&json!({"grace_s": 3600}))?;
     written(&store, 1)?;
-    // The master goes on making volumes after the first. This makes none, and waits for those.
-    store.ask("/vol/grow?count=0&collection=data")?;
+    // The master keeps creating volumes after the first. This creates none, and waits for those.
+    store.get_json("/vol/grow?count=0&collection=data")?;
     Ok(store)
 }
 
 fn file(store: &Store, method: Method, path: &str, body: Vec<u8>) -> Result<Vec<u8>> {
     let filer = &store.filer.as_ref().context("no filer")?.address;
-    let (status, said) = store.request(method, &format!("{filer}/{path}"), body)?;
-    ensure!(status.is_success(), "{status} {}", String::from_utf8_lossy(&said));
-    Ok(said)
+    let (status, reply) = store.request(method, &format!("{filer}/{path}"), body)?;
+    ensure!(status.is_success(), "{status} {}", String::from_utf8_lossy(&reply));
+    Ok(reply)
 }
 
 fn written(store: &Store, object: u64) -> Result<()> {
@@ -46,7 +46,7 @@ fn is_read(store: &Store, object: u64) -> Result<bool> {
 
 /// Waits until new data gets this replication.
 fn rule(store: &Store, replication: &str) -> Result<()> {
-    says(store, "policy", &format!("({replication})"))
+    await_output(store, "policy", &format!("({replication})"))
 }
 
 /// The volumes of a collection that the masters list now.
@@ -70,9 +70,9 @@ fn have_two_copies(store: &Store, volumes: &[u32]) -> Result<()> {
     .with_context(|| format!("{:#?}", store.status()))
 }
 
-/// Fewer servers are left than the minimum: objects are read, the rule is not lowered, and no place is given out.
-fn is_shut(store: &Store, replication: &str) -> Result<()> {
-    store.told("bucket.unwritable")?;
+/// Fewer servers are left than the minimum: objects are read, the rule is not lowered, and no write is assigned.
+fn is_read_only(store: &Store, replication: &str) -> Result<()> {
+    store.await_finding("bucket.unwritable")?;
     rule(store, replication)?;
     until("the object", || is_read(store, 1))?;
     for id in volumes(store, "data")? {
@@ -85,7 +85,7 @@ fn is_shut(store: &Store, replication: &str) -> Result<()> {
     Ok(())
 }
 
-/// The command returned at once, and the first objects got two copies.
+/// The command must wait until the filer applies the rule, or the first objects get the default replication.
 ///
 /// Scenario: A bucket that does not exist yet gets a policy, at a filer that has just started: its first object has all copies.
 #[test]
@@ -111,7 +111,7 @@ fn a_policy_holds_for_the_first_object() -> Result<()> {
 fn a_bucket_that_needs_all_copies_takes_no_writes() -> Result<()> {
     let mut store = with_policy(&[1, 2, 3], "--copies 3 --minimum 3")?;
     store.kill(0)?;
-    is_shut(&store, "020")?;
+    is_read_only(&store, "020")?;
     store.start(0)?;
     written(&store, 2)
 }
@@ -132,11 +132,11 @@ fn data_that_was_written_with_one_copy_is_completed() -> Result<()> {
     until("the object from its second copy", || is_read(&store, 2))
 }
 
-/// It was taken for a volume whose server may only be restarting, and took no writes for the whole grace period.
+/// Treating it as a volume whose server may be restarting would block its writes for the whole grace period.
 ///
 /// Scenario: A SeaweedFS volume is raised to two copies, and the copy fails: it is tried again without a grace period.
 #[test]
-fn a_raise_that_was_broken_off_goes_on() -> Result<()> {
+fn a_raise_that_was_interrupted_continues() -> Result<()> {
     let store = with_policy(&[1, 2], "--copies 1 --minimum 1")?;
     let all = volumes(&store, "data")?;
     let other = 1 - store.holders(all[0])?[0];
@@ -155,7 +155,7 @@ fn a_raise_that_was_broken_off_goes_on() -> Result<()> {
 fn below_the_minimum_nothing_is_written() -> Result<()> {
     let mut store = with_policy(&[1, 2, 3], "--copies 3 --minimum 2")?;
     [0, 1].into_iter().try_for_each(|nth| store.kill(nth))?;
-    is_shut(&store, "010")
+    is_read_only(&store, "010")
 }
 
 /// Scenario: One of two racks is lost while an operator edits the filers' rules: a bucket continues within the other
@@ -180,7 +180,7 @@ fn a_rack_is_lost_and_rules_of_others_stay() -> Result<()> {
 fn a_policy_has_its_own_grace_period() -> Result<()> {
     let mut store = with_policy(&[1, 2, 3], "--copies 2 --grace 0 --rate 50")?;
     let (other, [a, b, _]) = store.volume("010")?;
-    store.ask(&format!(
+    store.get_json(&format!(
         "/vol/grow?count=1&collection=data&dataCenter=DefaultDataCenter&rack=r{}&dataNode={}",
         a + 1,
         store.servers[a].address
@@ -199,8 +199,8 @@ fn a_folder_has_a_policy_of_its_own() -> Result<()> {
     store.shell("fs.configure -locationPrefix /taken/ -collection theirs -apply")?;
     for (path, why) in [("/buckets/data/a", "multipart uploads"), ("/taken", "`theirs`")] {
         let refused = store.command(&format!("storage policy {path} --copies 2")).output()?;
-        let said = String::from_utf8(refused.stderr)?;
-        ensure!(refused.status.code() == Some(2) && said.contains(why), "{said}");
+        let output = String::from_utf8(refused.stderr)?;
+        ensure!(refused.status.code() == Some(2) && output.contains(why), "{output}");
     }
     ensure!(
         store
@@ -212,7 +212,7 @@ fn a_folder_has_a_policy_of_its_own() -> Result<()> {
     until("a write", || {
         file(&store, Method::PUT, "logs/a_b/2", content(2, SMALL)).map(|_| true)
     })?;
-    is_shut(&store, "010")?;
+    is_read_only(&store, "010")?;
     let own = volumes(&store, "_logs_a=b")?;
     store.start(0)?;
     have_two_copies(&store, &own)?;
@@ -232,7 +232,7 @@ fn has_rule(store: &Store) -> Result<bool> {
     Ok(rules.any(|rule| rule["replication"].as_str().is_some_and(|it| !it.is_empty())))
 }
 
-/// The supervisors wrote a rule by the policy that they had read before. It stayed for ever, and later kept the bucket from taking writes.
+/// A rule written from an outdated policy would never be removed, and could later block the bucket's writes.
 ///
 /// Scenario: A bucket's policy is removed, and a SeaweedFS volume server dies at the same moment: no rule is left.
 #[test]
@@ -252,7 +252,7 @@ fn a_policy_that_is_removed_leaves_no_rule() -> Result<()> {
 ///
 /// Scenario: The removal of a bucket's policy was interrupted, and its rule is left: the same command removes it.
 #[test]
-fn a_removal_that_was_broken_off_can_be_repeated() -> Result<()> {
+fn a_removal_that_was_interrupted_can_be_repeated() -> Result<()> {
     let store = up(&Layout {
         filer: true,
         ..Layout::of(&[1, 2])
@@ -275,28 +275,28 @@ fn the_volumes_of_a_deleted_bucket_are_not_lost() -> Result<()> {
         filer: true,
         ..Layout::of(&[1, 2])
     })?;
-    store.ask("/vol/grow?count=1&collection=data&replication=010")?;
+    store.get_json("/vol/grow?count=1&collection=data&replication=010")?;
     let volume = volumes(&store, "data")?.pop().context("no volume")?;
     file(&store, Method::PUT, "buckets/data/empty", Vec::new())?;
     store.supervise(&json!({"grace_s": 3600}))?;
-    until("a look", || Ok(store.status()?.servers == 2))?;
+    until("a survey", || Ok(store.status()?.servers == 2))?;
     store.shell(&format!(
         "volume.delete -node {} -volumeId {volume}",
-        store.servers[0].both()
+        store.servers[0].grpc_name()
     ))?;
-    store.told("volumes.copies")?;
+    store.await_finding("volumes.copies")?;
     store.kill(1)?;
-    store.told("volumes.lost")?;
-    let is_told = || {
+    store.await_finding("volumes.lost")?;
+    let is_reported = || {
         Ok(store
             .status()?
             .findings
             .iter()
             .any(|it| it.code.as_str() == "volumes.lost"))
     };
-    stays("the alarm", WATCHED, is_told)?;
+    stays("the alarm", WATCHED, is_reported)?;
     file(&store, Method::DELETE, "buckets/data?recursive=true", Vec::new())?;
-    until("its end", || Ok(!is_told()?))
+    until("the finding to clear", || Ok(!is_reported()?))
 }
 
 /// Regression: the supervisors waited for the server as after an election, so no rule was lowered, and the bucket

@@ -110,7 +110,7 @@ fn a_wiped_supervisor_knows_the_lost_volumes() -> Result<()> {
         .group_mut()?
         .restart_one(wiped, |data_dir| Ok(fs::remove_dir_all(data_dir)?))?;
     lead(&store, wiped)?;
-    store.told("volumes.lost")
+    store.await_finding("volumes.lost")
 }
 
 /// Scenario: A SeaweedFS volume is repaired, and all supervisors restart: no write goes to its old location while servers may cache that.
@@ -129,7 +129,7 @@ fn the_fence_of_a_repaired_volume_survives_a_restart() -> Result<()> {
     store.settles(volume, &[b, c])?;
     until("the fence", || Ok(!store.is_writable(volume)?))?;
     store.restart_supervisors()?;
-    store.told("servers.gone")?;
+    store.await_finding("servers.gone")?;
     if version_is("4.18")? {
         return stays("the fence", WATCHED, || Ok(!store.is_writable(volume)?));
     }
@@ -207,7 +207,7 @@ fn a_drain_survives_a_change_of_leader() -> Result<()> {
     store.run(lock.release());
     operate(&store, &format!("job wait {} --timeout 60s", started["job"]["id"]))?;
     ensure!(!store.holders(volume)?.contains(&a) && store.has(volume, &FIRST, &[b, c])?);
-    let refusal = store.group()?.says(&format!("storage drain {second}"))?;
+    let refusal = store.group()?.output_of(&format!("storage drain {second}"))?;
     ensure!(refusal.contains("no other server can take"), "{refusal}");
     operate(&store, &format!("storage drain {first} --undo"))?;
     store.storage(&format!("drain {second}"))?;

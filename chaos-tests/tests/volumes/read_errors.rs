@@ -31,7 +31,7 @@ fn objects_return_after_all_disks_failed_reads() -> Result<()> {
     })?;
     let chunk = site.chunk("data", 1)?;
     site.fail_until_dropped(&servers, volume, &chunk)?;
-    site.store.told("volumes.lost")?;
+    site.store.await_finding("volumes.lost")?;
     ensure!(operate(&site.store, "doctor")?.contains("no copy left"));
     site.disks.iter().for_each(FaultyDisk::heal);
     site.settles(volume, &servers)?;
@@ -49,7 +49,7 @@ fn the_files_of_the_latest_vacuum_return_after_a_restart() -> Result<()> {
     site.s3(Method::DELETE, "data/1", Vec::new())?;
     until("the deletion of the chunk", || Ok(!site.reads(0, &deleted)?))?;
     until("the space of the deleted object", || {
-        site.store.ask("/vol/vacuum?garbageThreshold=0.1")?;
+        site.store.get_json("/vol/vacuum?garbageThreshold=0.1")?;
         let files = [site.files(0, volume)?, site.files(1, volume)?].concat();
         Ok(files
             .iter()
@@ -107,7 +107,7 @@ fn a_restored_copy_catches_up_with_the_other() -> Result<()> {
     let (volume, [a, b]) = site.bucket("data", &FIRST, SMALL)?;
     site.store.put(volume, &[100], SMALL, &[a, b])?;
     site.disks[a].fail_reads()?;
-    let failed = site.store.servers[a].both();
+    let failed = site.store.servers[a].grpc_name();
     site.store
         .shell(&format!("volume.delete -node {failed} -volumeId {volume}"))?;
     site.store.put(volume, &[101], SMALL, &[b])?;
@@ -129,7 +129,7 @@ fn a_copy_that_was_replaced_meanwhile_does_not_return() -> Result<()> {
     let (volume, [a, b, c]) = site.bucket("data", &FIRST, SMALL)?;
     let chunk = site.chunk("data", 1)?;
     site.disks[a].fail_reads()?;
-    let [from, to, failed] = [b, c, a].map(|nth| site.store.servers[nth].both());
+    let [from, to, failed] = [b, c, a].map(|nth| site.store.servers[nth].grpc_name());
     site.store.shell(&format!(
         "volume.delete -node {failed} -volumeId {volume}\nvolume.copy -source {from} -target {to} -volumeId {volume}"
     ))?;
@@ -154,7 +154,7 @@ fn intended_deletions_free_their_space_without_a_finding() -> Result<()> {
     let mut site = Site::up(&[1, 2], Some(&json!({})))?;
     let (recreated, servers) = site.bucket::<2>("data", &FIRST, SMALL)?;
     let (empty, _) = site.bucket::<2>("empty", &[], 0)?;
-    let assigned = site.store.ask("/dir/assign?collection=ttl&ttl=1m")?;
+    let assigned = site.store.get_json("/dir/assign?collection=ttl&ttl=1m")?;
     let fid = assigned["fid"].as_str().context("no file id")?;
     let expired: u32 = fid.split(',').next().context("no volume")?.parse()?;
     let url = format!("{}/{fid}?ttl=1m", site.store.servers[0].address);
@@ -165,7 +165,7 @@ fn intended_deletions_free_their_space_without_a_finding() -> Result<()> {
         let file = site.store.servers[nth].dir.join(format!("ttl_{expired}.dat"));
         File::open(file)?.set_modified(UNIX_EPOCH + Duration::from_secs(1))?;
         site.store.servers[nth].start()?;
-        site.store.heard()?;
+        site.store.await_registration()?;
     }
     site.settles(recreated, &servers)?;
     site.store.shell("volume.deleteEmpty -quietFor=1s -force")?;
@@ -202,11 +202,11 @@ fn nothing_is_restored_without_a_filer_or_during_a_pause() -> Result<()> {
     let mut site = Site::up(&[1, 2], Some(&json!({})))?;
     let (volume, servers) = site.bucket::<2>("data", &FIRST, SMALL)?;
     site.store.filer.as_mut().context("no filer")?.kill();
-    site.store.told("filers.none")?;
+    site.store.await_finding("filers.none")?;
     site.delete_volumes("data")?;
-    let is_kept_aside = |site: &Site| Ok(site.store.holders(volume)?.is_empty() && !site.files(0, volume)?.is_empty());
-    until("the deletion", || is_kept_aside(&site))?;
-    stays("kept without a filer", 2 * WATCHED, || is_kept_aside(&site))?;
+    let is_quarantined = |site: &Site| Ok(site.store.holders(volume)?.is_empty() && !site.files(0, volume)?.is_empty());
+    until("the deletion", || is_quarantined(&site))?;
+    stays("kept without a filer", 2 * WATCHED, || is_quarantined(&site))?;
 
     operate(&site.store, "pause --cluster store --why inspection")?;
     for server in &site.store.servers {
@@ -216,8 +216,8 @@ fn nothing_is_restored_without_a_filer_or_during_a_pause() -> Result<()> {
         })?;
     }
     site.store.filer.as_mut().context("no filer")?.start()?;
-    site.store.told("volumes.lost")?;
-    stays("kept during the pause", WATCHED, || is_kept_aside(&site))?;
+    site.store.await_finding("volumes.lost")?;
+    stays("kept during the pause", WATCHED, || is_quarantined(&site))?;
     operate(&site.store, "resume --cluster store")?;
     site.settles(volume, &servers)?;
     site.serves("data", &FIRST, SMALL)
@@ -229,7 +229,7 @@ fn nothing_is_restored_without_a_filer_or_during_a_pause() -> Result<()> {
 fn the_last_holders_reload_a_lost_volume() -> Result<()> {
     let mut site = Site::up(&[1, 2, 3], None)?;
     let (volume, [a, b, c]) = site.bucket("data", &FIRST, SMALL)?;
-    let [outdated, first, second] = [a, b, c].map(|nth| site.store.servers[nth].both());
+    let [outdated, first, second] = [a, b, c].map(|nth| site.store.servers[nth].grpc_name());
     let unmount = |server: &str| format!("volume.unmount -node {server} -volumeId {volume}\n");
     let copy = format!("volume.copy -source {first} -target {second} -volumeId {volume}");
     site.store.shell(&(unmount(&outdated) + &copy))?;
@@ -238,7 +238,7 @@ fn the_last_holders_reload_a_lost_volume() -> Result<()> {
     until("the filer's record", || Ok(site.store.status()?.policy_index > 0))?;
     operate(&site.store, "pause --cluster store --why inspection")?;
     site.store.shell(&(unmount(&first) + &unmount(&second)))?;
-    site.store.told("volumes.lost")?;
+    site.store.await_finding("volumes.lost")?;
     stays("unmounted during the pause", WATCHED, || {
         Ok(site.store.holders(volume)?.is_empty())
     })?;
@@ -257,7 +257,7 @@ fn one_dropped_copy_returns_without_a_spare_server() -> Result<()> {
     let (volume, [a, b]) = site.bucket("data", &FIRST, SMALL)?;
     let chunk = site.chunk("data", 1)?;
     site.fail_until_dropped(&[a], volume, &chunk)?;
-    site.store.told("volumes.copies")?;
+    site.store.await_finding("volumes.copies")?;
     site.disks[a].heal();
     site.settles(volume, &[a, b])?;
     ensure!(site.reads(a, &chunk)?);

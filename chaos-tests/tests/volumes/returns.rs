@@ -28,7 +28,8 @@ fn objects_that_only_the_returned_copy_has_are_kept() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: Objects are deleted while a SeaweedFS volume server is away: they are deleted there too, and do not come back.
+/// Scenario: Objects are deleted while a SeaweedFS volume server is down: they are deleted there too, and do not come
+/// back.
 #[test]
 fn deletions_are_repeated_and_nothing_else_is_deleted() -> Result<()> {
     let (mut store, volume, [a, b]) = with_a_volume()?;
@@ -59,7 +60,7 @@ fn the_smallest_copies_stay_if_they_are_the_newest() -> Result<()> {
     store.delete(volume, 4, &[b, c])?;
     store.put(volume, &[6], SMALL, &[b, c])?;
     until("a compaction", || {
-        store.ask("/vol/vacuum?garbageThreshold=0.1")?;
+        store.get_json("/vol/vacuum?garbageThreshold=0.1")?;
         Ok(store.servers[b].file(volume, "dat").metadata()?.len() < 1 << 20)
     })?;
     store.start(a)?;

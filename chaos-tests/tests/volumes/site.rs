@@ -43,9 +43,9 @@ impl Site {
             }
             server.wrapper.push("--".to_owned());
         }
-        store.heard()?;
+        store.await_registration()?;
         store.servers.iter_mut().try_for_each(Server::start)?;
-        store.heard()?;
+        store.await_registration()?;
         Ok(Self { gateway, disks, store })
     }
 
@@ -64,7 +64,7 @@ impl Site {
     pub(super) fn bucket<const N: usize>(&self, name: &str, objects: &[u64], size: usize) -> Result<(u32, [usize; N])> {
         until("a bucket", || self.s3(Method::PUT, name, Vec::new()).map(|_| true))?;
         let grow = format!("/vol/grow?count=1&collection={name}");
-        until("a volume", || self.store.ask(&grow).map(|_| true))?;
+        until("a volume", || self.store.get_json(&grow).map(|_| true))?;
         let topology = self.store.topology()?;
         let is_own = |id: &u32| topology.volume(*id).is_some_and(|it| it.collection == name);
         let volume = topology.volumes().into_iter().rfind(is_own).context("no volume")?;
@@ -116,7 +116,7 @@ impl Site {
 
     /// Deletes a bucket's volumes, and not its entries.
     pub(super) fn delete_volumes(&self, bucket: &str) -> Result<()> {
-        let url = format!("{}/col/delete?collection={bucket}", self.store.masters[0].address);
+        let url = format!("{}/col/delete?collection={bucket}", self.store.master().address);
         ensure!(self.store.request(Method::GET, &url, Vec::new())?.0.is_success());
         Ok(())
     }
@@ -173,7 +173,7 @@ pub(super) fn start_gateway(store: &Store) -> Result<Server> {
         .for_each(|flag| *flag = flag.replace("-ip=", "-ip.bind="));
     gateway
         .arguments
-        .extend([format!("-filer={}", filer.both()), "-port.iceberg=0".to_owned()]);
+        .extend([format!("-filer={}", filer.grpc_name()), "-port.iceberg=0".to_owned()]);
     let identities = json!({"identities": [{"name": "anonymous", "actions": ["Admin", "Read", "Write", "List"]}]});
     fs::write(gateway.dir.join("s3.json"), identities.to_string())?;
     gateway.arguments.push("-config=s3.json".to_owned());

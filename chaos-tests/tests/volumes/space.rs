@@ -40,7 +40,10 @@ fn an_unmounted_copy_is_deleted_only_once_it_is_redundant() -> Result<()> {
         .into();
     store.start(a)?;
     let server = &store.servers[a];
-    store.shell(&format!("volume.unmount -node {} -volumeId {volume}", server.both()))?;
+    store.shell(&format!(
+        "volume.unmount -node {} -volumeId {volume}",
+        server.grpc_name()
+    ))?;
     store.settles(volume, &[b, c])?;
     let stays_after_a_day = || -> Result<bool> {
         let marker = server.file(volume, "quorate-unmounted");

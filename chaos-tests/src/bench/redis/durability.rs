@@ -6,7 +6,7 @@ use super::load::{Load, measure};
 use super::peers::Path;
 use crate::bench::{Figure, Unit};
 use crate::lab::Lab;
-use crate::redis::ask;
+use crate::redis::call;
 use crate::wait::until;
 
 const LOAD: Load = Load {
@@ -27,7 +27,7 @@ pub fn durability(binary: &std::path::Path, rounds: usize) -> Result<Vec<Figure>
     for (name, address) in [("asynchronous", router.redis), ("replicated", router.replicated)] {
         let address = address.with_context(|| format!("the lab has no {name} listener"))?;
         until("a write to every shard", || {
-            Ok(ask(&address, "MSET a 1 b 1 c 1")? == "OK")
+            Ok(call(&address, "MSET a 1 b 1 c 1")? == "OK")
         })?;
         listeners.push((
             Path {

@@ -73,7 +73,7 @@ pub(super) struct Sample {
 ///
 /// # Errors
 /// If a path does not answer.
-pub fn loads(stage: &Stage, rounds: usize, say: impl Fn(&str)) -> Result<Vec<Figure>> {
+pub fn loads(stage: &Stage, rounds: usize, progress: impl Fn(&str)) -> Result<Vec<Figure>> {
     let mut figures = Vec::new();
     for test in ["set", "get"] {
         for load in Load::ALL {
@@ -93,7 +93,7 @@ pub fn loads(stage: &Stage, rounds: usize, say: impl Fn(&str)) -> Result<Vec<Fig
                 let cpu = last
                     .cpu_us
                     .map_or_else(String::new, |cpu| format!(", {cpu:.2} µs CPU each"));
-                say(&format!(
+                progress(&format!(
                     "  {what}: {path} {:.0}/s, {:.0} µs{cpu}",
                     last.rate, last.median_us
                 ));

@@ -81,7 +81,7 @@ pub fn idle_kib(address: &str, pid: i32, count: u32) -> Result<f64> {
 fn all_reply(clients: &mut [Connection], expected: &str) -> Result<()> {
     for client in clients {
         let reply = client.reply()?;
-        ensure!(reply == expected, "a client was told `{reply}`");
+        ensure!(reply == expected, "a client received `{reply}`");
     }
     Ok(())
 }

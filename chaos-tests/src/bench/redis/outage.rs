@@ -21,14 +21,14 @@ const KEYS: u32 = 12;
 const WARM: Duration = Duration::from_millis(500);
 /// Until the lab must be whole again.
 const WHOLE_MAX: Duration = Duration::from_secs(90);
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a frozen master stays so.
 const FROZEN: Duration = Duration::from_secs(4);
 
 /// What happens to masters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// So many are killed at once.
+    /// This many are killed at once.
     Kill(usize),
     /// One is stopped, and goes on later.
     Freeze,
@@ -57,7 +57,7 @@ impl Fault {
 ///
 /// # Errors
 /// If a client gets an error, or the cluster does not become whole again.
-pub fn outages(lab: &Lab, fault: Fault, rounds: usize, say: impl Fn(&str)) -> Result<Option<Figure>> {
+pub fn outages(lab: &Lab, fault: Fault, rounds: usize, progress: impl Fn(&str)) -> Result<Option<Figure>> {
     let mut samples = Vec::new();
     for round in 1..=rounds {
         let masters = whole(lab)?;
@@ -83,7 +83,7 @@ pub fn outages(lab: &Lab, fault: Fault, rounds: usize, say: impl Fn(&str)) -> Re
         }
         sleep(FROZEN);
         if fault == Fault::Freeze {
-            // Its parent has replaced and killed it by now.
+            // Its agent has replaced and killed it by now.
             hit.iter().for_each(|master| drop(signal(master, Signal::CONT)));
         }
         stop.store(true, Ordering::Relaxed);
@@ -91,7 +91,7 @@ pub fn outages(lab: &Lab, fault: Fault, rounds: usize, say: impl Fn(&str)) -> Re
         for writer in writers {
             longest = longest.max(writer.join().map_err(|_| anyhow!("a writer panicked"))??);
         }
-        say(&format!(
+        progress(&format!(
             "  {round}/{rounds} {}: {longest:.1?} without a write",
             fault.name()
         ));
@@ -136,7 +136,7 @@ fn signal(server: &Server, signal: Signal) -> Result<()> {
 
 /// The masters, once every one serves and has a replica.
 fn whole(lab: &Lab) -> Result<Vec<Server>> {
-    for _ in 0..WHOLE_MAX.as_millis() / LOOK_EVERY.as_millis() {
+    for _ in 0..WHOLE_MAX.as_millis() / POLL_INTERVAL.as_millis() {
         let status: StatusView = serde_json::from_slice(&lab.run(&["--json", "status"])?.stdout)?;
         let shards = status.redis.iter().flat_map(|redis| &redis.shards);
         let full: Vec<&str> = shards
@@ -150,7 +150,7 @@ fn whole(lab: &Lab) -> Result<Vec<Server>> {
                 .filter(|server| full.contains(&server.address.as_str()))
                 .collect());
         }
-        sleep(LOOK_EVERY);
+        sleep(POLL_INTERVAL);
     }
     bail!("the Redis Cluster is not whole after {WHOLE_MAX:?}")
 }

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use crate::bench::beside::{Running, find, start};
 use crate::free_port;
 use crate::lab::Lab;
-use crate::redis::ask;
+use crate::redis::call;
 use crate::wait::until;
 
 /// A way to Redis.
@@ -24,7 +24,7 @@ pub struct Path {
     pub pid: Option<i32>,
 }
 
-/// Everything that runs beside the lab. Ends with this.
+/// Everything that runs beside the lab. Killed on drop.
 #[derive(Debug)]
 pub struct Stage {
     /// The ways that there are on this machine.
@@ -34,11 +34,11 @@ pub struct Stage {
 }
 
 impl Stage {
-    /// Starts the installed proxies, and reports the missing ones through `say`.
+    /// Starts the installed proxies, and reports the missing ones through `progress`.
     ///
     /// # Errors
     /// If an installed one does not start.
-    pub fn set(lab: &Lab, say: impl Fn(&str)) -> Result<Self> {
+    pub fn set(lab: &Lab, progress: impl Fn(&str)) -> Result<Self> {
         let folder = tempfile::Builder::new().prefix("quorate-bench-").tempdir()?;
         let mut running = Vec::new();
         let mut servers = Vec::new();
@@ -65,7 +65,7 @@ impl Stage {
         ];
         let mut other = |name, program: Option<PathBuf>, configure: &dyn Fn(u16) -> String, arguments: &[&str]| {
             let Some(program) = program else {
-                say(&format!(
+                progress(&format!(
                     "  {name} is not installed and left out; `scripts/setup.sh --bench` installs it"
                 ));
                 return Ok(());
@@ -101,7 +101,7 @@ impl Stage {
     }
 }
 
-/// A server with a log and a replica, as the masters behind the router have. Returns its port.
+/// A server with an AOF and a replica, as the masters behind the router have. Returns its port.
 fn like_a_shard(folder: &TempDir, running: &mut Vec<Running>) -> Result<u16> {
     let mut serve = || {
         let port = free_port()?;
@@ -115,8 +115,8 @@ fn like_a_shard(folder: &TempDir, running: &mut Vec<Running>) -> Result<u16> {
         anyhow::Ok(port)
     };
     let (master, replica) = (serve()?, address(serve()?));
-    ask(&replica, &format!("REPLICAOF 127.0.0.1 {master}"))?;
-    until("a replica", || Ok(ask(&replica, "ROLE")?.contains("connected")))?;
+    call(&replica, &format!("REPLICAOF 127.0.0.1 {master}"))?;
+    until("a replica", || Ok(call(&replica, "ROLE")?.contains("connected")))?;
     Ok(master)
 }
 

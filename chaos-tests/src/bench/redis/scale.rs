@@ -34,13 +34,13 @@ pub fn scale() -> Result<Vec<Figure>> {
         let mut times = Vec::new();
         for round in 0..ROUNDS {
             let begun = Clock.now();
-            let mut sights = read(&addresses, &answers, &listed, (round, dead))?;
-            offsets.compare(&mut sights, begun);
-            let steps: Vec<Step> = examine_declared(&sights, NODES, Policy::Store)
+            let mut observations = read(&addresses, &answers, &listed, (round, dead))?;
+            offsets.compare(&mut observations, begun);
+            let steps: Vec<Step> = examine_declared(&observations, NODES, Policy::Store)
                 .steps()
                 .cloned()
                 .collect();
-            drop(sights);
+            drop(observations);
             times.push(Clock.now().since(begun));
             let expected = dead.map(|dead| Step::TakeOver {
                 node: id(dead + MASTERS),
@@ -71,12 +71,12 @@ fn read(
         let own = format!("{address}@16379 ");
         answers.full_view(&listed.replacen(&own, &format!("{own}myself,"), 1), &addresses[nth])
     };
-    let asked = sample_nodes(addresses, round).unwrap_or_default();
-    let views = alive().filter(|(_, (address, _))| asked.contains(address));
+    let sampled = sample_nodes(addresses, round).unwrap_or_default();
+    let views = alive().filter(|(_, (address, _))| sampled.contains(address));
     let views: Vec<_> = views
         .map(|(nth, (address, answers))| whole(nth, address, answers))
         .collect::<Result<_, _>>()?;
-    let mut sights: Observations = dead
+    let mut observations: Observations = dead
         .map(|dead| (address(dead), Observation::ConnectionRefused))
         .into_iter()
         .collect();
@@ -86,9 +86,9 @@ fn read(
             Some(view) => view,
             None => whole(nth, address, answers)?,
         };
-        sights.insert(address.clone(), Observation::Reachable(Box::new(view)));
+        observations.insert(address.clone(), Observation::Reachable(Box::new(view)));
     }
-    Ok(sights)
+    Ok(observations)
 }
 
 /// As scattered as real names are.

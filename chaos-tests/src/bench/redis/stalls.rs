@@ -47,7 +47,7 @@ struct Seen {
 ///
 /// # Errors
 /// If a stall cannot be made.
-pub fn stalls(lab: &Lab, time: Duration, say: impl Fn(&str)) -> Result<Vec<Figure>> {
+pub fn stalls(lab: &Lab, time: Duration, progress: impl Fn(&str)) -> Result<Vec<Figure>> {
     let info = lab.info()?;
     let router = info.routers.first().and_then(|router| router.redis.clone());
     let router = router.context("the lab has no Redis")?;
@@ -55,17 +55,16 @@ pub fn stalls(lab: &Lab, time: Duration, say: impl Fn(&str)) -> Result<Vec<Figur
     let mut client = Connection::open(&router)?;
     let megabyte = "x".repeat(1_000_000);
     (0..BALLAST_MB).try_for_each(|nth| client.must(&format!("SET ballast{nth} {megabyte}"), "OK"))?;
-    until(
-        "replicas that have everything",
-        || Ok(client.ask("WAIT 1 1000")? == "1"),
-    )?;
+    until("replicas that have everything", || {
+        Ok(client.call("WAIT 1 1000")? == "1")
+    })?;
     let done = AtomicBool::new(false);
     let (stalled, seen) = scope(|threads| {
         let (router, done) = (&router, &done);
         let clients: Vec<_> = (0..CLIENTS)
             .map(|key| threads.spawn(move || count(router, key, done)))
             .collect();
-        let stalled = stall_all(&servers, time, &say);
+        let stalled = stall_all(&servers, time, &progress);
         done.store(true, Ordering::Relaxed);
         let seen = clients
             .into_iter()
@@ -77,7 +76,7 @@ pub fn stalls(lab: &Lab, time: Duration, say: impl Fn(&str)) -> Result<Vec<Figur
     errors
         .iter()
         .take(10)
-        .for_each(|error| say(&format!("  a client got: {error}")));
+        .for_each(|error| progress(&format!("  a client got: {error}")));
     let waits: Vec<Duration> = seen.iter().map(|seen| seen.longest).collect();
     let mut figures = Vec::new();
     for (name, number, targets) in [
@@ -97,7 +96,7 @@ pub fn stalls(lab: &Lab, time: Duration, say: impl Fn(&str)) -> Result<Vec<Figur
 }
 
 /// Returns how many stalls were made, and how often a server was another one afterwards.
-fn stall_all(servers: &[&str], time: Duration, say: &impl Fn(&str)) -> Result<(usize, usize)> {
+fn stall_all(servers: &[&str], time: Duration, progress: &impl Fn(&str)) -> Result<(usize, usize)> {
     let begun = Clock.now();
     let (mut before, mut made, mut failovers) = (identities(servers)?, 0, 0);
     let turns = servers
@@ -127,7 +126,7 @@ fn stall_all(servers: &[&str], time: Duration, say: &impl Fn(&str)) -> Result<(u
             .filter(|(server, now)| before.get(*server) != Some(now))
             .count();
         if changed > 0 {
-            say(&format!(
+            progress(&format!(
                 "  {changed} servers changed after {kind:?} of {length_ms} ms at {server}"
             ));
         } else {
@@ -147,8 +146,8 @@ fn stall(address: &str, kind: Stall, length_ms: u64) -> Result<()> {
         Stall::Snapshot => "BGSAVE SCHEDULE",
         Stall::Rewrite => "BGREWRITEAOF",
     };
-    let said = server.ask(fork)?;
-    ensure!(!said.starts_with('-') || said.contains("in progress"), "{said}");
+    let reply = server.call(fork)?;
+    ensure!(!reply.starts_with('-') || reply.contains("in progress"), "{reply}");
     sleep(Duration::from_millis(length_ms));
     Ok(())
 }
@@ -174,11 +173,11 @@ fn identities<'a>(servers: &[&'a str]) -> Result<BTreeMap<&'a str, [String; 2]>>
 fn count(address: &str, key: u32, done: &AtomicBool) -> Result<Seen> {
     let (mut client, mut seen) = (Connection::open(address)?, Seen::default());
     let increment = format!("INCR stalled{key}");
-    let mut last: u64 = client.ask(&increment)?.parse()?;
+    let mut last: u64 = client.call(&increment)?.parse()?;
     while !done.load(Ordering::Relaxed) {
-        let asked = Clock.now();
-        let reply = client.ask(&increment)?;
-        seen.longest = seen.longest.max(Clock.now().since(asked));
+        let sent = Clock.now();
+        let reply = client.call(&increment)?;
+        seen.longest = seen.longest.max(Clock.now().since(sent));
         let number = reply.parse().ok();
         if number != Some(last + 1) {
             seen.errors.push(format!("`{reply}` after {last}"));

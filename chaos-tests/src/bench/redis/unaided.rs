@@ -1,4 +1,4 @@
-//! Outages of servers that have no parent: with supervisors, and with Redis alone.
+//! Outages of servers that have no agent: with supervisors, and with Redis alone.
 
 use std::path::Path;
 use std::time::Duration;
@@ -17,14 +17,14 @@ type Measure = fn(&mut Cluster) -> Result<Duration>;
 
 /// What is measured, the highest p99 in milliseconds, and how. Redis alone never ends the other outages.
 const MEASURES: [(&str, Option<f64>, Measure); 6] = [
-    ("no parents: one master killed", Some(300.0), |cluster| kill(cluster, 1)),
-    ("no parents: two masters killed", Some(1500.0), |cluster| {
+    ("no agents: one master killed", Some(300.0), |cluster| kill(cluster, 1)),
+    ("no agents: two masters killed", Some(1500.0), |cluster| {
         kill(cluster, 2)
     }),
-    ("no parents: three masters killed", Some(1500.0), |cluster| {
+    ("no agents: three masters killed", Some(1500.0), |cluster| {
         kill(cluster, 3)
     }),
-    ("no parents: all nodes on new addresses", Some(4000.0), moved),
+    ("no agents: all nodes on new addresses", Some(4000.0), moved),
     ("Redis alone: one master killed", None, |cluster| {
         alone(cluster, Signal::KILL)
     }),
@@ -37,7 +37,7 @@ const MEASURES: [(&str, Option<f64>, Measure); 6] = [
 ///
 /// # Errors
 /// If the client gets an error, or a cluster does not start.
-pub fn unaided(binary: &Path, rounds: usize, say: impl Fn(&str)) -> Result<Vec<Figure>> {
+pub fn unaided(binary: &Path, rounds: usize, progress: impl Fn(&str)) -> Result<Vec<Figure>> {
     let layout = Layout {
         node_timeout_ms: NODE_TIMEOUT_MS,
         ..Layout::of(6)
@@ -46,7 +46,7 @@ pub fn unaided(binary: &Path, rounds: usize, say: impl Fn(&str)) -> Result<Vec<F
     for (name, most_ms, measure) in MEASURES {
         let gaps = (0..rounds).map(|_| measure(&mut Cluster::up(binary, &layout)?));
         let gaps: Vec<Duration> = gaps.collect::<Result<_>>()?;
-        say(&format!("  {name}: {gaps:.1?}"));
+        progress(&format!("  {name}: {gaps:.1?}"));
         figures.extend(Figure::of_gaps(name, &gaps, most_ms.map(|ms| ("p99", ms)).as_slice()));
     }
     Ok(figures)

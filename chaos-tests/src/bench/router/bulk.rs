@@ -16,8 +16,8 @@ use crate::lab::Account;
 
 /// 1024 rows of 1 MiB, made on the fly.
 const SQL: &str = "SELECT REPEAT('x', 1048576) FROM app.seq_1_to_1024";
-/// How often memory is looked at.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+/// How often memory is sampled.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Most that the router may grow by: a few buffers, not a result.
 const GROWTH_MOST_MIB: f64 = 4.0;
 
@@ -31,7 +31,7 @@ struct Sample {
 ///
 /// # Errors
 /// If a path does not carry it to the end.
-pub fn bulk_rate(stage: &Stage<'_>, rounds: usize, say: impl Fn(&str)) -> Result<Vec<Figure>> {
+pub fn bulk_rate(stage: &Stage<'_>, rounds: usize, progress: impl Fn(&str)) -> Result<Vec<Figure>> {
     let mut all: Vec<BTreeMap<PathName, Sample>> = Vec::new();
     for round in 0..rounds {
         let mut samples = BTreeMap::new();
@@ -43,7 +43,7 @@ pub fn bulk_rate(stage: &Stage<'_>, rounds: usize, say: impl Fn(&str)) -> Result
             .iter()
             .map(|(path, sample)| format!("{path} {:.0} MiB/s", sample.mib_per_second));
         let each = each.collect::<Vec<_>>().join(" | ");
-        say(&format!("  {}/{rounds} {each}", round + 1));
+        progress(&format!("  {}/{rounds} {each}", round + 1));
         all.push(samples);
     }
     let mut figures = Vec::new();
@@ -78,7 +78,7 @@ pub fn bulk_rate(stage: &Stage<'_>, rounds: usize, say: impl Fn(&str)) -> Result
 #[expect(clippy::cast_precision_loss, reason = "a gibibyte is far below 2^52")]
 fn fetch(path: &Path, account: &Account) -> Result<Sample> {
     let mut client = Client::log_in(path, account)?;
-    client.ask("SELECT 1")?;
+    client.call("SELECT 1")?;
     let before = path.pid.map(resident_kib).transpose()?;
     let done = AtomicBool::new(false);
     let (fetched, highest) = std::thread::scope(|scope| {
@@ -88,7 +88,7 @@ fn fetch(path: &Path, account: &Account) -> Result<Sample> {
                 if let Some(pid) = path.pid {
                     highest = resident_kib(pid)?.max(highest);
                 }
-                std::thread::sleep(LOOK_EVERY);
+                std::thread::sleep(POLL_INTERVAL);
             }
             Ok(highest)
         });

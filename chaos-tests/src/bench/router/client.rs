@@ -59,7 +59,7 @@ impl Client {
     }
 
     /// Sends a statement with a small answer, an OK or some rows, and waits for the end of it.
-    pub(super) fn ask(&mut self, sql: &str) -> Result<()> {
+    pub(super) fn call(&mut self, sql: &str) -> Result<()> {
         self.read_result(sql).map(drop)
     }
 

@@ -19,7 +19,7 @@ const WRITERS: usize = 2;
 ///
 /// # Errors
 /// If sysbench fails, or the router cannot be reconfigured.
-pub fn consistency_cost(stage: &Stage<'_>, plan: &Plan, say: impl Fn(&str)) -> Result<Vec<Figure>> {
+pub fn consistency_cost(stage: &Stage<'_>, plan: &Plan, progress: impl Fn(&str)) -> Result<Vec<Figure>> {
     let info = stage.lab.info()?;
     let router = info.routers.first().context("no router in the lab")?;
     let path = Path::to(PathName::Split, &router.rw, None)?;
@@ -46,7 +46,7 @@ pub fn consistency_cost(stage: &Stage<'_>, plan: &Plan, say: impl Fn(&str)) -> R
                 })?
                 .queries;
             }
-            say(&format!(
+            progress(&format!(
                 "  {}: {} at cluster, {} at session",
                 load.name(),
                 queries[0],

@@ -34,14 +34,14 @@ type Round = BTreeMap<PathName, Run>;
 ///
 /// # Errors
 /// If sysbench fails on a path.
-pub fn cpu_per_query(stage: &mut Stage<'_>, plan: &Plan, say: impl Fn(&str)) -> Result<Vec<Figure>> {
+pub fn cpu_per_query(stage: &mut Stage<'_>, plan: &Plan, progress: impl Fn(&str)) -> Result<Vec<Figure>> {
     let mut rounds: BTreeMap<Key, Vec<Round>> = BTreeMap::new();
     for round in 0..plan.rounds {
         for (load, mode) in &plan.loads {
             for connections in &plan.connections {
                 let key = (*load, *mode, *connections);
-                let runs = patiently(stage, key, round, plan.seconds, &say)?;
-                say(&format!(
+                let runs = with_retries(stage, key, round, plan.seconds, &progress)?;
+                progress(&format!(
                     "  {}/{} {}: {}",
                     round.saturating_add(1),
                     plan.rounds,
@@ -60,11 +60,17 @@ pub fn cpu_per_query(stage: &mut Stage<'_>, plan: &Plan, say: impl Fn(&str)) -> 
 }
 
 /// Runs one round, retrying it a few times if a path fails midway.
-fn patiently(stage: &mut Stage<'_>, key: Key, round: usize, seconds: u64, say: &impl Fn(&str)) -> Result<Round> {
+fn with_retries(
+    stage: &mut Stage<'_>,
+    key: Key,
+    round: usize,
+    seconds: u64,
+    progress: &impl Fn(&str),
+) -> Result<Round> {
     for _ in 1..TRIES {
         match one_round(stage, key, round, seconds) {
             Ok(runs) => return Ok(runs),
-            Err(error) => say(&format!("  {error}; once more, with whoever leads now")),
+            Err(error) => progress(&format!("  {error}; once more, with the current primary")),
         }
         stage.follow()?;
     }

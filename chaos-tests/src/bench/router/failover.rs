@@ -58,7 +58,7 @@ struct Seen {
 ///
 /// # Errors
 /// If the tier does not recover, or nothing flows again.
-pub async fn failovers(stage: &Stage<'_>, rounds: usize, say: impl Fn(&str)) -> Result<Vec<Figure>> {
+pub async fn failovers(stage: &Stage<'_>, rounds: usize, progress: impl Fn(&str)) -> Result<Vec<Figure>> {
     let Some(path) = stage.paths.iter().find(|path| path.name == PathName::Split) else {
         return Ok(Vec::new());
     };
@@ -68,7 +68,7 @@ pub async fn failovers(stage: &Stage<'_>, rounds: usize, say: impl Fn(&str)) -> 
     prepare(&stage.options(path)).await?;
     let mut seen = Vec::new();
     for round in 0..rounds {
-        seen.push(one(stage, path, &probe, round, &say).await?);
+        seen.push(one(stage, path, &probe, round, &progress).await?);
     }
     Ok(figures(&seen))
 }
@@ -123,7 +123,7 @@ async fn prepare(options: &Opts) -> Result<()> {
 }
 
 /// One failover.
-async fn one(stage: &Stage<'_>, path: &Path, probe: &Opts, round: usize, say: &impl Fn(&str)) -> Result<Round> {
+async fn one(stage: &Stage<'_>, path: &Path, probe: &Opts, round: usize, progress: &impl Fn(&str)) -> Result<Round> {
     let lab: &Lab = stage.lab;
     let before = lab.wait_healthy(RECOVERY)?;
     let primary = before.primary.context("no primary")?;
@@ -145,7 +145,7 @@ async fn one(stage: &Stage<'_>, path: &Path, probe: &Opts, round: usize, say: &i
     let stall = seen.longest().context("no statement")?;
     let errors = seen.errors.load(Ordering::Relaxed);
     let first = seen.first_error.lock().unwrap_or_else(PoisonError::into_inner).take();
-    say(&format!(
+    progress(&format!(
         "  killed {primary}: failover {gap:?}, longest statement {stall:?} (before it {calm:?}), {errors} errors{}",
         first.map_or_else(String::new, |error| format!(", the first: {error}"))
     ));

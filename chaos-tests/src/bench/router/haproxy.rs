@@ -14,8 +14,8 @@ const PROGRAMS: [&str; 3] = ["/usr/sbin/haproxy", "/usr/local/sbin/haproxy", "ha
 /// Connections at a time; two files each.
 pub(super) const CONNECTIONS_MAX: u32 = 9_800;
 /// How many times to poll for a listening port.
-const LOOKS: u32 = 200;
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const POLLS_MAX: u32 = 200;
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A running HAProxy, killed when dropped.
 #[derive(Debug)]
@@ -57,7 +57,7 @@ impl Haproxy {
             address,
             far_end: None,
         };
-        for _ in 0..LOOKS {
+        for _ in 0..POLLS_MAX {
             if TcpStream::connect(&started.address).is_ok() {
                 return Ok(started);
             }
@@ -67,7 +67,7 @@ impl Haproxy {
                     config.display()
                 );
             }
-            std::thread::sleep(LOOK_EVERY);
+            std::thread::sleep(POLL_INTERVAL);
         }
         bail!("HAProxy does not listen on {}", started.address)
     }

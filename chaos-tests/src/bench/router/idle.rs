@@ -30,7 +30,7 @@ const EACH_MOST_KIB: f64 = 20.0;
 ///
 /// # Errors
 /// If a path does not take them.
-pub fn idle_sessions(stage: &Stage<'_>, say: impl Fn(&str)) -> Result<Vec<Figure>> {
+pub fn idle_sessions(stage: &Stage<'_>, progress: impl Fn(&str)) -> Result<Vec<Figure>> {
     let sessions = room()?;
     let mut figures = Vec::new();
     for path in &stage.paths {
@@ -40,7 +40,7 @@ pub fn idle_sessions(stage: &Stage<'_>, say: impl Fn(&str)) -> Result<Vec<Figure
             _ => sessions,
         };
         let each = measure(stage, path, pid, sessions).with_context(|| format!("path {}", path.name))?;
-        say(&format!(
+        progress(&format!(
             "  {sessions} idle sessions, {}: {each:.1} KiB each",
             path.name
         ));
@@ -71,7 +71,7 @@ fn measure(stage: &Stage<'_>, path: &Path, pid: i32, sessions: usize) -> Result<
 fn open(path: &Path, account: &Account, count: usize) -> Result<Vec<Client>> {
     let one = |nth: usize| -> Result<Client> {
         let mut client = Client::log_in(path, account).with_context(|| format!("session {nth}"))?;
-        client.ask("SELECT 1")?;
+        client.call("SELECT 1")?;
         Ok(client)
     };
     let some = |first: usize| (first..count).step_by(OPENERS).map(one).collect::<Result<Vec<_>>>();

@@ -39,7 +39,7 @@ pub fn added_latency(
     stage: &Stage<'_>,
     connections: &[usize],
     rounds: usize,
-    say: impl Fn(&str),
+    progress: impl Fn(&str),
 ) -> Result<Vec<Figure>> {
     let mut figures = Vec::new();
     for (name, sql) in STATEMENTS {
@@ -56,7 +56,7 @@ pub fn added_latency(
                     .iter()
                     .map(|(path, sample)| format!("{path} {:.0} µs", sample.median_us));
                 let each = each.collect::<Vec<_>>().join(" | ");
-                say(&format!("  {}/{rounds} {name}, {connections} conn: {each}", round + 1));
+                progress(&format!("  {}/{rounds} {name}, {connections} conn: {each}", round + 1));
                 all.push(samples);
             }
             figures.extend(compare(&format!("{name}, {connections} conn"), &all, *connections == 1));
@@ -71,7 +71,7 @@ fn measure(path: &Path, account: &Account, sql: &str, connections: usize) -> Res
         .collect::<Result<Vec<_>>>()?;
     for client in &mut clients {
         for _ in 0..WARM {
-            client.ask(sql)?;
+            client.call(sql)?;
         }
     }
     let before = path.pid.map(cpu_ns).transpose()?;
@@ -79,7 +79,7 @@ fn measure(path: &Path, account: &Account, sql: &str, connections: usize) -> Res
     let mut samples = std::thread::scope(|scope| {
         let threads: Vec<_> = clients
             .iter_mut()
-            .map(|client| scope.spawn(move || ask(client, sql, each)))
+            .map(|client| scope.spawn(move || call(client, sql, each)))
             .collect();
         let mut samples = Vec::new();
         for thread in threads {
@@ -101,11 +101,11 @@ fn measure(path: &Path, account: &Account, sql: &str, connections: usize) -> Res
     Ok(Sample { median_us, cpu_us })
 }
 
-fn ask(client: &mut Client, sql: &str, times: usize) -> Result<Vec<f64>> {
+fn call(client: &mut Client, sql: &str, times: usize) -> Result<Vec<f64>> {
     let mut samples = Vec::with_capacity(times);
     for _ in 0..times {
         let sent = Clock.now();
-        client.ask(sql)?;
+        client.call(sql)?;
         samples.push(Clock.now().since(sent).as_secs_f64() * 1e6);
     }
     Ok(samples)

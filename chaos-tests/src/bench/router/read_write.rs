@@ -19,7 +19,7 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(60);
 ///
 /// # Errors
 /// If sysbench fails, or the replicas do not catch up.
-pub fn read_write_cost(stage: &Stage<'_>, plan: &Plan, say: impl Fn(&str)) -> Result<Vec<Figure>> {
+pub fn read_write_cost(stage: &Stage<'_>, plan: &Plan, progress: impl Fn(&str)) -> Result<Vec<Figure>> {
     let (info, primary) = (stage.lab.info()?, stage.lab.status()?.primary.context("no primary")?);
     let (router, node) = (
         info.routers.first().context("no router in the lab")?,
@@ -53,7 +53,7 @@ pub fn read_write_cost(stage: &Stage<'_>, plan: &Plan, say: impl Fn(&str)) -> Re
                 let direct = run(&socket)?;
                 (run(&routed)?, direct)
             };
-            say(&format!(
+            progress(&format!(
                 "  {connections} conn: router {} queries, p99 {} ms; socket {} queries, p99 {} ms",
                 ours.queries, ours.p99_ms, direct.queries, direct.p99_ms
             ));

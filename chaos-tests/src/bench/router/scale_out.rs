@@ -59,7 +59,7 @@ impl Drop for Quota {
 ///
 /// # Errors
 /// Without root and cgroup v1, or if a query fails.
-pub async fn scale_out(stage: &Stage<'_>, plan: &Plan, say: impl Fn(&str)) -> Result<Vec<Figure>> {
+pub async fn scale_out(stage: &Stage<'_>, plan: &Plan, progress: impl Fn(&str)) -> Result<Vec<Figure>> {
     let info = stage.lab.info()?;
     let primary = stage.lab.status()?.primary.context("no primary")?;
     let router = info.routers.first().context("no router in the lab")?;
@@ -80,7 +80,7 @@ pub async fn scale_out(stage: &Stage<'_>, plan: &Plan, say: impl Fn(&str)) -> Re
             rates[nth] = rate(stage, &paths[nth], Duration::from_secs(plan.seconds)).await?;
         }
         let [direct, split] = rates;
-        say(&format!(
+        progress(&format!(
             "  {direct:.1} reads/s on the primary, {split:.1} through the router"
         ));
         ratios.push(split / direct);

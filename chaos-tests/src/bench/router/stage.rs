@@ -91,7 +91,7 @@ impl<'a> Stage<'a> {
             .user(Some(&self.account.user))
             .pass(Some(&self.account.password))
             .prefer_socket(false)
-            // Given, so that no connection begins by asking for them.
+            // Given, so that no connection begins by querying them.
             .max_allowed_packet(Some(16 << 20))
             .wait_timeout(Some(28_800))
             .into()

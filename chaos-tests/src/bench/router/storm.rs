@@ -33,7 +33,7 @@ struct Round {
 ///
 /// # Errors
 /// If the tier does not recover, a connection breaks, or a row is missing or there twice.
-pub fn storms(stage: &Stage<'_>, rounds: usize, say: impl Fn(&str)) -> Result<Vec<Figure>> {
+pub fn storms(stage: &Stage<'_>, rounds: usize, progress: impl Fn(&str)) -> Result<Vec<Figure>> {
     let Some(path) = stage.paths.iter().find(|path| path.name == PathName::Split) else {
         return Ok(Vec::new());
     };
@@ -44,7 +44,7 @@ pub fn storms(stage: &Stage<'_>, rounds: usize, say: impl Fn(&str)) -> Result<Ve
     let before = resident_kib(pid)?;
     let mut seen = Vec::new();
     for _ in 0..rounds {
-        seen.push(one(stage, path, &mut storm, clients, &say)?);
+        seen.push(one(stage, path, &mut storm, clients, &progress)?);
     }
     let grown = resident_kib(pid)?.saturating_sub(before);
     Ok(figures(clients, &seen, grown))
@@ -91,7 +91,7 @@ fn login(stage: &Stage<'_>, path: &Path) -> Login {
 }
 
 #[expect(clippy::cast_precision_loss, reason = "clients are far below 2^52")]
-fn one(stage: &Stage<'_>, path: &Path, storm: &mut Storm, clients: usize, say: &impl Fn(&str)) -> Result<Round> {
+fn one(stage: &Stage<'_>, path: &Path, storm: &mut Storm, clients: usize, progress: &impl Fn(&str)) -> Result<Round> {
     let primary = stage.lab.wait_healthy(RECOVERY)?.primary.context("no primary")?;
     // Through the router as well: a server has no connection left beside its.
     let mut session = Session::open(&login(stage, path))?;
@@ -103,7 +103,7 @@ fn one(stage: &Stage<'_>, path: &Path, storm: &mut Storm, clients: usize, say: &
     if errors == 0 {
         each_once(&mut session, "storm", clients)?;
     }
-    say(&format!(
+    progress(&format!(
         "  killed {primary}: {clients} clients answered within {:?}, {errors} errors {:?}",
         calmed.took, calmed.errors
     ));

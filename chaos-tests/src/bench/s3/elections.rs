@@ -61,7 +61,7 @@ pub fn elections(binary: &Path, time: Duration) -> Result<Vec<Figure>> {
 fn elected(store: &Store) -> Result<usize> {
     let mut times = 0;
     for master in &store.masters {
-        let own = format!("{0}] {0} becomes leader", master.both());
+        let own = format!("{0}] {0} becomes leader", master.grpc_name());
         times += fs::read_to_string(master.dir.with_extension("log"))?
             .matches(&own)
             .count();

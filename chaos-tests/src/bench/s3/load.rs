@@ -27,14 +27,14 @@ const RATE_RATIO_MIN: f64 = 1.2;
 ///
 /// # Errors
 /// If a path does not answer.
-pub async fn small(stage: &Stage, rounds: usize, say: impl Fn(&str)) -> Result<Vec<Figure>> {
+pub async fn small(stage: &Stage, rounds: usize, progress: impl Fn(&str)) -> Result<Vec<Figure>> {
     let mut figures = Vec::new();
     for (verb, ratio_max) in [("PUT", 1.10), ("GET", 1.05)] {
         let mut medians: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
         for _ in 0..rounds {
             for (path, median) in medians_us(stage, verb).await? {
                 medians.entry(path).or_default().push(median);
-                say(&format!("  {verb} 4 KiB, {path}: {median:.0} µs"));
+                progress(&format!("  {verb} 4 KiB, {path}: {median:.0} µs"));
             }
         }
         if let (Some(router), Some(peer)) = (medians.get("router"), medians.get("haproxy")) {
@@ -94,7 +94,7 @@ async fn conditional_us(path: &Path) -> Result<f64> {
 ///
 /// # Errors
 /// If a path does not answer.
-pub async fn large(stage: &Stage, rounds: usize, say: impl Fn(&str)) -> Result<Vec<Figure>> {
+pub async fn large(stage: &Stage, rounds: usize, progress: impl Fn(&str)) -> Result<Vec<Figure>> {
     let first = stage.paths.first().context("no path")?;
     first.client.put("large", vec![7; (LARGE_MIB as usize) << 20]).await?;
     let mut rates: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
@@ -112,7 +112,7 @@ pub async fn large(stage: &Stage, rounds: usize, say: impl Fn(&str)) -> Result<V
             }
             let spent = std::time::Duration::from_nanos(cpu_ns(pid)? - before).as_secs_f64();
             let rate = f64::from(LARGE_MIB * READS) / spent;
-            say(&format!(
+            progress(&format!(
                 "  GET {LARGE_MIB} MiB, {}: {rate:.0} MiB for each second of CPU",
                 path.name
             ));

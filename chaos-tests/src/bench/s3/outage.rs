@@ -31,9 +31,10 @@ const WHOLE_MAX: Duration = Duration::from_secs(120);
 pub enum Fault {
     /// SIGKILL.
     Kill,
-    /// SIGSTOP; its parent runs.
+    /// SIGSTOP; its agent runs.
     Freeze,
-    /// SIGSTOP for its parent too, for so long and until the writers have ended: only the supervisors and the router can help.
+    /// SIGSTOP for its agent too, for so long and until the writers have ended: only the supervisors and the router can
+    /// help.
     Hang(Duration),
 }
 
@@ -46,14 +47,14 @@ pub async fn outages(
     stage: &Stage,
     (fault, rate): (Fault, u32),
     rounds: usize,
-    say: impl Fn(&str),
+    progress: impl Fn(&str),
 ) -> Result<Option<Figure>> {
     let (name, after) = match fault {
         Fault::Kill => ("a volume server killed: longest upload", AFTER),
         Fault::Freeze => ("a volume server frozen: longest upload", AFTER),
         Fault::Hang(time) => ("a volume server silent: longest upload", time),
     };
-    let parent_hangs = matches!(fault, Fault::Hang(_));
+    let agent_hangs = matches!(fault, Fault::Hang(_));
     let router = stage.router()?;
     let (tasks, every) = (TaskTracker::new(), Duration::from_secs(WRITERS.into()) / rate.max(1));
     let mut samples = Vec::new();
@@ -66,8 +67,8 @@ pub async fn outages(
         sleep(AROUND).await;
         let volumes = lab.info()?.seaweedfs.context("no SeaweedFS")?.volumes;
         let victim = volumes.get(round % volumes.len()).context("no volume server")?;
-        let parent = victim.agent_pid.filter(|_| parent_hangs);
-        let pids = parent
+        let agent = victim.agent_pid.filter(|_| agent_hangs);
+        let pids = agent
             .into_iter()
             .chain([victim.pid.context("a volume server does not run")?]);
         let pids: Vec<Pid> = pids.filter_map(Pid::from_raw).collect();
@@ -84,11 +85,11 @@ pub async fn outages(
             let (own, count) = writer.await??;
             (longest, uploads) = (longest.max(own), uploads + count);
         }
-        if parent_hangs {
+        if agent_hangs {
             pids.iter().rev().try_for_each(|pid| kill_process(*pid, Signal::CONT))?;
         }
         let rate = f64::from(uploads) / (AROUND + after).as_secs_f64();
-        say(&format!(
+        progress(&format!(
             "  {round}/{rounds} {name}: {longest:.1?}, {rate:.0} uploads a second, none failed"
         ));
         samples.push(longest.as_secs_f64() * 1000.0);

@@ -20,13 +20,13 @@ const BUCKET: &str = "bench";
 pub struct Path {
     /// `router`, for example.
     pub name: &'static str,
-    /// Speaks to it.
+    /// A client of this path.
     pub client: Client,
     /// The process in the middle; none on the direct way.
     pub pid: Option<i32>,
 }
 
-/// Everything that runs beside the lab. Ends with this.
+/// Everything that runs beside the lab. Killed on drop.
 #[derive(Debug)]
 pub struct Stage {
     /// The ways that there are on this machine.
@@ -46,11 +46,11 @@ impl Stage {
             .context("no router")
     }
 
-    /// Starts the installed proxies, and reports the missing ones through `say`.
+    /// Starts the installed proxies, and reports the missing ones through `progress`.
     ///
     /// # Errors
     /// If an installed one does not start.
-    pub fn set(lab: &Lab, say: impl Fn(&str)) -> Result<Self> {
+    pub fn set(lab: &Lab, progress: impl Fn(&str)) -> Result<Self> {
         let folder = tempfile::Builder::new().prefix("quorate-bench-").tempdir()?;
         let info = lab.info()?;
         let gateways = info.seaweedfs.context("the lab has no SeaweedFS")?.gateways;
@@ -77,7 +77,7 @@ impl Stage {
         let mut running = Vec::new();
         for (name, configure) in [("haproxy", haproxy as fn(u16, &[Server]) -> String), ("nginx", nginx)] {
             let Some(program) = find(name) else {
-                say(&format!(
+                progress(&format!(
                     "  {name} is not installed and left out; `scripts/setup.sh --bench` installs it"
                 ));
                 continue;

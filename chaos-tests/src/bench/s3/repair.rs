@@ -26,7 +26,7 @@ const SHARE_LEAST: f64 = 0.8;
 ///
 /// # Errors
 /// If a repair fails or leaves copies missing.
-pub fn repairs(binary: &Path, rounds: usize, say: impl Fn(&str)) -> Result<Vec<Figure>> {
+pub fn repairs(binary: &Path, rounds: usize, progress: impl Fn(&str)) -> Result<Vec<Figure>> {
     let mut store = Store::up(binary, &Layout::of(&[1, 2, 3, 4]))?;
     for _ in 0..VOLUMES {
         let (volume, servers) = store.volume::<4>("010")?;
@@ -53,9 +53,10 @@ pub fn repairs(binary: &Path, rounds: usize, say: impl Fn(&str)) -> Result<Vec<F
         of_disk.push(mib / took / disk);
         let (mib, took) = lose(&mut store, |store| {
             let repair = format!("repair --rate {BUDGET}");
-            let said: serde_json::Value = serde_json::from_str(&store.storage(&format!("{repair} --dry-run --json"))?)?;
+            let estimate: serde_json::Value =
+                serde_json::from_str(&store.storage(&format!("{repair} --dry-run --json"))?)?;
             let took = timed(|| store.storage(&repair))?;
-            of_estimate.push(took / said["repair_s"].as_f64().context("no estimate")?);
+            of_estimate.push(took / estimate["repair_s"].as_f64().context("no estimate")?);
             Ok(took)
         })?;
         of_budget.push(mib / took / BUDGET.min(disk));
@@ -63,7 +64,7 @@ pub fn repairs(binary: &Path, rounds: usize, say: impl Fn(&str)) -> Result<Vec<F
             timed(|| store.shell("volume.fix.replication -apply"))
         })?;
         theirs.push(mib / took);
-        say(&format!(
+        progress(&format!(
             "  {round}/{rounds} repairs of about {mib:.0} MiB; the disk copies {disk:.0} MiB a second"
         ));
     }

@@ -30,7 +30,7 @@ const POLL_EVERY: Duration = Duration::from_millis(200);
 ///
 /// # Errors
 /// If an upload fails, or a server does not return.
-pub async fn restarts(lab: &Lab, stage: &Stage, rounds: usize, say: impl Fn(&str)) -> Result<Vec<Figure>> {
+pub async fn restarts(lab: &Lab, stage: &Stage, rounds: usize, progress: impl Fn(&str)) -> Result<Vec<Figure>> {
     let servers = lab.info()?.seaweedfs.context("no SeaweedFS")?;
     let mut figures = Vec::new();
     // None: whichever master leads.
@@ -46,7 +46,7 @@ pub async fn restarts(lab: &Lab, stage: &Stage, rounds: usize, say: impl Fn(&str
                 None => leader(&servers.masters).await?,
             };
             let longest = restart(lab, &stage.router()?.client, server).await?;
-            say(&format!("  {round}/{rounds} {name}: {longest:.1?}"));
+            progress(&format!("  {round}/{rounds} {name}: {longest:.1?}"));
             samples.push(longest.as_secs_f64() * 1000.0);
         }
         figures.extend(Figure::of(name, Unit::Milliseconds, samples, &[("max", target_ms)]));

@@ -1,4 +1,4 @@
-//! NVIDIA Triton, whose models are in the store: does it keep them while the store is away, and start?
+//! NVIDIA Triton, whose models are in the store: does it keep them while the store is down, and start?
 
 use std::fs;
 use std::path::PathBuf;
@@ -45,8 +45,8 @@ struct Triton {
 ///
 /// # Errors
 /// If Triton cannot be had, or does not serve before the outage.
-pub async fn triton(lab: &Lab, client: &Client, say: impl Fn(&str)) -> Result<Vec<Figure>> {
-    say("installing NVIDIA Triton (55 MB) …");
+pub async fn triton(lab: &Lab, client: &Client, progress: impl Fn(&str)) -> Result<Vec<Figure>> {
+    progress("installing NVIDIA Triton (55 MB) …");
     let triton = install().context("installing Triton")?;
     client.put("repository/echo/config.pbtxt", CONFIG.into()).await?;
     client.put("repository/echo/1/model.py", MODEL.into()).await?;
@@ -54,10 +54,10 @@ pub async fn triton(lab: &Lab, client: &Client, say: impl Fn(&str)) -> Result<Ve
     ensure!(serves(&url).await, "Triton does not serve while the store is there");
 
     let away = Away::begin(lab)?;
-    let (begun, mut failed, mut asked) = (Clock.now(), 0, 0);
+    let (begun, mut failed, mut sent) = (Clock.now(), 0, 0);
     let inferring = async {
         while Clock.now().since(begun) < AWAY {
-            asked += 1;
+            sent += 1;
             failed += i32::from(!infers(&url).await);
             sleep(INFER_EVERY).await;
         }
@@ -70,8 +70,8 @@ pub async fn triton(lab: &Lab, client: &Client, say: impl Fn(&str)) -> Result<Ve
     };
     let started = tokio::join!(inferring, starting).1?;
     drop(away);
-    say(&format!(
-        "  {asked} inferences while the store was away for {AWAY:?}, {failed} failed; a start took {started:.1?}"
+    progress(&format!(
+        "  {sent} inferences while the store was away for {AWAY:?}, {failed} failed; a start took {started:.1?}"
     ));
     let failed = Figure::of(
         "Triton, store away for 60 s: failed inferences",
@@ -105,8 +105,8 @@ fn install() -> Result<Triton> {
     if !python.exists() {
         output(Command::new("python3").args(["-m", "venv"]).arg(&place))?;
     }
-    let asks = |code: &str| output(Command::new(&python).args(["-c", code]));
-    let site = PathBuf::from(asks("import sysconfig; print(sysconfig.get_paths()['purelib'])")?);
+    let evaluate = |code: &str| output(Command::new(&python).args(["-c", code]));
+    let site = PathBuf::from(evaluate("import sysconfig; print(sysconfig.get_paths()['purelib'])")?);
     let folder = site.join("pytriton/tritonserver");
     let backend = folder.join("backends/python");
     let pip = || {
@@ -121,7 +121,7 @@ fn install() -> Result<Triton> {
         // The backend searches this directory, whichever Python it uses.
         output(pip().arg("--target").arg(&backend).arg(NUMPY))?;
     }
-    let version = asks("import sys; print('%d.%d' % sys.version_info[:2])")?;
+    let version = evaluate("import sys; print('%d.%d' % sys.version_info[:2])")?;
     let stub = "triton_python_backend_stub";
     fs::copy(
         folder.join("python_backend_stubs").join(version).join(stub),
@@ -130,10 +130,10 @@ fn install() -> Result<Triton> {
     for program in [backend.join(stub), folder.join("bin/tritonserver")] {
         output(Command::new("chmod").arg("+x").arg(program))?;
     }
-    let own = asks("import sysconfig; print(sysconfig.get_config_var('LIBDIR'))")?;
+    let own = evaluate("import sysconfig; print(sysconfig.get_config_var('LIBDIR'))")?;
     Ok(Triton {
         libraries: format!("{}:{own}", site.join("nvidia_pytriton.libs").display()),
-        python: asks("import sys; print(sys.base_prefix)")?,
+        python: evaluate("import sys; print(sys.base_prefix)")?,
         folder,
     })
 }
@@ -203,9 +203,9 @@ impl Away {
     fn begin(lab: &Lab) -> Result<Self> {
         let all = lab.info()?.seaweedfs.context("no SeaweedFS")?;
         let servers = [all.masters, all.volumes, all.filers, all.gateways].concat();
-        let parents = servers.iter().filter_map(|server| server.agent_pid);
+        let agents = servers.iter().filter_map(|server| server.agent_pid);
         let own = servers.iter().filter_map(|server| server.pid);
-        let away = Self(parents.chain(own).filter_map(Pid::from_raw).collect());
+        let away = Self(agents.chain(own).filter_map(Pid::from_raw).collect());
         away.0.iter().try_for_each(|pid| kill_process(*pid, Signal::STOP))?;
         Ok(away)
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::{Parser, ValueEnum};
 use quorate_chaos::bench::redis::{Fault, Stage, durability, loads, memory, outages, paced, scale, stalls, unaided};
-use quorate_chaos::bench::{Program, say};
+use quorate_chaos::bench::{Program, progress};
 use quorate_chaos::lab::Lab;
 
 /// Measures every path to Redis in the same rounds, on real servers.
@@ -37,7 +37,7 @@ enum Part {
     Stalls,
     /// Masters that are killed and frozen under load.
     Outage,
-    /// The same for servers without a parent, new addresses, and Redis alone.
+    /// The same for servers without an agent, new addresses, and Redis alone.
     Unaided,
     /// One poll of a thousand simulated nodes.
     Scale,
@@ -51,12 +51,12 @@ fn main() -> Result<ExitCode> {
             report.figures.extend(scale()?);
         }
         if wants(Part::Durability) {
-            say("comparing replicated and asynchronous writes …");
+            progress("comparing replicated and asynchronous writes …");
             report.figures.extend(durability(binary, arguments.rounds)?);
         }
         if wants(Part::Unaided) {
-            say("losing servers that have no parent …");
-            report.figures.extend(unaided(binary, arguments.rounds, say)?);
+            progress("losing servers that have no agent …");
+            report.figures.extend(unaided(binary, arguments.rounds, progress)?);
         }
         if ![Part::Memory, Part::Load, Part::Stalls, Part::Outage]
             .into_iter()
@@ -64,28 +64,28 @@ fn main() -> Result<ExitCode> {
         {
             return Ok(true);
         }
-        say("booting the lab …");
+        progress("booting the lab …");
         let lab = Lab::up_with(binary, &["--redis", "6", "--restart-delay", "1s"])?;
         if wants(Part::Memory) {
-            say("reading 1 GB slowly, and connecting idle clients …");
+            progress("reading 1 GB slowly, and connecting idle clients …");
             report.figures.extend(memory(&lab)?);
         }
         if wants(Part::Load) {
-            let stage = Stage::set(&lab, say)?;
-            say("running redis-benchmark; the last round of each path:");
-            report.figures.extend(loads(&stage, arguments.rounds, say)?);
-            say("sending at a fixed rate …");
+            let stage = Stage::set(&lab, progress)?;
+            progress("running redis-benchmark; the last round of each path:");
+            report.figures.extend(loads(&stage, arguments.rounds, progress)?);
+            progress("sending at a fixed rate …");
             report.figures.extend(paced(&stage, arguments.rounds)?);
         }
         if arguments.only.contains(&Part::Stalls) {
-            say(&format!("stalling servers for {} min …", arguments.minutes));
+            progress(&format!("stalling servers for {} min …", arguments.minutes));
             let time = Duration::from_secs(60 * arguments.minutes);
-            report.figures.extend(stalls(&lab, time, say)?);
+            report.figures.extend(stalls(&lab, time, progress)?);
         }
         if wants(Part::Outage) {
-            say("losing masters under load …");
+            progress("losing masters under load …");
             for fault in [Fault::Kill(1), Fault::Freeze, Fault::Kill(2), Fault::Kill(3)] {
-                report.figures.extend(outages(&lab, fault, arguments.rounds, say)?);
+                report.figures.extend(outages(&lab, fault, arguments.rounds, progress)?);
             }
         }
         Ok(true)

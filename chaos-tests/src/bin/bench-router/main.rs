@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use clap::{Parser, ValueEnum};
 use quorate_chaos::bench::router::{self, Load, Mode, PathName, Plan, Stage};
-use quorate_chaos::bench::{Program, Report, say};
+use quorate_chaos::bench::{Program, Report, progress};
 use quorate_chaos::lab::Lab;
 
 /// Measures every path to a server in the same rounds, on real servers.
@@ -83,53 +83,57 @@ fn main() -> Result<ExitCode> {
 }
 
 async fn measure(arguments: &Arguments, binary: &Path, report: &mut Report) -> Result<bool> {
-    say("booting the lab …");
+    progress("booting the lab …");
     let lab = Lab::up(binary)?;
     let mut stage = Stage::set(&lab, &arguments.paths).await?;
     if arguments.wants(Part::Latency) {
-        say("asking the smallest statements; median of each path:");
-        let figures = router::added_latency(&stage, &arguments.connections, arguments.rounds, say)?;
+        progress("sending the smallest statements; median of each path:");
+        let figures = router::added_latency(&stage, &arguments.connections, arguments.rounds, progress)?;
         report.figures.extend(figures);
     }
     if arguments.wants(Part::Sysbench) {
-        say("running sysbench; mean latency and CPU per query of each path:");
-        let figures = router::cpu_per_query(&mut stage, &arguments.plan(), say)?;
+        progress("running sysbench; mean latency and CPU per query of each path:");
+        let figures = router::cpu_per_query(&mut stage, &arguments.plan(), progress)?;
         report.figures.extend(figures);
     }
     if arguments.wants(Part::ReadWrite) {
-        say("running read-write transactions through the router and on the primary's socket:");
+        progress("running read-write transactions through the router and on the primary's socket:");
         report
             .figures
-            .extend(router::read_write_cost(&stage, &arguments.plan(), say)?);
+            .extend(router::read_write_cost(&stage, &arguments.plan(), progress)?);
     }
     if arguments.wants(Part::Consistency) {
-        say("reading beside writers; queries at each consistency level:");
+        progress("reading beside writers; queries at each consistency level:");
         report
             .figures
-            .extend(router::consistency_cost(&stage, &arguments.plan(), say)?);
+            .extend(router::consistency_cost(&stage, &arguments.plan(), progress)?);
     }
     if arguments.only.contains(&Part::ScaleOut) {
-        say("reading heavily with a CPU quota for each server:");
+        progress("reading heavily with a CPU quota for each server:");
         report
             .figures
-            .extend(router::scale_out(&stage, &arguments.plan(), say).await?);
+            .extend(router::scale_out(&stage, &arguments.plan(), progress).await?);
     }
     if arguments.wants(Part::Bulk) {
-        say("fetching a gibibyte on each path:");
-        report.figures.extend(router::bulk_rate(&stage, arguments.rounds, say)?);
+        progress("fetching a gibibyte on each path:");
+        report
+            .figures
+            .extend(router::bulk_rate(&stage, arguments.rounds, progress)?);
     }
     if arguments.wants(Part::Idle) {
-        say("opening ten thousand sessions …");
-        report.figures.extend(router::idle_sessions(&stage, say)?);
+        progress("opening ten thousand sessions …");
+        report.figures.extend(router::idle_sessions(&stage, progress)?);
     }
     if arguments.wants(Part::Failover) {
-        say("killing the primary under load …");
-        let figures = router::failovers(&stage, arguments.rounds, say).await?;
+        progress("killing the primary under load …");
+        let figures = router::failovers(&stage, arguments.rounds, progress).await?;
         report.figures.extend(figures);
     }
     if arguments.wants(Part::Storm) {
-        say("killing the primary, and then five thousand clients write …");
-        report.figures.extend(router::storms(&stage, arguments.rounds, say)?);
+        progress("killing the primary, and then five thousand clients write …");
+        report
+            .figures
+            .extend(router::storms(&stage, arguments.rounds, progress)?);
     }
     Ok(true)
 }

@@ -8,14 +8,14 @@ use clap::{Parser, ValueEnum};
 use quorate_chaos::bench::s3::{
     Fault, Stage, clients, durability, elections, large, listings, memory, outages, repairs, restarts, small, triton,
 };
-use quorate_chaos::bench::{Program, say};
+use quorate_chaos::bench::{Program, progress};
 use quorate_chaos::lab::Lab;
 
-/// SeaweedFS hands out no places for its first 15 seconds.
-const FIRST_LOOKS: usize = 600;
+/// SeaweedFS assigns no writes for its first 15 seconds.
+const STARTUP_POLLS: usize = 600;
 /// Objects that are written before anything is measured.
 const FURTHER: u32 = 50;
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Measures every path to the store in the same rounds, on real servers.
 #[derive(Debug, Parser)]
@@ -51,7 +51,7 @@ enum Part {
     Outage,
     /// Planned restarts of a gateway, a filer and the leading master under load.
     Restarts,
-    /// NVIDIA Triton while the whole store is away.
+    /// NVIDIA Triton while the whole store is down.
     Triton,
     /// A thousand clients, and the router's memory.
     Clients,
@@ -68,7 +68,9 @@ fn main() -> Result<ExitCode> {
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     arguments.program.run("s3.json", async |binary, report| {
         if wants(Part::Repair) {
-            report.figures.extend(apart(|| repairs(binary, arguments.rounds, say))?);
+            report
+                .figures
+                .extend(apart(|| repairs(binary, arguments.rounds, progress))?);
         }
         if arguments.only.contains(&Part::Elections) {
             report
@@ -89,13 +91,13 @@ fn main() -> Result<ExitCode> {
         {
             return Ok(true);
         }
-        say("booting the lab …");
+        progress("booting the lab …");
         let lab = Lab::up_with(binary, &["--seaweedfs", "4", "--restart-delay", "1s"])?;
-        let stage = Stage::set(&lab, say)?;
+        let stage = Stage::set(&lab, progress)?;
         ready(&stage).await?;
         if wants(Part::Load) {
-            report.figures.extend(small(&stage, arguments.rounds, say).await?);
-            report.figures.extend(large(&stage, arguments.rounds, say).await?);
+            report.figures.extend(small(&stage, arguments.rounds, progress).await?);
+            report.figures.extend(large(&stage, arguments.rounds, progress).await?);
         }
         if wants(Part::Durability) {
             report.figures.extend(durability(&lab, &stage, arguments.rounds).await?);
@@ -108,20 +110,20 @@ fn main() -> Result<ExitCode> {
             for fault in [Fault::Kill, Fault::Freeze, hang] {
                 report
                     .figures
-                    .extend(outages(&lab, &stage, (fault, arguments.uploads), arguments.rounds, say).await?);
+                    .extend(outages(&lab, &stage, (fault, arguments.uploads), arguments.rounds, progress).await?);
             }
         }
         if wants(Part::Restarts) {
             report
                 .figures
-                .extend(restarts(&lab, &stage, arguments.rounds, say).await?);
+                .extend(restarts(&lab, &stage, arguments.rounds, progress).await?);
         }
         if wants(Part::Clients) {
             report.figures.extend(memory(&stage).await?);
             report.figures.extend(clients(&stage).await?);
         }
         if wants(Part::Triton) {
-            report.figures.extend(triton(&lab, &stage.kept, say).await?);
+            report.figures.extend(triton(&lab, &stage.kept, progress).await?);
         }
         Ok(true)
     })
@@ -133,19 +135,19 @@ fn apart<T: Send>(part: impl FnOnce() -> Result<T> + Send) -> Result<T> {
 }
 
 async fn ready(stage: &Stage) -> Result<()> {
-    for _ in 0..FIRST_LOOKS {
+    for _ in 0..STARTUP_POLLS {
         if let Some(first) = stage.paths.first()
             && first.client.create_bucket().await.is_ok()
             && stage.kept.create_bucket().await.is_ok()
             && first.client.put("first", vec![1; 10_000]).await.is_ok()
         {
-            // The first ones find a place at once, the next ones do not.
+            // The first ones are assigned a volume at once, the next ones do not.
             for nth in 0..FURTHER {
                 first.client.put(&format!("first/{nth}"), vec![1; 10_000]).await?;
             }
             return Ok(());
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     bail!("SeaweedFS takes no objects")
 }

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::{Parser, ValueEnum};
-use quorate_chaos::bench::{self, FaultRun, Figure, Program, Report, Unit, say};
+use quorate_chaos::bench::{self, FaultRun, Figure, Program, Report, Unit, progress};
 use quorate_chaos::lab::Lab;
 
 /// Measures write gaps and overheads on real servers.
@@ -76,7 +76,7 @@ async fn measure(arguments: &Arguments, binary: &Path, report: &mut Report) -> R
             .extend(Figure::of("binary size", Unit::Mebibytes, vec![size], &[("max", 40.0)]));
     }
     if wants(Part::Floor) {
-        say(&format!("promoting by hand {third} times …"));
+        progress(&format!("promoting by hand {third} times …"));
         let gaps = bench::by_hand(third).await?;
         report.figures.extend(Figure::of_gaps(
             "by hand: kill, apply, repoint, open, first write",
@@ -88,7 +88,7 @@ async fn measure(arguments: &Arguments, binary: &Path, report: &mut Report) -> R
         .into_iter()
         .any(wants)
     {
-        say("booting the lab …");
+        progress("booting the lab …");
         let lab = Lab::up(binary)?;
         clean = on_lab(&lab, arguments, report).await?;
     }
@@ -99,7 +99,7 @@ async fn measure(arguments: &Arguments, binary: &Path, report: &mut Report) -> R
         clean &= routers(binary, arguments.routers, arguments.third(), report).await?;
     }
     if wants(Part::Supervisors) {
-        say("killing every supervisor …");
+        progress("killing every supervisor …");
         let lab = Lab::up_with(binary, &["--restart-delay", "never"])?;
         let gap = bench::without_supervisors(&lab, 3001).await?;
         report
@@ -113,7 +113,7 @@ async fn measure(arguments: &Arguments, binary: &Path, report: &mut Report) -> R
 }
 
 async fn doubles(binary: &Path, rounds: u64, report: &mut Report) -> Result<bool> {
-    say(&format!(
+    progress(&format!(
         "killing one primary of two clusters, then both at once, {rounds} times …"
     ));
     let lab = Lab::up_with(binary, &["--cluster", "main", "--cluster", "billing"])?;
@@ -121,14 +121,14 @@ async fn doubles(binary: &Path, rounds: u64, report: &mut Report) -> Result<bool
     drop(lab);
     // Two concurrent failovers compete for this machine's cores and disk in any case. This run separates that cost from
     // the cost of a shared quorum.
-    say("the same with a quorum for each cluster …");
+    progress("the same with a quorum for each cluster …");
     let labs = [Lab::up(binary)?, Lab::up(binary)?];
     let apart = bench::double_kills([(&labs[0], "lab"), (&labs[1], "lab")], rounds, 5001).await?;
     let mut clean = true;
     for (quorums, run) in [("one quorum", shared), ("two quorums", apart)] {
         let lost: usize = run.losses.iter().map(|loss| loss.lost.len()).sum();
         let written: usize = run.losses.iter().map(|loss| loss.acknowledged).sum();
-        say(&format!("  {quorums}: {written} acknowledged, {lost} lost"));
+        progress(&format!("  {quorums}: {written} acknowledged, {lost} lost"));
         for (killed, gaps) in [("one of two primaries", &run.alone), ("both primaries", &run.together)] {
             report
                 .figures
@@ -142,10 +142,10 @@ async fn doubles(binary: &Path, rounds: u64, report: &mut Report) -> Result<bool
 async fn routers(binary: &Path, count: usize, rounds: u64, report: &mut Report) -> Result<bool> {
     quorate_api::files::raise_file_limit();
     let lab = Lab::up(binary)?;
-    say(&format!("killing the primary {rounds} times with one router …"));
+    progress(&format!("killing the primary {rounds} times with one router …"));
     let alone = bench::kills(&lab, rounds, 6001).await?;
     let mut clean = add(report, "write gap: SIGKILL, 1 router", &alone, &[]);
-    say(&format!("linking {count} routers to one supervisor …"));
+    progress(&format!("linking {count} routers to one supervisor …"));
     let run = bench::push(&lab, count, rounds).await?;
     clean &= add(report, &format!("write gap: SIGKILL, {count} routers"), &run.kills, &[]);
     let name = format!("{count} routers learn of a new primary, first to last");
@@ -171,7 +171,7 @@ async fn routers(binary: &Path, count: usize, rounds: u64, report: &mut Report) 
 }
 
 async fn stalls(binary: &Path, minutes: u64, report: &mut Report) -> Result<bool> {
-    say(&format!("starving the machine for {minutes} minutes …"));
+    progress(&format!("starving the machine for {minutes} minutes …"));
     let lab = Lab::up(binary)?;
     let time = std::time::Duration::from_secs(minutes.saturating_mul(60));
     let run = bench::stalls(&lab, time, 4001).await?;
@@ -183,7 +183,7 @@ async fn stalls(binary: &Path, minutes: u64, report: &mut Report) -> Result<bool
         .extend(Figure::of(&name, Unit::Count, vec![failovers], &[("max", 0.0)]));
     let name = "longest pause of writes in CPU and disk stalls";
     report.figures.extend(Figure::of_gaps(name, &[run.gap], &[]));
-    say(&format!("  {} acknowledged writes lost", run.lost));
+    progress(&format!("  {} acknowledged writes lost", run.lost));
     Ok(run.lost == 0)
 }
 
@@ -194,15 +194,15 @@ async fn on_lab(lab: &Lab, arguments: &Arguments, report: &mut Report) -> Result
     let mut clean = true;
     if wants(Part::Idle) {
         lab.wait_healthy(std::time::Duration::from_secs(60))?;
-        say("watching the idle lab for ten seconds …");
+        progress("watching the idle lab for ten seconds …");
         report.figures.extend(bench::idle_costs(lab).await?);
     }
     if wants(Part::Door) {
-        say("measuring the door …");
+        progress("measuring the door …");
         report.figures.extend(bench::door_overhead(lab).await?);
     }
     if wants(Part::Kill) {
-        say(&format!("killing the primary {} times …", arguments.rounds));
+        progress(&format!("killing the primary {} times …", arguments.rounds));
         let run = bench::kills(lab, arguments.rounds, 1).await?;
         clean &= add(
             report,
@@ -212,7 +212,7 @@ async fn on_lab(lab: &Lab, arguments: &Arguments, report: &mut Report) -> Result
         );
     }
     if wants(Part::Freeze) {
-        say(&format!("freezing the primary {third} times …"));
+        progress(&format!("freezing the primary {third} times …"));
         let run = bench::freezes(lab, third, 1001).await?;
         clean &= add(
             report,
@@ -222,7 +222,7 @@ async fn on_lab(lab: &Lab, arguments: &Arguments, report: &mut Report) -> Result
         );
     }
     if wants(Part::Switchover) {
-        say(&format!("switching over {third} times …"));
+        progress(&format!("switching over {third} times …"));
         let run = bench::switchovers(lab, third, 2001).await?;
         clean &= add(report, "write gap: switchover", &run, &[("p99", 500.0)]);
     }
@@ -230,7 +230,7 @@ async fn on_lab(lab: &Lab, arguments: &Arguments, report: &mut Report) -> Result
 }
 
 fn add(report: &mut Report, name: &str, run: &FaultRun, targets: &[(&'static str, f64)]) -> bool {
-    say(&format!(
+    progress(&format!(
         "  {} acknowledged, {} lost, {} phantoms, {} redials",
         run.loss.acknowledged,
         run.loss.lost.len(),

@@ -12,7 +12,7 @@ use crate::wire::reply::ServerError;
 use crate::wire::words::{caps, command};
 
 /// Beyond this a reply is not late but lost; above every hold of a router.
-const PATIENCE: Duration = Duration::from_secs(60);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum packet size that this client announces.
 const PACKET_MAX: u32 = 1 << 30;
 /// `utf8mb4_general_ci`
@@ -50,7 +50,7 @@ impl Session {
     /// # Errors
     /// If the connection fails, or with a [`ServerError`].
     pub fn open(login: &Login) -> Result<Self> {
-        let mut packets = Packets::connect(&login.address, PATIENCE)?;
+        let mut packets = Packets::connect(&login.address, REPLY_TIMEOUT)?;
         let greeting = packets.receive()?;
         if greeting.first() == Some(&0xff) {
             return Err(ServerError::parse(&greeting)?.into());

@@ -146,6 +146,6 @@ impl Session {
             body.push(u8::from(*arg == Arg::Null));
             arg.put(&mut body);
         }
-        self.ask(command::BULK_EXECUTE, &body)
+        self.call(command::BULK_EXECUTE, &body)
     }
 }

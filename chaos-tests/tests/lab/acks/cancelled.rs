@@ -9,7 +9,7 @@ use quorate_chaos::lab::{ClusterStatus, Info};
 use quorate_chaos::nemesis;
 use quorate_chaos::wire::{Session, command};
 
-use super::{MOMENT, back_door, session};
+use super::{MOMENT, session, socket_relay};
 use crate::{Alone, RECOVERY};
 
 const POLL: Duration = Duration::from_millis(20);
@@ -39,7 +39,7 @@ impl Scene {
     fn up() -> Self {
         let alone = Alone::up(&[]);
         let (info, before, primary) = (alone.lab.info().unwrap(), alone.lab.status().unwrap(), alone.primary());
-        let mut local = session(&info, &back_door(&info.node(&primary).unwrap().socket));
+        let mut local = session(&info, &socket_relay(&info.node(&primary).unwrap().socket));
         for sql in [
             "CREATE DATABASE c",
             "CREATE TABLE c.t (id INT PRIMARY KEY)",

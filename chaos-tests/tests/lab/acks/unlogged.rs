@@ -2,7 +2,7 @@
 
 use quorate_chaos::wire::Session;
 
-use super::{back_door, session};
+use super::{session, socket_relay};
 use crate::{Alone, RECOVERY};
 
 const SETTING: &str = "door.allow_unlogged_writes";
@@ -18,7 +18,7 @@ fn disabling_the_binlog_is_refused_on_every_port() {
     let alone = Alone::up(&[]);
     let (lab, info) = (&alone.lab, alone.lab.info().unwrap());
     let (router, node) = (&info.routers[0], info.node(&alone.primary()).unwrap());
-    let mut local = session(&info, &back_door(&node.socket));
+    let mut local = session(&info, &socket_relay(&node.socket));
     local.run("CREATE DATABASE u").unwrap();
     local.run("CREATE TABLE u.t (id SERIAL)").unwrap();
     let mut rows = 0;
@@ -57,7 +57,7 @@ fn disabling_the_binlog_is_refused_on_every_port() {
     for sql in ["CALL u.old()", "EXECUTE IMMEDIATE REVERSE('0=nib_gol_lqs TES')"] {
         assert_refused(&mut session(&info, &router.rw), sql);
     }
-    lab.must_say(&["doctor"], "sql_log_bin=0", RECOVERY).unwrap();
+    lab.await_output(&["doctor"], "sql_log_bin=0", RECOVERY).unwrap();
 
     // The router restores this setting on the next primary.
     let mut admin = session(&info, &router.rw);

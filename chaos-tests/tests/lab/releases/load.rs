@@ -167,7 +167,7 @@ fn write_keys(address: &str, first: u64, ack: RedisAck, ledger: &Ledger, stop: &
         for id in ids.by_ref().take_while(|_| !stop.is_cancelled()) {
             connection.must(&format!("SET key:{id} {id}"), "OK")?;
             if ack == RedisAck::Replica {
-                ensure!(connection.ask("WAIT 1 1000")?.parse::<u32>()? >= 1, "not replicated");
+                ensure!(connection.call("WAIT 1 1000")?.parse::<u32>()? >= 1, "not replicated");
             }
             ledger.push(id);
             std::thread::sleep(PAUSE);

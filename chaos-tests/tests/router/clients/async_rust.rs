@@ -21,7 +21,7 @@ pub(super) fn run(login: &Login, authority: Option<&Path>, suite: &Path, data: &
         options: options(login, authority, data.to_owned())?,
         data: data.display().to_string(),
         open: BTreeMap::new(),
-        said: String::new(),
+        transcript: String::new(),
     };
     runtime.block_on(async {
         for line in text.lines().filter(|line| !line.starts_with('#')) {
@@ -29,12 +29,12 @@ pub(super) fn run(login: &Login, authority: Option<&Path>, suite: &Path, data: &
                 continue;
             };
             let (name, mark) = name.split_at(name.len() - 1);
-            writeln!(client.said, "{line}")?;
+            writeln!(client.transcript, "{line}")?;
             if let Err(error) = client.step(name, mark, rest).await? {
-                writeln!(client.said, "  error {error}")?;
+                writeln!(client.transcript, "  error {error}")?;
             }
         }
-        Ok(client.said)
+        Ok(client.transcript)
     })
 }
 
@@ -67,7 +67,7 @@ struct Client {
     options: Opts,
     data: String,
     open: BTreeMap<String, Conn>,
-    said: String,
+    transcript: String,
 }
 
 impl Client {
@@ -77,17 +77,24 @@ impl Client {
                 .insert(name.to_owned(), Conn::new(self.options.clone()).await?);
         }
         let conn = self.open.get_mut(name).context("just opened")?;
-        let said = &mut self.said;
+        let transcript = &mut self.transcript;
         let (verb, what) = rest.split_once(' ').unwrap_or((rest, ""));
         Ok(match (mark, verb) {
-            (":", _) => text(conn, rest, said).await,
+            (":", _) => text(conn, rest, transcript).await,
             ("?", _) => {
                 let end = rest.find("] ").context("no arguments")? + 1;
                 let args: Vec<serde_json::Value> = serde_json::from_str(&rest[..end])?;
-                binary(conn, &rest[end + 1..], args, said).await
+                binary(conn, &rest[end + 1..], args, transcript).await
             }
-            (_, "infile") => text(conn, &what.replace("FILE INTO", &format!("'{}' INTO", self.data)), said).await,
-            (_, "use") => text(conn, &format!("USE {what}"), said).await,
+            (_, "infile") => {
+                text(
+                    conn,
+                    &what.replace("FILE INTO", &format!("'{}' INTO", self.data)),
+                    transcript,
+                )
+                .await
+            }
+            (_, "use") => text(conn, &format!("USE {what}"), transcript).await,
             (_, "reset") => conn.reset().await.map(drop),
             (_, "change") => {
                 let account = ChangeUserOpts::default()
@@ -104,11 +111,16 @@ impl Client {
     }
 }
 
-async fn text(conn: &mut Conn, sql: &str, said: &mut String) -> Result<(), Error> {
-    report(conn.query_iter(sql).await?, said).await
+async fn text(conn: &mut Conn, sql: &str, transcript: &mut String) -> Result<(), Error> {
+    report(conn.query_iter(sql).await?, transcript).await
 }
 
-async fn binary(conn: &mut Conn, sql: &str, args: Vec<serde_json::Value>, said: &mut String) -> Result<(), Error> {
+async fn binary(
+    conn: &mut Conn,
+    sql: &str,
+    args: Vec<serde_json::Value>,
+    transcript: &mut String,
+) -> Result<(), Error> {
     let args: Vec<Value> = args
         .into_iter()
         .map(|arg| match arg {
@@ -123,21 +135,21 @@ async fn binary(conn: &mut Conn, sql: &str, args: Vec<serde_json::Value>, said: 
     } else {
         Params::Positional(args)
     };
-    report(conn.exec_iter(sql, params).await?, said).await
+    report(conn.exec_iter(sql, params).await?, transcript).await
 }
 
-async fn report<P: Protocol>(mut result: QueryResult<'_, '_, P>, said: &mut String) -> Result<(), Error> {
+async fn report<P: Protocol>(mut result: QueryResult<'_, '_, P>, transcript: &mut String) -> Result<(), Error> {
     loop {
         let columns = result.columns();
         for column in columns.iter().flat_map(|columns| columns.iter()) {
-            let _ = writeln!(said, "  {column:?}");
+            let _ = writeln!(transcript, "  {column:?}");
         }
         let rows: Vec<mysql_async::Row> = result.collect().await?;
         for row in rows {
-            let _ = writeln!(said, "  {:?}", row.unwrap_raw());
+            let _ = writeln!(transcript, "  {:?}", row.unwrap_raw());
         }
         let _ = writeln!(
-            said,
+            transcript,
             "  end {} {:?} {} {}",
             result.affected_rows(),
             result.last_insert_id(),

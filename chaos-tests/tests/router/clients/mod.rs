@@ -200,7 +200,7 @@ fn connector_c(world: &World) -> Result<()> {
 fn timeless(text: &str) -> String {
     text.lines()
         .map(|line| match line.rsplit_once(" (") {
-            Some((said, time)) if time.ends_with(" sec)") => format!("{said}\n"),
+            Some((result_line, time)) if time.ends_with(" sec)") => format!("{result_line}\n"),
             _ => format!("{line}\n"),
         })
         .collect()

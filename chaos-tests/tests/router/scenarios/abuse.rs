@@ -18,7 +18,7 @@ pub(super) const CASES: &[Case] = &[
         "malformed_commands_get_the_servers_own_answers",
         malformed_commands_get_the_servers_own_answers,
     ),
-    ("commands_that_nobody_knows", commands_that_nobody_knows),
+    ("unknown_commands", unknown_commands),
 ];
 
 /// Connections full of rubbish.
@@ -82,7 +82,7 @@ const STATEMENT: &[u8] = &[1, 0, 0, 0];
 
 /// Sends one command directly and through the router; the answers, or how the connection ended.
 fn answers(world: &World, code: u8, body: &[u8]) -> Result<Vec<String>> {
-    let mut said = Vec::new();
+    let mut responses = Vec::new();
     for login in [world.around()?, world.through()?] {
         let mut session = Session::open(&login)?;
         let id = session.prepare("SELECT ?, ?")?.id;
@@ -107,9 +107,9 @@ fn answers(world: &World, code: u8, body: &[u8]) -> Result<Vec<String>> {
                 format!("{packet:?}")
             });
         }
-        said.push(packets.join("\n"));
+        responses.push(packets.join("\n"));
     }
-    Ok(said)
+    Ok(responses)
 }
 
 fn malformed_commands_get_the_servers_own_answers(world: &World) -> Result<()> {
@@ -134,25 +134,25 @@ fn malformed_commands_get_the_servers_own_answers(world: &World) -> Result<()> {
         (command::SET_OPTION, &[0, 0]),
         (command::SET_OPTION, &[7, 0]),
     ] {
-        let said = answers(world, code, body)?;
+        let responses = answers(world, code, body)?;
         ensure!(
-            said[0] == said[1],
+            responses[0] == responses[1],
             "command {code:#x} {body:?}\n  directly: {}\n  through:  {}",
-            said[0],
-            said[1]
+            responses[0],
+            responses[1]
         );
     }
     Ok(())
 }
 
-fn commands_that_nobody_knows(world: &World) -> Result<()> {
+fn unknown_commands(world: &World) -> Result<()> {
     for code in [0x00, 0x05, 0x0b, 0x0f, 0x10, 0x13, 0x14, 0x20, 0x7f, 0xf0, 0xff] {
-        let said = answers(world, code, b"x").with_context(|| format!("command {code:#x}"))?;
+        let responses = answers(world, code, b"x").with_context(|| format!("command {code:#x}"))?;
         ensure!(
-            said[0] == said[1],
+            responses[0] == responses[1],
             "command {code:#x}\n  directly: {}\n  through:  {}",
-            said[0],
-            said[1]
+            responses[0],
+            responses[1]
         );
     }
     Ok(())

@@ -125,7 +125,7 @@ fn names_are_read_in_the_clients_character_set(world: &World) -> Result<()> {
             };
             let mut session = Session::open(&login)?;
             if login.database.is_none() {
-                session.ask(command::INIT_DB, "öl".as_bytes())?;
+                session.call(command::INIT_DB, "öl".as_bytes())?;
             }
             // On a replica, then on the primary.
             for _ in 0..2 {
@@ -355,7 +355,7 @@ fn refusals_read_as_the_servers_own(world: &World) -> Result<()> {
 }
 
 /// What the command line client prints when it logs in.
-fn says(login: &Login, extra: &[&str]) -> Result<String> {
+fn login_output(login: &Login, extra: &[&str]) -> Result<String> {
     let (host, port) = login.address.rsplit_once(':').unwrap_or_default();
     let output = Command::new("mariadb")
         .args([
@@ -433,7 +433,7 @@ fn compression_and_tls_by_the_command_line_client(world: &World) -> Result<()> {
     ] {
         let mut directly = login.clone();
         directly.address.clone_from(&around.address);
-        let (through, around) = (says(login, extra)?, says(&directly, extra)?);
+        let (through, around) = (login_output(login, extra)?, login_output(&directly, extra)?);
         ensure!(through == around, "{login:?} {extra:?}: {through} instead of {around}");
     }
     admin.run("DROP USER secure@localhost").map(drop)

@@ -25,17 +25,17 @@ pub(super) const CASES: &[Case] = &[
 /// The account of the agents.
 pub(super) const AGENT: &str = "quorate_agent";
 /// The poll interval.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Primaries that may be lost under one replay.
 const LOSSES_MAX: usize = 5;
 
-/// Polls until `look` returns a value.
-pub(super) fn until<T>(what: &str, mut look: impl FnMut() -> Result<Option<T>>) -> Result<T> {
-    for _ in 0..RECOVERY.as_millis() / LOOK.as_millis() {
-        if let Some(seen) = look()? {
+/// Polls until `poll` returns a value.
+pub(super) fn until<T>(what: &str, mut poll: impl FnMut() -> Result<Option<T>>) -> Result<T> {
+    for _ in 0..RECOVERY.as_millis() / POLL_INTERVAL.as_millis() {
+        if let Some(seen) = poll()? {
             return Ok(seen);
         }
-        thread::sleep(LOOK);
+        thread::sleep(POLL_INTERVAL);
     }
     bail!("{what}: not within {RECOVERY:?}")
 }
@@ -59,13 +59,13 @@ fn hold(mut client: Command, node: &str, locking: &str) -> Result<Helper> {
     let stdin = helper.0.stdin.as_mut().context("no standard input")?;
     stdin.write_all(format!("BEGIN; {locking}; SELECT 'held';\n").as_bytes())?;
     let stdout = helper.0.stdout.as_mut().context("no standard output")?;
-    let mut said = Vec::new();
-    while !said.ends_with(b"held\n") {
+    let mut received = Vec::new();
+    while !received.ends_with(b"held\n") {
         let mut byte = [0];
         stdout
             .read_exact(&mut byte)
             .with_context(|| format!("holding {node}"))?;
-        said.extend(byte);
+        received.extend(byte);
     }
     Ok(helper)
 }
@@ -229,7 +229,10 @@ fn early_read(world: &World) -> Result<()> {
     until("a read that is held", || {
         Ok((seen(&mut watcher, reader.id)?[0] == "Query").then_some(()))
     })?;
-    ensure!(!has_reply(&reader)?, "a read was answered by nobody known");
+    ensure!(
+        !has_reply(&reader)?,
+        "a read was answered while no server's position was known"
+    );
     drop(blind);
     let reply = reader.reply()?;
     ensure!(reply.error().is_none(), "{:?}", reply.error());
@@ -266,7 +269,10 @@ fn early_session(world: &World) -> Result<()> {
     drop(held);
     until("a session that is with the next primary", || {
         let [_, primary, _] = seen(&mut watcher, writer.id)?;
-        ensure!(!has_reply(&writer)?, "an answer that nobody could know");
+        ensure!(
+            !has_reply(&writer)?,
+            "a write was answered while its outcome was unknown"
+        );
         Ok((!primary.is_empty() && !primary.starts_with(&format!("{former} "))).then_some(()))
     })?;
     drop(blind);

@@ -19,13 +19,13 @@ pub(super) const CASES: &[Case] = &[
     ("a_read_that_is_killed_while_it_waits_for_its_replica_ends", waits),
 ];
 
-/// The server's thread that carries out a statement, once it does.
+/// The server's thread that executes a statement, once it does.
 fn thread(world: &World, node: &str, statement: &str) -> Result<String> {
-    let asked = format!(
+    let query = format!(
         "SELECT id FROM information_schema.processlist WHERE user = 'compat' AND command = 'Query' AND info LIKE '%{statement}%'"
     );
     until(statement, || {
-        let id = world.on_server(node, &asked)?.trim().to_owned();
+        let id = world.on_server(node, &query)?.trim().to_owned();
         Ok((!id.is_empty()).then_some(id))
     })
 }
@@ -52,7 +52,7 @@ fn statements(world: &World) -> Result<()> {
                     ensure!(error.code == code, "{kill}: {error}");
                     session.run("SELECT 1")?;
                 }
-                // A server closes the connection without a word.
+                // A server closes the connection without an error packet.
                 (Err(_), None) => {}
                 (reply, _) => anyhow::bail!("{kill}: {statement}: {reply:?}"),
             }
@@ -94,9 +94,9 @@ fn waits(world: &World) -> Result<()> {
         "INSERT INTO ended VALUES (1)",
     ])?;
     let before = world.reconfigure("r1", &[("causal_wait_ms: 1000", "causal_wait_ms: 60000")])?;
-    let told = killed_wait(world);
+    let outcome = killed_wait(world);
     world.restore("r1", &before)?;
-    let error = told?;
+    let error = outcome?;
     ensure!(error.code == 1317, "{error}");
     Ok(())
 }

@@ -81,7 +81,7 @@ fn state_set_by_a_statement_before_it_fails_is_tracked(world: &World) -> Result<
         "CREATE OR REPLACE TRIGGER t60f BEFORE UPDATE ON s60f FOR EACH ROW BEGIN SET @t = 3; SIGNAL SQLSTATE '45000'; END",
     ])?;
     for caps in [caps::DEPRECATE_EOF, 0] {
-        for (failing, asked, expected) in [
+        for (failing, query, expected) in [
             ("CALL p60f()", "SELECT CONCAT(@p, ' ', @@group_concat_max_len)", "7 77"),
             ("SELECT f60f()", "SELECT @f", "5"),
             ("SET @x = f60f()", "SELECT @f", "5"),
@@ -91,7 +91,7 @@ fn state_set_by_a_statement_before_it_fails_is_tracked(world: &World) -> Result<
             login.caps = caps;
             let mut session = Session::open(&login)?;
             // It is on a replica already.
-            session.value(asked)?;
+            session.value(query)?;
             let error = session.refused(failing)?;
             ensure!(error.code == 1644, "{failing}: {error}");
             ensure!(
@@ -106,8 +106,8 @@ fn state_set_by_a_statement_before_it_fails_is_tracked(world: &World) -> Result<
                 "{failing}: the error is not what is shown: {warned:?}"
             );
             for _ in 0..3 {
-                let found = session.value(asked)?;
-                ensure!(found == expected, "{asked} is {found} after {failing}");
+                let found = session.value(query)?;
+                ensure!(found == expected, "{query} is {found} after {failing}");
             }
         }
     }

@@ -48,7 +48,7 @@ pub(super) const CASES: &[Case] = &[
     ),
 ];
 
-/// It waited for an answer until its server was awake again: for ever, where that had lost its machine.
+/// A client must not wait for the frozen server, which never answers if its machine is lost.
 fn a_statement_ends_even_if_no_failover_is_possible(world: &World) -> Result<()> {
     world.lab.wait_healthy(RECOVERY)?;
     world.make(&["CREATE OR REPLACE TABLE s70b (id INT PRIMARY KEY AUTO_INCREMENT, v INT)"])?;
@@ -66,8 +66,8 @@ fn a_statement_ends_even_if_no_failover_is_possible(world: &World) -> Result<()>
     let Ok(Err(error)) = ended else {
         anyhow::bail!("{ended:?} from a server that hangs")
     };
-    let said = format!("{error:#}");
-    ensure!(said.contains("the outcome is unknown"), "{said}");
+    let message = format!("{error:#}");
+    ensure!(message.contains("the outcome is unknown"), "{message}");
     Ok(())
 }
 
@@ -78,7 +78,7 @@ fn a_lock_is_never_lost_in_silence(world: &World) -> Result<()> {
     let after = session.query("SELECT IS_USED_LOCK('s58') = CONNECTION_ID()");
     ensure!(
         !after.is_ok_and(|reply| reply.error().is_none()),
-        "the lock was lost without a word"
+        "the lock was lost without an error"
     );
     ensure!(world.session()?.value("SELECT GET_LOCK('s58', 1)")? == "1");
     Ok(())
@@ -127,7 +127,10 @@ fn statements_and_variables_survive_a_failover(world: &World) -> Result<()> {
     for id in 4..7 {
         let before = tracking.value("SHOW QUORATE TOKEN")?;
         tracking.run(&format!("INSERT INTO s61f VALUES ({id}, {id})"))?;
-        ensure!(tracking.value("SHOW QUORATE TOKEN")? != before, "no position was told");
+        ensure!(
+            tracking.value("SHOW QUORATE TOKEN")? != before,
+            "no position was reported"
+        );
         let rows = tracking.value("SELECT COUNT(*) FROM s61f")?;
         ensure!(rows == id.to_string(), "{rows} rows in the place of {id}");
     }
@@ -286,7 +289,7 @@ fn a_failover_at_every_point_of_a_transaction(world: &World) -> Result<()> {
 
 /// The outcomes of one client's increments.
 #[derive(Debug, Default)]
-struct Told {
+struct Outcomes {
     done: u64,
     unknown: u64,
     errors: Vec<String>,
@@ -301,12 +304,12 @@ fn count(world: &World, table: &str, increment: fn(&mut Session, &str, u64) -> R
     ])?;
     let stop = std::sync::atomic::AtomicBool::new(false);
     let login = world.through()?;
-    let told = thread::scope(|scope| {
+    let outcomes = thread::scope(|scope| {
         let threads: Vec<_> = (1..=CLIENTS)
             .map(|id| {
                 let (login, stop) = (&login, &stop);
                 scope.spawn(move || {
-                    let mut told = Told::default();
+                    let mut outcomes = Outcomes::default();
                     let mut session = None;
                     while !stop.load(std::sync::atomic::Ordering::Relaxed) {
                         let Some(open) = &mut session else {
@@ -314,15 +317,15 @@ fn count(world: &World, table: &str, increment: fn(&mut Session, &str, u64) -> R
                             continue;
                         };
                         match increment(open, table, id) {
-                            Ok(()) => told.done += 1,
+                            Ok(()) => outcomes.done += 1,
                             Err(error) => {
-                                told.unknown += 1;
-                                told.errors.push(format!("{error:#}"));
+                                outcomes.unknown += 1;
+                                outcomes.errors.push(format!("{error:#}"));
                                 session = None;
                             }
                         }
                     }
-                    told
+                    outcomes
                 })
             })
             .collect();
@@ -332,17 +335,17 @@ fn count(world: &World, table: &str, increment: fn(&mut Session, &str, u64) -> R
         });
         thread::sleep(Duration::from_millis(500));
         stop.store(true, std::sync::atomic::Ordering::Relaxed);
-        let told: Vec<Told> = threads.into_iter().filter_map(|thread| thread.join().ok()).collect();
-        killed.map(|()| told)
+        let outcomes: Vec<Outcomes> = threads.into_iter().filter_map(|thread| thread.join().ok()).collect();
+        killed.map(|()| outcomes)
     })?;
     let mut direct = world.direct()?;
     let counts = direct.rows(&format!("SELECT n FROM {table} ORDER BY id"))?;
-    for (row, told) in counts.iter().zip(&told) {
+    for (row, outcomes) in counts.iter().zip(&outcomes) {
         let n: u64 = row[0].as_deref().unwrap_or_default().parse()?;
-        ensure!(n >= told.done, "{n} is too few: {told:?}");
-        ensure!(n <= told.done + told.unknown, "{n} is too many: {told:?}");
+        ensure!(n >= outcomes.done, "{n} is too few: {outcomes:?}");
+        ensure!(n <= outcomes.done + outcomes.unknown, "{n} is too many: {outcomes:?}");
     }
-    let errors: Vec<&String> = told.iter().flat_map(|told| &told.errors).collect();
+    let errors: Vec<&String> = outcomes.iter().flat_map(|outcomes| &outcomes.errors).collect();
     ensure!(errors.is_empty(), "{} clients saw errors: {errors:?}", errors.len());
     Ok(())
 }
@@ -355,7 +358,7 @@ fn commits_in_flight_are_resolved(world: &World) -> Result<()> {
     })
 }
 
-/// Committed by what comes after it: it must not be carried out once more.
+/// Committed by what comes after it: it must not be executed once more.
 fn implicit_commits_in_flight_are_resolved(world: &World) -> Result<()> {
     count(world, "s66b", |session, table, id| {
         session.run("BEGIN")?;

@@ -13,7 +13,7 @@ use crate::world::World;
 pub(super) const CASES: &[Case] = &[("what_set_transaction_says_survives_a_failover", survives)];
 
 /// The server refreshes its table of transactions only after it has not been read for 100 ms.
-const MADE_ANEW: Duration = Duration::from_millis(150);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(150);
 
 const COUNT: &str = "SELECT COUNT(*) FROM isolated";
 
@@ -25,7 +25,7 @@ fn has_level(world: &World, session: &mut Session, level: &str) -> Result<()> {
     let sql =
         format!("SELECT trx_isolation_level FROM information_schema.innodb_trx WHERE trx_mysql_thread_id = {thread}");
     until(level, || {
-        thread::sleep(MADE_ANEW);
+        thread::sleep(REFRESH_INTERVAL);
         let found = world.on_server(node, &sql)?;
         Ok((found.trim() == level).then_some(()))
     })

@@ -13,8 +13,8 @@ pub(super) const CASES: &[Case] = &[
     ("kill_breaks_off_a_replay", kill_breaks_off_a_replay),
 ];
 
-/// The error that a session's command ends with that was sent before.
-fn told(session: &mut Session, kill: &str, code: u16) -> Result<()> {
+/// Checks that the session's pending command fails with `code`.
+fn expect_error(session: &mut Session, kill: &str, code: u16) -> Result<()> {
     let reply = session.reply().with_context(|| kill.to_owned())?;
     let error = reply.error().with_context(|| format!("{kill}: it was carried out"))?;
     ensure!(error.code == code, "{kill}: {error}");
@@ -41,9 +41,12 @@ fn held(world: &World) -> Result<()> {
             let [doing, primary, _] = seen(&mut killer, victim.id)?;
             Ok((doing == "Query" && primary.is_empty()).then_some(()))
         })?;
-        ensure!(!has_reply(victim)?, "committed by nobody");
+        ensure!(
+            !has_reply(victim)?,
+            "the commit was answered while there was no primary"
+        );
         killer.run(&format!("{kill} {}", victim.id))?;
-        told(victim, kill, code)?;
+        expect_error(victim, kill, code)?;
     }
     ensure!(
         status(&mut killer, "primary")? == "none is open",
@@ -92,7 +95,7 @@ fn kill_breaks_off_a_replay(world: &World) -> Result<()> {
                 .then_some(()))
         })?;
         killer.run(&format!("{kill} {}", victim.id))?;
-        told(&mut victim, kill, code)?;
+        expect_error(&mut victim, kill, code)?;
     }
     ensure!(victim.query("COMMIT").is_err(), "the killed session lives");
     world.open_after(epoch)?;

@@ -26,7 +26,7 @@ pub(super) const CASES: &[Case] = &[
 const WRITERS: u64 = 4;
 
 fn restart(world: &World) -> Result<()> {
-    // A machine that is busy must not cut off what is under way.
+    // A machine that is busy must not cut off what is in progress.
     let before = world.reconfigure("r2", &[("drain_ms: 1000", "drain_ms: 60000")])?;
     let restarted = restart_under_load(world);
     world.restore("r2", &before)?;
@@ -49,10 +49,7 @@ fn restart_under_load(world: &World) -> Result<()> {
             workload.wait_for(100, RECOVERY).await?;
         }
         let history = workload.finish().await?;
-        ensure!(
-            history.redials > WRITERS,
-            "nobody's connection ended: no router was stopped"
-        );
+        ensure!(history.redials > WRITERS, "no connection ended: no router was stopped");
         let loss = lost_writes(&history, &stored_ids(&options).await?);
         ensure!(loss.lost.is_empty() && loss.phantoms.is_empty(), "{loss:?}");
         ensure!(loss.unanswered.is_empty(), "carried out, and never answered: {loss:?}");
@@ -109,8 +106,11 @@ fn not_yet_in(world: &World) -> Result<()> {
     ensure!(refused.starts_with(&[0xff, 0x1d, 0x04]), "{}", refused.escape_ascii());
     let ended = client.join().map_err(|_| anyhow::anyhow!("the client panicked"))?;
     let error = ended.err().context("it was let in")?;
-    let told = error.downcast_ref::<ServerError>();
-    ensure!(told.is_some_and(|told| told.code == 1053), "{error:#}");
+    let server_error = error.downcast_ref::<ServerError>();
+    ensure!(
+        server_error.is_some_and(|server_error| server_error.code == 1053),
+        "{error:#}"
+    );
     // The next one takes the setting back.
     for _ in 0..1000 {
         let pid = world.router("r2")?.pid;
@@ -143,6 +143,6 @@ fn dial(world: &World) -> Result<Session> {
         }
         std::thread::sleep(Duration::from_millis(50));
     }
-    last.context("the second router lets nobody in")?;
+    last.context("the second router accepts no login")?;
     anyhow::bail!("never tried")
 }

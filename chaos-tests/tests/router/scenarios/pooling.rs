@@ -293,7 +293,7 @@ fn globals(world: &World) -> Result<()> {
             let value = earlier.value(sql)?;
             ensure!(value == "2027-01-01 03:00:00 Friday 0.3333", "{sql}: {value}");
         }
-        earlier.ask(command::RESET, &[])?;
+        earlier.call(command::RESET, &[])?;
         ensure!(earlier.value(read)? == changed, "after a reset");
         Ok(())
     };

@@ -124,7 +124,7 @@ fn every_kind_of_write_is_read(world: &World) -> Result<()> {
         session.run(sql)?;
         rows += 1;
         let now = position(&mut session, rows).with_context(|| sql.to_owned())?;
-        ensure!(now != last, "{sql}: no position was told");
+        ensure!(now != last, "{sql}: no position was reported");
         last = now;
     }
     let insert = session.prepare("INSERT INTO s50k (v) VALUES (?)")?.id;
@@ -133,7 +133,7 @@ fn every_kind_of_write_is_read(world: &World) -> Result<()> {
         ensure!(reply.error().is_none(), "{:?}", reply.error());
         rows += 2;
         let now = position(&mut session, rows).context("in bulk")?;
-        ensure!(now != last, "in bulk: no position was told");
+        ensure!(now != last, "in bulk: no position was reported");
         last = now;
     }
     Ok(())
@@ -190,12 +190,12 @@ fn never_on_the_primary(world: &World) -> Result<()> {
     // Behind, and more so with every reading.
     let held = hold_all_back(world)?;
     world.session()?.run("INSERT INTO s51n VALUES (1)")?;
-    let nobody = [
+    let no_server = [
         ("max_lag_ms: 1000", "max_lag_ms: 500"),
         ("primary: fallback", "primary: never"),
         ("hold_wait_ms: 10000", "hold_wait_ms: 3000"),
     ];
-    let before = world.reconfigure("r2", &nobody)?;
+    let before = world.reconfigure("r2", &no_server)?;
     let checked = held_back_from_the_primary(&mut session, &primary);
     let waiting = thread::spawn(move || session.value(here));
     // Before the settings are back: with those the primary would take it.
@@ -293,8 +293,8 @@ fn an_acknowledged_write_is_visible_to_all_sessions_at_once(world: &World) -> Re
     // More than the buffers between them have room for.
     let sql = b"INSERT INTO s52t VALUES (1); SELECT REPEAT('x', 1000000) FROM seq_1_to_64";
     writer.send(command::QUERY, sql)?;
-    let told = writer.packet()?;
-    ensure!(told.first() == Some(&0), "{told:?}");
+    let first_packet = writer.packet()?;
+    ensure!(first_packet.first() == Some(&0), "{first_packet:?}");
     // The hint makes the router try the replicas first, whatever their reported lag.
     let seen = reader.value("SELECT /* quorate max_lag_ms=60000 */ COUNT(*) FROM s52t")?;
     ensure!(seen == "1", "{seen} rows in the place of one");
@@ -383,7 +383,7 @@ fn statement_diagnostics_are_read_from_the_server_that_ran_it(world: &World) -> 
     Ok(())
 }
 
-/// A dump through the router had every event disabled.
+/// Replicas show every event as disabled, so a dump must not read events from them.
 fn of_the_server(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE EVENT yearly ON SCHEDULE EVERY 1 YEAR DO DO 1"])?;
     let (mut through, mut direct) = (world.session()?, world.direct()?);

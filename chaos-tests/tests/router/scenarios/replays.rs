@@ -1,4 +1,4 @@
-//! An open transaction is carried out again on the next primary, as the client has seen it, or not at all.
+//! An open transaction is executed again on the next primary, as the client has seen it, or not at all.
 
 use anyhow::{Context as _, Result, ensure};
 use quorate_chaos::wire::Arg;
@@ -148,7 +148,7 @@ fn an_id_that_the_client_gave_is_no_triggers(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// They took those that the replay had laid ready for the statement's own rows.
+/// They must not consume the ids that the replay has reserved for the statement's own rows.
 fn triggers_and_functions_take_ids_of_their_own(world: &World) -> Result<()> {
     allow_programs(world)?;
     world.make(&[

@@ -53,7 +53,7 @@ fn thaw_with_stream(world: &World, replicas: &[String]) -> Result<()> {
 fn without_replies(world: &World, statements: Vec<(Session, &'static str)>) -> Result<Vec<(Session, Reply)>> {
     world.lab.wait_healthy(RECOVERY)?;
     let (before, replicas) = (world.lab.status()?, world.replicas()?);
-    let primary = before.primary.as_deref().context("nobody leads")?;
+    let primary = before.primary.as_deref().context("there is no primary")?;
     let binlog = world.on_server(primary, "FLUSH BINARY LOGS; SHOW MASTER STATUS")?;
     let binlog = PathBuf::from(world.on_server(primary, "SELECT @@log_bin_basename")?.trim())
         .with_file_name(binlog.split_whitespace().next().context("no binlog")?);
@@ -76,7 +76,7 @@ fn without_replies(world: &World, statements: Vec<(Session, &'static str)>) -> R
     let position = world.on_server(primary, "SELECT @@gtid_binlog_pos")?;
     let node = world.info()?.node(primary)?.clone();
     until("the primary has sent them", || {
-        // The server twice: a thread may wake one that was looked at before it.
+        // The server twice: a thread may wake one that was checked before it.
         Ok(is_at_rest(node.pid)? && is_at_rest(node.pid)? && is_at_rest(node.agent_pid)?)
     })?;
     // The replicas receive the write, but their acknowledgements do not reach the primary.
@@ -124,7 +124,7 @@ fn a_lost_reply_leaves_the_session_as_it_would_be(world: &World) -> Result<()> {
     ];
     let mut ended = without_replies(world, statements)?.into_iter();
     let mut next = || ended.next().context("a reply is missing");
-    let told = |reply: &Reply| match reply.sets.first().map(|set| &set.end) {
+    let rows_and_id = |reply: &Reply| match reply.sets.first().map(|set| &set.end) {
         Some(End::Ok {
             affected, insert_id, ..
         }) => Ok((*affected, *insert_id)),
@@ -132,12 +132,12 @@ fn a_lost_reply_leaves_the_session_as_it_would_be(world: &World) -> Result<()> {
     };
 
     let (mut inserted, reply) = next()?;
-    ensure!(told(&reply)? == (1, 40001), "{reply:?}");
+    ensure!(rows_and_id(&reply)? == (1, 40001), "{reply:?}");
     inserted.run("INSERT INTO s69rchild VALUES (LAST_INSERT_ID())")?;
     ensure!(inserted.value("SELECT parent FROM s69rchild")? == "40001");
 
     let (mut counting, reply) = next()?;
-    ensure!(told(&reply)?.0 == 3, "{reply:?}");
+    ensure!(rows_and_id(&reply)?.0 == 3, "{reply:?}");
     // Alternatively, the client gets an error that the variable is lost.
     if let Ok(value) = counting.value("SELECT @n") {
         ensure!(value == "103", "@n = {value}");
@@ -145,7 +145,7 @@ fn a_lost_reply_leaves_the_session_as_it_would_be(world: &World) -> Result<()> {
 
     for _ in ["by its primary key", "by a unique name"] {
         let (_, reply) = next()?;
-        ensure!(told(&reply)?.0 == 1, "{reply:?}");
+        ensure!(rows_and_id(&reply)?.0 == 1, "{reply:?}");
     }
     Ok(())
 }

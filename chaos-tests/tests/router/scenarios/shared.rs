@@ -150,7 +150,7 @@ fn files(turns: &mut Turns<'_>) -> Result<()> {
     Ok(())
 }
 
-/// What is sent behind state that the server does not take is not carried out.
+/// What is sent behind state that the server does not take is not executed.
 fn refused(turns: &mut Turns<'_>) -> Result<()> {
     let mut admin = turns.world.admin()?;
     for sql in [
@@ -180,7 +180,7 @@ fn refused(turns: &mut Turns<'_>) -> Result<()> {
             let stored = admin.value("SELECT COUNT(*) FROM compat.turns_refused")?;
             ensure!(
                 (stored == "0") != went_well,
-                "{set}: told {went_well}, and {stored} rows"
+                "{set}: reported {went_well}, and {stored} rows"
             );
             admin.run("DELETE FROM compat.turns_refused")?;
         }
@@ -228,7 +228,7 @@ fn a_variable_without_a_scope_is_set_on_replicas_too(world: &World) -> Result<()
     session.execute(set, &[quorate_chaos::wire::Arg::Int(99)])?;
     let found = on_a_replica(&mut session, &replica, "max_sort_length")?;
     ensure!(found == "99", "prepared: {found}");
-    ensure!(session.ask(command::RESET, &[])?.error().is_none());
+    ensure!(session.call(command::RESET, &[])?.error().is_none());
     ensure!(
         on_a_replica(&mut session, &replica, "max_sort_length")? != "99",
         "after a reset"

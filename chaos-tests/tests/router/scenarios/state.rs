@@ -63,7 +63,7 @@ fn temporary_tables(world: &World) -> Result<()> {
         );
     }
     let target = explained(&mut session, "SELECT id FROM s57", "target")?;
-    ensure!(target == "primary", "EXPLAIN ROUTE says {target}");
+    ensure!(target == "primary", "EXPLAIN ROUTE reports {target}");
     session.run("DROP TEMPORARY TABLE s57")?;
     for node in world.replicas()? {
         let hinted = format!("/* quorate route to node {node} */ SELECT 1");
@@ -93,8 +93,8 @@ fn character_sets(world: &World) -> Result<()> {
     ] {
         session.run(set)?;
         for place in ["primary", "replica"] {
-            let asked = "SELECT CONCAT_WS(' ', @@character_set_client, @@collation_connection)";
-            let found = session.value(&format!("/* quorate route to {place} */ {asked}"))?;
+            let query = "SELECT CONCAT_WS(' ', @@character_set_client, @@collation_connection)";
+            let found = session.value(&format!("/* quorate route to {place} */ {query}"))?;
             ensure!(found == expected, "{set}: {found} on the {place}");
         }
     }
@@ -209,7 +209,7 @@ fn change_user_and_reset_leave_nothing_behind(world: &World) -> Result<()> {
                 session.change_user(USER, PASSWORD, "compat")?;
             }
             1 => {
-                ensure!(session.ask(command::RESET, &[])?.error().is_none());
+                ensure!(session.call(command::RESET, &[])?.error().is_none());
             }
             _ => session = world.session()?,
         }
@@ -248,7 +248,7 @@ fn reset_ends_reading(session: &mut Session) -> Result<()> {
     ensure!(session.rows(on_primary)?.len() == 2);
     session.run("START TRANSACTION READ ONLY")?;
     ensure!(session.rows("SELECT id FROM s62")?.is_empty());
-    ensure!(session.ask(command::RESET, &[])?.error().is_none());
+    ensure!(session.call(command::RESET, &[])?.error().is_none());
     let (there, anywhere) = (session.rows(on_primary)?, session.rows("SELECT seq FROM seq_1_to_5")?);
     ensure!(
         there.len() == 5 && anywhere.len() == 5,
@@ -302,7 +302,7 @@ fn first_texts(world: &World) -> Result<()> {
     ensure!(session.value(text)? == primary, "a text of gbk is trusted");
     session.run("SET NAMES utf8mb4")?;
     ensure!(session.value(text)? != primary, "a text of utf8mb4 is not trusted");
-    ensure!(session.ask(command::RESET, &[])?.error().is_none());
+    ensure!(session.call(command::RESET, &[])?.error().is_none());
     ensure!(session.value(text)? == primary, "after a reset");
     ensure!(session.value("SELECT @@character_set_client")? == "gbk");
     Ok(())
@@ -321,7 +321,7 @@ fn read_as(world: &World, text: &str, expected: &str) -> Result<()> {
     ensure!(class(&mut session, text)? == expected, "after a login");
     session.run("SET sql_mode = ''")?;
     ensure!(class(&mut session, text)? != expected, "after SET");
-    ensure!(session.ask(command::RESET, &[])?.error().is_none());
+    ensure!(session.call(command::RESET, &[])?.error().is_none());
     ensure!(class(&mut session, text)? == expected, "after a reset");
     session.run("SET sql_mode = ''")?;
     session.change_user(GUEST, PASSWORD, "")?;
@@ -387,7 +387,7 @@ fn pins_end(world: &World) -> Result<()> {
     ensure!(other.value("SELECT GET_LOCK('pins a', 0)")? == "0");
     session.execute(release, &[name()])?;
     ensure!(pins(&mut session)?.is_empty());
-    // One that was not got pins nothing.
+    // A lock that was not acquired pins nothing.
     ensure!(other.value("SELECT GET_LOCK('pins a', 0)")? == "1");
     session.execute(take, &[name(), Arg::Int(0)])?;
     ensure!(session.value("SELECT GET_LOCK('pins a', 0)")? == "0");
@@ -417,7 +417,7 @@ fn tracked(world: &World) -> Result<()> {
             let before = session.value("SHOW QUORATE TOKEN")?;
             session.run("INSERT INTO s60t VALUES ()")?;
             let after = session.value("SHOW QUORATE TOKEN")?;
-            ensure!(after != before, "{sql}: no position was told");
+            ensure!(after != before, "{sql}: no position was reported");
         }
         if sql == connector {
             let found = session.rows(&settings)?;
@@ -425,7 +425,7 @@ fn tracked(world: &World) -> Result<()> {
             ensure!(found == [expected], "{sql}, prepared: {is_prepared}: {found:?}");
             ensure!(pins(&mut session)?.is_empty(), "{sql} pins the session");
         }
-        ensure!(session.ask(command::RESET, &[])?.error().is_none());
+        ensure!(session.call(command::RESET, &[])?.error().is_none());
         ensure!(
             session.value("SELECT @@max_statement_time")? == "0.000000",
             "after a reset"

@@ -59,7 +59,7 @@ fn prepared_texts_are_bounded_together(world: &World) -> Result<()> {
     let ids = (0..16)
         .map(|_| Ok(session.prepare(&text)?.id))
         .collect::<Result<Vec<_>>>()?;
-    let reply = session.ask(command::PREPARE, text.as_bytes())?;
+    let reply = session.call(command::PREPARE, text.as_bytes())?;
     let error = reply.error().context("a seventeenth was kept")?;
     ensure!(error.code == 1461 && error.text.contains("bytes together"), "{error}");
     session.close(ids[3])?;
@@ -177,7 +177,7 @@ fn long_data_types_and_nulls(world: &World) -> Result<()> {
         for id in 0..3 {
             replies.push(session.execute_with(select, &[Arg::Int(id)], false, id == 0)?);
         }
-        replies.push(session.ask(command::STMT_RESET, &select.to_le_bytes())?);
+        replies.push(session.call(command::STMT_RESET, &select.to_le_bytes())?);
         replies.push(session.execute_with(select, &[Arg::Int(3)], false, false)?);
         // The last one that was prepared has a number of its own.
         replies.push(session.execute_with(u32::MAX, &[Arg::Int(2)], false, true)?);
@@ -296,13 +296,13 @@ fn changed_columns(world: &World) -> Result<()> {
         let on_primary = session.prepare("SELECT * FROM s61c")?.id;
         session.run("COMMIT")?;
         alter("ALTER TABLE s61c MODIFY v VARCHAR(20)")?;
-        text(&mut session, on_primary, "prepared anew on a replica")?;
+        text(&mut session, on_primary, "prepared again on a replica")?;
         session.run("BEGIN")?;
-        text(&mut session, on_replica, "prepared anew on the primary")?;
+        text(&mut session, on_replica, "prepared again on the primary")?;
         text(&mut session, on_replica, "there again")?;
         session.run("COMMIT")?;
         // Back on the replica: each server has sent columns that the other has not.
-        text(&mut session, on_replica, "told by the replica")?;
+        text(&mut session, on_replica, "sent by the replica")?;
         alter("ALTER TABLE s61c MODIFY v INT")?;
         text(&mut session, on_replica, "as at first on the replica")?;
         session.run("BEGIN")?;

@@ -21,7 +21,7 @@ pub(super) const CASES: &[Case] = &[
 ];
 
 /// The poll interval.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How a session that runs `SLEEP` ends when `stop` is called with its id.
 fn interrupted(
@@ -76,7 +76,7 @@ fn kill_reaches_the_right_session(world: &World) -> Result<()> {
         ensure!(victim.value("SELECT 1").is_err(), "{kill}: the session lives");
     }
     let (mut victim, _) = interrupted(world, |killer, id| {
-        let reply = killer.ask(command::PROCESS_KILL, &id.to_le_bytes())?;
+        let reply = killer.call(command::PROCESS_KILL, &id.to_le_bytes())?;
         ensure!(reply.error().is_none(), "COM_PROCESS_KILL: {:?}", reply.error());
         Ok(())
     })?;
@@ -173,7 +173,7 @@ fn kill_of_a_missing_or_foreign_session(world: &World) -> Result<()> {
             all.push(session.execute_with(kill, &[arg], false, true)?.sets);
         }
         // A shorter body makes the server read on behind it; the router refuses that one.
-        all.push(session.ask(command::PROCESS_KILL, &[0, 40, 107, 238])?.sets);
+        all.push(session.call(command::PROCESS_KILL, &[0, 40, 107, 238])?.sets);
         replies.push(all);
     }
     for (around, through) in replies[0].iter().zip(&replies[1]) {
@@ -196,11 +196,11 @@ fn kill_of_a_missing_or_foreign_session(world: &World) -> Result<()> {
 
 /// Waits for a level that some session can see.
 fn until(what: &str, mut seen: impl FnMut() -> Result<bool>) -> Result<()> {
-    for _ in 0..RECOVERY.as_millis() / LOOK.as_millis() {
+    for _ in 0..RECOVERY.as_millis() / POLL_INTERVAL.as_millis() {
         if seen()? {
             return Ok(());
         }
-        thread::sleep(LOOK);
+        thread::sleep(POLL_INTERVAL);
     }
     bail!("{what}: not within {RECOVERY:?}")
 }
@@ -235,14 +235,14 @@ fn killer_waits(world: &World) -> Result<()> {
     victim.run("BEGIN")?;
     victim.run("SELECT id FROM s65w FOR UPDATE")?;
     killer.send(command::QUERY, format!("KILL QUERY {}", victim.id).as_bytes())?;
-    until("the killer waits for a connection", || somebody_waits(&mut watcher))?;
+    until("the killer waits for a connection", || a_session_waits(&mut watcher))?;
     victim.run("COMMIT")?;
     let reply = killer.reply()?;
     ensure!(reply.error().is_none(), "the thread was killed: {:?}", reply.error());
     Ok(())
 }
 
-fn somebody_waits(session: &mut Session) -> Result<bool> {
+fn a_session_waits(session: &mut Session) -> Result<bool> {
     let rows = session.rows("SHOW QUORATE STATUS")?;
     let waiting = rows.iter().find(|row| row[0].as_deref() == Some("waiting_for_backend"));
     Ok(waiting.is_some_and(|row| row[1].as_deref() != Some("0")))
@@ -255,7 +255,7 @@ fn killed_while_waiting(world: &World) -> Result<()> {
     holder.run("INSERT INTO s65w VALUES (1)")?;
     for (kill, code) in [("KILL QUERY", 1317), ("KILL", 1927)] {
         victim.send(command::QUERY, b"INSERT INTO s65w VALUES (2)")?;
-        until("the victim waits for a connection", || somebody_waits(&mut killer))?;
+        until("the victim waits for a connection", || a_session_waits(&mut killer))?;
         killer.run(&format!("{kill} {}", victim.id))?;
         let reply = victim.reply().with_context(|| kill.to_owned())?;
         let error = reply.error().with_context(|| format!("{kill}: it was carried out"))?;

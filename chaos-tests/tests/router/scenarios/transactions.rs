@@ -202,16 +202,16 @@ fn statements_that_do_not_belong_in_a_read_only_transaction(world: &World) -> Re
     let mut session = Session::open(&world.as_admin(world.through()?)?)?;
     session.run("USE compat")?;
     // Global settings are the primary's, and the transaction goes on.
-    let asked = "SELECT @@global.max_error_count";
+    let query = "SELECT @@global.max_error_count";
     session.run(begin)?;
     let here = session.value(HERE)?;
     ensure!(here != primary, "not on a replica");
     session.run("SET GLOBAL max_error_count = 77")?;
-    ensure!(session.value(asked)? == "64", "set on a replica");
+    ensure!(session.value(query)? == "64", "set on a replica");
     ensure!(session.value(HERE)? == here, "moved");
     session.run("COMMIT")?;
     let mut direct = world.admin()?;
-    ensure!(direct.value(asked)? == "77", "not set on the primary");
+    ensure!(direct.value(query)? == "77", "not set on the primary");
     direct.run("SET GLOBAL max_error_count = DEFAULT")?;
     // Texts of several statements: in the transaction, behind it, or clearly neither.
     session.run(begin)?;
@@ -222,7 +222,7 @@ fn statements_that_do_not_belong_in_a_read_only_transaction(world: &World) -> Re
     ensure!(session.value(HERE)? == here, "moved after the error");
     session.run("COMMIT; INSERT INTO s55c VALUES (2)")?;
     ensure!(session.value("SELECT GROUP_CONCAT(id) FROM s55c")? == "2");
-    // A definition ends it and is carried out, as at a server.
+    // A definition ends it and is executed, as at a server.
     session.run(begin)?;
     session.run("ALTER TABLE s55c ADD COLUMN IF NOT EXISTS n INT")?;
     session.run("INSERT INTO s55c VALUES (3, 3)")?;
@@ -231,8 +231,11 @@ fn statements_that_do_not_belong_in_a_read_only_transaction(world: &World) -> Re
     session.run(begin)?;
     let error = session.refused("INSERT INTO s55c VALUES (4, 4)")?;
     ensure!(error.code == 1792, "{error}");
-    let told = session.rows("SHOW WARNINGS")?;
-    ensure!(told.len() == 1 && told[0][1].as_deref() == Some("1792"), "{told:?}");
+    let warnings = session.rows("SHOW WARNINGS")?;
+    ensure!(
+        warnings.len() == 1 && warnings[0][1].as_deref() == Some("1792"),
+        "{warnings:?}"
+    );
     session.run("COMMIT").map(drop)
 }
 

@@ -107,7 +107,7 @@ fn upgrade(router: &mut Sidecar, login: &Login, load: &Load, turn: usize) -> Res
     ensure!(read == (id + 1).to_string(), "read {read} in the transaction");
     stays.run("COMMIT")?;
     drop(stays);
-    let status = ended(&mut old).context("everybody has left the old router")?;
+    let status = ended(&mut old).context("all clients have left the old router")?;
     ensure!(status.success(), "the old router ended with {status}");
     load.more(BETWEEN)
 }
