@@ -32,4 +32,5 @@ pub(crate) mod statements;
 pub(crate) mod transaction_log;
 pub(crate) mod update;
 
+pub use self::driver::ReadWriteListener;
 pub(crate) use self::driver::Session;

@@ -9,13 +9,12 @@ use quorate_router_core::metrics::Refused;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
-use super::shared::ReadWriteListener;
 use crate::auth::greet::greet;
 use crate::auth::pattern::ClientHost;
 use crate::auth::peer::Peer;
 use crate::fleet::processlist::LISTENER;
 use crate::refusal::{Code, packet};
-use crate::session::Session;
+use crate::session::{ReadWriteListener, Session};
 use crate::tunnel::linger;
 
 impl ReadWriteListener {

@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::primary::OpenPrimary;
-use super::shared::ReadWriteListener;
+use crate::session::ReadWriteListener;
 use crate::agent_proxy::RouterIdentity;
 use crate::auth::accounts::{AccountSource, Accounts, accounts};
 use crate::auth::agents::Agents;

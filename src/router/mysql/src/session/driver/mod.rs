@@ -19,6 +19,7 @@ mod follow_up_queries;
 mod hidden_writes;
 mod kill;
 mod last_insert_id;
+mod listener;
 mod local;
 mod login;
 mod outcome;
@@ -28,4 +29,5 @@ mod release;
 mod replay;
 mod session;
 
+pub use self::listener::ReadWriteListener;
 pub(crate) use self::session::Session;

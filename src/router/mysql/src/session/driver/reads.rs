@@ -17,7 +17,7 @@ use crate::fleet::positions::{FleetView, Server};
 use crate::session::needs::{Effect, HintTarget, Placement, StatementProfile, node_hash};
 use crate::session::route::{RouteDecision, ServerRole};
 use crate::session::state::SessionState;
-use crate::split::ReadWriteListener;
+use super::listener::ReadWriteListener;
 use crate::sql::hint::Causal;
 
 /// Replicas that are tried for one read before the primary.

@@ -29,7 +29,7 @@ use crate::recover::failure::Failure;
 use crate::session::request::{BUFFERED_BYTES_MAX, Request};
 use crate::session::route::ServerRole;
 use crate::session::state::SessionState;
-use crate::split::ReadWriteListener;
+use super::listener::ReadWriteListener;
 use crate::wire::capabilities::ClientProtocol;
 use crate::wire::codes::{CONNECTION_KILLED, QUERY_INTERRUPTED, SERVER_SHUTDOWN};
 use crate::wire::command::CommandHeader;

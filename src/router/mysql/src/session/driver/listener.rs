@@ -49,7 +49,7 @@ pub struct ReadWriteListener {
     /// Authenticates clients.
     pub handshake: HandshakeContext,
     /// The clients that send a PROXY header.
-    pub(super) proxies: TrustedProxies,
+    pub(crate) proxies: TrustedProxies,
     /// The round-robin counter for replicas of equal cost.
     pub(crate) round_robin: AtomicUsize,
     /// Cancelled when draining starts: no new sessions, and open ones end between transactions.
