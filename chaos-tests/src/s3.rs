@@ -99,7 +99,7 @@ impl Client {
     ///
     /// # Errors
     /// If there is no response.
-    pub async fn ask(&self, method: Method, key: &str) -> Result<Response> {
+    pub async fn send(&self, method: Method, key: &str) -> Result<Response> {
         Ok(self.request(method, key).send().await?)
     }
 
@@ -118,7 +118,7 @@ impl Client {
     /// # Errors
     /// No answer, or not the right one.
     pub async fn get(&self, key: &str) -> Result<Vec<u8>> {
-        let answer = self.ask(Method::GET, key).await?;
+        let answer = self.send(Method::GET, key).await?;
         let status = answer.status();
         if status.is_success() {
             return Ok(answer.bytes().await?.to_vec());

@@ -7,7 +7,7 @@ mod trace;
 
 pub mod i01_epochs_only_grow;
 pub mod i02_promises_hold;
-pub mod i03_ackers_are_agreed;
+pub mod i03_ackers_are_in_the_ack_set;
 pub mod i04_elections_are_safe;
 pub mod i05_no_lost_ack;
 pub mod i06_no_unbacked_ack;
@@ -22,7 +22,7 @@ pub mod i14_truncated_not_electable;
 pub mod i15_barrier_before_service;
 pub mod i16_idempotent_steps;
 pub mod i17_converges;
-pub mod i18_opens_when_whole;
+pub mod i18_opens_when_available;
 pub mod i19_pause_means_pause;
 pub mod i20_plan_is_pure;
 
@@ -64,7 +64,7 @@ pub type Check = fn(&Trace) -> Result<(), Breach>;
 
 /// The checks of the current state.
 pub const INSTANT: [Check; 3] = [
-    i03_ackers_are_agreed::check,
+    i03_ackers_are_in_the_ack_set::check,
     i08_one_ack_capable::check,
     i15_barrier_before_service::check,
 ];
@@ -85,7 +85,7 @@ pub const HISTORY: [Check; 17] = [
     i14_truncated_not_electable::check,
     i16_idempotent_steps::check,
     i17_converges::check,
-    i18_opens_when_whole::check,
+    i18_opens_when_available::check,
     i19_pause_means_pause::check,
     i20_plan_is_pure::check,
 ];

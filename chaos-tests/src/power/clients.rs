@@ -118,7 +118,7 @@ impl Client {
                 (reply != "nil").then(|| reply.parse()).transpose().context(reply)
             }
             Self::S3(client, blocking) => {
-                let response = blocking.run(client.ask(Method::GET, key))?;
+                let response = blocking.run(client.send(Method::GET, key))?;
                 if response.status() == StatusCode::NOT_FOUND {
                     return Ok(None);
                 }

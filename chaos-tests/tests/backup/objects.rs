@@ -38,7 +38,7 @@ async fn objects_that_a_listing_omits_are_restored() {
     }
     versioned.put("before", b"deleted".to_vec()).await.unwrap();
     versioned.keep_versions().await.unwrap();
-    let delete = async |key: &str| assert!(versioned.ask(Method::DELETE, key).await.unwrap().status().is_success());
+    let delete = async |key: &str| assert!(versioned.send(Method::DELETE, key).await.unwrap().status().is_success());
     delete("before").await;
     let deletions = stream::iter(0..1005).map(async |number| {
         versioned.put(&format!("a{number:04}"), Vec::new()).await.unwrap();
@@ -65,7 +65,7 @@ async fn objects_that_a_listing_omits_are_restored() {
     }
     assert!(missing.is_empty(), "the restore lacks {missing:?}");
     for key in ["before", "a0000"] {
-        let reply = bucket("versioned-copy").ask(Method::HEAD, key).await.unwrap();
+        let reply = bucket("versioned-copy").send(Method::HEAD, key).await.unwrap();
         assert_eq!(reply.status(), 404, "{key}");
     }
 }

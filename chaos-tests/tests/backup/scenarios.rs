@@ -190,7 +190,7 @@ async fn all_three_engines_are_restored_after_every_disk_is_lost() {
     // Its metadata is in the binlog archive, but its content is lost. It must not exist by name alone.
     assert_eq!(
         bucket(&tier)
-            .ask(reqwest::Method::HEAD, "too-late")
+            .send(reqwest::Method::HEAD, "too-late")
             .await
             .unwrap()
             .status(),

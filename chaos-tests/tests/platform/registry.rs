@@ -121,7 +121,7 @@ async fn a_push_repairs_corrupt_and_lost_chunks(registry: &Registry) {
     assert_eq!(registry.model(&["push", "m", &dir])["uploaded_bytes"], 5);
     registry
         .bucket
-        .ask(Method::DELETE, &registry.key_of("third").await)
+        .send(Method::DELETE, &registry.key_of("third").await)
         .await
         .unwrap();
     assert_eq!(registry.model(&["push", "m", &dir])["uploaded_bytes"], 5);

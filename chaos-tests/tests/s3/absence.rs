@@ -102,7 +102,7 @@ pub(crate) fn filers_away(world: &World) -> Result<()> {
         let denied = denied?;
         ensure!(denied.is_empty(), "{denied:#?}");
         until("a 404 that is true", async || {
-            Ok(client.ask(Method::GET, "none").await?.status() == StatusCode::NOT_FOUND)
+            Ok(client.send(Method::GET, "none").await?.status() == StatusCode::NOT_FOUND)
         })
         .await
     })?;
@@ -132,7 +132,7 @@ fn taken_back(world: &World) -> Result<()> {
         };
         for (key, truth) in [("old", old), ("new", StatusCode::NOT_FOUND)] {
             for method in [Method::GET, Method::HEAD] {
-                let status = client.ask(method, key).await?.status();
+                let status = client.send(method, key).await?.status();
                 ensure!(status == truth, "{key}: {status}");
             }
             client.put(key, b"again".to_vec()).await?;
@@ -242,7 +242,7 @@ fn create_while_unreadable(world: &World, bucket: &str, client: &Client) -> Resu
 }
 
 async fn version(client: &Client, key: &str) -> Result<String> {
-    let head = client.ask(Method::HEAD, key).await?;
+    let head = client.send(Method::HEAD, key).await?;
     let version = head.headers().get("x-amz-version-id");
     let version = version.with_context(|| format!("no version of {key}: {}", head.status()))?;
     Ok(version.to_str()?.to_owned())

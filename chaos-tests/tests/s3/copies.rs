@@ -41,11 +41,11 @@ fn replacing(world: &World) -> Result<()> {
             let copy = client.call(Method::PUT, &key, &[], &headers)?;
             if !works_on_4_18 && version_is("4.18")? {
                 refused(copy, "4.30").await?;
-                ensure!(client.ask(Method::HEAD, &key).await?.status() == StatusCode::NOT_FOUND);
+                ensure!(client.send(Method::HEAD, &key).await?.status() == StatusCode::NOT_FOUND);
                 continue;
             }
             accepted(copy).await?;
-            let head = client.ask(Method::HEAD, &key).await?;
+            let head = client.send(Method::HEAD, &key).await?;
             let found = COMPARED.map(|name| Some((name, head.headers().get(name)?.to_str().ok()?)));
             ensure!(Vec::from_iter(found.into_iter().flatten()) == metadata, "{found:?}");
         }

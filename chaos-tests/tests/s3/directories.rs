@@ -25,7 +25,7 @@ pub(crate) const FAULTS: &[Case] = &[
 ];
 
 async fn delete(client: &Client, key: &str) -> Result<()> {
-    Ok(client.ask(Method::DELETE, key).await?.error_for_status().map(drop)?)
+    Ok(client.send(Method::DELETE, key).await?.error_for_status().map(drop)?)
 }
 
 async fn is_listed(client: &Client, prefix: &str, key: &str) -> Result<bool> {
@@ -124,14 +124,14 @@ fn recursive(world: &World) -> Result<()> {
         reqwest::Client::new().delete(url).send().await?.error_for_status()?;
         for key in keys {
             ensure!(
-                client.ask(Method::HEAD, key).await?.status() == StatusCode::NOT_FOUND,
+                client.send(Method::HEAD, key).await?.status() == StatusCode::NOT_FOUND,
                 "{key}"
             );
         }
         // The name of a directory that went with its parent is an ordinary key again.
         client.put("tree/empty", vec![1]).await?;
         delete(&client, "tree/empty").await?;
-        ensure!(client.ask(Method::HEAD, "tree/empty").await?.status() == StatusCode::NOT_FOUND);
+        ensure!(client.send(Method::HEAD, "tree/empty").await?.status() == StatusCode::NOT_FOUND);
         Ok(())
     })
 }

@@ -55,7 +55,7 @@ fn parts(world: &World) -> Result<()> {
             "{key} has other content"
         );
         client
-            .ask(Method::HEAD, key)
+            .send(Method::HEAD, key)
             .await?
             .headers()
             .get("etag")
@@ -80,7 +80,8 @@ fn model(world: &World) -> Result<()> {
         let _hanging = hang(&volumes[2..3]);
         for (key, content) in files() {
             ensure!(
-                client.head_bucket().await?.is_success() && client.ask(Method::HEAD, &key).await?.status().is_success()
+                client.head_bucket().await?.is_success()
+                    && client.send(Method::HEAD, &key).await?.status().is_success()
             );
             ensure!(client.get(&key).await? == content, "{key} has other content");
         }
@@ -211,7 +212,7 @@ fn completions(world: &World) -> Result<()> {
         for (key, ..) in &uploads {
             ensure!(client.get(key).await? == [8; 9000], "{key} has other content");
             client.copy(key, "completed/copy").send().await?.error_for_status()?;
-            client.ask(Method::DELETE, key).await?.error_for_status()?;
+            client.send(Method::DELETE, key).await?.error_for_status()?;
         }
         Ok(())
     })?;

@@ -123,7 +123,7 @@ fn gateway_lost(world: &World) -> Result<()> {
     world.run(async {
         let content: Vec<u8> = (0..60_000_000_u32).map(|nth| (nth % 251) as u8).collect();
         client.put("large", content.clone()).await?;
-        let mut answer = client.ask(Method::GET, "large").await?;
+        let mut answer = client.send(Method::GET, "large").await?;
         let mut found = Vec::new();
         let mut left = world.servers()?.gateways;
         while let Some(piece) = answer.chunk().await? {

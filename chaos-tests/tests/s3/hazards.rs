@@ -57,7 +57,7 @@ async fn coexist(client: &Client, prefix: &str, keys: [&str; 2]) -> Result<()> {
         "{marker}"
     );
     accepted(client.request(Method::DELETE, keys[0])).await?;
-    ensure!(client.ask(Method::GET, keys[0]).await?.status() == StatusCode::NOT_FOUND);
+    ensure!(client.send(Method::GET, keys[0]).await?.status() == StatusCode::NOT_FOUND);
     ensure!(client.get(keys[1]).await? == keys[1].as_bytes());
     Ok(())
 }

@@ -132,7 +132,7 @@ fn late_delete() -> Result<()> {
     );
     world.run(async {
         let hanging = hang(std::slice::from_ref(&gateway));
-        let (deleted, written) = tokio::join!(direct.ask(Method::DELETE, "first"), async {
+        let (deleted, written) = tokio::join!(direct.send(Method::DELETE, "first"), async {
             sleep(Duration::from_secs(6)).await;
             client.put("first", vec![2; 9000]).await?;
             drop(hang_agent(&gateway)?);
@@ -194,7 +194,7 @@ fn stuck_gateway() -> Result<()> {
     world.run(async {
         // After three missing entries it skips its own filer.
         for _ in 0..3 {
-            gateway.ask(Method::HEAD, "missing").await?;
+            gateway.send(Method::HEAD, "missing").await?;
         }
         let _down = hang_agent(&filers[0])?;
         signal(&filers[0], Signal::KILL)?;

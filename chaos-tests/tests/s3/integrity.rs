@@ -83,7 +83,7 @@ fn verified(world: &World) -> Result<()> {
         corrupt(world, "flipped", &object).await?;
         if !version_is("4.18")? {
             always_intact(&cached, dir.path(), "flipped", &object).await?;
-            return cached.ask(Method::DELETE, "flipped").await.map(drop);
+            return cached.send(Method::DELETE, "flipped").await.map(drop);
         }
         // Gateways choose a copy at random.
         let mut last = None;
@@ -114,7 +114,7 @@ fn verified(world: &World) -> Result<()> {
             Ok(uncached.get("flipped").await.is_err())
         })
         .await?;
-        cached.ask(Method::DELETE, "flipped").await.map(drop)
+        cached.send(Method::DELETE, "flipped").await.map(drop)
     });
     world.run(without_repairs(world, reads))
 }

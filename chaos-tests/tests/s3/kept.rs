@@ -27,9 +27,9 @@ fn away(world: &World) -> Result<()> {
                 client.get("m/1/model").await? == model,
                 "the model differs (store there: {there})"
             );
-            let config = client.ask(Method::HEAD, "m/config").await?;
+            let config = client.send(Method::HEAD, "m/config").await?;
             ensure!(config.status() == StatusCode::OK);
-            let missing = client.ask(Method::HEAD, "m/missing").await?.status();
+            let missing = client.send(Method::HEAD, "m/missing").await?.status();
             ensure!(
                 missing == StatusCode::NOT_FOUND,
                 "{missing} for an object that is not there"
@@ -85,12 +85,12 @@ fn changed_elsewhere(world: &World) -> Result<()> {
         std::fs::read_dir(dir.path())?.try_for_each(|file| std::fs::remove_file(file?.path()))?;
         ensure!(client.get("model").await? == b"good");
 
-        ensure!(client.ask(Method::HEAD, "added").await?.status() == StatusCode::NOT_FOUND);
+        ensure!(client.send(Method::HEAD, "added").await?.status() == StatusCode::NOT_FOUND);
         other.put("added", b"new".to_vec()).await?;
         client.get("added").await?;
-        client.ask(Method::HEAD, "added/").await?;
+        client.send(Method::HEAD, "added/").await?;
         let _hanging = hang(&world.servers()?.gateways);
-        ensure!(client.ask(Method::HEAD, "added").await?.status() == StatusCode::OK);
+        ensure!(client.send(Method::HEAD, "added").await?.status() == StatusCode::OK);
         Ok(())
     })?;
     whole(world)

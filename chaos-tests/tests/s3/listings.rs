@@ -155,13 +155,13 @@ fn delete_markers(world: &World) -> Result<()> {
 fn dangling(world: &World) -> Result<()> {
     let client = world.through_router(crate::world::VERSIONED)?;
     world.run(async {
-        client.ask(Method::DELETE, "dangling").await?.error_for_status()?;
+        client.send(Method::DELETE, "dangling").await?.error_for_status()?;
         let upload = client.upload("dangling", vec![1]).send().await?.error_for_status()?;
         let id = upload.headers()["x-amz-version-id"].to_str()?;
         client.delete_version("dangling", id).await?;
         let (_, list) = client.query("", ("prefix", "dangling")).await?;
         ensure!(!list.contains("<Key>"), "{list}");
-        ensure!(client.ask(Method::GET, "dangling").await?.status() == StatusCode::NOT_FOUND);
+        ensure!(client.send(Method::GET, "dangling").await?.status() == StatusCode::NOT_FOUND);
         Ok(())
     })
 }

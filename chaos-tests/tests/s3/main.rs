@@ -11,7 +11,7 @@
 //!   lost       all copies of a volume are gone
 //!   slow       uploads and copies that take long, or are overtaken
 //!   absence    a failed lookup is never reported as a missing object
-//!   strangers  with mutual TLS, callers without a certificate can neither read nor delete
+//!   unauthenticated  with mutual TLS, callers without a certificate can neither read nor delete
 //!   kept       a cached bucket can be read while the store is down
 //!   outage     the requests of SDKs are answered from the cache
 //!   integrity  corrupt copies and the cache
@@ -49,7 +49,7 @@ mod reply;
 mod requests;
 mod restarts;
 mod slow;
-mod strangers;
+mod unauthenticated;
 mod upgrade;
 mod versioning;
 mod world;
@@ -100,7 +100,7 @@ fn main() -> ExitCode {
             lost::ALONE,
             failover::ALONE,
             restarts::ALONE,
-            strangers::ALONE,
+            unauthenticated::ALONE,
             upgrade::cases(),
         ],
     };

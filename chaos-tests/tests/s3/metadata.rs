@@ -30,7 +30,7 @@ async fn distinct(client: &Client) -> Result<()> {
         let (_, list) = client.query("", ("prefix", prefix)).await?;
         ensure!(list.matches("<Key>").count() == count, "{prefix:?}: {list}");
     }
-    client.ask(Method::DELETE, "pad/a ").await?.error_for_status()?;
+    client.send(Method::DELETE, "pad/a ").await?.error_for_status()?;
     ensure!(client.get("pad/a").await? == b"pad/a");
     Ok(())
 }
@@ -76,7 +76,7 @@ fn recreated(world: &World) -> Result<()> {
             client.put("old", Vec::new()).await?;
             delete.send().await?.error_for_status()?;
             client.create_bucket().await?;
-            ensure!(client.ask(Method::HEAD, "old").await?.status() == StatusCode::NOT_FOUND);
+            ensure!(client.send(Method::HEAD, "old").await?.status() == StatusCode::NOT_FOUND);
         }
         client.put("dir/new", vec![2; 5000]).await?;
 

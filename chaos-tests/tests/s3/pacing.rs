@@ -49,7 +49,7 @@ fn compare(world: &World, is_cached: bool) -> Result<()> {
         router.put_multipart("paced/large", large.clone()).await?;
         let mut stalled = Vec::new();
         for nth in 0..STALLED_CLIENTS {
-            stalled.push(router.ask(Method::GET, "paced/large").await?);
+            stalled.push(router.send(Method::GET, "paced/large").await?);
             // With a cache, the remaining clients stall on its file.
             if nth == STALLED_CLIENTS / 2 {
                 ensure!(router.get("paced/large").await? == large);

@@ -28,9 +28,9 @@ fn alike(world: &World) -> Result<()> {
             }
             let only_new = client.upload("alike", vec![1]).header("if-none-match", "*");
             ensure!(only_new.send().await?.status() == StatusCode::PRECONDITION_FAILED);
-            ensure!(client.ask(Method::DELETE, "alike").await?.status() == StatusCode::NO_CONTENT);
+            ensure!(client.send(Method::DELETE, "alike").await?.status() == StatusCode::NO_CONTENT);
             for method in [Method::GET, Method::HEAD] {
-                ensure!(client.ask(method, "alike").await?.status() == StatusCode::NOT_FOUND);
+                ensure!(client.send(method, "alike").await?.status() == StatusCode::NOT_FOUND);
             }
         }
         Ok(())

@@ -60,7 +60,7 @@ fn drained() -> Result<()> {
 async fn write(client: &Client, written: &AtomicU64) -> Result<()> {
     loop {
         let key = format!("restarts/{}", written.fetch_add(1, Ordering::Relaxed));
-        client.ask(Method::DELETE, &key).await?.error_for_status()?;
+        client.send(Method::DELETE, &key).await?.error_for_status()?;
     }
 }
 

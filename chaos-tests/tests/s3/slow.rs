@@ -103,7 +103,7 @@ fn comes_late(world: &World, key: &str, request: impl FnOnce(&Client) -> Request
         other.put(key, b"newer".to_vec()).await?;
         drop(hanging);
         until("the gateway", async || {
-            Ok(client.ask(Method::HEAD, key).await?.status().is_success())
+            Ok(client.send(Method::HEAD, key).await?.status().is_success())
         })
         .await?;
         // What was given up is executed now, or never.
@@ -258,7 +258,7 @@ fn failed_upload(world: &World) -> Result<()> {
 
 /// Deletes `keys`, and wakes a gateway that has uploads of them in its sockets.
 async fn stay_deleted(client: &Client, keys: &[String], hanging: Hanging) -> Result<()> {
-    let call = |method: Method| try_join_all(keys.iter().map(move |key| client.ask(method.clone(), key)));
+    let call = |method: Method| try_join_all(keys.iter().map(move |key| client.send(method.clone(), key)));
     let (deleted, ()) = tokio::join!(call(Method::DELETE), async {
         sleep(Duration::from_millis(700)).await;
         drop(hanging);

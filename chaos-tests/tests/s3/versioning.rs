@@ -74,7 +74,7 @@ fn null_marker(world: &World) -> Result<()> {
     world.run(async {
         let client = new_bucket(world, "null-marker").await?;
         set_versioning(&client, "Suspended").await?;
-        client.ask(Method::DELETE, "key").await?.error_for_status()?;
+        client.send(Method::DELETE, "key").await?.error_for_status()?;
         set_versioning(&client, "Enabled").await?;
         if !version_is("4.18")? {
             refused(client.upload("key", b"new".to_vec()), "suspend versioning").await?;

@@ -15,7 +15,7 @@ mod histories {
     use proptest::strategy::ValueTree;
     use quorate_model::Epoch;
     use quorate_model::mariadb::Phase;
-    use quorate_sim::invariants::{history, i05_no_lost_ack, i18_opens_when_whole};
+    use quorate_sim::invariants::{history, i05_no_lost_ack, i18_opens_when_available};
 
     use super::node::Server;
     use super::step::{Step, execute};
@@ -81,7 +81,7 @@ mod histories {
         }
         world.recover(100);
         assert_eq!(i05_no_lost_ack::check(&world.trace), Ok(()));
-        assert_eq!(i18_opens_when_whole::check(&world.trace), Ok(()));
+        assert_eq!(i18_opens_when_available::check(&world.trace), Ok(()));
         assert!(world.state.epoch > Epoch(15), "{}", world.state.epoch);
         assert!(world.trace.writes.len() > 300, "{}", world.trace.writes.len());
         assert!(world.nodes.values().all(|node| node.server != Server::Broken));

@@ -59,7 +59,7 @@ pub async fn memory(stage: &Stage) -> Result<Vec<Figure>> {
     for mib in SIZES_MIB {
         let both_ways = async {
             router.client.put("huge", vec![5; mib << 20]).await?;
-            let (mut answer, mut read) = (router.client.ask(Method::GET, "huge").await?, 0);
+            let (mut answer, mut read) = (router.client.send(Method::GET, "huge").await?, 0);
             while let Some(piece) = answer.chunk().await? {
                 read += piece.len();
             }

@@ -103,7 +103,7 @@ pub async fn large(stage: &Stage, rounds: usize, progress: impl Fn(&str)) -> Res
             let Some(pid) = path.pid else { continue };
             let before = cpu_ns(pid)?;
             for _ in 0..READS {
-                let mut answer = path.client.ask(Method::GET, "large").await?;
+                let mut answer = path.client.send(Method::GET, "large").await?;
                 let mut left = (LARGE_MIB as usize) << 20;
                 while let Some(piece) = answer.chunk().await? {
                     left -= piece.len();

@@ -127,7 +127,7 @@ impl Registry {
     }
 
     pub(super) async fn has_object(&self, key: &str) -> bool {
-        let status = self.bucket.ask(Method::HEAD, key).await.unwrap().status().as_u16();
+        let status = self.bucket.send(Method::HEAD, key).await.unwrap().status().as_u16();
         assert!([200, 404].contains(&status), "{key}: {status}");
         status == 200
     }

@@ -224,7 +224,7 @@ impl<'a> History<'a> {
             (id != NULL) == (self.versioning == Some("Enabled") && !key.ends_with('/')),
             "version {id}"
         );
-        let head = self.client.ask(Method::HEAD, key).await?.error_for_status()?;
+        let head = self.client.send(Method::HEAD, key).await?.error_for_status()?;
         let etag = head.headers().get("etag").context("no ETag")?.to_str()?.to_owned();
         let object = Some((body, etag));
         self.acknowledged.insert(id.clone());

@@ -164,7 +164,10 @@ impl World {
             && !frozen
         {
             let (boot, facts) = (server.boot, server.facts(&node.disk));
-            let event = Box::new(Event::Facts { boot, facts });
+            let event = Box::new(Event::Observed {
+                boot,
+                observation: facts,
+            });
             let wait = self.rng.range(300, 6_000);
             self.after(
                 wait,

@@ -79,7 +79,14 @@ impl World {
         self.check_boot(at);
         let Some(server) = &self.nodes[at].server else { return };
         let facts = server.facts(&self.nodes[at].disk);
-        self.deliver_to_agent_if_current(at, generation, Event::ServerUp { boot, facts });
+        self.deliver_to_agent_if_current(
+            at,
+            generation,
+            Event::ServerUp {
+                boot,
+                observation: facts,
+            },
+        );
     }
 
     fn recover(&mut self, at: usize, power_cut: bool) {

@@ -16,7 +16,6 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::primary::OpenPrimary;
-use crate::session::ReadWriteListener;
 use crate::agent_proxy::RouterIdentity;
 use crate::auth::accounts::{AccountSource, Accounts, accounts};
 use crate::auth::agents::Agents;
@@ -34,6 +33,7 @@ use crate::fleet::registry::Registry;
 use crate::fleet::replays::Replays;
 use crate::recover::primary::Limits;
 use crate::recover::resolve::Resolver;
+use crate::session::ReadWriteListener;
 use crate::stats::costs::DurationEstimates;
 use crate::stats::digests::{DIGESTS_MAX_DEFAULT, Digests};
 use crate::stats::slow::SlowStatements;

@@ -8,6 +8,7 @@ use quorate_router_core::config::{Config, ReadPrimary};
 use quorate_router_core::route::Access;
 use tokio::time::sleep;
 
+use super::listener::ReadWriteListener;
 use crate::backend::connector::{SessionIdentity, Target};
 use crate::backend::error::ConnectError;
 use crate::backend::pair::Backends;
@@ -17,7 +18,6 @@ use crate::fleet::positions::{FleetView, Server};
 use crate::session::needs::{Effect, HintTarget, Placement, StatementProfile, node_hash};
 use crate::session::route::{RouteDecision, ServerRole};
 use crate::session::state::SessionState;
-use super::listener::ReadWriteListener;
 use crate::sql::hint::Causal;
 
 /// Replicas that are tried for one read before the primary.

@@ -12,6 +12,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep, timeout};
 use tokio_util::sync::WaitForCancellationFutureOwned;
 
+use super::listener::ReadWriteListener;
 use super::reads::ReadRouter;
 use super::release::{Release, ReleaseTrigger};
 use crate::auth::greet::AuthenticatedClient;
@@ -29,7 +30,6 @@ use crate::recover::failure::Failure;
 use crate::session::request::{BUFFERED_BYTES_MAX, Request};
 use crate::session::route::ServerRole;
 use crate::session::state::SessionState;
-use super::listener::ReadWriteListener;
 use crate::wire::capabilities::ClientProtocol;
 use crate::wire::codes::{CONNECTION_KILLED, QUERY_INTERRUPTED, SERVER_SHUTDOWN};
 use crate::wire::command::CommandHeader;

@@ -8,7 +8,10 @@ use crate::cases::Alone;
 use crate::world::{World, until};
 
 pub(crate) const ALONE: &[Alone] = &[
-    ("strangers_can_neither_read_nor_delete_over_http", strangers),
+    (
+        "callers_without_a_certificate_can_neither_read_nor_delete_over_http",
+        without_certificate,
+    ),
     ("content_is_encrypted_and_outlasts_a_new_certificate", content),
 ];
 
@@ -16,7 +19,7 @@ pub(crate) const ALONE: &[Alone] = &[
 ///
 /// Scenario: SeaweedFS has mutual TLS. Filers and masters serve no caller without a certificate; the router can still
 /// query the filers.
-fn strangers() -> Result<()> {
+fn without_certificate() -> Result<()> {
     let world = World::up_with(&["--seaweedfs-tls"])?;
     let servers = world.servers()?;
     let http = anonymous_client()?;
@@ -62,7 +65,7 @@ fn content() -> Result<()> {
         let tag = client.put_part("parts", &id, 1, content.clone()).await?;
         client.end_parts("parts", &id, &[tag]).await?;
         client.copy("parts", key).send().await?.error_for_status()?;
-        client.ask(Method::DELETE, "parts").await?.error_for_status()?;
+        client.send(Method::DELETE, "parts").await?.error_for_status()?;
         ensure!(client.get(key).await? == content);
         Ok(())
     };
