@@ -148,7 +148,7 @@ impl Ledger {
                     .iter()
                     .copied()
                     .filter(|id| !stored.contains(id))
-                    .collect()
+                    .collect();
             }
             Err(error) => account.unknown = Some(format!("{error:#}")),
         }

@@ -83,7 +83,7 @@ fn events<'a>(line: &'a str, running: &mut BTreeMap<&'a str, &'a str>, rule: &Ru
     let mut events = Vec::new();
     match name {
         "recvfrom" | "read" | "readv" if ends && on(&rule.receives_on) && result() > Some(0) => {
-            events.push(Event::Received)
+            events.push(Event::Received);
         }
         "fdatasync" | "fsync" if on(&rule.file) => {
             if begins {
@@ -94,7 +94,7 @@ fn events<'a>(line: &'a str, running: &mut BTreeMap<&'a str, &'a str>, rule: &Ru
             }
         }
         "sendto" | "write" | "writev" | "sendmsg" if begins && on(&rule.acknowledges_on) => {
-            events.push(Event::Acknowledged)
+            events.push(Event::Acknowledged);
         }
         _ => {}
     }

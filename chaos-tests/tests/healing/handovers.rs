@@ -98,7 +98,7 @@ fn an_element_that_was_popped_before_a_handover_arrives() -> Result<()> {
 fn a_successor_gets_the_requests_however_long_the_master_hung() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     let router = Router::start(&binary()?, &[cluster.shard_master(1).address()], |side| {
-        side.wait_ms = 2000
+        side.wait_ms = 2000;
     })?;
     let (mut watching, mut worker) = (router.open()?, router.open()?);
     worker.must(&format!("RPUSH {TAG} job"), "1")?;
