@@ -25,6 +25,7 @@ pub(crate) const QUIET: &[Case] = &[
     ("listings_are_in_byte_order", byte_order),
     ("listings_of_a_partial_folder_name_are_complete", partial_prefix),
     ("listings_show_keys_below_reserved_names", reserved_names),
+    ("listings_show_a_key_two_levels_below_an_object", below_an_object),
     ("listings_find_live_keys_behind_delete_markers", delete_markers),
     ("listings_omit_an_object_whose_last_version_was_deleted", dangling),
     ("listings_reveal_nothing_that_a_gateway_denies", access::reveals_nothing),
@@ -126,6 +127,22 @@ fn reserved_names(world: &World) -> Result<()> {
             lists(&client, "reserved/", 3, &keys).await?;
         }
         Ok(())
+    })
+}
+
+/// SeaweedFS 4.53 stores such a key, and turns the object into a directory afterwards. For 4.18, the router refuses it.
+fn below_an_object(world: &World) -> Result<()> {
+    let (client, keys) = (world.plain()?, ["below/a", "below/a/b/c"].map(str::to_owned));
+    world.run(async {
+        client.put(&keys[0], vec![1]).await?;
+        let status = client.upload(&keys[1], vec![2]).send().await?.status();
+        ensure!(matches!(status, StatusCode::OK | StatusCode::CONFLICT), "{status}");
+        let stored = if status == StatusCode::OK {
+            &keys[..]
+        } else {
+            &keys[..1]
+        };
+        lists(&client, "below/", 1000, stored).await
     })
 }
 

@@ -66,6 +66,17 @@ impl Directory {
         )
     }
 
+    /// Returns a row if this path or one above it is an object. No directory may be restored below one: a filer turns
+    /// the object into a directory only when it finds the next level missing, and until then nothing below is listed.
+    pub(super) fn select_object_in_path(&self) -> String {
+        let rows = Vec::from_iter(self.with_ancestors().iter().map(Self::own_row)).join(" OR ");
+        format!(
+            "SELECT 1 FROM {} WHERE ({rows}) AND LEFT(meta, 2) <> {} LIMIT 1",
+            self.table,
+            hex_lower(&DIRECTORY_PREFIX)
+        )
+    }
+
     fn directory_row(&self) -> String {
         format!(
             "FROM {} WHERE {} AND LEFT(meta, 2) = {}",

@@ -65,17 +65,28 @@ async fn repair_page(connection: &mut Conn, bucket: &str, from: i64) -> Result<O
             .await?
             .is_none()
     {
-        for directory in directories.iter().flat_map(Directory::with_ancestors) {
-            connection.query_drop(directory.restore(Clock.unix())).await?;
-            if connection.affected_rows() > 0 {
-                tracing::warn!(
-                    ?directory,
-                    "filer store: restored a missing directory, whose objects were in no listing"
-                );
-            }
+        for directory in &directories {
+            restore_path(connection, directory).await?;
         }
     }
     Ok(page.get(PAGE - 1).and_then(|(last, _)| last.checked_add(1)))
+}
+
+async fn restore_path(connection: &mut Conn, lowest: &Directory) -> Result<(), Error> {
+    let object: Option<u8> = connection.query_first(lowest.select_object_in_path()).await?;
+    if object.is_some() {
+        return Ok(());
+    }
+    for directory in lowest.with_ancestors() {
+        connection.query_drop(directory.restore(Clock.unix())).await?;
+        if connection.affected_rows() > 0 {
+            tracing::warn!(
+                ?directory,
+                "filer store: restored a missing directory, whose objects were in no listing"
+            );
+        }
+    }
+    Ok(())
 }
 
 async fn with_timeout<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {

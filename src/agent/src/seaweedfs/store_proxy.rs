@@ -218,7 +218,10 @@ impl Upstream {
 /// Returns the reply to an `INSERT` once listings can reach the new entry.
 async fn finish_insert(database: &mut Stream, directory: &Directory) -> io::Result<Packet> {
     let (inserted, path) = (Packet::read(database).await?, directory.with_ancestors());
-    if inserted.is_ok() && !has_row(database, &Directory::select_all(&path)).await? {
+    if inserted.is_ok()
+        && !has_row(database, &Directory::select_all(&path)).await?
+        && !has_row(database, &directory.select_object_in_path()).await?
+    {
         for directory in path {
             let restored = execute(database, &directory.restore(Clock.unix())).await?;
             if !restored.is_ok() {
