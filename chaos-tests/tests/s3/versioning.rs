@@ -1,6 +1,6 @@
 //! Writes that SeaweedFS gets wrong in a bucket with versioning.
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use quorate_chaos::s3::Client;
 use quorate_chaos::seaweedfs::version_is;
 use reqwest::{Method, StatusCode};
@@ -12,6 +12,10 @@ use crate::world::World;
 
 pub(crate) const CASES: &[Case] = &[
     ("a_key_that_ends_in_versions_never_damages_another", collisions),
+    (
+        "a_null_version_stays_readable_beside_a_colliding_key",
+        null_beside_collision,
+    ),
     ("a_multipart_upload_replaces_a_version_or_is_refused", multipart),
     (
         "an_upload_over_a_null_delete_marker_is_readable_or_refused",
@@ -46,6 +50,26 @@ fn collisions(world: &World) -> Result<()> {
         ] {
             ensure!(client.get(key).await? == content.as_bytes(), "{key}");
         }
+        delete_bucket(&client).await
+    })
+}
+
+/// SeaweedFS 4.18 returns to the null version only if it can remove the directory of versions.
+fn null_beside_collision(world: &World) -> Result<()> {
+    world.run(async {
+        let client = new_bucket(world, "null-collision").await?;
+        client.put("x", b"null version".to_vec()).await?;
+        set_versioning(&client, "Enabled").await?;
+        let upload = client.upload("x", b"newer".to_vec()).send().await?.error_for_status()?;
+        let id = upload.headers()["x-amz-version-id"].to_str()?;
+        client.put("x.versions/y", Vec::new()).await?;
+        let delete = client.call(Method::DELETE, "x", &[("versionId", id)], &[])?;
+        let expected = match delete.send().await?.status() {
+            StatusCode::NO_CONTENT => "null version",
+            StatusCode::CONFLICT => "newer",
+            status => bail!("{status}"),
+        };
+        ensure!(client.get("x").await? == expected.as_bytes());
         delete_bucket(&client).await
     })
 }

@@ -264,7 +264,7 @@ impl<'a> History<'a> {
     }
 
     async fn delete(&mut self, key: &str) -> Result<()> {
-        if self.shares_entry(key) {
+        if self.shares_entry(key) || self.keeps_null_marker(key) {
             return Ok(());
         }
         let Some(response) = self
@@ -289,6 +289,15 @@ impl<'a> History<'a> {
     /// Whether the key's null version would be stored in the entry of the directory marker `KEY/` (docs/s3-router.md).
     fn shares_entry(&self, key: &str) -> bool {
         self.versioning != Some("Enabled") && self.model.0.contains_key(&format!("{key}/"))
+    }
+
+    /// Whether a deletion would leave a directory marker behind as an older version, because versioning is suspended and
+    /// the directory may have entries (docs/s3-router.md).
+    fn keeps_null_marker(&self, key: &str) -> bool {
+        let versions = self.model.0.get(key).map_or(&[][..], Vec::as_slice);
+        let has_marker = key.ends_with('/') && versions.iter().any(|it| it.object.is_some());
+        let has_entries = versions.len() > 1 || self.touched.iter().any(|it| it != key && it.starts_with(key));
+        self.versioning == Some("Suspended") && has_marker && has_entries
     }
 
     /// Deletes a version by its id. The current one is deleted only where SeaweedFS 4.18 chooses the same successor as

@@ -214,9 +214,15 @@ impl Filers {
 
     /// As [`Self::find`], for the first entry in a directory.
     pub(super) async fn find_first_in(&self, directory: &str) -> Value {
-        let path = format!("{directory}/?limit=1");
+        self.find_in(directory, 1).await.pop().unwrap_or_default()
+    }
+
+    /// As [`Self::find`], for up to `limit` first entries in a directory.
+    pub(super) async fn find_in(&self, directory: &str, limit: usize) -> Vec<Value> {
+        let path = format!("{directory}/?limit={limit}");
         let listing = Box::pin(self.first_answer(FIND_HEDGE_DELAY, |filer| json(filer, &path))).await;
-        listing.pointer("/Entries/0").cloned().unwrap_or_default()
+        let entries = listing.get("Entries").and_then(Value::as_array);
+        entries.cloned().unwrap_or_default()
     }
 
     /// Repeats a request until a filer answers it, at the next filer after a failure or `hedge_delay` of silence. That

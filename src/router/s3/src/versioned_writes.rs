@@ -6,6 +6,7 @@
 //! | store the marker `x.versions/` | makes `x` unreadable, or loses the marker | 409 |
 //! | store `x.versions` or `x.versions/y` while versioning is suspended | deletes it when `x` changes | 409 |
 //! | change `x`, if it has a null version and `x.versions/y` exists | 4.53 keeps serving the null version | 409 |
+//! | delete a version of `x` by id in that case | 4.18 leaves the null version unreadable after the last one | 409 |
 //! | delete the marker `d/` in any bucket, if `d/.versions/y` exists | 4.53 deletes that too | 409 |
 //! | change `x`, if it was deleted while versioning was suspended | 4.53 keeps the old delete marker current | 501 |
 //! | a multipart upload over a version while versioning is suspended | keeps serving the old version | 501 |
@@ -30,6 +31,9 @@ use super::{S3, keys};
 /// From this version on, completing a multipart upload makes the null version current, and deleting a directory marker
 /// removes its directory of versions.
 const NULL_VERSIONS_REWORKED_IN: (u32, u32) = (4, 41);
+/// How many entries of a directory of versions are searched for a client's keys. With more versions than this, a
+/// single deletion cannot remove the last one.
+const VERSIONS_SEARCHED: usize = 8;
 /// The resolution of an entry's time.
 const MTIME_STEP: Duration = Duration::from_secs(1);
 
@@ -152,10 +156,26 @@ impl S3 {
         }
         match write.change {
             _ if !has_current(&versions) => None,
+            Change::DeleteVersion if !is_reworked && !is_marker => {
+                self.may_hide_null_version(&path).await.then_some(Problem::Collision)
+            }
             Change::Upload if is_marker => Some(Problem::DeletedMarker),
             Change::MultipartUpload if is_suspended && !is_reworked => Some(Problem::StaleVersion),
             _ => None,
         }
+    }
+
+    /// Whether the object has a null version, and a client's key keeps its directory of versions from being removed.
+    /// After the deletion of the last version, that directory would still name it as the current one.
+    async fn may_hide_null_version(&self, path: &str) -> bool {
+        let filers = &self.gateways.filers;
+        let null = filers.find(path).await;
+        if null.is_null() || is_directory(&null) {
+            return false;
+        }
+        let directory = format!("{path}{VERSIONS_SUFFIX}");
+        let entries = filers.find_in(&directory, VERSIONS_SEARCHED).await;
+        entries.iter().any(|entry| attribute(entry, VERSION_ID).is_none())
     }
 
     async fn bucket_versioning(&self, bucket: &str) -> Option<String> {

@@ -137,7 +137,9 @@ impl<'a, T: Tree> Versions<'a, T> {
     fn rank(&self, version: &Entry) -> Rank {
         let time_ns = match (id(version), &version.version_id) {
             (NULL_ID, _) if self.current.as_ref() == Some(version) => i64::MAX,
-            (NULL_ID, Some(_)) if version.kind != EntryKind::DirectoryMarker => version.written_ns,
+            (NULL_ID, Some(_)) => version.written_ns,
+            // It has no id, even if it was stored between two delete markers.
+            (NULL_ID, None) if version.kind == EntryKind::DirectoryMarker => version.written_ns,
             (NULL_ID, _) => i64::MIN,
             (id, _) => return rank_of_id(id),
         };
