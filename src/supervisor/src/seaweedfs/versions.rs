@@ -4,10 +4,10 @@ use quorate_api::rest::{SeverityView, TroubleView};
 use quorate_model::{Finding, FindingCode, Severity};
 use quorate_seaweedfs::Client;
 
-/// The release without the `BUGS` that the tests also run.
-const RECOMMENDED: (u32, u32) = (4, 53);
+/// The first release in which the tests have seen a gateway return to a bucket's earlier settings.
+const LATE_EVENTS_SEEN_IN: (u32, u32) = (4, 53);
 /// The advice of every finding here, and of the manual.
-const ADVICE: &str = "run SeaweedFS 4.53, or else 4.18 with agents and routers";
+const ADVICE: &str = "run SeaweedFS 4.18 with agents and routers";
 
 /// The release that fixes each bug, in ascending order. Agents and routers guard against all but the presigned links.
 const BUGS: [((u32, u32), &str); 5] = [
@@ -52,7 +52,7 @@ fn remedy(section: &str) -> String {
 /// A finding for a release that should not be used.
 pub(super) fn finding(version: (u32, u32)) -> Option<Finding> {
     if !((4, 21)..=(4, 37)).contains(&version) {
-        return outdated(version).or_else(|| untested(version));
+        return outdated(version).or_else(|| unsupported(version));
     }
     let problem = format!(
         "gateways of version {} cannot read a volume after repairs have moved all its copies, until they are restarted",
@@ -86,12 +86,16 @@ fn outdated(version: (u32, u32)) -> Option<Finding> {
     })
 }
 
-/// A notice for a release between the two tested ones. Its masters may lift fences that its volume servers still need.
-fn untested(version: (u32, u32)) -> Option<Finding> {
-    (Client::TESTED_VERSION < version && version < RECOMMENDED).then(|| {
-        let problem = format!("version {} is not tested", name(version));
+/// A notice for a release newer than the default one. It is no warning, because a downgrade is untested, and a site
+/// that runs it would never be healthy again.
+fn unsupported(version: (u32, u32)) -> Option<Finding> {
+    (version > Client::TESTED_VERSION).then(|| {
+        let mut problem = format!("version {} is not supported", name(version));
+        if version >= LATE_EVENTS_SEEN_IN {
+            problem += ": for two minutes after versioning is changed, a gateway can still use the earlier setting";
+        }
         Finding::new(
-            FindingCode::VersionOutdated,
+            FindingCode::VersionUnsafe,
             Severity::Notice,
             problem,
             remedy("versions"),
@@ -116,21 +120,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn releases_with_stale_volume_locations_are_flagged() {
+    fn every_release_after_the_default_one_is_flagged() {
         let (notice, warning) = (Some(Severity::Notice), Some(Severity::Warning));
         assert_eq!(
             [18, 20, 21, 37, 38, 52, 53, 56].map(|minor| finding((4, minor)).map(|it| it.severity)),
-            [None, notice, warning, warning, notice, notice, None, None]
+            [None, notice, warning, warning, notice, notice, notice, notice]
         );
+        let names_versioning = |minor| finding((4, minor)).is_some_and(|it| it.problem.contains("versioning"));
+        assert_eq!([52, 53].map(names_versioning), [false, true]);
     }
 
     #[test]
     fn every_finding_gives_the_advice_of_the_manual() {
         let manual = include_str!("../../../../docs/seaweedfs.md").replace("**", "");
         assert!(manual.to_lowercase().contains(&ADVICE.to_lowercase()));
-        for tested in [Client::TESTED_VERSION, RECOMMENDED] {
-            assert!(ADVICE.contains(&name(tested)));
-        }
+        assert!(ADVICE.contains(&name(Client::TESTED_VERSION)));
         for version in [(3, 55)].into_iter().chain((0..60).map(|minor| (4, minor))) {
             let remedies = finding(version).map(|it| it.remedy).into_iter();
             for remedy in remedies.chain(advisory(version).map(|it| it.repair)) {
