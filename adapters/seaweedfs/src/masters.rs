@@ -82,11 +82,17 @@ impl Client {
         reply.is_err_and(|error| ServerErrorKind::MasterWarmingUp.matches(&error))
     }
 
-    /// Requests an empty volume from the masters.
+    /// Requests an empty volume from the masters. Returns false if the collection was deleted after `topology`.
+    ///
+    /// The masters list a deleted collection for some seconds. A new volume would bring it back: they then add more,
+    /// and nothing frees their slots.
     ///
     /// # Errors
-    /// No master leads or answers, or it refuses.
-    pub async fn grow(&self, growth: &GrowRequest, topology: &Topology) -> Result<(), Error> {
+    /// No master leads or answers, it refuses, or a volume server does not answer.
+    pub async fn grow(&self, growth: &GrowRequest, topology: &Topology) -> Result<bool, Error> {
+        if !self.has_newest_volume(&growth.collection, topology).await? {
+            return Ok(false);
+        }
         let place = topology.servers.get(&growth.server_addr).map(|server| &server.place);
         let (center, rack) = place.map(|it| (it.center.clone(), it.rack.clone())).unwrap_or_default();
         let request = Grow {
@@ -102,7 +108,22 @@ impl Client {
             .await?
             .unary(call, request, CALL_TIMEOUT)
             .await
-            .map(|Empty {}| ())
+            .map(|Empty {}| true)
+    }
+
+    /// Whether the volume servers still have every copy of the collection's newest volume in `topology`.
+    async fn has_newest_volume(&self, collection: &str, topology: &Topology) -> Result<bool, Error> {
+        let is_member = |id: &VolumeId| topology.volume(*id).is_some_and(|it| it.collection == collection);
+        let Some(newest) = topology.volumes().into_iter().rfind(is_member) else {
+            return Ok(false);
+        };
+        let replicas = self.replicas(topology, newest, 0);
+        for holder in topology.holders(newest) {
+            if replicas.status_if_any(&holder).await?.is_none() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Creates an empty volume directly on its servers, which report it to the masters. The id must be unused.

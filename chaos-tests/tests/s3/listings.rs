@@ -50,7 +50,7 @@ pub(crate) const FAULTS: &[Case] = &[
 ];
 
 /// A history mostly waits for disks.
-const CONCURRENT_HISTORIES: usize = 3;
+const CONCURRENT_HISTORIES: usize = 6;
 
 pub(crate) async fn new_bucket(world: &World, name: &str) -> Result<Client> {
     let client = world.through_router(name)?;

@@ -2,7 +2,9 @@
 
 use std::fs;
 
+use anyhow::Context as _;
 use quorate_chaos::seaweedfs::Server;
+use quorate_model::seaweedfs::GrowRequest;
 
 use super::*;
 
@@ -167,4 +169,28 @@ fn only_supervisors_and_servers_may_call_with_tls() -> Result<()> {
     store.settles(volume, &[b, c])?;
     ensure!(store.has(volume, &FIRST, &[c])?);
     Ok(())
+}
+
+/// The supervisors plan a volume from a survey, and the bucket is deleted before they request it.
+#[test]
+fn a_deleted_collection_gets_no_new_volume() -> Result<()> {
+    let (store, volume, [a, _, c, _]) = with_a_volume()?;
+    let survey = store.topology()?;
+    let growth = GrowRequest {
+        collection: "b".to_owned(),
+        placement: survey.volume(volume).context("no volume")?.placement,
+        critical_server: store.servers[a].address.clone(),
+        server_addr: store.servers[c].address.clone(),
+    };
+    let client = store.client();
+    until("the master has warmed up", || Ok(!store.run(client.is_warming_up())))?;
+    ensure!(store.run(client.grow(&growth, &survey))?);
+    ensure!(store.topology()?.volumes().len() == survey.volumes().len() + 1);
+
+    let delete = format!("{}/col/delete?collection=b", store.master().address);
+    ensure!(store.request(reqwest::Method::GET, &delete, Vec::new())?.0.is_success());
+    ensure!(!store.run(client.grow(&growth, &survey))?);
+    until("the masters list no volume", || {
+        Ok(store.topology()?.volumes().is_empty())
+    })
 }

@@ -135,7 +135,10 @@ impl SeaweedfsDriver {
                     collection_label(&growth.collection),
                     growth.critical_server
                 );
-                vec![self.report(problem, growth.to_string(), result)]
+                match result {
+                    Ok(false) => Vec::new(),
+                    result => vec![self.report(problem, growth.to_string(), result.map(drop))],
+                }
             }
             Action::SkipIds(used, server, topology) => {
                 vec![Box::pin(self.skip_ids(used, &server, &topology, execution)).await?]
