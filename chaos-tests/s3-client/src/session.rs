@@ -130,7 +130,7 @@ async fn multipart_upload(client: &Client, bucket: &str, transcript: &mut Transc
         let part = part.part_number(nth).body(content(nth as u8, size));
         let etag = transcript.step("part", part.send()).await?.and_then(|it| it.e_tag);
         writeln!(transcript.0, "  {etag:?}")?;
-        done = done.multipart_upload(CompletedPart::builder().part_number(nth).set_e_tag(etag).build());
+        done = done.parts(CompletedPart::builder().part_number(nth).set_e_tag(etag).build());
     }
     let complete = client
         .complete_multipart_upload()
