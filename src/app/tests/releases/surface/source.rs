@@ -72,7 +72,7 @@ const CLI_JSON_SOURCES: &str = concat!(
     "^src/app/src/cli/([a-z]+)|^src/app/src/(lab)/(?:demo|down|inventory|play)|^src/app/src/(manifests)/answers",
     // The same files from 0.3.0 on.
     "|^src/app/cli/src/([a-z]+)|^src/(lab)/src/(?:demo|down|inventory|play|faults)|^src/deploy/src/(manifests)/(?:answers|values)",
-    "|^src/deploy/src/kubernetes/([a-z]+)|^src/deploy/src/(restore)|^src/app/(output)/",
+    "|^src/deploy/src/kubernetes/([a-z]+)|^src/deploy/src/(restore)|^src/(?:app/)?(output)/",
     "|^src/app/src/(output)/|^src/model/src/(redis)/(?:examination|health_report|shift|slot_migration|step)"
 );
 

@@ -7,7 +7,7 @@ use crate::console::Printable as _;
 use crate::{ColorChoice, Console, Page};
 
 /// A status of all three engines, as a release has recorded it.
-const RECORDED: &str = include_str!("../../../tests/releases/a4689aa4/raft-log/status.json");
+const RECORDED: &str = include_str!("../../../app/tests/releases/a4689aa4/raft-log/status.json");
 
 fn printed(status: Value) -> String {
     let mut page = Page::new(Console::new(ColorChoice::Never, false));
