@@ -1,32 +1,50 @@
-//! `quorate init` on three hosts in namespaces. The steps are an operator's shell commands, in `init/hosts.sh`.
+//! `quorate init` on hosts in namespaces. The steps are an operator's shell commands, in the scripts of `init/`.
 
+use std::ffi::OsStr;
+use std::path::Path;
 use std::process::Command;
 
-fn run(scope: &str) {
+use quorate_chaos::clients::Clients;
+
+const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/backup/init");
+
+fn run(script: &str, arguments: impl IntoIterator<Item = impl AsRef<OsStr>>) {
     quorate_testkit::require_root("create hosts as namespaces").unwrap();
     let work = quorate_testkit::scratch().unwrap();
     // The script is the first process of its PID namespace, so every server ends with it.
     let status = Command::new("unshare")
         .args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc", "bash"])
-        .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/backup/init/hosts.sh"))
+        .arg(Path::new(SOURCES).join(script))
         .arg(quorate_chaos::lab::binary().unwrap())
         .arg(work.path())
-        .arg(scope)
+        .args(arguments)
         .status()
         .unwrap();
-    assert!(status.success(), "hosts.sh: {status}");
+    assert!(status.success(), "{script}: {status}");
 }
 
 /// Scenario: An operator generates a MariaDB tier with `quorate init` and installs it on three hosts. It accepts writes and
 /// is backed up, and a host refuses the files of another host.
 #[test]
 fn generated_hosts_form_a_tier_with_backups() {
-    run("mariadb");
+    run("hosts.sh", ["mariadb"]);
 }
 
 /// Scenario: Three generated hosts with all engines start beside old servers. They lose every disk, and the operator loses the
 /// settings and secrets. The repository and the key restore the rows, keys, objects and passwords.
 #[test]
 fn generated_hosts_with_all_engines_are_restored_from_the_repository() {
-    run("all");
+    run("hosts.sh", ["all"]);
+}
+
+/// Scenario: A generated site of three data hosts and an application host loses the host of the MariaDB primary under load.
+/// All three engines accept writes again within 30 s, and keep every acknowledged write apart from Redis's last second.
+/// The status reports the loss, and is healthy again after the host boots.
+#[test]
+fn a_generated_site_survives_the_loss_of_a_host() {
+    let python = Clients::new(Path::new(SOURCES), "init").unwrap().python().unwrap();
+    run(
+        "host_loss.sh",
+        [python.get_program()].into_iter().chain(python.get_args()),
+    );
 }
