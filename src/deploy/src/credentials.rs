@@ -71,7 +71,7 @@ pub(crate) fn s3_identity(name: &str, key: &str, actions: &impl serde::Serialize
 }
 
 /// The credentials file of `app`, for the backup worker.
-pub(crate) fn s3_credentials(key: &str) -> String {
+pub fn s3_credentials(key: &str) -> String {
     format!("AWS_ACCESS_KEY_ID=app\nAWS_SECRET_ACCESS_KEY={key}\n")
 }
 

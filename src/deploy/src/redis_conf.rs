@@ -22,7 +22,7 @@ pub struct RedisConf<'a> {
     /// The data directory.
     pub dir: &'a Path,
     /// Where the server runs.
-    pub site: Site<'a>,
+    pub environment: Environment<'a>,
     /// The `maxmemory-policy`.
     pub eviction: &'a str,
     /// Further directives, which override the others.
@@ -40,7 +40,7 @@ pub struct Tls<'a> {
 
 /// Where a server runs, with the settings that only apply there.
 #[derive(Debug, Clone, Copy)]
-pub enum Site<'a> {
+pub enum Environment<'a> {
     /// On a host, under systemd.
     Host {
         /// The host's name, which keeps a replica off its master's host.
@@ -81,12 +81,12 @@ impl fmt::Display for RedisConf<'_> {
         }
         let storage = format!("dir {}\nappendonly yes\n", path(self.dir));
         let memory = |sizes: String| format!("repl-diskless-sync-delay 0\n{sizes}maxmemory-policy {eviction}\n");
-        match self.site {
-            Site::Host { name, maxmemory_mib } => {
+        match self.environment {
+            Environment::Host { name, maxmemory_mib } => {
                 writeln!(f, "{storage}{TCP_BACKLOG}{CLUSTER}cluster-announce-hostname {name}")?;
                 f.write_str(&memory(sizes(maxmemory_mib)))?;
             }
-            Site::Pod {
+            Environment::Pod {
                 bus,
                 maxmemory_mib,
                 login,
@@ -95,7 +95,7 @@ impl fmt::Display for RedisConf<'_> {
                 let memory = memory(sizes(maxmemory_mib));
                 writeln!(f, "{storage}{CLUSTER}{TCP_BACKLOG}{memory}include {login}")?;
             }
-            Site::Lab { bus, maxmemory_mib } => {
+            Environment::Lab { bus, maxmemory_mib } => {
                 writeln!(f, "cluster-port {bus}\nbind 127.0.0.1")?;
                 let memory = memory(
                     maxmemory_mib
@@ -149,12 +149,12 @@ fn sizes(maxmemory_mib: u32) -> String {
 mod tests {
     use super::*;
 
-    fn text(tls: Option<Tls<'_>>, dir: &str, site: Site<'_>) -> String {
+    fn text(tls: Option<Tls<'_>>, dir: &str, environment: Environment<'_>) -> String {
         let conf = RedisConf {
             port: 7379,
             tls,
             dir: Path::new(dir),
-            site,
+            environment,
             eviction: "noeviction",
             settings: &[("appendfsync".to_owned(), "false".to_owned())].into(),
         };
@@ -167,7 +167,7 @@ mod tests {
         let listen = "port 0\ntls-port 7379\ntls-cluster yes\ntls-replication yes\ntls-ca-cert-file /ca\n";
         let memory = "repl-diskless-sync-delay 0\nrepl-backlog-size 5mb\nclient-output-buffer-limit replica 256mb 0 0\n\
                       save \"\"\nmaxmemory 100mb\nmaxmemory-policy noeviction\n";
-        let host = Site::Host {
+        let host = Environment::Host {
             name: "a",
             maxmemory_mib: 100,
         };
@@ -176,7 +176,7 @@ mod tests {
              cluster-require-full-coverage no\ncluster-node-timeout 5000\ncluster-announce-hostname a\n{memory}appendfsync no\n"
         );
         assert_eq!(text(Some(Tls { ca, identity }), "/d", host), expected);
-        let pod = Site::Pod {
+        let pod = Environment::Pod {
             bus: 1,
             maxmemory_mib: 100,
             login: "/login",
@@ -193,7 +193,7 @@ mod tests {
         let text = text(
             None,
             "/my lab",
-            Site::Lab {
+            Environment::Lab {
                 bus: 1,
                 maxmemory_mib: None,
             },

@@ -13,6 +13,8 @@ use super::inventory::AccountEntry;
 pub(crate) const APP: &str = "app";
 /// The administrator's account.
 pub(crate) const ADMIN: &str = "admin";
+/// The file with the S3 key of `app`, for the backup worker.
+pub(crate) const S3_CREDENTIALS: &str = "s3-credentials";
 
 /// Creates a random secret unless it exists.
 pub(crate) fn ensure(dir: &LabDir, name: &str) -> anyhow::Result<()> {

@@ -4,20 +4,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use quorate_api::tls::TlsFiles;
-use quorate_backup::config::{Config, Files, MariadbAccess, Metrics, RedisAccess};
-use quorate_backup::repository::{Repository, RepositoryConfig};
-use quorate_backup::seaweedfs::GatewayConfig;
-use quorate_deploy::credentials::replace_private;
+use quorate_backup::repository::Repository;
+use quorate_deploy::credentials::{replace_private, s3_credentials};
 use quorate_output::{Problem, Progress};
-use quorate_supervisor::config::BackupConfig;
 use tokio::time::{Instant, sleep};
 
 use super::dir::LabDir;
 use super::inventory::Inventory;
 use super::options::BackupOptions;
-use super::spec::{Kind, LabBackup, LabSpec, ListenerKind, WORKER, WeedPorts, WeedRole};
-use super::{accounts, redis, show};
+use super::spec::{LabBackup, LabSpec, WORKER};
+use super::{accounts, show};
 
 const POLL: Duration = Duration::from_millis(100);
 
@@ -44,24 +40,6 @@ pub(super) fn absolute(path: &Path) -> anyhow::Result<PathBuf> {
     resolved.with_context(|| format!("resolving `{}`", path.display()))
 }
 
-pub(super) fn repository(backup: &LabBackup) -> RepositoryConfig {
-    RepositoryConfig {
-        location: backup.location.clone(),
-        key_file: backup.key_file.clone(),
-        ..RepositoryConfig::default()
-    }
-}
-
-/// The supervisors' `backup` section.
-pub(super) fn schedule(backup: &LabBackup) -> BackupConfig {
-    let usual = BackupConfig::default();
-    BackupConfig {
-        interval_s: backup.interval_s.unwrap_or(usual.interval_s),
-        drill_interval_s: backup.drill_interval_s.unwrap_or(usual.drill_interval_s),
-        ..usual
-    }
-}
-
 /// Checks new settings, and initializes the repository. An existing lab also starts while its repository is unavailable.
 pub(super) async fn check(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
     let Some(backup) = &spec.backup else { return Ok(()) };
@@ -77,80 +55,22 @@ pub(super) async fn check(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
         let what = format!("`{}` is inside the lab, and would be lost with it", path.display());
         return Err(Problem::usage(what, "keep the repository and its key outside the lab's folder").into());
     }
-    schedule(backup)
+    backup
+        .schedule()
         .check()
         .map_err(|what| Problem::usage(what, "correct --backup-interval or --drill-interval"))?;
-    Repository::create(&repository(backup)).await?;
+    Repository::create(&backup.repository()).await?;
     Ok(())
 }
 
-/// Writes the worker's S3 credentials, and returns its configuration.
-pub(super) fn configure(dir: &LabDir, spec: &LabSpec, tls: TlsFiles) -> anyhow::Result<Config> {
+/// Writes the worker's S3 credentials, and holds the worker back until the engines are up.
+pub(super) fn prepare(dir: &LabDir) -> anyhow::Result<()> {
     let _there_was_none = std::fs::remove_file(start_file(dir));
-    let (app, credentials) = (accounts::read(dir, accounts::APP)?, dir.secret("s3-credentials"));
-    let text = format!(
-        "AWS_ACCESS_KEY_ID={}\nAWS_SECRET_ACCESS_KEY={}\n",
-        app.user, app.password
-    );
-    replace_private(&credentials, text.as_bytes())?;
-    let routers = spec.router_ports();
-    let first = routers.first().context("the lab has no router")?;
-    let listeners = |kind: ListenerKind| first.listeners.iter().filter(move |it| it.kind == kind);
-    // Reversed, so that the first router of each cluster ends up in the map.
-    let mariadb = routers.iter().rev().filter(|_| spec.mariadb > 0).map(|router| {
-        let access = MariadbAccess {
-            router: router.tunnel.clone(),
-            user: accounts::ADMIN.to_owned(),
-            password_file: dir.secret(accounts::ADMIN),
-        };
-        (router.cluster.name.clone(), access)
-    });
-    let redis = listeners(ListenerKind::Redis).map(|listener| {
-        let access = RedisAccess {
-            router: listener.address.clone(),
-            user: None,
-            password_file: None,
-            tls: spec.redis_tls.then(|| redis::tls(dir, WORKER)),
-            router_tls: None,
-        };
-        (listener.cluster.clone(), access)
-    });
-    let seaweedfs = listeners(ListenerKind::S3).map(|listener| {
-        let filers = spec.weed_servers(&listener.cluster, WeedRole::Filer);
-        let gateway = GatewayConfig {
-            filers: filers.iter().map(WeedPorts::address).collect(),
-            filers_tls: spec.seaweedfs_tls,
-            endpoint: listener.address.clone(),
-            credentials_file: Some(credentials.clone()),
-        };
-        (listener.cluster.clone(), gateway)
-    });
-    let roles = spec
-        .processes()
-        .into_iter()
-        .filter(|(_, kind)| !matches!(kind, Kind::Redis | Kind::Weed(_) | Kind::Triton));
-    Ok(Config {
-        id: WORKER.to_owned(),
-        tier: first.cluster.id.clone(),
-        supervisors: spec.supervisor_ports().into_iter().map(|it| it.link).collect(),
-        tls,
-        repository: repository(spec.backup.as_ref().context("the lab has no repository")?),
-        work_dir: dir.data(WORKER),
-        mariadb: mariadb.collect(),
-        mariadb_include: None,
-        work_dir_mib: None,
-        redis: redis.collect(),
-        redis_sidecar_dir: None,
-        seaweedfs: seaweedfs.collect(),
-        files: Files {
-            configs: roles.map(|(id, _)| dir.conf(&id)).chain([dir.spec()]).collect(),
-            secrets: vec![dir.secrets(), dir.pki()],
-        },
-        metrics: spec
-            .worker_metrics()
-            .map(|it| it.parse().map(|listen| Metrics { listen }))
-            .transpose()?,
-    })
+    let app = accounts::read(dir, accounts::APP)?;
+    replace_private(
+        &dir.secret(accounts::S3_CREDENTIALS),
+        s3_credentials(&app.password).as_bytes(),
+    )
 }
 
 /// Exists once all engines are up. An earlier backup would fail.

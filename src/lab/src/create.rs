@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use quorate_api::pki::{Authority, CA_KEY};
 use quorate_api::rest::{AccessRole, TokenRecord, token_hash};
-use quorate_api::tls::{Role, TlsFiles};
+use quorate_api::tls::Role;
 use quorate_deploy::credentials::replace_private;
 use quorate_mariadb::binaries::Binaries;
 use quorate_mariadb::identity::Identity;
@@ -15,12 +15,11 @@ use quorate_mariadb::install::{self, InstallSpec};
 use quorate_mariadb::secrets::Secrets;
 use quorate_output::Problem;
 use quorate_output::Progress;
-use serde::Serialize;
 
 use super::accounts;
 use super::backup;
 use super::check;
-use super::configs::Configs;
+use super::configs::{self, write};
 use super::dir::{LabDir, TOKEN, TOKENS};
 use super::options::UpOptions;
 use super::platform;
@@ -28,6 +27,7 @@ use super::ports;
 use super::redis;
 use super::restore::{Restore, adopt, origin};
 use super::seaweedfs;
+use super::site::site;
 use super::spec::{Kind, LabSpec};
 
 /// Initialising takes seconds; a machine that needs longer than this is stuck.
@@ -65,18 +65,18 @@ pub(crate) async fn create(
     }
     make_secrets(dir)?;
     let mut authority = authority(dir)?;
-    let configs = Configs::new(dir, &spec);
+    configs::write_all(dir, &site(dir, &spec)?)?;
     for (id, kind) in spec.processes() {
         let clusters = spec.clusters_of(&id);
         authority = authority.with_clusters(clusters.iter().map(|cluster| cluster.id.as_str()));
-        let tls = |role| issue(&authority, role, &id);
+        let certify = |role| issue(&authority, role, &id);
         match kind {
-            Kind::Supervisor => write(dir, &id, &configs.supervisor(&id, tls(Role::Supervisor)?)?)?,
-            Kind::Agent => write(dir, &id, &configs.agent(&id, tls(Role::Agent)?)?)?,
-            Kind::Router => write(dir, &id, &configs.router(&id, &tls(Role::Router)?)?)?,
-            Kind::Redis => drop(tls(Role::Redis)?),
-            Kind::Weed(_) => drop(tls(Role::Seaweedfs)?),
-            Kind::Backup => write(dir, &id, &backup::configure(dir, &spec, tls(Role::Backup)?)?)?,
+            Kind::Supervisor => certify(Role::Supervisor)?,
+            Kind::Agent => certify(Role::Agent)?,
+            Kind::Router => certify(Role::Router)?,
+            Kind::Redis => certify(Role::Redis)?,
+            Kind::Weed(_) => certify(Role::Seaweedfs)?,
+            Kind::Backup => certify(Role::Backup).and_then(|()| backup::prepare(dir))?,
             Kind::Registry => write(dir, &id, &platform::configure_registry(dir, &spec)?)?,
             Kind::Triton => platform::create_repository(dir, &id)?,
             Kind::Syncer => write(dir, &id, &platform::syncer_config(dir, &spec, &id)?)?,
@@ -231,13 +231,9 @@ fn authority(dir: &LabDir) -> anyhow::Result<Authority> {
     })
 }
 
-fn issue(authority: &Authority, role: Role, id: &str) -> anyhow::Result<TlsFiles> {
+fn issue(authority: &Authority, role: Role, id: &str) -> anyhow::Result<()> {
     authority
         .issue(role, id, &[])
+        .map(drop)
         .with_context(|| format!("making the certificate of {id}"))
-}
-
-fn write(dir: &LabDir, id: &str, config: &impl Serialize) -> anyhow::Result<()> {
-    let yaml = serde_saphyr::to_string(config).with_context(|| format!("writing the configuration of {id}"))?;
-    replace_private(&dir.conf(id), yaml.as_bytes())
 }

@@ -5,6 +5,8 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use quorate_api::pki::CA_CERT;
+use quorate_api::tls::TlsFiles;
 use quorate_output::Problem;
 
 /// Longest folder name: unix sockets below it must stay within 107 bytes.
@@ -92,6 +94,12 @@ impl LabDir {
     /// Certificates and keys.
     pub fn pki(&self) -> PathBuf {
         self.0.join("pki")
+    }
+
+    /// The certificate of a process.
+    pub(crate) fn tls(&self, id: &str) -> TlsFiles {
+        let file = |name: &str| self.pki().join(name);
+        TlsFiles::new(file(CA_CERT), file(&format!("{id}.crt")), file(&format!("{id}.key")))
     }
 
     /// Passwords and tokens.

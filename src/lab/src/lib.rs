@@ -35,6 +35,7 @@ mod restore;
 pub mod runner;
 mod seaweedfs;
 mod show;
+mod site;
 mod spec;
 mod targets;
 mod up;

@@ -7,12 +7,11 @@ use std::{env, fs};
 use anyhow::Context as _;
 use quorate_deploy::credentials::replace_private;
 use quorate_output::{Problem, Progress};
-use quorate_router::{InferenceServer, InferenceSide};
 use serde_json::{Value, json};
 use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::addresses::{RouterPorts, loopback};
+use super::addresses::loopback;
 use super::dir::{LabDir, TOKENS};
 use super::inventory::{Inventory, PlatformEntry};
 use super::spec::{LabSpec, ListenerKind, REGISTRY};
@@ -89,26 +88,6 @@ pub(super) fn syncer_config(dir: &LabDir, spec: &LabSpec, id: &str) -> anyhow::R
         "triton": loopback(triton.grpc),
         "listen": loopback(triton.syncer),
         "watch_s": 1,
-    }))
-}
-
-/// The `inference` section of a router.
-pub(super) fn route(spec: &LabSpec, router: &RouterPorts) -> anyhow::Result<Option<InferenceSide>> {
-    let Some((http, grpc)) = &router.inference else {
-        return Ok(None);
-    };
-    let servers = spec.triton_ports().into_iter().map(|it| InferenceServer {
-        host: "127.0.0.1".to_owned(),
-        http: it.http,
-        grpc: it.grpc,
-        metrics: it.metrics,
-        syncer: Some(it.syncer),
-    });
-    Ok(Some(InferenceSide {
-        servers: servers.collect(),
-        http: http.parse()?,
-        grpc: grpc.parse()?,
-        ..InferenceSide::default()
     }))
 }
 

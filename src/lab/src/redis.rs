@@ -5,11 +5,10 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use quorate_api::pki::CA_CERT;
 use quorate_api::redis::RedisTls;
-use quorate_api::tls::Role;
 use quorate_deploy::credentials::replace_private;
-use quorate_deploy::redis_conf::{CACHE_AGENT_FLAGS, RedisConf, Site, Tls};
+use quorate_deploy::redis_conf::{CACHE_AGENT_FLAGS, Environment, RedisConf, Tls};
+use quorate_deploy::site::roles;
 use quorate_output::Problem;
 use quorate_supervisor::config::RedisPolicy;
 use tokio::process::Command;
@@ -72,7 +71,7 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
                 identity,
             }),
             dir: &data,
-            site: Site::Lab {
+            environment: Environment::Lab {
                 bus: server.bus,
                 maxmemory_mib: is_cache.then_some(CACHE_MIB),
             },
@@ -86,13 +85,7 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
 
 /// The certificate of a process of the lab, for encrypted connections to the Redis servers.
 pub(super) fn tls(dir: &LabDir, id: &str) -> RedisTls {
-    let file = |name: &str| dir.pki().join(name);
-    RedisTls {
-        ca: file(CA_CERT),
-        cert: Some(file(&format!("{id}.crt"))),
-        key: Some(file(&format!("{id}.key"))),
-        name: Some(Role::Redis.dns_suffix().to_owned()),
-    }
+    roles::redis_tls(&dir.tls(id))
 }
 
 fn is_cache(spec: &LabSpec, cluster: &str) -> bool {

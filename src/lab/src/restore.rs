@@ -40,10 +40,7 @@ impl Restore {
         let Some(settings) = backup::settings(options)?.filter(|_| options.restore.is_some()) else {
             return Ok(None);
         };
-        let (repository, time) = (
-            Repository::open(&backup::repository(&settings)).await?,
-            options.restore_to_time,
-        );
+        let (repository, time) = (Repository::open(&settings.repository()).await?, options.restore_to_time);
         let lineage = new_tier::source(&repository, options.lineage.as_deref(), time).await?;
         let clusters = new_tier::check(&lineage, time).await?;
         Ok(Some(Self {

@@ -12,13 +12,13 @@ use std::time::Duration;
 use anyhow::Context as _;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable as _;
-use quorate_api::pki::CA_CERT;
 use quorate_api::tls::Role;
 use quorate_deploy::credentials::replace_private;
+use quorate_deploy::site::roles;
 use quorate_deploy::weed;
 use quorate_output::Problem;
 use quorate_seaweedfs::{ONE_MACHINE_ENV, Tls, security_toml_text, store};
-use quorate_supervisor::config::{SeaweedfsConfig, SeaweedfsTls};
+use quorate_supervisor::config::SeaweedfsTls;
 use serde_json::json;
 use tokio::net::TcpStream;
 use tokio::process::Command;
@@ -34,8 +34,6 @@ use super::{accounts, agents, check};
 pub(super) const VOLUMES_MIN: u16 = 3;
 /// Most volume servers in a lab.
 pub(super) const VOLUMES_MAX: u16 = 9;
-/// The bucket that the routers cache.
-pub(super) const CACHED_BUCKET: &str = "models";
 /// Size of a volume, in MiB. Small ones leave room for many buckets.
 const VOLUME_MB: u32 = 64;
 /// Volumes of one server. A bucket takes a dozen copies, and three of four servers must hold them all.
@@ -107,26 +105,8 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
     replace_private(&identities(dir), &text)
 }
 
-/// A supervisor's settings for one cluster.
-pub(super) fn config(dir: &LabDir, spec: &LabSpec, cluster: &str, supervisor: &str) -> SeaweedfsConfig {
-    let masters = spec.weed_servers(cluster, WeedRole::Master);
-    SeaweedfsConfig {
-        // Long enough for a restart, and short enough for interactive use.
-        grace_s: 10,
-        tls: spec.seaweedfs_tls.then(|| tls(dir, supervisor)),
-        default_policy: !spec.engines.no_default_policy,
-        ..SeaweedfsConfig::with_masters(masters.iter().map(WeedPorts::address_with_grpc).collect())
-    }
-}
-
 fn tls(dir: &LabDir, id: &str) -> SeaweedfsTls {
-    let file = |name: &str| dir.pki().join(name);
-    SeaweedfsTls {
-        ca: file(CA_CERT),
-        cert: file(&format!("{id}.crt")),
-        key: file(&format!("{id}.key")),
-        name: Some(Role::Seaweedfs.dns_suffix().to_owned()),
-    }
+    roles::seaweedfs_tls(&dir.tls(id))
 }
 
 fn identities(dir: &LabDir) -> PathBuf {

@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use quorate_supervisor::config::{RaftProfile, RedisPolicy};
+use quorate_backup::repository::RepositoryConfig;
+use quorate_supervisor::config::{BackupConfig, RaftProfile, RedisPolicy};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::engines::{EngineOptions, RedisCluster};
@@ -107,6 +108,26 @@ pub(crate) struct LabBackup {
     pub(crate) key_file: Option<PathBuf>,
     pub(crate) interval_s: Option<u32>,
     pub(crate) drill_interval_s: Option<u32>,
+}
+
+impl LabBackup {
+    pub(crate) fn repository(&self) -> RepositoryConfig {
+        RepositoryConfig {
+            location: self.location.clone(),
+            key_file: self.key_file.clone(),
+            ..RepositoryConfig::default()
+        }
+    }
+
+    /// The supervisors' `backup` section.
+    pub(crate) fn schedule(&self) -> BackupConfig {
+        let usual = BackupConfig::default();
+        BackupConfig {
+            interval_s: self.interval_s.unwrap_or(usual.interval_s),
+            drill_interval_s: self.drill_interval_s.unwrap_or(usual.drill_interval_s),
+            ..usual
+        }
+    }
 }
 
 /// The kind of a process.

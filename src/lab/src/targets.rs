@@ -6,8 +6,9 @@ use quorate_api::redis::RedisTls;
 use quorate_output::Problem;
 use quorate_supervisor::config::SeaweedfsConfig;
 
+use super::site::site;
 use super::spec::{LabSpec, WeedRole};
-use super::{LabDir, redis, seaweedfs};
+use super::{LabDir, configs, redis};
 
 /// The servers of one of a lab's Redis Clusters; none without a lab.
 pub fn redis_servers(lab: Option<&Path>, cluster: Option<&str>) -> anyhow::Result<Vec<String>> {
@@ -34,11 +35,12 @@ pub fn seaweedfs_access(lab: Option<&Path>, cluster: Option<&str>) -> anyhow::Re
     let (Some(dir), Some(spec)) = (lab, load(lab)?) else {
         return Ok(None);
     };
-    let (dir, first) = (LabDir::at(dir)?, spec.supervisor_ports().into_iter().next());
+    let site = site(&LabDir::at(dir)?, &spec)?;
     let name = choose("seaweedfs", &spec.seaweedfs_clusters(), cluster)?;
-    Ok(first
-        .zip(name)
-        .map(|(first, name)| seaweedfs::config(&dir, &spec, &name, &first.id)))
+    let Some((first, name)) = site.supervisors.first().zip(name) else {
+        return Ok(None);
+    };
+    Ok(configs::supervisor(&site, first)?.seaweedfs.remove(&name))
 }
 
 /// The working directory of a lab's first filer, if there is one.

@@ -6,7 +6,7 @@ mod maxscale;
 
 use std::path::{Path, PathBuf};
 
-use quorate_deploy::manifests::Adoption;
+use quorate_deploy::kubernetes::Adoption;
 use quorate_output::{Console, Exit, Problem};
 
 use super::global::Global;
@@ -84,7 +84,7 @@ async fn in_pod(console: Console, global: &Global, directory: &Path, options: &A
     if let Some(path) = &options.maxscale {
         adoption.files.insert("maxscale", maxscale::text(path)?);
     }
-    quorate_deploy::kubernetes::adopt::run(console, directory, &adoption).await
+    quorate_deploy::install::adopt::run(console, directory, &adoption).await
 }
 
 fn read_text(path: &Path) -> Result<String, Problem> {

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::Command;
+use quorate_deploy::site::{hosts_yaml, quorate_yaml};
 use quorate_output::{Console, EXIT_CODES, Exit};
 use schemars::JsonSchema;
 
@@ -24,6 +25,8 @@ pub(super) fn run(console: Console, options: &GenOptions, command: Command) -> a
     let files = [
         ("cli.md", cli(command)),
         ("openapi.json", openapi()?),
+        ("hosts.schema.json", schema::<hosts_yaml::Settings>()?),
+        ("quorate.schema.json", schema::<quorate_yaml::Values>()?),
         ("config-supervise.schema.json", schema::<quorate_supervisor::Config>()?),
         ("config-agent.schema.json", schema::<quorate_agent::Config>()?),
         ("config-route.schema.json", schema::<quorate_router::Config>()?),

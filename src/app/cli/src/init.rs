@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_deploy::init::{self, FILE, Generated};
+use quorate_deploy::hosts::{self, Generated};
+use quorate_deploy::site::hosts_yaml::FILE;
 use quorate_output::{Console, Exit, Problem};
 use serde_json::json;
 
@@ -11,6 +12,9 @@ pub(super) struct InitOptions {
     /// The directory with hosts.yaml; an example is written if that file is missing
     #[arg(value_name = "DIR")]
     dir: PathBuf,
+    /// Allow the settings to remove this cluster from the site; its data stays on the disks. Repeat it for several
+    #[arg(long, value_name = "NAME")]
+    remove_cluster: Vec<String>,
 }
 
 pub(super) fn run(console: Console, options: &InitOptions) -> anyhow::Result<Exit> {
@@ -20,14 +24,14 @@ pub(super) fn run(console: Console, options: &InitOptions) -> anyhow::Result<Exi
         return Err(Problem::usage(format!("`{}` is a file", dir.display()), remedy).into());
     }
     if settings.exists() {
-        let generated = init::generate(dir)?;
+        let generated = hosts::generate(dir, &options.remove_cluster)?;
         if console.json {
             console.document(&generated)?;
         } else {
             show(console, dir, &generated);
         }
     } else {
-        init::write_example(dir)?;
+        hosts::write_example(dir)?;
         if console.json {
             console.document(&json!({"example": settings.to_string_lossy()}))?;
         } else {

@@ -50,7 +50,7 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use quorate_api::BuildInfo;
-use quorate_deploy::kubernetes::{platform, replace, upgrade};
+use quorate_deploy::install::{platform, replace, upgrade};
 use quorate_output::{Console, EXIT_CODES, Exit, exit_of};
 
 use global::{ClusterScoped, Global, Plain};

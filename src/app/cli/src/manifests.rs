@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use quorate_deploy::config::decode;
-use quorate_deploy::manifests::{self, SecretStorage};
+use quorate_deploy::kubernetes;
+use quorate_deploy::site::quorate_yaml::{SecretStorage, load};
 use quorate_model::mariadb::Gtid;
 use quorate_output::{Console, Exit, Problem};
 
@@ -15,6 +16,9 @@ pub(super) struct ManifestsOptions {
     /// The directory with the settings file quorate.yaml, which is created if it is missing
     #[arg(value_name = "DIR")]
     dir: PathBuf,
+    /// Allow the settings to remove this cluster from the site; its data stays on the disks. Repeat it for several
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["images", "restore"])]
+    remove_cluster: Vec<String>,
     /// Only list the container images that its pods run, one per line
     #[arg(long)]
     images: bool,
@@ -58,7 +62,7 @@ pub(super) fn manifests(console: Console, options: &ManifestsOptions) -> anyhow:
         return restore_jobs(console, options);
     }
     if options.images {
-        let settings = manifests::values(&options.dir)?;
+        let settings = load::values(&options.dir)?;
         let images = settings.images();
         if console.json {
             console.document(&images)?;
@@ -67,10 +71,10 @@ pub(super) fn manifests(console: Console, options: &ManifestsOptions) -> anyhow:
         }
         return Ok(Exit::Ok);
     }
-    for warning in manifests::warnings(&options.dir)? {
+    for warning in load::warnings(&options.dir)? {
         console.remark(format_args!("warning: {warning}"));
     }
-    let settings = manifests::write(&options.dir)?;
+    let settings = kubernetes::write(&options.dir, &options.remove_cluster)?;
     if console.json {
         console.document(&settings)?;
         return Ok(Exit::Ok);
@@ -97,7 +101,7 @@ pub(super) fn manifests(console: Console, options: &ManifestsOptions) -> anyhow:
 }
 
 fn restore_jobs(console: Console, options: &ManifestsOptions) -> anyhow::Result<Exit> {
-    let settings = manifests::read_existing(&options.dir)?;
+    let settings = load::read_existing(&options.dir)?;
     if options.to_gtid.is_some() && settings.clusters.len() > 1 {
         return Err(Problem::usage("--to-gtid cannot apply to several MariaDB clusters", "use --to-time").into());
     }
@@ -106,11 +110,11 @@ fn restore_jobs(console: Console, options: &ManifestsOptions) -> anyhow::Result<
         options.to_gtid.map(|gtid| format!("--to-gtid={gtid}")),
         options.lineage.as_ref().map(|id| format!("--lineage={id}")),
     ];
-    let objects = manifests::restore_jobs(&settings, &Vec::from_iter(point.into_iter().flatten()))?;
+    let objects = kubernetes::restore_jobs(&settings, &Vec::from_iter(point.into_iter().flatten()))?;
     if console.json {
         console.document(&serde_json::json!({"apiVersion": "v1", "kind": "List", "items": objects}))?;
     } else {
-        console.verbatim(&manifests::yaml(&objects)?);
+        console.verbatim(&kubernetes::yaml(&objects)?);
     }
     Ok(Exit::Ok)
 }
@@ -127,12 +131,12 @@ pub(super) fn inject(console: Console, options: &InjectOptions) -> anyhow::Resul
         let shown = options.filename.display();
         Problem::usage(format!("cannot read `{shown}`"), "check the file given to --filename").because(error)
     })?;
-    let (injected, warnings) = manifests::inject(&options.manifests, options.cluster.as_deref(), &text)?;
+    let (injected, warnings) = kubernetes::inject(&options.manifests, options.cluster.as_deref(), &text)?;
     console.verbatim(&injected);
     for warning in warnings {
         console.remark(format_args!("warning: {warning}"));
     }
-    if manifests::read_existing(&options.manifests)?.secrets == SecretStorage::Cluster {
+    if load::read_existing(&options.manifests)?.secrets == SecretStorage::Cluster {
         console.remark(format_args!(
             "once for each namespace: quorate secrets share {} NAMESPACE",
             options.manifests.display()

@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
-use quorate_deploy::kubernetes::connect::kubernetes;
-use quorate_deploy::manifests::{read_existing, secret_storage};
+use quorate_deploy::install::connect::kubernetes;
+use quorate_deploy::install::secret_storage;
+use quorate_deploy::site::quorate_yaml::load::read_existing;
 use quorate_output::{Console, Exit, Problem};
 
 #[derive(Debug, Clone, clap::Args)]

@@ -9,8 +9,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use quorate_deploy::kubernetes::membership::Member;
-use quorate_deploy::manifests::ADMIN;
+use quorate_deploy::install::membership::Member;
+use quorate_deploy::site::quorate_yaml::layout::routers::ADMIN;
 use quorate_output::Exit;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};

@@ -3,6 +3,7 @@
 mod check;
 mod explain;
 mod files;
+pub(crate) mod kubectl_yaml;
 mod read;
 mod roles;
 mod spelling;

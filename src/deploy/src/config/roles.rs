@@ -8,7 +8,8 @@ use quorate_mariadb::config::IncludeError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::files::{self, Check};
+use super::files;
+use super::files::Check;
 
 /// A field, the file that it names, and the check for that file.
 type NamedFile = (String, PathBuf, Check);

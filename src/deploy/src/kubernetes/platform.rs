@@ -1,130 +1,155 @@
-//! `platform`: checks, installs and operates everything in a `quorate.yaml` through `kubectl`.
+//! The inference platform's part of the folder: the registry, Triton and monitoring, connected to the data tier.
 
-mod admission;
-mod backup;
-mod backup_key;
-mod check;
-mod export;
-mod install;
-mod installation;
-mod restart;
-mod stage;
-mod status;
-mod uninstall;
-mod wait;
+pub(super) mod accounts;
+mod bootstrap;
+mod route;
+pub(crate) mod secrets;
 
-use std::path::PathBuf;
-use std::time::Duration;
-
-use futures_util::FutureExt as _;
-use futures_util::future::LocalBoxFuture;
-use quorate_output::{Console, Exit, timeout};
-use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::platform::inspect::{namespace, reference};
+use super::COMPONENT;
+use super::objects::{PART_OF, SETTINGS, digest, yaml};
+use super::sidecar;
+use super::workloads::{Tier, Workload};
+use super::{registry, triton};
+use crate::site::quorate_yaml::implied;
+use crate::site::quorate_yaml::platform::Platform;
+use crate::site::quorate_yaml::{Redis, Seaweedfs, Values};
 
-/// The arguments of `quorate platform`.
-#[derive(Debug, Clone, clap::Args)]
-pub struct PlatformOptions {
-    #[command(subcommand)]
-    command: Command,
-}
+/// The directory of its files.
+pub(super) const DIR: &str = "platform";
+/// The annotation of Triton's service account from which release 0.3.0 reads `own_s3_accounts` after a rollback.
+const OWN_S3_ACCOUNTS: &str = "quorate.io/own-s3-accounts";
+/// The file with its namespace, without the extension.
+const NAMESPACES: &str = "platform/namespaces";
 
-#[derive(Debug, Clone, clap::Subcommand)]
-enum Command {
-    /// Find what would block the install: version, nodes, storage, images, GPUs, DNS
-    Check(check::Options),
-    /// Install or update all components in order, and wait until they are ready
-    Install(install::Options),
-    /// Show the state of all workloads and of the data tier
-    Status(Target),
-    /// Export the Kubernetes objects, with Secrets encrypted, and back up the data
-    Backup(backup::Options),
-    /// Restart the components in order, one pod at a time
-    Restart(restart::Options),
-    /// Remove the workloads; data and Secrets are kept unless --delete-data is confirmed
-    Uninstall(uninstall::Options),
-}
-
-#[derive(Debug, Clone, clap::Args)]
-struct Target {
-    /// The directory with quorate.yaml
-    #[arg(value_name = "DIR")]
-    dir: PathBuf,
-    /// Show what would be done, and change nothing
-    #[arg(long)]
-    dry_run: bool,
-}
-
-#[derive(Debug, Clone, Copy, clap::Args)]
-struct Timeout {
-    /// How long one step may make no progress, such as 90s or 2h; a bare number is minutes
-    #[arg(long = "timeout", value_name = "TIME", default_value = "30m", value_parser = step_timeout)]
-    duration: Duration,
-}
-
-fn step_timeout(text: &str) -> Result<Duration, String> {
-    let range = Duration::from_secs(1)..=Duration::from_secs(24 * 3600);
-    Some(timeout::minutes(text)?)
-        .filter(|it| range.contains(it))
-        .ok_or_else(|| "use 1s to 24h".to_owned())
-}
-
-/// One entry of a command's plan.
-#[derive(Debug, Serialize)]
-struct Step {
-    action: &'static str,
-    target: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    detail: String,
-}
-
-impl Step {
-    fn new(action: &'static str, target: impl Into<String>) -> Self {
-        Self {
-            action,
-            target: target.into(),
-            detail: String::new(),
-        }
+/// Its files in installation order: each path without the extension, and the objects.
+pub(super) fn files(values: &Values) -> anyhow::Result<Vec<(String, Vec<Value>)>> {
+    let Some(platform) = &values.platform else {
+        return Ok(Vec::new());
+    };
+    let tier = Tier {
+        image: &values.image,
+        cluster_domain: &values.cluster_domain,
+        s3_port: implied::store(values, platform).map_or(Seaweedfs::PORT, |store| store.port),
+        cache_port: values.response_cache().map(Redis::cache_port),
+        status_url: super::supervisors::apis(values).into_iter().next(),
+        otlp_endpoint: otlp_endpoint(values),
+    };
+    let group = implied::router_group(values, platform);
+    let mut stages = vec![("namespaces", vec![namespace(platform)])];
+    if platform.has_registry() {
+        stages.push(("bootstrap", vec![bootstrap::job(values, group)]));
+        let mut workload = registry::workload(platform, &tier);
+        sidecar::add_to_template(&mut workload.deployment["spec"]["template"], values, group);
+        stages.push(("registry", objects(workload)));
     }
-
-    fn on(action: &'static str, object: &Value) -> Self {
-        match namespace(object) {
-            "" => Self::new(action, reference(object)),
-            within => Self::new(action, format!("{within}/{}", reference(object))),
-        }
+    let mut pools = triton::shared(platform);
+    if let Some(account) = pools
+        .iter_mut()
+        .find(|it| it["kind"] == "ServiceAccount")
+        .filter(|_| platform.has_own_s3_accounts())
+    {
+        account["metadata"]["annotations"][OWN_S3_ACCOUNTS] = "true".into();
     }
+    for (name, pool) in &platform.pools {
+        let mut workload = triton::workload(platform, &tier, name, pool);
+        if pool.sidecar {
+            let template = &mut workload.deployment["spec"]["template"];
+            sidecar::add_to_template(template, values, group);
+            persist_router_state(&mut template["spec"]);
+        }
+        pools.extend(objects(workload));
+    }
+    if platform.has_route() {
+        pools.extend(objects(route::workload(values, platform, group)?));
+    }
+    stages.extend([("triton", pools), ("monitoring", monitoring(values, platform))]);
+    stages.retain(|(_, objects)| !objects.is_empty());
+    let label = |(stage, mut objects): (&str, Vec<Value>)| {
+        for object in &mut objects {
+            object["metadata"]["labels"][COMPONENT] = stage.into();
+        }
+        (format!("{DIR}/{stage}"), objects)
+    };
+    Ok(stages.into_iter().map(label).collect())
 }
 
-impl Target {
-    /// Prints the plan after a dry run, and the summary after a real one.
-    fn report(&self, console: Console, steps: &[Step], summary: &str) -> anyhow::Result<Exit> {
-        if console.json {
-            console.document(&json!({"dry_run": self.dry_run, "steps": steps}))?;
-        } else if self.dry_run {
-            for Step { action, target, detail } in steps {
-                console.line(format!("{action:<9} {target}  {detail}").trim_end());
-            }
-            console.remark("dry run: nothing was changed");
-        } else {
-            console.line(summary);
-        }
-        Ok(Exit::Ok)
-    }
+/// Where the tier and the platform send traces.
+pub(super) fn otlp_endpoint(values: &Values) -> Option<String> {
+    Some(values.platform.as_ref()?.tracing.as_ref()?.endpoint(&values.namespace))
 }
 
-/// Runs one subcommand.
-pub fn run(console: Console, options: PlatformOptions) -> LocalBoxFuture<'static, anyhow::Result<Exit>> {
-    Box::pin(async move {
-        let command = match &options.command {
-            Command::Check(options) => check::run(console, options).boxed_local(),
-            Command::Install(options) => install::run(console, options).boxed_local(),
-            Command::Status(target) => status::run(console, target).boxed_local(),
-            Command::Backup(options) => backup::run(console, options).boxed_local(),
-            Command::Restart(options) => restart::run(console, options).boxed_local(),
-            Command::Uninstall(options) => uninstall::run(console, options).boxed_local(),
-        };
-        command.await
+fn monitoring(values: &Values, platform: &Platform) -> Vec<Value> {
+    crate::kubernetes::monitoring::objects(platform, &values.namespace)
+}
+
+/// Other applications run there too, so it gets no Pod Security level, and Helm and Argo CD never delete it.
+fn namespace(platform: &Platform) -> Value {
+    json!({
+        "apiVersion": "v1", "kind": "Namespace",
+        "metadata": {
+            "name": platform.namespace, "labels": {PART_OF: "quorate"},
+            "annotations": {"helm.sh/resource-policy": "keep", "argocd.argoproj.io/sync-options": "Prune=false,Delete=false"},
+        },
     })
+}
+
+fn objects(workload: Workload) -> Vec<Value> {
+    let Workload {
+        mut deployment,
+        config,
+        mut others,
+    } = workload;
+    if let Some(config) = config {
+        deployment["spec"]["template"]["metadata"]["annotations"][SETTINGS] =
+            digest(&config["data"].to_string()).into();
+        others.push(config);
+    }
+    others.push(deployment);
+    others
+}
+
+/// Keeps the router's certificate on disk. After a reboot, a router without one would hold Triton back until a supervisor responds.
+fn persist_router_state(pod: &mut Value) {
+    let volumes = pod["volumes"].as_array_mut().into_iter().flatten();
+    for volume in volumes.filter(|volume| volume["name"] == "quorate-run") {
+        volume["emptyDir"] = json!({});
+    }
+}
+
+/// Lets the kustomization span namespaces: its `namespace` field would move every object into the tier's.
+pub(super) fn extend_kustomization(kustomization: &mut Value, values: &Values) -> anyhow::Result<()> {
+    if let Some(fields) = kustomization.as_object_mut().filter(|_| values.platform.is_some()) {
+        let transformer = json!({
+            "apiVersion": "builtin", "kind": "NamespaceTransformer",
+            "metadata": {"name": "tier", "namespace": values.namespace}, "unsetOnly": true,
+        });
+        fields.retain(|key, _| key != "namespace");
+        fields.insert("transformers".to_owned(), json!([yaml(&[transformer])?]));
+        if let Some(Value::Array(resources)) = fields.get_mut("resources") {
+            resources.extend(
+                files(values)?
+                    .iter()
+                    .map(|(name, _)| Value::from(format!("{name}.yaml"))),
+            );
+        }
+    }
+    Ok(())
+}
+
+/// The Helm template of its files. Helm refuses to adopt an existing namespace, so that is included only if it is missing.
+pub(super) fn chart_template(values: &Values) -> anyhow::Result<String> {
+    let mut text = String::new();
+    for (name, objects) in files(values)? {
+        let include = format!("---\n{{{{ .Files.Get \"{name}.yaml\" }}}}\n");
+        text += &match objects.first().filter(|_| name == NAMESPACES) {
+            Some(namespace) => format!(
+                "{{{{- if not (lookup \"v1\" \"Namespace\" \"\" {}) }}}}\n{include}{{{{- end }}}}\n",
+                namespace["metadata"]["name"]
+            ),
+            None => include,
+        };
+    }
+    Ok(text)
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::Plan;
 use super::source::{Format, LOG_LINES, Origin, read_file};
-use crate::platform::inspect::{items, text};
+use crate::kubernetes::inspect::{items, text};
 
 /// A unit in an earlier directory replaces one in a later.
 const UNIT_DIRS: [&str; 2] = ["/etc/systemd/system", "/usr/lib/systemd/system"];

@@ -9,10 +9,12 @@ use serde_json::Value;
 
 use super::source::{Format, LOG_BYTES, LOG_LINES, Origin};
 use super::{Plan, hosts};
-use crate::manifests::{self, PART_OF, Values};
-use crate::platform::addons;
-use crate::platform::inspect::{is_ours, items, name, namespace, text};
-use crate::platform::workloads::{registry, triton};
+use crate::kubernetes::PART_OF;
+use crate::kubernetes::addons;
+use crate::kubernetes::inspect::{is_ours, items, name, namespace, text};
+use crate::kubernetes::{registry, triton};
+use crate::site::quorate_yaml::Values;
+use crate::site::quorate_yaml::load;
 
 /// Kubernetes allows no space in a name, so the command can be split at spaces.
 fn kubectl(command: &str) -> Origin {
@@ -20,7 +22,7 @@ fn kubectl(command: &str) -> Origin {
 }
 
 pub(super) async fn plan(dir: &Path) -> anyhow::Result<Plan> {
-    let (values, mut plan) = (manifests::read_existing(dir)?, Plan::default());
+    let (values, mut plan) = (load::read_existing(dir)?, Plan::default());
     hosts::add_secrets(&mut plan, &dir.join("secrets"));
     hosts::add_configuration(&mut plan, &dir.join("config"));
     plan.add("quorate.yaml", Format::Yaml, Origin::File(dir.join("quorate.yaml")));

@@ -1,0 +1,11 @@
+//! Operations on a live Kubernetes cluster: install, upgrade, restart, adoption, node replacement and uninstall.
+
+pub mod adopt;
+pub mod connect;
+mod kubectl;
+pub mod membership;
+pub mod platform;
+mod preflight;
+pub mod replace;
+pub mod secret_storage;
+pub mod upgrade;

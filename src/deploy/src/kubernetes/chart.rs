@@ -1,0 +1,107 @@
+//! Makes the folder a Helm chart, whose templates include the same files that `kubectl apply -k` applies.
+
+use std::fmt::Write as _;
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::objects::{NAME, PART_OF};
+
+/// The content of `.helmignore`. Helm stores the chart in the cluster, where no server needs the CA's key. The
+/// manifests listed here are only for `kubectl apply -k`.
+pub(crate) const IGNORED: &str =
+    ".gitignore\nsecrets/pki/ca.key\nsecrets/pki/issued/\nnamespace.yaml\nkustomization.yaml\n";
+/// The content of Helm's `values.yaml`. It sets nothing: certificates contain the pods' names, so everything is
+/// computed from `quorate.yaml`.
+pub(crate) const HELM_VALUES: &str =
+    "# Nothing is set here: change quorate.yaml, run `quorate manifests` again, then `helm upgrade`.\n";
+/// Keeps Secrets after `helm uninstall`: volumes outlive a release and are useless without their passwords.
+const KEEP: &str = "  annotations: {helm.sh/resource-policy: keep}\n";
+
+/// `Chart.yaml`.
+pub(crate) fn description() -> Value {
+    json!({
+        "apiVersion": "v2", "name": "quorate", "type": "application",
+        "description": "High availability for MariaDB, Redis Cluster and SeaweedFS",
+        "version": env!("CARGO_PKG_VERSION"), "appVersion": env!("CARGO_PKG_VERSION"), "kubeVersion": ">=1.28.0-0",
+    })
+}
+
+/// The template of all objects in these files.
+pub(crate) fn objects(namespace: &str, files: &[String]) -> String {
+    let mut text = format!(
+        "{{{{- if ne .Release.Namespace \"{namespace}\" }}}}\n\
+         {{{{- fail \"the certificates are for the namespace `{namespace}`: add `--namespace {namespace}`, or change quorate.yaml and run `quorate manifests` again\" }}}}\n\
+         {{{{- end }}}}\n"
+    );
+    for file in files {
+        let _written = write!(text, "---\n{{{{ .Files.Get \"{file}\" }}}}\n");
+    }
+    text
+}
+
+/// The template of ConfigMaps and Secrets.
+pub(crate) fn generated(configs: &[Generated], secrets: &[Generated]) -> String {
+    let mut text = String::new();
+    for (kind, filter, keep, all) in [
+        ("ConfigMap", "toJson", "", configs),
+        ("Secret", "b64enc", KEEP, secrets),
+    ] {
+        for Generated {
+            secret_type,
+            name,
+            namespace,
+            files,
+        } in all
+        {
+            let namespace = namespace
+                .as_ref()
+                .map(|it| format!("  namespace: \"{it}\"\n"))
+                .unwrap_or_default();
+            let secret_type = secret_type
+                .as_ref()
+                .map(|secret_type| format!("type: {secret_type}\n"))
+                .unwrap_or_default();
+            let _written = write!(
+                text,
+                "---\napiVersion: v1\nkind: {kind}\nmetadata:\n  name: {name}\n{namespace}  labels: {{{PART_OF}: quorate, {NAME}: quorate}}\n{keep}{secret_type}data:\n"
+            );
+            for file in files {
+                let (key, path) = entry(file);
+                let _written = writeln!(text, "  {key}: {{{{ .Files.Get \"{path}\" | {filter} }}}}");
+            }
+        }
+    }
+    text
+}
+
+/// A ConfigMap or a Secret with the contents of files.
+#[derive(Serialize)]
+pub(crate) struct Generated {
+    /// A Secret's type, if it is not `Opaque`.
+    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
+    pub(crate) secret_type: Option<String>,
+    pub(crate) name: String,
+    /// Its namespace, if that is not the tier's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) namespace: Option<String>,
+    /// Each entry is `KEY=PATH`, or a `PATH` whose file name is the key.
+    pub(crate) files: Vec<String>,
+}
+
+impl Generated {
+    pub(crate) fn new(name: impl Into<String>, files: impl IntoIterator<Item = String>) -> Self {
+        Self {
+            secret_type: None,
+            name: name.into(),
+            namespace: None,
+            files: files.into_iter().collect(),
+        }
+    }
+}
+
+/// Key and path of one of [`Generated::files`].
+pub(crate) fn entry(file: &str) -> (&str, &str) {
+    file.split_once('=')
+        .unwrap_or_else(|| (file.rsplit('/').next().unwrap_or(file), file))
+}

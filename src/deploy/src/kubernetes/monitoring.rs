@@ -1,0 +1,207 @@
+//! Prometheus, Alertmanager, Grafana and Jaeger. They run in the tier's namespace, which has the supervisors' CA certificate.
+
+mod prometheus;
+mod server;
+mod settings;
+
+use k8s_openapi::api::core::v1::{SecretVolumeSource, Volume};
+use serde_json::Value;
+
+pub(crate) use self::prometheus::NAME as PROMETHEUS;
+use self::server::{CONFIG_DIR, DATA_DIR, File, Server};
+pub(crate) use self::settings::{MonitoringSettings, TracingSettings};
+use super::typed::{disruption_budget, env, mount, service, value};
+
+const ALERTMANAGER: &str = "quorate-alertmanager";
+const GOSSIP_PORT: u16 = 9094;
+const JAEGER: &str = "quorate-jaeger";
+const OTLP_PORT: u16 = 4318;
+
+const GRAFANA_FILES: &[File<'static>] = &[
+    ("grafana.ini", include_str!("monitoring/config/grafana.ini")),
+    (
+        "datasources/datasources.yaml",
+        include_str!("monitoring/config/grafana-datasources.yaml"),
+    ),
+    (
+        "dashboards/dashboards.yaml",
+        include_str!("monitoring/config/grafana-dashboards.yaml"),
+    ),
+    (
+        "json/quorate.json",
+        include_str!("../../../../manifests/monitoring/quorate.dashboard.json"),
+    ),
+    (
+        "json/platform.json",
+        include_str!("../../../../manifests/monitoring/platform.dashboard.json"),
+    ),
+];
+
+/// The objects of `platform.monitoring` and `platform.tracing`. `namespace` is the tier's.
+#[must_use]
+pub(crate) fn objects(platform: &crate::site::quorate_yaml::platform::Platform, namespace: &str) -> Vec<Value> {
+    let mut objects = Vec::new();
+    if let Some(settings) = &platform.monitoring {
+        objects.extend(prometheus::objects(settings, namespace, &platform.namespace));
+        objects.extend(alertmanager(settings, namespace));
+        objects.extend(grafana(settings, namespace));
+    }
+    if let Some(settings) = platform.tracing.as_ref().filter(|it| it.endpoint.is_none()) {
+        objects.extend(jaeger(settings, namespace));
+    }
+    objects
+}
+
+fn alertmanager(settings: &MonitoringSettings, namespace: &str) -> Vec<Value> {
+    let peers = format!("{ALERTMANAGER}-peers");
+    let config_dir = settings
+        .alertmanager_secret
+        .as_ref()
+        .map_or(CONFIG_DIR, |_| "/etc/quorate/secret");
+    let secret = settings.alertmanager_secret.as_ref().map(|name| Volume {
+        name: "secret".to_owned(),
+        secret: Some(SecretVolumeSource {
+            secret_name: Some(name.clone()),
+            ..SecretVolumeSource::default()
+        }),
+        ..Volume::default()
+    });
+    let server = Server {
+        namespace,
+        name: ALERTMANAGER,
+        image: settings.alertmanager_image(),
+        placement: settings.alertmanager.pod.clone(),
+        args: vec![
+            format!("--config.file={config_dir}/alertmanager.yaml"),
+            format!("--storage.path={DATA_DIR}"),
+            format!("--cluster.listen-address=[$(POD_IP)]:{GOSSIP_PORT}"),
+            format!("--cluster.peer={peers}:{GOSSIP_PORT}"),
+            // A replaced pod never returns at its old address.
+            "--cluster.reconnect-timeout=5m".to_owned(),
+        ],
+        env: vec![server::pod_ip()],
+        ports: &[("http", 9093)],
+        ready_path: "/-/ready",
+        memory_mib: 64,
+        files: &[("alertmanager.yaml", include_str!("monitoring/config/alertmanager.yaml"))],
+        secret: secret.map(|volume| (volume, mount("secret", config_dir))),
+    };
+    let mut headless = service(namespace, &peers, ALERTMANAGER, &[("gossip", GOSSIP_PORT)]);
+    let spec = headless.spec.get_or_insert_default();
+    (spec.cluster_ip, spec.publish_not_ready_addresses) = (Some("None".to_owned()), Some(true));
+    let mut objects = server.deployment(settings.replicas);
+    objects.extend([value(&headless), value(&disruption_budget(namespace, ALERTMANAGER))]);
+    objects
+}
+
+fn grafana(settings: &MonitoringSettings, namespace: &str) -> Vec<Value> {
+    let server = Server {
+        namespace,
+        name: "quorate-grafana",
+        image: settings.grafana_image(),
+        placement: settings.grafana.pod.clone(),
+        env: vec![
+            env("GF_PATHS_CONFIG", &format!("{CONFIG_DIR}/grafana.ini")),
+            env("GF_PATHS_PROVISIONING", CONFIG_DIR),
+            env("GF_PATHS_DATA", DATA_DIR),
+            env("GF_PATHS_PLUGINS", &format!("{DATA_DIR}/plugins")),
+            env("TMPDIR", DATA_DIR),
+        ],
+        ports: &[("http", 3000)],
+        ready_path: "/api/health",
+        memory_mib: 192,
+        files: GRAFANA_FILES,
+        ..Server::default()
+    };
+    server.deployment(1)
+}
+
+fn jaeger(settings: &TracingSettings, namespace: &str) -> Vec<Value> {
+    let server = Server {
+        namespace,
+        name: JAEGER,
+        image: settings.jaeger_image(),
+        placement: settings.jaeger.pod.clone(),
+        args: vec![format!("--config={CONFIG_DIR}/jaeger.yaml")],
+        ports: &[("http", 16686), ("otlp", OTLP_PORT)],
+        ready_path: "/",
+        memory_mib: 128,
+        files: &[("jaeger.yaml", include_str!("monitoring/config/jaeger.yaml"))],
+        ..Server::default()
+    };
+    server.deployment(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn platform(text: &str) -> crate::site::quorate_yaml::platform::Platform {
+        serde_saphyr::from_str(text).unwrap()
+    }
+
+    fn of_kind(text: &str, kind: &str) -> Vec<Value> {
+        objects(&platform(text), "tier")
+            .into_iter()
+            .filter(|it| it["kind"] == kind)
+            .collect()
+    }
+
+    #[test]
+    fn a_further_namespace_gets_a_role_and_restarts_prometheus() {
+        let more = "monitoring: {namespaces: ['123', tier]}";
+        let roles = of_kind(more, "Role");
+        let namespaces = json!(["123", "ai-platform", "tier"]);
+        assert_eq!(
+            Value::from_iter(roles.iter().map(|it| it["metadata"]["namespace"].clone())),
+            namespaces
+        );
+        let config: Value = serde_saphyr::from_str(
+            of_kind(more, "ConfigMap")[0]["data"]["prometheus.yaml"]
+                .as_str()
+                .unwrap(),
+        )
+        .unwrap();
+        assert_eq!(
+            config["scrape_configs"][2]["kubernetes_sd_configs"][0]["namespaces"]["names"],
+            namespaces
+        );
+        assert_ne!(of_kind(more, "StatefulSet"), of_kind("monitoring: {}", "StatefulSet"));
+    }
+
+    #[test]
+    fn prometheus_mounts_only_the_ca_certificate() {
+        let sets = of_kind("monitoring: {}", "StatefulSet");
+        let volumes = sets[0]["spec"]["template"]["spec"]["volumes"].as_array().unwrap();
+        let items: Vec<_> = volumes
+            .iter()
+            .filter_map(|it| it.get("secret"))
+            .map(|it| &it["items"])
+            .collect();
+        assert_eq!(items, [&json!([{"key": "ca.crt", "path": "ca.crt"}])]);
+    }
+
+    #[test]
+    fn an_external_collector_replaces_jaeger() {
+        assert_eq!(of_kind("tracing: {}", "Deployment").len(), 1);
+        let external = platform("tracing: {endpoint: 'http://collector:4318'}");
+        assert!(external.check().is_ok() && objects(&external, "tier").is_empty());
+        assert!(external.tracing.unwrap().images().is_empty());
+    }
+
+    #[test]
+    fn invalid_settings_are_named() {
+        for (text, key) in [
+            ("monitoring: {replicas: 0}", "monitoring.replicas"),
+            ("monitoring: {disk_gib: 0}", "monitoring.disk_gib"),
+            ("monitoring: {namespaces: ['a]']}", "monitoring.namespaces"),
+            ("tracing: {endpoint: 'jaeger:4318'}", "tracing.endpoint"),
+            ("tracing: {endpoint: 'http://jaeger:99999'}", "tracing.endpoint"),
+            ("tracing: {endpoint: 'http://user:secret@jaeger'}", "tracing.endpoint"),
+        ] {
+            assert!(platform(text).check().unwrap_err().problem.contains(key), "{text}");
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! An Ingress for Triton's inference paths.
+//!
+//! Triton's management API needs no credentials. The prefix `/v2/models` would expose part of it (`NAME/trace/setting`), so paths are
+//! either exact or a regular expression. A controller that takes the expression literally exposes nothing.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::networking::v1::{
+    HTTPIngressPath, HTTPIngressRuleValue, Ingress, IngressBackend, IngressRule, IngressServiceBackend, IngressSpec,
+    IngressTLS, ServiceBackendPort,
+};
+
+use crate::kubernetes::typed::{metadata, strings};
+use crate::site::quorate_yaml::platform::{IngressSettings, Platform};
+
+/// What may follow a model's name. The name alone returns its metadata.
+const VERBS: [&str; 4] = ["infer", "generate", "generate_stream", "ready"];
+/// For ingress-nginx, F5's NGINX controller and Traefik.
+const REGEX_ANNOTATIONS: [(&str, &str); 3] = [
+    ("nginx.ingress.kubernetes.io/use-regex", "true"),
+    ("nginx.org/path-regex", "case_sensitive"),
+    ("traefik.ingress.kubernetes.io/router.pathmatcher", "PathRegexp"),
+];
+/// NGINX's default of 1 MiB is less than one image tensor.
+const SIZE_ANNOTATIONS: [(&str, &str); 2] = [
+    ("nginx.ingress.kubernetes.io/proxy-body-size", "64m"),
+    ("nginx.org/client-max-body-size", "64m"),
+];
+
+/// Controllers otherwise dial the routers of all nodes, including a lost one.
+const CLUSTER_IP_ANNOTATIONS: [(&str, &str); 2] = [
+    ("nginx.ingress.kubernetes.io/service-upstream", "true"),
+    ("nginx.org/use-cluster-ip", "true"),
+];
+pub(crate) const CLUSTER_IP_SERVICE_ANNOTATION: (&str, &str) =
+    ("traefik.ingress.kubernetes.io/service.nativelb", "true");
+
+/// The name of the Ingress and the Service for gRPC.
+pub(crate) const GRPC: &str = "inference-grpc";
+/// No other method begins with one of these, so a controller may match them as prefixes.
+const GRPC_METHODS: [&str; 7] = [
+    "ModelInfer",
+    "ModelStreamInfer",
+    "ModelMetadata",
+    "ModelReady",
+    "ServerLive",
+    "ServerMetadata",
+    "ServerReady",
+];
+const GRPC_ANNOTATIONS: [(&str, &str); 2] = [
+    ("nginx.ingress.kubernetes.io/backend-protocol", "GRPC"),
+    ("traefik.ingress.kubernetes.io/router.pathmatcher", "Path"),
+];
+pub(crate) const GRPC_SERVICE_ANNOTATION: (&str, &str) = ("traefik.ingress.kubernetes.io/service.serversscheme", "h2c");
+
+/// The paths that lead to one port of a Service, whose name the Ingress gets.
+struct Rule<'a> {
+    service: &'a str,
+    port: &'a str,
+    path_type: &'a str,
+    paths: Vec<String>,
+    annotations: BTreeMap<String, String>,
+}
+
+pub(crate) fn grpc(platform: &Platform, settings: &IngressSettings) -> Ingress {
+    let rule = Rule {
+        service: GRPC,
+        port: "grpc",
+        // Some releases of ingress-nginx refuse a dot in an exact path.
+        path_type: "ImplementationSpecific",
+        paths: GRPC_METHODS
+            .map(|method| format!("/inference.GRPCInferenceService/{method}"))
+            .into(),
+        annotations: strings(&GRPC_ANNOTATIONS),
+    };
+    object(platform, settings, rule)
+}
+
+pub(crate) fn http(platform: &Platform, service: &str, settings: &IngressSettings) -> Ingress {
+    let mut annotations = BTreeMap::new();
+    let (path_type, paths) = if settings.models.is_empty() {
+        annotations.extend(strings(&REGEX_ANNOTATIONS));
+        let model = format!("models/[A-Za-z0-9_.-]+(/versions/[0-9]+)?(/({}))?", VERBS.join("|"));
+        (
+            "ImplementationSpecific",
+            vec![format!("/v2/(health/(live|ready)|{model})$")],
+        )
+    } else {
+        ("Exact", exact_paths(&settings.models))
+    };
+    object(
+        platform,
+        settings,
+        Rule {
+            service,
+            port: "http",
+            path_type,
+            paths,
+            annotations,
+        },
+    )
+}
+
+fn object(platform: &Platform, settings: &IngressSettings, rule: Rule<'_>) -> Ingress {
+    let Rule {
+        service,
+        port,
+        path_type,
+        paths,
+        mut annotations,
+    } = rule;
+    annotations.extend(strings(&SIZE_ANNOTATIONS));
+    if platform.has_route() {
+        annotations.extend(strings(&CLUSTER_IP_ANNOTATIONS));
+    }
+    annotations.extend(settings.annotations.clone());
+    let backend = IngressBackend {
+        service: Some(IngressServiceBackend {
+            name: service.to_owned(),
+            port: Some(ServiceBackendPort {
+                name: Some(port.to_owned()),
+                number: None,
+            }),
+        }),
+        resource: None,
+    };
+    let paths = paths.into_iter().map(|path| HTTPIngressPath {
+        path: Some(path),
+        path_type: path_type.to_owned(),
+        backend: backend.clone(),
+    });
+    let tls = settings.tls_secret.as_ref().map(|secret| IngressTLS {
+        hosts: Some(Vec::from_iter(settings.host.clone())),
+        secret_name: Some(secret.clone()),
+    });
+    let mut metadata = metadata(&platform.namespace, service);
+    metadata.annotations = Some(annotations);
+    Ingress {
+        metadata,
+        spec: Some(IngressSpec {
+            ingress_class_name: settings.class.clone(),
+            rules: Some(vec![IngressRule {
+                host: settings.host.clone(),
+                http: Some(HTTPIngressRuleValue { paths: paths.collect() }),
+            }]),
+            tls: tls.map(|tls| vec![tls]),
+            default_backend: None,
+        }),
+        status: None,
+    }
+}
+
+fn exact_paths(models: &[String]) -> Vec<String> {
+    let mut paths = vec!["/v2/health/live".to_owned(), "/v2/health/ready".to_owned()];
+    for model in models {
+        paths.push(format!("/v2/models/{model}"));
+        paths.extend(VERBS.map(|verb| format!("/v2/models/{model}/{verb}")));
+    }
+    paths.sort();
+    paths.dedup();
+    paths
+}

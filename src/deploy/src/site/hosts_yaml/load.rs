@@ -1,0 +1,86 @@
+//! Reads a directory's `hosts.yaml` and `hosts.lock`.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::Context as _;
+use quorate_output::Problem;
+
+use super::settings::{FILE, LOCK_FILE, Settings, invalid};
+use super::validate::validate;
+use crate::config::read_values;
+use crate::site::lock::{Lock, RedisLock, SeaweedfsLock, read_output, unusable_output};
+
+/// What the hosts' files are generated from, apart from the secrets.
+pub(crate) struct Input {
+    pub(crate) settings: Settings,
+    /// The content of `hosts.yaml`, for backups.
+    pub(crate) source: Vec<u8>,
+    /// The lock of the site once these settings are installed.
+    pub(crate) lock: Lock,
+}
+
+/// Reads and checks the input. It may remove only the clusters in `removed` from an existing site.
+pub(crate) fn read(dir: &Path, removed: &[String]) -> anyhow::Result<Input> {
+    let path = dir.join(FILE);
+    let settings = read_settings(&path)?;
+    let lock = lock(&settings);
+    let installed = Lock::read(&dir.join(LOCK_FILE), || previous(&dir.join("hosts")))?;
+    installed.check_removals(&lock, removed, FILE, "quorate init DIR")?;
+    Ok(Input {
+        settings,
+        source: fs::read(path).with_context(|| format!("reading {FILE}"))?,
+        lock,
+    })
+}
+
+fn read_settings(path: &Path) -> Result<Settings, Problem> {
+    let parsed = read_values::<Settings>(path).map_err(|mut problem| {
+        "correct the file; docs/install.md lists all settings".clone_into(&mut problem.remedy);
+        problem
+    })?;
+    if let Some(mistake) = parsed.pasted_values().first() {
+        return Err(invalid(mistake, ""));
+    }
+    if let Some(key) = parsed.ignored_keys().first() {
+        return Err(invalid(format!("{key} has no value"), "set it, or remove the line"));
+    }
+    validate(&parsed.value)?;
+    Ok(parsed.value)
+}
+
+fn lock(settings: &Settings) -> Lock {
+    let store = SeaweedfsLock {
+        default_policy: true,
+        ..SeaweedfsLock::default()
+    };
+    let redis = settings.redis.as_ref().map(|_| Settings::REDIS.to_owned());
+    let seaweedfs = settings
+        .seaweedfs
+        .as_ref()
+        .map(|_| (Settings::SEAWEEDFS.to_owned(), store));
+    Lock {
+        tier: settings.tier(),
+        mariadb: settings.mariadb.iter().map(|_| settings.name.clone()).collect(),
+        redis: redis.map(|name| (name, RedisLock::default())).into_iter().collect(),
+        seaweedfs: seaweedfs.into_iter().collect(),
+        ..Lock::default()
+    }
+}
+
+/// The lock of a site that release 0.3.0 or older has generated into `output`.
+fn previous(output: &Path) -> Result<Lock, Problem> {
+    if !output.is_dir() {
+        return Ok(Lock::default());
+    }
+    let unreadable = |error| unusable_output(output, "cannot be read").because(error);
+    let hosts = fs::read_dir(output).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    let mut hosts = Vec::from_iter(hosts.map_err(unreadable)?.iter().map(fs::DirEntry::path));
+    hosts.sort();
+    for host in hosts {
+        if let Some(documents) = read_output(&host.join("etc/quorate/supervisor.yaml"), "tokens_file")? {
+            return Ok(documents.first().map(Lock::of_supervisor).unwrap_or_default());
+        }
+    }
+    Ok(Lock::default())
+}
