@@ -190,6 +190,7 @@ async fn open(lab: &Lab, leader: &str, count: usize, arrivals: &Arc<Arrivals>) -
                 router: RouterId::new(format!("pod-{nth}")),
             },
             build: None,
+            host: None,
         };
         let (authority, address, leader) = (authority.clone(), address.clone(), leader.to_owned());
         dialling.spawn(async move { dial(&authority, &address, &leader, hello).await });

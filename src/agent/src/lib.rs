@@ -27,5 +27,5 @@ pub use host::options::{LinkOptions, NodeOptions};
 pub use mariadb::adopt::{AdoptError, Adopted, adopt_datadir, adopt_scratch_datadir};
 pub use mariadb::config::{Config, Door, Metrics, Rebuild, Relay, Server, Sizes, Supervisor, Timing};
 pub use mariadb::machine;
-pub use mariadb::run::{run, run_with_build};
+pub use mariadb::run::{run, run_as};
 pub use mariadb::tuning::check_include;

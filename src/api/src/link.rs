@@ -28,6 +28,10 @@ pub struct Hello {
     /// The peer's build. Releases before 0.2.0 neither send nor read this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<BuildInfo>,
+    /// The peer's [`HostName`](crate::HostName), if it knows it. Earlier releases neither send nor read this. It is plain text
+    /// here, so that an invalid name does not prevent the link.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
 }
 
 /// The identity of a peer that dials a supervisor.

@@ -22,8 +22,8 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use quorate_api::BuildInfo;
-use quorate_api::link::{FromSupervisor, Hello, PROTOCOL, Peer, ToSupervisor, encode};
+use quorate_api::ProcessInfo;
+use quorate_api::link::{FromSupervisor, Peer, ToSupervisor, encode};
 use quorate_api::tls::{Tls, reload_periodically};
 use quorate_api::uplink::{Frame, Link};
 use quorate_model::backup::{Order, Report};
@@ -44,7 +44,7 @@ const ORDERS_MAX: usize = 16;
 const STOP_MAX: Duration = Duration::from_secs(5);
 
 /// Runs the worker until `shutdown`. A failing repository is reported and retried, and does not stop it.
-pub fn run(config: Config, build: BuildInfo, shutdown: CancellationToken) -> LocalBoxFuture<'static, Result<()>> {
+pub fn run(config: Config, process: ProcessInfo, shutdown: CancellationToken) -> LocalBoxFuture<'static, Result<()>> {
     Box::pin(async move {
         let tls = Tls::load(&config.tls).context("cannot load the certificates in `tls`")?;
         let _lock =
@@ -62,18 +62,13 @@ pub fn run(config: Config, build: BuildInfo, shutdown: CancellationToken) -> Loc
         }
         tasks.spawn(reload_periodically(tls.clone(), shutdown.clone()));
         let (reports, (sender, orders)) = (watch::Sender::new(None), mpsc::channel(ORDERS_MAX));
+        let worker = config.id.clone();
+        let hello = process.hello(config.tier.as_str().into(), Peer::Backup { worker });
         for address in &config.supervisors {
             let own = tls.clone();
             let link = Link {
                 address: address.clone(),
-                hello: Hello {
-                    protocol: PROTOCOL,
-                    cluster: config.tier.as_str().into(),
-                    peer: Peer::Backup {
-                        worker: config.id.clone(),
-                    },
-                    build: Some(build.clone()),
-                },
+                hello: hello.clone(),
                 tls: tls.clone(),
                 reports: reports.subscribe(),
                 translate: Box::new(move |frame| receive(&own, frame)),

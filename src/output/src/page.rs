@@ -53,10 +53,15 @@ impl Page {
         self.blocks.push(table.printable());
     }
 
+    /// Whether a table fits without wrapping a cell.
+    pub(crate) fn fits(&self, header: &[&str], rows: Vec<Vec<(String, Tone)>>) -> bool {
+        table(self.console, header, rows).unwrapped_width() <= usize::from(self.columns)
+    }
+
     /// Adds a table whose last column is prose. If the table is too wide, that column follows it as lines, each
     /// labelled with the first cell of its row.
     pub(crate) fn table_with_notes(&mut self, header: &[&str], mut rows: Vec<Vec<(String, Tone)>>) {
-        if table(self.console, header, rows.clone()).unwrapped_width() <= usize::from(self.columns) {
+        if self.fits(header, rows.clone()) {
             self.table(header, rows);
             return;
         }

@@ -6,11 +6,13 @@ use quorate_api::rest::{
     PauseView, PhaseView, StatusView, SupervisorStatus,
 };
 
+use self::hosts::{NOTE, Row, print_servers};
 use super::time;
 use crate::{Console, Page, Tone};
 
 mod backup;
 mod engines;
+mod hosts;
 mod inference;
 #[cfg(test)]
 mod width_test;
@@ -55,9 +57,14 @@ fn print_tier(page: &mut Page, view: &StatusView) {
     if !view.routers.is_empty() {
         let rows = view.routers.iter().map(|it| {
             let id = (it.id.clone(), Tone::Strong);
-            vec![id, age_cell(it.silent_ms, ROUTER_STALE_MS), version(it.build.as_ref())]
+            let cells = vec![id, age_cell(it.silent_ms, ROUTER_STALE_MS), version(it.build.as_ref())];
+            Row {
+                name: &it.id,
+                host: it.host.as_deref(),
+                cells,
+            }
         });
-        page.table(&["router", "heard", "version"], rows.collect());
+        print_servers(page, &["router", "heard", "version"], rows.collect());
     }
     if !view.from_leader {
         page.line(format_args!(
@@ -112,14 +119,11 @@ fn print_cluster(page: &mut Page, cluster: &ClusterStatus) {
     }
     page.line("");
     print_headline(page, cluster);
-    let nodes = cluster
-        .nodes
-        .iter()
-        .map(|node| node_row(node, &cluster.ack_set))
-        .collect();
-    page.table_with_notes(
-        &["node", "role", "state", "gtid", "lag", "seen", "version", "note"],
-        nodes,
+    let nodes = cluster.nodes.iter().map(|node| node_row(node, &cluster.ack_set));
+    print_servers(
+        page,
+        &["node", "role", "state", "gtid", "lag", "seen", "version", NOTE],
+        nodes.collect(),
     );
     print_routers(page, cluster);
     print_remarks(page, cluster);
@@ -129,42 +133,53 @@ fn print_supervisors(page: &mut Page, supervisors: &[SupervisorStatus]) {
     page.line("");
     let supervisors = supervisors.iter().map(|it| {
         let (role, tone) = member(it.role);
-        vec![
+        let cells = vec![
             (it.id.clone(), Tone::Strong),
             (role.to_owned(), tone),
             age_cell(it.silent_ms, STALE_MS),
             (it.term.to_string(), Tone::Plain),
             version(it.build.as_ref()),
             (it.api.clone(), Tone::Plain),
-        ]
+        ];
+        Row {
+            name: &it.id,
+            host: it.host.as_deref(),
+            cells,
+        }
     });
-    page.table(
+    print_servers(
+        page,
         &["supervisor", "role", "heard", "term", "version", "api"],
         supervisors.collect(),
     );
 }
 
 fn print_routers(page: &mut Page, cluster: &ClusterStatus) {
-    let routers: Vec<_> = cluster
-        .routers
-        .iter()
-        .map(|it| {
-            let number = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
-            let behind = it.confirmed.is_none_or(|confirmed| confirmed < cluster.epoch);
-            vec![
-                (it.id.clone(), Tone::Strong),
-                (number(it.confirmed), if behind { Tone::Warning } else { Tone::Good }),
-                (number(it.connections), Tone::Plain),
-                (number(it.waiting_connections), Tone::Plain),
-                age_cell(it.silent_ms, ROUTER_STALE_MS),
-                version(it.build.as_ref()),
-            ]
-        })
-        .collect();
-    if routers.is_empty() {
+    let routers = cluster.routers.iter().map(|it| {
+        let number = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
+        let behind = it.confirmed.is_none_or(|confirmed| confirmed < cluster.epoch);
+        let cells = vec![
+            (it.id.clone(), Tone::Strong),
+            (number(it.confirmed), if behind { Tone::Warning } else { Tone::Good }),
+            (number(it.connections), Tone::Plain),
+            (number(it.waiting_connections), Tone::Plain),
+            age_cell(it.silent_ms, ROUTER_STALE_MS),
+            version(it.build.as_ref()),
+        ];
+        Row {
+            name: &it.id,
+            host: it.host.as_deref(),
+            cells,
+        }
+    });
+    if cluster.routers.is_empty() {
         page.line("no router is connected");
     } else {
-        page.table(&["router", "epoch", "connections", "held", "heard", "version"], routers);
+        print_servers(
+            page,
+            &["router", "epoch", "connections", "held", "heard", "version"],
+            routers.collect(),
+        );
         let shown = u64::try_from(cluster.routers.len()).unwrap_or(u64::MAX);
         if let Some(more @ 1..) = cluster.router_count.checked_sub(shown) {
             page.line(format_args!("and {more} routers that are no further behind"));
@@ -213,14 +228,14 @@ fn version(build: Option<&BuildInfo>) -> (String, Tone) {
     }
 }
 
-fn node_row(node: &NodeStatus, ack_set: &[String]) -> Vec<(String, Tone)> {
+fn node_row<'a>(node: &'a NodeStatus, ack_set: &[String]) -> Row<'a> {
     let role = match node.role {
         NodeRoleView::Primary => ("primary".to_owned(), Tone::Strong),
         NodeRoleView::Replica if ack_set.contains(&node.id) => ("replica, acknowledges".to_owned(), Tone::Plain),
         NodeRoleView::Replica => ("replica".to_owned(), Tone::Warning),
         NodeRoleView::None => ("-".to_owned(), Tone::Warning),
     };
-    vec![
+    let cells = vec![
         (node.id.clone(), Tone::Strong),
         role,
         state(node.state),
@@ -230,7 +245,12 @@ fn node_row(node: &NodeStatus, ack_set: &[String]) -> Vec<(String, Tone)> {
             .map_or_else(|| ("-".to_owned(), Tone::Plain), |ms| age_cell(Some(ms), STALE_MS)),
         version(node.build.as_ref()),
         (node.note.clone(), Tone::Plain),
-    ]
+    ];
+    Row {
+        name: &node.id,
+        host: node.host.as_deref(),
+        cells,
+    }
 }
 
 fn state(state: NodeStateView) -> (String, Tone) {

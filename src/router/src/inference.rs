@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use axum::routing::get;
 use futures_util::future::LocalBoxFuture;
-use quorate_api::BuildInfo;
+use quorate_api::ProcessInfo;
 use quorate_api::open_port::OpenPort;
 use quorate_api::tls::Tls;
 use quorate_router_core::config::LiveConfig;
@@ -79,7 +79,7 @@ impl InferenceResources {
 /// If the configuration or an address is unusable.
 pub async fn route_inference(
     config: Config,
-    build: BuildInfo,
+    process: ProcessInfo,
     enrolled: LocalBoxFuture<'static, Config>,
     shutdown: CancellationToken,
 ) -> Result<(), Error> {
@@ -115,7 +115,7 @@ pub async fn route_inference(
     }
     if let Some(config) = shutdown.run_until_cancelled(enrolled).await {
         resources.config.store(Arc::new(config));
-        if let Err(error) = report(&resources, &route, metrics, build).await {
+        if let Err(error) = report(&resources, &route, metrics, process).await {
             tracing::error!(
                 error = quorate_api::chain(&error),
                 "the route does not report to the supervisors"
@@ -133,7 +133,7 @@ async fn report(
     resources: &InferenceResources,
     route: &InferenceRouter,
     metrics: Arc<Metrics>,
-    build: BuildInfo,
+    process: ProcessInfo,
 ) -> Result<(), Error> {
     let identity = Tls::load(&resources.config.load().tls).map_err(Error::Tls)?;
     resources.tasks.spawn(certificates::reload_certificates(
@@ -152,7 +152,7 @@ async fn report(
         metrics,
         dial_failures: Arc::default(),
         identity,
-        build,
+        process,
         connected: watch::Sender::default(),
     };
     resources.tasks.spawn(links.run(resources.stopping.clone()));

@@ -5,7 +5,7 @@ mod engines;
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
-use quorate_api::BuildInfo;
+use quorate_api::ProcessInfo;
 use quorate_api::clock::Clock;
 use quorate_api::s3::ListingFault;
 use quorate_api::tls::Tls;
@@ -107,7 +107,7 @@ pub(crate) struct DriverInit {
     /// The table received from the predecessor.
     pub(crate) predecessor_table: Option<RouteTable>,
     pub(crate) predecessor: Option<Predecessor>,
-    pub(crate) build: BuildInfo,
+    pub(crate) process: ProcessInfo,
 }
 
 impl Components {
@@ -228,7 +228,7 @@ impl Components {
             dial_failures: self.router_identity.dial_failures.clone(),
             metrics: self.metrics.clone(),
             identity: self.identity.clone(),
-            build: start.build,
+            process: start.process,
             connected: self.fleet.supervisors.clone(),
         };
         self.exclusive_tasks.spawn(links.run(self.exclusive_stop.clone()));

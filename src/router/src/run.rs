@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use quorate_api::BuildInfo;
+use quorate_api::ProcessInfo;
 use quorate_api::tls::{Role, Tls};
 use quorate_model::mariadb::RouteTable;
 use quorate_router_core::handover::{ClaimedSockets, HandoverError, Identity, Offer, Predecessor, Successor, claim};
@@ -39,7 +39,7 @@ pub struct Router {
     /// The predecessor's route table, after a takeover.
     predecessor_table: Option<RouteTable>,
     predecessor: Option<Predecessor>,
-    build: BuildInfo,
+    process: ProcessInfo,
 }
 
 impl Router {
@@ -105,14 +105,14 @@ impl Router {
             sockets,
             predecessor_table: None,
             predecessor: None,
-            build: BuildInfo::new(None),
+            process: ProcessInfo::default(),
         })
     }
 
-    /// Sets the build that it reports to the supervisors.
+    /// Sets the build and host that it reports to the supervisors.
     #[must_use]
-    pub fn with_build(mut self, build: BuildInfo) -> Self {
-        self.build = build;
+    pub fn with_process(mut self, process: ProcessInfo) -> Self {
+        self.process = process;
         self
     }
 
@@ -173,7 +173,7 @@ impl Router {
                 sockets,
                 predecessor_table,
                 predecessor,
-                build,
+                process,
             } = self;
             let offer = open_offer(&config, &sockets);
             let (components, routes, tables) = Components::new(&config, &tls, metrics, workers, inference);
@@ -185,7 +185,7 @@ impl Router {
                 on_disk: table,
                 predecessor_table,
                 predecessor,
-                build,
+                process,
             });
             if config.mariadb {
                 // The *monitor* watches the MariaDB servers of each route table.

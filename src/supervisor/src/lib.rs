@@ -21,8 +21,8 @@ mod s3_routers;
 pub mod seaweedfs;
 
 mod backup;
-mod builds;
 mod certificates;
+mod components;
 mod engines;
 mod error;
 mod group;
@@ -37,4 +37,4 @@ mod traces;
 
 pub use config::Config;
 pub use error::Error;
-pub use run::{run, run_with_build};
+pub use run::{run, run_as};

@@ -11,7 +11,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use quorate_api::BuildInfo;
+use quorate_api::ProcessInfo;
 use quorate_api::clock::Clock;
 use quorate_api::files::raise_file_limit;
 use quorate_api::tls::{Role, Tls, reload_periodically};
@@ -25,8 +25,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
-use crate::builds::Builds;
 use crate::certificates::Certificates;
+use crate::components::Components;
 use crate::config::Config;
 use crate::engines::Engines;
 use crate::error::Error;
@@ -46,16 +46,16 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// # Errors
 /// If its configuration, files or addresses are unusable, or Raft stops. The error names the cause and the remedy.
 pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Error> {
-    run_with_build(config, BuildInfo::new(None), shutdown).await
+    run_as(config, ProcessInfo::default(), shutdown).await
 }
 
-/// As [`run`], reporting `build` in the status.
+/// As [`run`], reporting the build and host of `process` in the status.
 ///
 /// # Errors
 /// As [`run`].
-pub fn run_with_build(
+pub fn run_as(
     config: Config,
-    build: BuildInfo,
+    process: ProcessInfo,
     shutdown: CancellationToken,
 ) -> BoxFuture<'static, Result<(), Error>> {
     Box::pin(async move {
@@ -84,18 +84,18 @@ pub fn run_with_build(
         let (core, inputs) = mpsc::channel(INPUTS_MAX);
         // What this supervisor observes of each cluster, from the main event loop (`Core`) to its peers.
         let (views, view_receiver) = watch::channel(Views::new());
-        let builds = Builds::new(build.clone());
+        let components = Components::new(config.id.clone(), process.clone());
         let link_context = LinkContext {
             tls: tls.clone(),
             certificates: certificates.clone(),
-            builds: builds.clone(),
+            components: components.clone(),
             rules: rules(&config, &controllers),
             core: core.clone(),
             routes: Fanout::new(tasks.clone()),
             ids: AtomicU64::new(0),
         };
         listen(links, link_context, &tasks, stop.clone()).map_err(Error::Thread)?;
-        dial_peers((&config, &tls), build, &view_receiver, &controllers, &tasks, &stop);
+        dial_peers((&config, &tls), process, &view_receiver, &controllers, &tasks, &stop);
         tasks.spawn(reload_periodically(tls.clone(), stop.clone()));
         let node = raft.node().clone();
         let renewal = renew::renew(tls.clone(), certificates.clone(), tokens.clone(), node, stop.clone());
@@ -104,7 +104,7 @@ pub fn run_with_build(
         tasks.spawn(disk::measure(config.data_dir.clone(), core.clone(), stop.clone()));
 
         let signer = serve_pods(&config, &controllers, raft.node(), &core, &tasks, &stop)?;
-        let shared = (tokens, certificates, builds);
+        let shared = (tokens, certificates, components);
         let api = Api::new(
             &config,
             shared,
@@ -155,7 +155,7 @@ fn start_resolver(config: &Config) {
 
 fn dial_peers(
     (config, tls): (&Config, &Arc<Tls>),
-    build: BuildInfo,
+    process: ProcessInfo,
     views: &watch::Receiver<Views>,
     controllers: &ClusterControllers,
     tasks: &TaskTracker,
@@ -163,7 +163,7 @@ fn dial_peers(
 ) {
     let dialler = Dialler {
         me: config.me(),
-        build,
+        process,
         cluster: config.tier_id().into(),
         tls: tls.clone(),
         views: views.clone(),

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use quorate_api::clock::Clock;
-use quorate_api::link::{FromSupervisor, Hello, PROTOCOL, Peer, ToSupervisor, encode};
+use quorate_api::link::{FromSupervisor, Hello, Peer, ToSupervisor, encode};
 use quorate_api::log_limit::LogLimit;
 use quorate_api::tls::{Role, Tls, reload_periodically};
 use quorate_api::uplink::{Frame, Link};
@@ -213,12 +213,8 @@ impl<R: Report> Node<R> {
     }
 
     fn hello(&self, link: &LinkOptions) -> Hello {
-        Hello {
-            protocol: PROTOCOL,
-            cluster: ClusterId::new(link.tier.as_str()),
-            peer: self.status.borrow().1.peer(&link.cluster),
-            build: Some(link.build.clone()),
-        }
+        let peer = self.status.borrow().1.peer(&link.cluster);
+        link.process.hello(ClusterId::new(link.tier.as_str()), peer)
     }
 
     async fn report(&self, supervision: &Supervision<R::Order>, frames: &watch::Sender<Option<Frame>>) -> Infallible {

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use quorate_api::BuildInfo;
 use quorate_api::tls::{Role, Tls, TlsFiles};
+use quorate_api::{HostName, ProcessInfo};
 
 use super::error::ServeError;
 
@@ -31,12 +31,10 @@ pub struct LinkOptions {
     pub tls: TlsFiles,
     /// The node's name; by default the one in the certificate.
     pub node: Option<String>,
-    /// The machine's name; by default its host name.
-    pub host: Option<String>,
     /// Where the last order is stored; by default in the server's data directory.
     pub state_dir: Option<PathBuf>,
-    /// The agent's version and build.
-    pub build: BuildInfo,
+    /// The agent's build and host.
+    pub process: ProcessInfo,
 }
 
 impl LinkOptions {
@@ -56,8 +54,9 @@ impl LinkOptions {
         Ok((tls, node.clone()))
     }
 
+    /// The host for reports. The default is the kernel's host name, which in a container is not the machine's.
     pub(super) fn host(&self) -> String {
         let own = || rustix::system::uname().nodename().to_string_lossy().into_owned();
-        self.host.clone().unwrap_or_else(own)
+        self.process.host.as_ref().map_or_else(own, HostName::to_string)
     }
 }

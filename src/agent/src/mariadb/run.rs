@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use quorate_api::BuildInfo;
+use quorate_api::ProcessInfo;
 use quorate_api::clock::Clock;
 use quorate_api::files::raise_file_limit;
-use quorate_api::link::{FailsafeGrant, FromSupervisor, Hello, PROTOCOL, Peer};
+use quorate_api::link::{FailsafeGrant, FromSupervisor, Peer};
 use quorate_api::tls::{Role, Tls, reload_periodically};
 use quorate_api::uplink::{Frame, Link};
 use quorate_mariadb::Connector;
@@ -51,16 +51,16 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// The agent cannot start. Missing files may have been created by then.
 pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Error> {
-    run_with_build(config, BuildInfo::new(None), shutdown).await
+    run_as(config, ProcessInfo::default(), shutdown).await
 }
 
-/// As [`run`], reporting `build` to the supervisors.
+/// As [`run`], reporting the build and host of `process` to the supervisors.
 ///
 /// # Errors
 /// As [`run`].
-pub fn run_with_build(
+pub fn run_as(
     config: Config,
-    build: BuildInfo,
+    process: ProcessInfo,
     shutdown: CancellationToken,
 ) -> BoxFuture<'static, Result<(), Error>> {
     Box::pin(async move {
@@ -94,7 +94,7 @@ pub fn run_with_build(
             tasks: TaskTracker::new(),
             stop: CancellationToken::new(),
             config,
-            build,
+            process,
         };
         let _stop_at_the_end = agent.stop.clone().drop_guard();
         agent.spawn(agent.signals(signals, shutdown));
@@ -119,7 +119,7 @@ pub fn run_with_build(
 /// The dependencies that the agent's components share.
 struct Agent {
     config: Config,
-    build: BuildInfo,
+    process: ProcessInfo,
     dial_context: DialContext,
     tls: Arc<Tls>,
     peers: Arc<Peers>,
@@ -304,18 +304,15 @@ impl Agent {
 
     fn start_supervisor_links(&self) -> watch::Sender<Option<Frame>> {
         let (reports, frames) = watch::channel(None);
+        let node = self.dial_context.node.clone();
+        let hello = self
+            .process
+            .hello(self.dial_context.cluster.clone(), Peer::Agent { node });
         for supervisor in &self.config.supervisors {
             let (dial_context, peers) = (self.dial_context.clone(), self.peers.clone());
             let link = Link {
                 address: supervisor.address.clone(),
-                hello: Hello {
-                    protocol: PROTOCOL,
-                    cluster: self.dial_context.cluster.clone(),
-                    peer: Peer::Agent {
-                        node: self.dial_context.node.clone(),
-                    },
-                    build: Some(self.build.clone()),
-                },
+                hello: hello.clone(),
                 tls: self.tls.clone(),
                 reports: frames.clone(),
                 translate: Box::new(move |frame| translate(frame, &dial_context, &peers)),

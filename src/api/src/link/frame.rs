@@ -131,6 +131,7 @@ mod tests {
             cluster: "c".into(),
             peer: Peer::Agent { node: "m1".into() },
             build: Some(crate::BuildInfo::new(Some("0123456789ab"))),
+            host: Some("db1".to_owned()),
         };
         let sent = hello.clone();
         let sender = async { send(&mut a, &sent).await.unwrap() };
@@ -163,8 +164,16 @@ mod tests {
     }
 
     #[test]
-    fn a_hello_of_an_older_release_has_no_build() {
+    fn a_hello_of_an_older_release_has_no_build_and_no_host() {
         let old = r#"{"protocol":1,"cluster":"c","peer":{"role":"agent","node":"m1"}}"#;
-        assert_eq!(serde_json::from_str::<Hello>(old).unwrap().build, None);
+        let hello = serde_json::from_str::<Hello>(old).unwrap();
+        assert_eq!((&hello.build, &hello.host), (&None, &None));
+        assert_eq!(serde_json::to_string(&hello).unwrap(), old);
+    }
+
+    #[test]
+    fn unknown_fields_of_a_newer_hello_are_ignored() {
+        let new = r#"{"protocol":1,"cluster":"c","peer":{"role":"agent","node":"m1"},"host":"db1","rack":7}"#;
+        assert_eq!(serde_json::from_str::<Hello>(new).unwrap().host.as_deref(), Some("db1"));
     }
 }

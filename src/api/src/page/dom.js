@@ -39,6 +39,7 @@ const TONES = {
 export const tone = word => Object.keys(TONES).find(it => TONES[it].includes(word)) ?? "dim";
 export const state = word => el("span", { class: "state " + tone(word) }, word);
 export const dim = (...children) => el("span", { class: "dim" }, children);
+export const hostName = name => el("span", { class: "host-name" }, name);
 
 /** Shows the text between backticks as code. */
 export const rich = text => text.split("`").map((part, at) => at % 2 ? el("code", {}, part) : part);

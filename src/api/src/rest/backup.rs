@@ -11,6 +11,9 @@ use super::{EngineView, FindingView, PauseView};
 pub struct BackupStatus {
     /// The active worker's name.
     pub worker: Option<String>,
+    /// The machine that it runs on, or last ran on; absent if the responding supervisor does not know it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
     /// Whether it reports. If not, `clusters` has its last known values.
     pub connected: bool,
     /// The repository's location.

@@ -77,6 +77,9 @@ pub enum PhaseView {
 pub struct NodeStatus {
     /// Its id.
     pub id: String,
+    /// The machine that it runs on, or last ran on; absent if the responding supervisor does not know it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
     /// Its role in the current epoch.
     pub role: NodeRoleView,
     /// Its condition.

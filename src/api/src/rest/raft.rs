@@ -78,6 +78,9 @@ pub const FROM_FOLLOWER: &str = "quorate-follower";
 pub struct SupervisorStatus {
     /// Its id.
     pub id: String,
+    /// The machine that it runs on, or last ran on; absent if the responding supervisor does not know it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
     /// Its role in Raft, or that it is absent or unreachable.
     pub role: MemberRole,
     /// Milliseconds since the responding supervisor last received a message from it; none if it never has.

@@ -29,6 +29,9 @@ pub struct RouterCertificate {
 pub struct RouterStatus {
     /// Its id.
     pub id: String,
+    /// The machine that it runs on, or last ran on; absent if the responding supervisor does not know it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
     /// It has no connections from epochs below this one; none if it has not reported to the responding supervisor.
     pub confirmed: Option<u64>,
     /// Client connections open.

@@ -49,7 +49,7 @@ enum BackupVerb {
         file: PathBuf,
     },
     /// Run the backup worker, which archives binlogs and runs backup and restore jobs
-    Serve(role::RoleOptions),
+    Serve(role::LinkedRoleOptions),
 }
 
 #[derive(Debug, Clone, clap::Args)]

@@ -18,6 +18,7 @@ mod events;
 mod explain;
 mod generate;
 mod global;
+mod host;
 mod init;
 mod job;
 mod lab;
@@ -70,9 +71,9 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Verb {
     /// Run a supervisor, one of the three Raft voters
-    Supervise(role::RoleOptions),
+    Supervise(role::LinkedRoleOptions),
     /// Run a MariaDB agent: manages one mariadbd and proxies its connections
-    Agent(role::RoleOptions),
+    Agent(role::LinkedRoleOptions),
     /// Run a router: serves MySQL, Redis, S3 and inference to one application
     Route(route::RouteOptions),
     /// Run a complete deployment on this machine, with real servers

@@ -14,6 +14,7 @@ use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
+use crate::host::HostOptions;
 use crate::telemetry::{self, LogOptions};
 
 /// Worker threads of an agent, which proxies one machine's traffic. The backup worker, registry and syncer use the same
@@ -38,22 +39,39 @@ pub(super) struct RoleOptions {
     log: LogOptions,
 }
 
-pub(super) fn supervise(console: Console, options: &RoleOptions, build: BuildInfo) -> anyhow::Result<Exit> {
-    serve(console, options, "supervisor", CONTROL_THREADS, |config, shutdown| {
-        quorate_supervisor::run_with_build(config, build, shutdown)
-    })
+// The options of a role that links to the supervisors.
+#[derive(Debug, Clone, clap::Args)]
+pub(super) struct LinkedRoleOptions {
+    #[command(flatten)]
+    pub(super) host: HostOptions,
+    #[command(flatten)]
+    pub(super) role: RoleOptions,
 }
 
-pub(super) fn agent(console: Console, options: &RoleOptions, build: BuildInfo) -> anyhow::Result<Exit> {
+pub(super) fn supervise(console: Console, options: &LinkedRoleOptions, build: BuildInfo) -> anyhow::Result<Exit> {
+    serve(
+        console,
+        &options.role,
+        "supervisor",
+        CONTROL_THREADS,
+        |config, shutdown| quorate_supervisor::run_as(config, options.host.process(build), shutdown),
+    )
+}
+
+pub(super) fn agent(console: Console, options: &LinkedRoleOptions, build: BuildInfo) -> anyhow::Result<Exit> {
     quorate_agent::act_as_init_if_pid_1().context("running the agent as a child of PID 1")?;
-    serve(console, options, "agent", WORKERS, |config, shutdown| {
-        quorate_agent::run_with_build(config, build, shutdown)
+    serve(console, &options.role, "agent", WORKERS, |config, shutdown| {
+        quorate_agent::run_as(config, options.host.process(build), shutdown)
     })
 }
 
-pub(super) fn backup(console: Console, options: &RoleOptions, build: BuildInfo) -> anyhow::Result<Exit> {
-    serve(console, options, "backup worker", WORKERS, |config, shutdown| {
-        Box::pin(quorate_backup::worker::run(config, build, shutdown))
+pub(super) fn backup(console: Console, options: &LinkedRoleOptions, build: BuildInfo) -> anyhow::Result<Exit> {
+    serve(console, &options.role, "backup worker", WORKERS, |config, shutdown| {
+        Box::pin(quorate_backup::worker::run(
+            config,
+            options.host.process(build),
+            shutdown,
+        ))
     })
 }
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use quorate_api::BuildInfo;
+use quorate_api::{BuildInfo, ProcessInfo};
 use quorate_deploy::config;
 use quorate_model::RouterId;
 use quorate_output::{Console, Exit};
@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::enrol::{enrolled, keep_enrolled};
-use super::role::{RoleOptions, route_with};
+use super::role::{LinkedRoleOptions, route_with};
 
 /// How often the configuration file is checked for changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct RouteOptions {
     #[command(flatten)]
-    role: RoleOptions,
+    linked: LinkedRoleOptions,
     /// Take over from the router that runs with this configuration, if one does: no connection and no reply is lost
     #[arg(long)]
     take_over: bool,
@@ -44,9 +44,10 @@ struct ConfigWatcher {
 }
 
 pub(super) fn route(console: Console, options: &RouteOptions, build: BuildInfo) -> anyhow::Result<Exit> {
-    let (path, take_over) = (options.role.config().to_owned(), options.take_over);
-    route_with(console, &options.role, move |config, shutdown| {
-        run(path, take_over, config, build, shutdown)
+    let LinkedRoleOptions { host, role } = &options.linked;
+    let (path, take_over) = (role.config().to_owned(), options.take_over);
+    route_with(console, role, move |config, shutdown| {
+        run(path, take_over, config, host.process(build), shutdown)
     })
 }
 
@@ -54,14 +55,14 @@ async fn run(
     path: PathBuf,
     take_over: bool,
     config: Config,
-    build: BuildInfo,
+    process: ProcessInfo,
     shutdown: CancellationToken,
 ) -> Result<(), Error> {
     // Before enrolment, which dials the supervisors. Routers may share a directory, but not a state file.
     quorate_dns::persist(config.state_file.with_added_extension(quorate_dns::CACHE_FILE));
     quorate_dns::prefetch(config.redis.iter().flat_map(|redis| &redis.nodes));
     if config.enrolment.is_some() && !config.serves_data() {
-        let serving = route_inference(config.clone(), build, Box::pin(enrolled(config.clone())), shutdown);
+        let serving = route_inference(config.clone(), process, Box::pin(enrolled(config.clone())), shutdown);
         return tokio::select! {
             result = Box::pin(serving) => result,
             never = Box::pin(keep_enrolled(config)) => match never {},
@@ -79,7 +80,7 @@ async fn run(
     } else {
         Router::bind(config).await?
     };
-    let serving = router.with_build(build).run_with_reload(changes, shutdown);
+    let serving = router.with_process(process).run_with_reload(changes, shutdown);
     let mut watcher = match watcher {
         Ok(watcher) => watcher,
         Err(error) => {

@@ -6,10 +6,11 @@ use std::process::ExitStatus;
 
 use clap::Args;
 use quorate_agent::{LinkOptions, NodeOptions, ServeError};
-use quorate_api::BuildInfo;
 use quorate_api::tls::TlsFiles;
+use quorate_api::{BuildInfo, ProcessInfo};
 use quorate_output::{Exit, Problem};
 
+use crate::host::{self, HostArgument};
 use crate::telemetry::{self, LogOptions};
 
 /// The longest DNS name.
@@ -46,9 +47,9 @@ pub(super) struct AgentOptions {
     /// This node's name, unique in its cluster [default: the name in --link-cert]
     #[arg(long, env = "QUORATE_AGENT_NODE", value_name = "NAME", value_parser = name)]
     node: Option<String>,
-    /// The machine that this node runs on [default: the host name]
-    #[arg(long, env = "QUORATE_AGENT_HOST", value_name = "NAME", value_parser = name)]
-    host: Option<String>,
+    /// The machine that this node runs on [default: QUORATE_HOST, or else the host name]
+    #[arg(long, env = "QUORATE_AGENT_HOST", value_name = "NAME", value_parser = host::parse)]
+    host: Option<HostArgument>,
     /// Where the last order is stored [default: the server's data directory, or else the working directory]
     #[arg(long, env = "QUORATE_AGENT_STATE_DIR", value_name = "DIR")]
     state_dir: Option<PathBuf>,
@@ -61,24 +62,24 @@ pub(super) struct AgentOptions {
 
 impl AgentOptions {
     /// Starts logging, and returns the remaining settings.
-    pub(super) fn init(self, build: BuildInfo) -> anyhow::Result<NodeOptions> {
+    pub(super) fn init(mut self, build: BuildInfo) -> anyhow::Result<NodeOptions> {
+        let host = host::or_from_environment(self.host.take())?;
         telemetry::start(&self.log)?;
         Ok(NodeOptions {
             metrics_listen: self.metrics_listen,
-            link: self.link(build),
+            link: self.link(ProcessInfo { build, host }),
         })
     }
 
-    fn link(self, build: BuildInfo) -> Option<LinkOptions> {
+    fn link(self, process: ProcessInfo) -> Option<LinkOptions> {
         Some(LinkOptions {
             supervisors: self.supervisors,
             tier: self.tier?,
             cluster: self.cluster?,
             tls: TlsFiles::new(self.link_cacert?, self.link_cert?, self.link_key?),
             node: self.node,
-            host: self.host,
             state_dir: self.state_dir,
-            build,
+            process,
         })
     }
 }

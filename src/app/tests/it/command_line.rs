@@ -207,3 +207,34 @@ fn the_units_for_systemd_start_roles_that_exist() {
     }
     assert_eq!(started, 4);
 }
+
+#[test]
+fn every_linked_role_refuses_an_invalid_host_and_accepts_an_empty_one() {
+    let stderr = |line: &str, host: &str| {
+        let mut command = crate::quorate();
+        let output = command
+            .args(line.split(' '))
+            .env("QUORATE_HOST", host)
+            .output()
+            .unwrap();
+        assert_eq!(output.status.code(), Some(2), "{line}: {output:?}");
+        String::from_utf8(output.stderr).unwrap()
+    };
+    let limit = "expected 1 to 253 letters";
+    for role in ["supervise", "agent", "route", "backup serve"] {
+        let line = format!("{role} --config missing.yaml");
+        assert!(stderr(&line, "db 1").contains(limit), "{role}");
+        assert!(stderr(&line, "").contains("missing.yaml"), "{role}");
+        assert!(
+            stderr(&format!("{line} --host db1"), "db 1").contains("missing.yaml"),
+            "{role}"
+        );
+    }
+    for line in ["redis serve -- false", "storage serve -- false volume"] {
+        let error = stderr(line, "db 1");
+        assert!(
+            error.contains("QUORATE_HOST is invalid") && error.contains(limit),
+            "{error}"
+        );
+    }
+}

@@ -7,11 +7,19 @@ use crate::{Page, Tone};
 
 pub(super) fn print(page: &mut Page, status: &BackupStatus) {
     page.line("");
+    let on_host = status.host.as_ref().map(|host| format!(" on {host}"));
     match (&status.worker, &status.repository) {
         (Some(worker), Some(repository)) if status.connected => {
-            page.line(format_args!("Backups: worker {worker} writes to {repository}"));
+            let on_host = on_host.unwrap_or_default();
+            page.line(format_args!("Backups: worker {worker}{on_host} writes to {repository}"));
         }
-        _ => page.line("Backups: no worker is connected"),
+        _ => {
+            let last = on_host.map(|on_host| format!("; the last one ran{on_host}"));
+            page.line(format_args!(
+                "Backups: no worker is connected{}",
+                last.unwrap_or_default()
+            ));
+        }
     }
     let cell = |value: Option<u64>, text: fn(u64) -> String| (value.map_or_else(|| "-".to_owned(), text), Tone::Plain);
     let rows = status.clusters.iter().map(|it| {

@@ -1,8 +1,11 @@
 //! The status of Redis and SeaweedFS clusters as text.
 
+use std::net::IpAddr;
+
 use quorate_api::rest::{RedisStatus, RepairView, SeaweedfsStatus, ServerRole, ServerView, TroubleView};
 use quorate_model::redis::SLOTS;
 
+use super::hosts::{NOTE, Row, print_servers};
 use super::state;
 use crate::time;
 use crate::{Page, Tone};
@@ -95,15 +98,27 @@ fn print_members(page: &mut Page, members: &[ServerView]) {
             ServerRole::Filer => "filer",
             ServerRole::Gateway => "S3 gateway",
         };
-        vec![
+        let cells = vec![
             (name, Tone::Strong),
             (role.to_owned(), Tone::Plain),
             state(member.state),
             (member.detail.clone(), Tone::Plain),
-        ]
+        ];
+        Row {
+            name: &member.name,
+            host: host(member),
+            cells,
+        }
     });
     // Supervisors older than 0.2.0 list none.
     if !members.is_empty() {
-        page.table_with_notes(&["node", "role", "state", "note"], rows.collect());
+        print_servers(page, &["node", "role", "state", NOTE], rows.collect());
     }
+}
+
+/// Supervisors substitute the IP address for an unknown host, and the table shows that already.
+fn host(member: &ServerView) -> Option<&str> {
+    let host = member.host.as_str();
+    let is_address = member.address.starts_with(host) && host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    (!host.is_empty() && !is_address).then_some(host)
 }

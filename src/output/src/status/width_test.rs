@@ -55,3 +55,34 @@ fn long_findings_notes_and_names_are_wrapped_whole() {
     assert_eq!(text.replace("\n  ", " ").matches(&prose).count(), 13, "{text}");
     assert_eq!(text.matches('§').count(), 5 * 150, "{text}");
 }
+
+/// The recorded status, with one server of each kind on `host`.
+fn printed_with_host(host: &str) -> String {
+    let mut status: Value = serde_json::from_str(RECORDED).unwrap();
+    status["backup"] = json!({"worker": "b1", "connected": true, "repository": "/backups"});
+    status["routers"] = json!([{"id": "r9"}]);
+    for server in [
+        "/overview/supervisors/0",
+        "/clusters/0/nodes/0",
+        "/clusters/0/routers/0",
+        "/redis/0/members/0",
+        "/seaweedfs/0/members/0",
+        "/routers/0",
+        "/backup",
+    ] {
+        status.pointer_mut(server).unwrap()["host"] = json!(host);
+    }
+    printed(status)
+}
+
+#[test]
+fn a_host_is_a_column_if_it_fits_and_text_otherwise() {
+    let short = printed_with_host("db1");
+    assert_eq!(short.matches("db1").count(), 7, "{short}");
+    assert!(short.contains("│ s1         ┆ db1  ┆"), "{short}");
+    assert!(short.contains("│ s2         ┆ -    ┆"), "{short}");
+
+    let long = printed_with_host(&"§".repeat(253));
+    assert_eq!(long.matches('§').count(), 7 * 253, "{long}");
+    assert!(long.contains("hosts: s1 on") && !long.contains("┆ host"), "{long}");
+}

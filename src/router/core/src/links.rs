@@ -7,13 +7,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_api::BuildInfo;
+use quorate_api::ProcessInfo;
 use quorate_api::backoff::Backoff;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::dials::DialFailures;
 use quorate_api::inference::Report;
-use quorate_api::link::{self, FromSupervisor, Hello, LinkError, PROTOCOL, Peer, ToSupervisor, Welcome};
+use quorate_api::link::{self, FromSupervisor, Hello, LinkError, Peer, ToSupervisor, Welcome};
 use quorate_api::rest::InferencePod;
 use quorate_api::s3::{self, ListingFault};
 use quorate_api::tls::{Role, Tls, TlsError, server_name};
@@ -65,8 +65,8 @@ pub struct Links {
     pub dial_failures: Arc<DialFailures>,
     /// The router's certificate.
     pub identity: Arc<Tls>,
-    /// The version to announce.
-    pub build: BuildInfo,
+    /// The build and host to report.
+    pub process: ProcessInfo,
     /// Each link holds a receiver while it is up.
     pub connected: watch::Sender<()>,
 }
@@ -112,16 +112,6 @@ enum LinkFailure {
     Stopping,
 }
 
-/// The first frame of a router's link.
-fn hello(cluster: &ClusterId, router: &RouterId, build: &BuildInfo) -> Hello {
-    Hello {
-        protocol: PROTOCOL,
-        cluster: cluster.clone(),
-        peer: Peer::Router { router: router.clone() },
-        build: Some(build.clone()),
-    }
-}
-
 impl Links {
     /// Maintains one link to each configured supervisor until `stop`.
     pub async fn run(self, stop: CancellationToken) {
@@ -157,7 +147,12 @@ impl Links {
         Link {
             supervisor: supervisor.clone(),
             address: address.to_owned(),
-            hello: hello(&config.cluster, &config.router, &self.build),
+            hello: self.process.hello(
+                config.cluster.clone(),
+                Peer::Router {
+                    router: config.router.clone(),
+                },
+            ),
             tls: self.identity.link_client().into(),
             tables: self.tables.clone(),
             redis_maps: self.redis_maps.clone(),

@@ -80,6 +80,7 @@ pub(super) fn view(cx: &Context<'_>, report: Option<&Report>, findings: &Finding
     let next = next_backup(cx.record, cx.unix).filter(|_| !restoring && cx.record.paused.is_none());
     BackupStatus {
         worker: state.worker.as_ref().map(|worker| worker.name.clone()),
+        host: None,
         connected: active(cx).is_some(),
         repository: report.map(|it| it.repository.clone()),
         repository_error: report.and_then(|it| it.repository_error.clone()),

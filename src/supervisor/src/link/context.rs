@@ -8,8 +8,8 @@ use tokio::sync::mpsc;
 
 use super::fanout::Fanout;
 use super::greet::AdmissionRules;
-use crate::builds::Builds;
 use crate::certificates::Certificates;
+use crate::components::Components;
 use crate::mariadb::core::Input;
 
 /// The state that all link sessions share.
@@ -19,8 +19,8 @@ pub(crate) struct LinkContext {
     pub(crate) tls: Arc<Tls>,
     /// The peers' certificates.
     pub(crate) certificates: Arc<Certificates>,
-    /// The peers' builds.
-    pub(crate) builds: Arc<Builds>,
+    /// The peers' builds and hosts.
+    pub(crate) components: Arc<Components>,
     /// The rules for accepting a peer's link.
     pub(crate) rules: AdmissionRules,
     /// The input queue of the main event loop (`Core`).

@@ -6,9 +6,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_api::BuildInfo;
+use quorate_api::ProcessInfo;
 use quorate_api::backoff::Backoff;
-use quorate_api::link::{Hello, LinkError, PROTOCOL, Peer, RefusalCode, ToSupervisor, Welcome, receive, send};
+use quorate_api::link::{LinkError, Peer, RefusalCode, ToSupervisor, Welcome, receive, send};
 use quorate_api::tls::{Role, Tls, TlsError, server_name};
 use quorate_dns::Freshness;
 use quorate_model::mariadb::VoterView;
@@ -40,8 +40,8 @@ const STALLED_MS: u32 = 2_000;
 pub(crate) struct Dialler {
     /// This supervisor.
     pub(crate) me: SupervisorId,
-    /// This supervisor's build.
-    pub(crate) build: BuildInfo,
+    /// This supervisor's build and host.
+    pub(crate) process: ProcessInfo,
     /// The cluster id for the greeting. The link carries all clusters.
     pub(crate) cluster: ClusterId,
     /// Certificates.
@@ -198,16 +198,7 @@ async fn connect(
     let peer = Peer::Supervisor {
         supervisor: dialler.me.clone(),
     };
-    send(
-        &mut stream,
-        &Hello {
-            protocol: PROTOCOL,
-            cluster: dialler.cluster.clone(),
-            peer,
-            build: Some(dialler.build.clone()),
-        },
-    )
-    .await?;
+    send(&mut stream, &dialler.process.hello(dialler.cluster.clone(), peer)).await?;
     match receive(&mut stream).await? {
         Welcome::Accepted { .. } => Ok(stream),
         Welcome::Refused { code, why } => Err(DialError::Refused { code, why }),

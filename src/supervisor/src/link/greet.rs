@@ -200,6 +200,7 @@ mod tests {
             cluster: "lab".into(),
             peer: Peer::Agent { node: "m1".into() },
             build: None,
+            host: None,
         };
         let mut name = PeerName {
             role: Role::Agent,

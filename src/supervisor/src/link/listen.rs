@@ -164,7 +164,7 @@ async fn run(
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
     let due = certificate.validity.is_due(Clock.unix());
     let _shown = context.certificates.register(id, certificate);
-    let _registered = context.builds.register(
+    let _registered = context.components.register(
         id,
         &Hello {
             cluster: cluster.clone(),

@@ -144,6 +144,10 @@ async fn read(
                 why: "it reported under another identity".to_owned(),
             };
         }
+        if let ToSupervisor::RedisAgent(report) = &frame {
+            let node = report.id.clone();
+            context.components.set_redis_node(cluster.as_str(), &peer.name, node);
+        }
         let Some(frame) = context.rules.engines.deliver(cluster.as_str(), peer, frame) else {
             continue;
         };

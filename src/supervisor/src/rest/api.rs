@@ -17,8 +17,8 @@ use super::error::ApiError;
 use super::history::History;
 use super::keys::TokenStore;
 use crate::backup::BackupController;
-use crate::builds::Builds;
 use crate::certificates::Certificates;
+use crate::components::Components;
 use crate::config::{Config, PeerConfig};
 use crate::engines::Engines;
 use crate::group::Group;
@@ -47,7 +47,7 @@ pub(crate) struct Api {
     pub(super) peers: Vec<PeerConfig>,
     pub(super) token_store: Arc<TokenStore>,
     pub(super) certificates: Arc<Certificates>,
-    pub(super) builds: Arc<Builds>,
+    pub(super) components: Arc<Components>,
     pub(super) node: Node,
     pub(super) core: mpsc::Sender<Input>,
     pub(super) metrics: Option<PrometheusHandle>,
@@ -60,7 +60,7 @@ pub(crate) struct Api {
 impl Api {
     pub(crate) fn new(
         config: &Config,
-        (token_store, certificates, builds): (Arc<TokenStore>, Arc<Certificates>, Arc<Builds>),
+        (token_store, certificates, components): (Arc<TokenStore>, Arc<Certificates>, Arc<Components>),
         node: Node,
         core: mpsc::Sender<Input>,
         controllers: &ClusterControllers,
@@ -76,7 +76,7 @@ impl Api {
             peers: config.peers.clone(),
             token_store,
             certificates,
-            builds,
+            components,
             node,
             core,
             metrics: metric::install(),

@@ -43,9 +43,9 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     (status = 404, body = ErrorBody), (status = 421, body = ErrorBody)))]
 async fn status(caller: Viewer, State(api): State<Arc<Api>>) -> Result<Json<BackupStatus>, ApiError> {
     api.reject_if_follower()?;
-    Ok(Json(
-        handle(&api, &caller)?.snapshot().status.clone().unwrap_or_default(),
-    ))
+    let mut status = handle(&api, &caller)?.snapshot().status.clone().unwrap_or_default();
+    api.components.annotate_backup(&mut status);
+    Ok(Json(status))
 }
 
 /// Start a job that takes a backup.

@@ -46,8 +46,9 @@ pub(super) async fn status(caller: Viewer, State(api): State<Arc<Api>>) -> Answe
         api.inspect_all(move |controllers, now| views::status(controllers, now, &group, |name| caller.may_see(name)));
     let (mut status, group) = status.await?;
     status.inference.take_if(|_| is_restricted);
-    let status = api.certificates.with_alarms(api.builds.annotate(status));
-    Ok(Json(views::with_overview(status, engines, &group, &api)))
+    let mut status = views::with_overview(api.certificates.with_alarms(status), engines, &group);
+    api.components.annotate(&mut status, &api.tier_id);
+    Ok(Json(status))
 }
 
 /// Lag, request rate and time without writes in the last five minutes, as this supervisor sampled them.
@@ -125,6 +126,7 @@ pub(super) async fn explain(
     view.reasons
         .extend(engines.summaries.iter().filter_map(views::paused_reason));
     (view.redis, view.seaweedfs) = (engines.redis, engines.seaweedfs);
+    view.redis.iter_mut().for_each(|it| api.components.annotate_redis(it));
     Ok(Json(view))
 }
 

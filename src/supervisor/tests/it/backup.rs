@@ -333,3 +333,20 @@ fn an_empty_backup_section_has_defaults_and_a_wrong_one_names_its_key() {
         assert!(error.starts_with(key), "{error}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_workers_host_outlives_it() {
+    let group = tier(1);
+    let host_when = async |connected| {
+        let status = group.until("the worker", |it| {
+            it.backup.as_ref().is_some_and(|it| it.connected == connected)
+        });
+        status.await.backup.unwrap().host
+    };
+    assert_eq!(host_when(false).await, None);
+    let worker = Worker::start(&group, 1, false);
+    assert_eq!(host_when(true).await.as_deref(), Some("host-of-b1"));
+    drop(worker);
+    assert_eq!(host_when(false).await.as_deref(), Some("host-of-b1"));
+    group.stop().await;
+}

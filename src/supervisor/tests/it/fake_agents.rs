@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_api::link::{FromSupervisor, Hello, PROTOCOL, Peer, ToSupervisor, Welcome, receive, send};
+use quorate_api::link::{FromSupervisor, Peer, ToSupervisor, Welcome, receive, send};
 use quorate_api::tls::{Role, Tls, server_name};
 use quorate_model::mariadb::{
     Admission, AgentReport, Gtid, GtidSet, IoThread, LeaseKind, Order, ProbeFacts, Progress, ProxyState, RouteTable,
@@ -20,7 +20,7 @@ use tokio_rustls::client::TlsStream;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-use crate::group::Group;
+use crate::group::{Group, process};
 
 type Nodes = Arc<Mutex<BTreeMap<NodeId, AgentReport>>>;
 
@@ -323,12 +323,7 @@ pub(crate) async fn greet(
     let stream = TcpStream::connect(link).await?;
     let name = server_name(Role::Supervisor, None).unwrap();
     let mut stream = TlsConnector::from(tls.client()).connect(name, stream).await?;
-    let hello = Hello {
-        protocol: PROTOCOL,
-        cluster: cluster.into(),
-        peer,
-        build: None,
-    };
+    let hello = process(&tls.own().unwrap().holder.name).hello(cluster.into(), peer);
     send(&mut stream, &hello).await.map_err(std::io::Error::other)?;
     let welcome = receive(&mut stream).await.map_err(std::io::Error::other)?;
     Ok((stream, welcome))

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_api::chain;
 use quorate_api::client::Client;
 use quorate_api::pki::Authority;
 use quorate_api::rest::{AccessRole, PhaseView, StatusView, TokenRecord, token_hash};
 use quorate_api::tls::{Role, Tls, TlsFiles};
+use quorate_api::{ProcessInfo, chain};
 use quorate_supervisor::config::{
     ClusterConfig, Engine, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, RaftProfile,
 };
@@ -127,7 +127,7 @@ impl Group {
         self.stops.insert(id.to_owned(), stop.clone());
         self.tasks.spawn(async move {
             let id = config.id.clone();
-            while let Err(error) = quorate_supervisor::run(config.clone(), stop.clone()).await {
+            while let Err(error) = quorate_supervisor::run_as(config.clone(), process(&id), stop.clone()).await {
                 eprintln!("supervisor {id} ended: {}", chain(&error));
                 // No process ends at a restart here, so the last run's log may be open for a moment longer.
                 let is_held = ["already open", "another process uses"]
@@ -215,6 +215,14 @@ impl Group {
         }
         self.tasks.close();
         timeout(TIMEOUT, self.tasks.wait()).await.unwrap();
+    }
+}
+
+/// Every supervisor and fake peer runs on `host-of-NAME`.
+pub(crate) fn process(name: &str) -> ProcessInfo {
+    ProcessInfo {
+        host: format!("host-of-{name}").parse().ok(),
+        ..ProcessInfo::default()
     }
 }
 

@@ -14,6 +14,7 @@ mod engine_api;
 mod failover;
 mod fake_agents;
 mod group;
+mod hosts;
 mod links;
 mod records;
 mod rest;

@@ -1,6 +1,6 @@
 // The card for backups: restorable windows, archive lag and the last drill.
 
-import { dim, el, rich, state, table } from "./dom.js";
+import { dim, el, hostName, rich, state, table } from "./dom.js";
 import { ENGINES, span, time } from "./format.js";
 import { buttons } from "./operations.js";
 
@@ -21,8 +21,8 @@ export function backupCard(summary, caller) {
   return el("section", { class: "card", id: "cluster-" + summary.name },
     el("div", { class: "title" }, el("h2", {}, "Backups"), state(summary.state), buttons(summary, caller)),
     el("div", {},
-      status.connected ? ["Worker ", el("b", {}, status.worker), " writes to ", el("code", {}, status.repository), ". "]
-        : el("b", { class: "bad" }, "No backup worker is connected. "),
+      status.connected ? ["Worker ", el("b", {}, status.worker), status.host && [" on ", hostName(status.host)], " writes to ", el("code", {}, status.repository), ". "]
+        : [el("b", { class: "bad" }, "No backup worker is connected. "), status.host && ["The last one ran on ", hostName(status.host), ". "]],
       status.next_backup_unix_ms !== null && `The next backup is due at ${time(status.next_backup_unix_ms)}. `,
       drill(status.last_drill),
       paused && el("div", { class: "banner" }, `The schedule was paused by ${paused.by} at ${time(paused.at_unix_ms)}: ${paused.why}`)),

@@ -1,7 +1,7 @@
 // One card per cluster, and one for the supervisors.
 
 import { backupCard } from "./backup.js";
-import { details, dim, el, rich, state, table } from "./dom.js";
+import { details, dim, el, hostName, rich, state, table } from "./dom.js";
 import { ENGINES, span, time } from "./format.js";
 import { graphs } from "./graphs.js";
 import { buttons } from "./operations.js";
@@ -29,6 +29,12 @@ function lastSeen(millis, staleMs) {
   return millis < staleMs ? "now" : el("span", { class: "bad" }, span(millis) + " ago");
 }
 
+/** A table with a row for each server. Its second column is the host, if any is known. */
+function serverTable(heads, servers, row, kind) {
+  const withHost = ([name, ...rest], host) => servers.some(it => it.host) ? [name, host, ...rest] : [name, ...rest];
+  return table(withHost(heads, "Host"), servers.map(it => withHost(row(it), hostName(it.host ?? "–"))), kind);
+}
+
 function epoch(it) {
   const took = it.opened_after_ms === null ? "not opened" : "open after " + span(it.opened_after_ms);
   return details([el("b", {}, "Epoch " + it.epoch), ` ${it.primary ?? "no primary"} `, dim(`${it.cause}, ${time(it.began_unix_ms)}, ${took}`)],
@@ -52,8 +58,8 @@ function mariadb({ status, epochs }) {
     ],
     more: [
       details(`Routers (${status.router_count > routers.length ? routers.length + " of " : ""}${status.router_count})`,
-        table(["Router", "Epoch", "Clients", "Waiting", "Seen"],
-          routers.map(it => [it.id, it.confirmed ?? "–", it.connections ?? "–", it.held ?? "–", lastSeen(it.silent_ms, 5000)]))),
+        serverTable(["Router", "Epoch", "Clients", "Waiting", "Seen"], routers,
+          it => [it.id, it.confirmed ?? "–", it.connections ?? "–", it.held ?? "–", lastSeen(it.silent_ms, 5000)])),
       details("Epochs", el("div", { class: "nested" }, epochs.slice(-8).reverse().map(epoch))),
     ],
   };
@@ -70,14 +76,14 @@ function redis({ status }) {
 }
 
 function seaweedfs({ status }) {
-  const servers = status.volume_servers.map(it =>
-    [it.address, it.rack, it.volumes, el("span", { class: it.only_copies > 0 && "bad" }, it.only_copies), it.free]);
+  const servers = status.volume_servers.map(it => ({ ...it, host: status.members.find(member => member.address === it.address)?.host }));
+  const capacity = it => [it.address, it.rack, it.volumes, el("span", { class: it.only_copies > 0 && "bad" }, it.only_copies), it.free];
   const policies = status.policies.map(it =>
     [it.bucket, it.copies, it.minimum, it.apart, it.writable ? "yes" : el("span", { class: "bad" }, "no")]);
   return {
     facts: status.volumes ? `${status.volumes[1]} of ${status.volumes[0]} volumes have all their copies.` : "No master leads.",
     more: [
-      details("Capacity", table(["Volume server", "Rack", "Volumes", "Only copies", "Free slots"], servers, "wide")),
+      details("Capacity", serverTable(["Volume server", "Rack", "Volumes", "Only copies", "Free slots"], servers, capacity, "wide")),
       details(`Replication policies (${policies.length})`, table(["Bucket", "Copies", "Minimum", "Domain", "Writable"], policies, "wide")),
     ],
   };
@@ -105,11 +111,11 @@ export function clusterCard(cluster, caller) {
 }
 
 export function supervisorCard({ overview, routers }, caller) {
-  const rows = overview.supervisors.map(it =>
-    [el("b", {}, it.id), state(it.role), lastSeen(it.silent_ms, 2000), it.build?.version ?? "–", el("a", { href: it.api + "/" }, it.api)]);
+  const row = it =>
+    [el("b", {}, it.id), state(it.role), lastSeen(it.silent_ms, 2000), it.build?.version ?? "–", el("a", { href: it.api + "/" }, it.api)];
   return el("section", { class: "card", id: "supervisors" },
     el("div", { class: "title" }, el("h2", {}, "Supervisors"), !overview.quorum && el("b", { class: "bad" }, "no quorum"),
       buttons({ engine: "supervisors" }, caller)),
-    table(["Supervisor", "Role", "Seen", "Version", "API"], rows, "wide"),
-    routers && details(`Routers (${routers.length})`, table(["Router", "Seen"], routers.map(it => [it.id, lastSeen(it.silent_ms, 5000)]))));
+    serverTable(["Supervisor", "Role", "Seen", "Version", "API"], overview.supervisors, row, "wide"),
+    routers && details(`Routers (${routers.length})`, serverTable(["Router", "Seen"], routers, it => [it.id, lastSeen(it.silent_ms, 5000)])));
 }

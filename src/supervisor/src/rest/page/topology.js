@@ -16,7 +16,7 @@ export function mariadbMembers(status) {
   return status.nodes.map(node => ({
     name: node.id,
     address: node.door,
-    host: node.door.replace(/:\d+$/, ""),
+    host: node.host ?? node.door.replace(/:\d+$/, ""),
     role: node.role,
     state: node.state,
     maintenance: Boolean(node.maintenance),

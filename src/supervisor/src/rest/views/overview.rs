@@ -5,10 +5,8 @@ use quorate_model::Moment;
 
 use super::status::{cluster, most_relevant, supervisors};
 use super::{EngineClusters, millis};
-use crate::builds::Component;
 use crate::group::Group;
 use crate::mariadb::controllers::ClusterControllers;
-use crate::rest::api::Api;
 use crate::runner::Voter as _;
 
 /// The status of the visible MariaDB clusters, and the supervisors as seen from here.
@@ -45,29 +43,13 @@ fn routers(controllers: &ClusterControllers, now: Moment) -> Vec<RouterStatus> {
         waiting_connections: None,
         silent_ms: Some(millis(now.since(seen.at))),
         build: None,
+        host: None,
     });
     most_relevant(all.collect())
 }
 
 /// Adds the other engines and the overall state.
-pub(in crate::rest) fn with_overview(
-    mut status: StatusView,
-    engines: EngineClusters,
-    group: &Group,
-    api: &Api,
-) -> StatusView {
-    for it in &mut status.routers {
-        let (cluster, id) = (api.tier_id.clone(), it.id.clone());
-        it.build = api.builds.of(&Component::Router { cluster, id });
-    }
-    let mut supervisors = supervisors(group);
-    for it in &mut supervisors {
-        it.build = if it.id == status.answered_by {
-            Some(api.builds.own().clone())
-        } else {
-            api.builds.of(&Component::Supervisor { id: it.id.clone() })
-        };
-    }
+pub(in crate::rest) fn with_overview(status: StatusView, engines: EngineClusters, group: &Group) -> StatusView {
     let clusters = status
         .clusters
         .iter()
@@ -75,7 +57,7 @@ pub(in crate::rest) fn with_overview(
         .chain(engines.summaries);
     let mut overview = Overview::new(
         group.view.quorum && status.has_quorum(),
-        supervisors,
+        supervisors(group),
         clusters.collect(),
     );
     if let Some(inference) = &status.inference {

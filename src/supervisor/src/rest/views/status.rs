@@ -1,4 +1,4 @@
-//! The status of a MariaDB cluster. The components' builds are filled in afterwards, by [`crate::builds::Builds`].
+//! The status of a MariaDB cluster. Builds and hosts are filled in afterwards, by [`crate::components::Components`].
 
 use std::cmp::Reverse;
 
@@ -65,7 +65,7 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
     }
 }
 
-/// The supervisors, without their builds.
+/// The supervisors, without their builds and hosts.
 pub(super) fn supervisors(group: &Group) -> Vec<SupervisorStatus> {
     let members = group.view.members.iter().map(|member| SupervisorStatus {
         id: member.id.clone(),
@@ -74,6 +74,7 @@ pub(super) fn supervisors(group: &Group) -> Vec<SupervisorStatus> {
         term: group.view.term,
         api: member.api.clone(),
         build: None,
+        host: None,
     });
     members.collect()
 }
@@ -143,6 +144,7 @@ fn node_status(machine: &Machine, node: &NodeId, spec: &ClusterSpec, plan: &Plan
         rebuild: machine.state().rebuilds.get(node).map(|it| rebuild(machine, node, it)),
         maintenance: machine.state().maintenance.get(node).map(pause),
         build: None,
+        host: None,
     }
 }
 
@@ -214,6 +216,7 @@ fn routers(machine: &Machine, now: Moment) -> Vec<RouterStatus> {
                 waiting_connections: report.map(|report| report.value.held_connections),
                 silent_ms: report.map(|report| millis(now.since(report.at))),
                 build: None,
+                host: None,
             }
         })
         .collect()

@@ -106,6 +106,7 @@ pub(super) fn of_node(node: &NodeStatus, stuck: Option<StuckCode>) -> Option<Fin
         rebuild,
         maintenance,
         build: _,
+        host: _,
         disk_size_bytes: _,
         disk_free_bytes: _,
     } = node;
@@ -232,6 +233,7 @@ fn of_supervisor(supervisor: &SupervisorStatus, quorum: bool) -> Option<FindingV
         term: _,
         api: _,
         build: _,
+        host: _,
     } = supervisor;
     let is_reporting = silent_ms.is_some_and(|ms| ms < millis(SILENT_AFTER));
     let is_lagging = *role == MemberRole::Unreachable && is_reporting;
@@ -285,6 +287,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
         waiting_connections,
         silent_ms,
         build: _,
+        host: _,
     } = router;
     if let Some(problem) = stale_router_problem(router, epoch) {
         return Some(new_finding(

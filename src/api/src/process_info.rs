@@ -1,0 +1,39 @@
+//! The facts that a process reports about itself when it links to a supervisor.
+
+use quorate_model::ClusterId;
+
+use crate::link::{Hello, PROTOCOL, Peer};
+use crate::{BuildInfo, HostName};
+
+/// A process's build and host. Neither comes from its configuration file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ProcessInfo {
+    /// Its version and commit.
+    pub build: BuildInfo,
+    /// The machine that it runs on, if it was given the name.
+    pub host: Option<HostName>,
+}
+
+impl ProcessInfo {
+    /// The first frame of this process's links.
+    #[must_use]
+    pub fn hello(&self, cluster: ClusterId, peer: Peer) -> Hello {
+        Hello {
+            protocol: PROTOCOL,
+            cluster,
+            peer,
+            build: Some(self.build.clone()),
+            host: self.host.as_ref().map(HostName::to_string),
+        }
+    }
+}
+
+impl Default for ProcessInfo {
+    /// This release, with an unknown commit and host.
+    fn default() -> Self {
+        Self {
+            build: BuildInfo::new(None),
+            host: None,
+        }
+    }
+}
