@@ -65,8 +65,9 @@ impl Component {
         self.path(name)
     }
 
-    /// Adds a role's packaged unit and its configuration, which must pass the role's own validation.
-    pub(super) fn role<T: RoleConfig>(mut self, config: &Value, unit: &str) -> anyhow::Result<Self> {
+    /// Adds a role's packaged unit and its configuration, which must pass the role's own validation. The name of the
+    /// `host` is in the unit, because an earlier release would refuse it in the configuration.
+    pub(super) fn role<T: RoleConfig>(mut self, host: &str, config: &Value, unit: &str) -> anyhow::Result<Self> {
         let name = &self.name;
         let typed: T =
             serde_path_to_error::deserialize(config).map_err(|error| invalid(format!("{name}.{error}"), ""))?;
@@ -76,7 +77,8 @@ impl Component {
         let text = serde_saphyr::to_string(config).context("writing YAML")?;
         self.files
             .insert(format!("/etc/quorate/{name}.yaml"), format!("{NOTE}{text}").into());
-        self.units.insert(format!("quorate-{name}.service"), unit.to_owned());
+        let unit = unit.replacen("[Service]\n", &format!("[Service]\nEnvironment=QUORATE_HOST={host}\n"), 1);
+        self.units.insert(format!("quorate-{name}.service"), unit);
         Ok(self)
     }
 

@@ -56,6 +56,7 @@ pub(super) fn supervisor(host: &Host<'_>, supervisor: &Supervisor) -> anyhow::Re
         config["redis"][&cluster.name]["policy"] = json!(cluster.policy);
     }
     own.role::<quorate_supervisor::Config>(
+        host.name,
         &config,
         include_str!("../../../../manifests/systemd/quorate-supervisor.service"),
     )
@@ -69,6 +70,7 @@ pub(super) fn agent(host: &Host<'_>, cluster: &MariadbCluster, node: &MariadbNod
     }
     own.listeners.extend([node.listen, node.relay, node.metrics]);
     own.role::<quorate_agent::Config>(
+        host.name,
         &without_defaults(&roles::agent(host.site, cluster, node), &[])?,
         include_str!("../../../../manifests/systemd/quorate-agent.service"),
     )
@@ -90,6 +92,7 @@ pub(super) fn router(host: &Host<'_>, router: &Router) -> anyhow::Result<Compone
     own.listeners
         .extend(addresses.filter_map(|it| it.parse::<SocketAddr>().ok()));
     own.role::<quorate_router::Config>(
+        host.name,
         &config,
         include_str!("../../../../manifests/systemd/quorate-router.service"),
     )
@@ -135,6 +138,7 @@ pub(super) fn worker(host: &Host<'_>, backup: &Backup, source: &[u8], lock: &str
     own.programs.extend(host.site.redis.first().map(|_| "redis-server"));
     let user = format!("/mariadb/{}/user", host.settings.name);
     own.role::<quorate_backup::Config>(
+        host.name,
         &without_defaults(&roles::backup(host.site, backup)?, &[&user])?,
         include_str!("../../../../manifests/systemd/quorate-backup.service"),
     )
