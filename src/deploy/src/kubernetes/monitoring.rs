@@ -2,20 +2,17 @@
 
 mod prometheus;
 mod server;
-mod settings;
 
 use k8s_openapi::api::core::v1::{SecretVolumeSource, Volume};
 use serde_json::Value;
 
 pub(crate) use self::prometheus::NAME as PROMETHEUS;
 use self::server::{CONFIG_DIR, DATA_DIR, File, Server};
-pub(crate) use self::settings::{MonitoringSettings, TracingSettings};
 use super::typed::{disruption_budget, env, mount, service, value};
+use crate::site::quorate_yaml::platform::{JAEGER, MonitoringSettings, OTLP_PORT, Platform, TracingSettings};
 
 const ALERTMANAGER: &str = "quorate-alertmanager";
 const GOSSIP_PORT: u16 = 9094;
-const JAEGER: &str = "quorate-jaeger";
-const OTLP_PORT: u16 = 4318;
 
 const GRAFANA_FILES: &[File<'static>] = &[
     ("grafana.ini", include_str!("monitoring/config/grafana.ini")),
@@ -39,7 +36,7 @@ const GRAFANA_FILES: &[File<'static>] = &[
 
 /// The objects of `platform.monitoring` and `platform.tracing`. `namespace` is the tier's.
 #[must_use]
-pub(crate) fn objects(platform: &crate::site::quorate_yaml::platform::Platform, namespace: &str) -> Vec<Value> {
+pub(crate) fn objects(platform: &Platform, namespace: &str) -> Vec<Value> {
     let mut objects = Vec::new();
     if let Some(settings) = &platform.monitoring {
         objects.extend(prometheus::objects(settings, namespace, &platform.namespace));
@@ -138,7 +135,7 @@ mod tests {
 
     use super::*;
 
-    fn platform(text: &str) -> crate::site::quorate_yaml::platform::Platform {
+    fn platform(text: &str) -> Platform {
         serde_saphyr::from_str(text).unwrap()
     }
 
@@ -189,19 +186,5 @@ mod tests {
         let external = platform("tracing: {endpoint: 'http://collector:4318'}");
         assert!(external.check().is_ok() && objects(&external, "tier").is_empty());
         assert!(external.tracing.unwrap().images().is_empty());
-    }
-
-    #[test]
-    fn invalid_settings_are_named() {
-        for (text, key) in [
-            ("monitoring: {replicas: 0}", "monitoring.replicas"),
-            ("monitoring: {disk_gib: 0}", "monitoring.disk_gib"),
-            ("monitoring: {namespaces: ['a]']}", "monitoring.namespaces"),
-            ("tracing: {endpoint: 'jaeger:4318'}", "tracing.endpoint"),
-            ("tracing: {endpoint: 'http://jaeger:99999'}", "tracing.endpoint"),
-            ("tracing: {endpoint: 'http://user:secret@jaeger'}", "tracing.endpoint"),
-        ] {
-            assert!(platform(text).check().unwrap_err().problem.contains(key), "{text}");
-        }
     }
 }

@@ -9,7 +9,7 @@ use super::workloads::{DATABASE_PASSWORD, OPERATOR_TOKEN, S3_KEY, SYNCER_TOKEN, 
 use crate::site::quorate_yaml::platform::Platform;
 
 /// The name of its Deployment, Service, service account and Secret.
-pub(crate) const NAME: &str = "model-registry";
+pub(crate) const NAME: &str = crate::site::quorate_yaml::layout::platform::REGISTRY;
 /// The name of its MariaDB database and account.
 pub(crate) const DATABASE: &str = "model_registry";
 const HEADLESS: &str = "model-registry-pods";

@@ -21,7 +21,7 @@ use super::workloads::pod;
 use super::workloads::pod::{CONFIG_FILE, field_variable, words};
 
 /// The name of its DaemonSet, ConfigMap, service account and Role.
-pub(crate) const NAME: &str = "inference-route";
+pub(crate) const NAME: &str = crate::site::quorate_yaml::layout::platform::ROUTE;
 /// The headless Service of the active pool's pods.
 pub(crate) const PODS: &str = "inference-pods";
 /// The label that is `true` on the pods that take connections.

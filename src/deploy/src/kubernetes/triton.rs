@@ -19,7 +19,7 @@ use super::workloads::{CACHE_PASSWORD, S3_KEY, Tier, Workload};
 use crate::site::quorate_yaml::platform::{Platform, ResponseCache, TritonPool};
 
 /// The name of the container, and of the Service, Ingress, service account and Secret that all pools share.
-pub(crate) const NAME: &str = "triton";
+pub(crate) const NAME: &str = crate::site::quorate_yaml::layout::platform::TRITON;
 pub(crate) const PROGRAM: &str = "tritonserver";
 pub(crate) const PORTS: [(&str, u16); 3] = [("http", 8000), ("grpc", 8001), ("metrics", 8002)];
 /// A syncer keeps the serving, the previous and the next version of each model.

@@ -6,12 +6,8 @@ pub(super) mod pod;
 
 use serde_json::Value;
 
-/// Key of the registry's operator token in its Secret.
-pub(crate) const OPERATOR_TOKEN: &str = "token";
-/// Key of the syncers' token in the Secrets of the registry and of Triton.
-pub(crate) const SYNCER_TOKEN: &str = "syncer";
-/// Key of the MariaDB password in the registry's Secret.
-pub(crate) const DATABASE_PASSWORD: &str = "password";
+pub(crate) use crate::site::quorate_yaml::layout::platform::{DATABASE_PASSWORD, OPERATOR_TOKEN, SYNCER_TOKEN};
+
 /// Key of the S3 secret key in both Secrets.
 pub(crate) const S3_KEY: &str = "s3";
 /// Key of the response cache's password in Triton's Secret.

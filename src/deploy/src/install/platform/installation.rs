@@ -12,9 +12,10 @@ use crate::install::kubectl::Kubectl;
 use crate::install::upgrade;
 use crate::kubernetes;
 use crate::kubernetes::addons;
-use crate::kubernetes::addons::{COREDNS, CoreDns, Existing};
+use crate::kubernetes::addons::{COREDNS, Existing};
 use crate::kubernetes::inspect::{is_workload, kind, name};
 use crate::site::quorate_yaml::Values;
+use crate::site::quorate_yaml::platform::CoreDns;
 use crate::site::quorate_yaml::{FILE, load};
 
 pub(super) struct Installation {
@@ -48,7 +49,9 @@ impl Installation {
             )
         });
         let mut addons = addons::directory::objects(&values);
-        addons.extend(addons::directory::coredns(&values).map(|it| it.config_map(&values.cluster_domain)));
+        addons.extend(
+            addons::directory::coredns(&values).map(|it| addons::coredns::config_map(it, &values.cluster_domain)),
+        );
         let existing = existing_addons(&kubectl, &values).await?;
         addons.retain(|object| existing.iter().all(|it| !it.replaces.contains(object)));
         Ok(Self {
@@ -79,7 +82,7 @@ impl Installation {
 
     /// Patches the cluster's CoreDNS, and returns the resulting Deployment.
     pub(super) async fn patch_coredns(&self, settings: &CoreDns, dry_run: bool) -> anyhow::Result<Vec<Value>> {
-        let patch = format!("--patch={}", settings.patch());
+        let patch = format!("--patch={}", addons::coredns::patch(settings));
         let mode = if dry_run { "--dry-run=server" } else { "--dry-run=none" };
         let args = [
             "patch",
@@ -103,7 +106,7 @@ async fn existing_addons(kubectl: &Kubectl, values: &Values) -> anyhow::Result<V
     if platform.addons.metallb.is_some() && present.iter().any(|it| name(it) == "v1beta1.metallb.io") {
         present.extend(all("ipaddresspools.metallb.io").await?);
     }
-    Ok(platform.addons.existing(&present))
+    Ok(addons::existing(&platform.addons, &present))
 }
 
 /// Names a Secret for [`Kubectl::live`].

@@ -3,16 +3,12 @@
 
 use serde_json::{Value, json};
 
-use super::{Addons, CoreDns};
+use super::{coredns, fluent_bit, metallb, metrics_server, nfs, nvidia};
 use crate::site::quorate_yaml::Values;
-use crate::site::quorate_yaml::invalid::Invalid;
+use crate::site::quorate_yaml::platform::{Addons, CoreDns};
 
 fn settings(values: &Values) -> Option<&Addons> {
     values.platform.as_ref().map(|platform| &platform.addons)
-}
-
-fn backup_claim(values: &Values) -> Option<&str> {
-    values.backup.as_ref()?.claim.as_deref()
 }
 
 pub(crate) fn coredns(values: &Values) -> Option<&CoreDns> {
@@ -21,20 +17,20 @@ pub(crate) fn coredns(values: &Values) -> Option<&CoreDns> {
 
 /// The objects of all add-ons except CoreDNS.
 pub(crate) fn objects(values: &Values) -> Vec<Value> {
-    settings(values)
-        .map(|it| it.objects(&values.namespace, backup_claim(values)))
-        .unwrap_or_default()
+    let claim = values.backup.as_ref().and_then(|it| it.claim.as_deref());
+    settings(values).map_or_else(Vec::new, |addons| objects_of(addons, &values.namespace, claim))
 }
 
-/// Checks the add-ons against the tier's settings.
-pub(crate) fn check(values: &Values) -> Result<(), Invalid> {
-    if settings(values).is_some_and(|it| it.nfs.is_some()) && backup_claim(values).is_none() {
-        return Err(Invalid::new(
-            "platform.addons.nfs is set without backup.claim",
-            "add `backup: {claim: backups}`",
-        ));
+/// `backup_claim` is in `tier_namespace`.
+pub(super) fn objects_of(addons: &Addons, tier_namespace: &str, backup_claim: Option<&str>) -> Vec<Value> {
+    let mut objects = Vec::from_iter(addons.nvidia.iter().flat_map(nvidia::objects));
+    objects.extend(addons.metallb.iter().flat_map(metallb::objects));
+    if let (Some(export), Some(claim)) = (&addons.nfs, backup_claim) {
+        objects.extend(nfs::objects(export, tier_namespace, claim));
     }
-    coredns(values).map_or(Ok(()), |it| it.check_zones(&values.cluster_domain))
+    objects.extend(addons.metrics_server.iter().flat_map(metrics_server::objects));
+    objects.extend(addons.fluent_bit.iter().flat_map(fluent_bit::objects));
+    objects
 }
 
 /// Each file's path without the extension, and its documents.
@@ -48,8 +44,11 @@ pub(crate) fn files(values: &Values) -> Vec<(&'static str, Vec<Value>)> {
         ]);
     }
     if let Some(dns) = coredns(values) {
-        files.push(("addons/coredns/configmap", vec![dns.config_map(&values.cluster_domain)]));
-        files.push(("addons/coredns/patch", vec![dns.patch()]));
+        files.push((
+            "addons/coredns/configmap",
+            vec![coredns::config_map(dns, &values.cluster_domain)],
+        ));
+        files.push(("addons/coredns/patch", vec![coredns::patch(dns)]));
     }
     files
 }

@@ -2,9 +2,10 @@
 
 use serde_json::Value;
 
-use super::Addons;
-use crate::kubernetes::inspect::{find, images, is_ours, kind, name, reference};
+use super::{fluent_bit, metallb, metrics_server, nvidia};
+use crate::kubernetes::inspect::{find, images, is_ours, items, kind, name, reference, text};
 use crate::site::quorate_yaml::image;
+use crate::site::quorate_yaml::platform::Addons;
 
 /// An object of the site that takes the place of an add-on, or of part of one.
 #[derive(Debug)]
@@ -17,47 +18,47 @@ pub(crate) struct Existing {
     pub replaces: Vec<Value>,
 }
 
-impl Addons {
-    /// `present` has the cluster's DaemonSets, APIServices, RuntimeClasses and MetalLB pools.
-    pub(crate) fn existing(&self, present: &[Value]) -> Vec<Existing> {
-        let mut existing = Vec::new();
-        let mut look = |addon, replaces: Vec<Value>, of_kind: &str, matches: &dyn Fn(&Value) -> bool| {
-            // What an earlier install has added stays managed.
-            let is_installed = replaces.iter().any(|it| find(present, it).is_some_and(is_ours));
-            let found = present
-                .iter()
-                .find(|it| kind(it) == of_kind && !is_ours(it) && matches(it));
-            existing.extend(found.filter(|_| !is_installed).map(|it| Existing {
-                addon,
-                found: reference(it),
-                replaces,
-            }));
-        };
-        if let Some(nvidia) = &self.nvidia {
-            let [class, plugin] = nvidia.objects();
-            look("nvidia", vec![class.clone()], "RuntimeClass", &|it| {
-                name(it) == name(&class)
-            });
-            look("nvidia", vec![plugin], "DaemonSet", &|it| runs(it, "k8s-device-plugin"));
-        }
-        if let Some(metallb) = &self.metallb {
-            look("metallb", metallb.objects().into(), "IPAddressPool", &|it| {
-                metallb.overlaps(it)
-            });
-        }
-        if let Some(server) = &self.metrics_server {
-            let objects = server.objects();
-            look("metrics_server", objects.clone(), "APIService", &|it| {
-                find(&objects, it).is_some()
-            });
-        }
-        if let Some(collector) = &self.fluent_bit {
-            look("fluent_bit", collector.objects(), "DaemonSet", &|it| {
-                runs(it, "fluent-bit")
-            });
-        }
-        existing
+/// `present` has the cluster's DaemonSets, APIServices, RuntimeClasses and MetalLB pools.
+pub(crate) fn existing(addons: &Addons, present: &[Value]) -> Vec<Existing> {
+    let mut existing = Vec::new();
+    let mut look = |addon, replaces: Vec<Value>, of_kind: &str, matches: &dyn Fn(&Value) -> bool| {
+        // What an earlier install has added stays managed.
+        let is_installed = replaces.iter().any(|it| find(present, it).is_some_and(is_ours));
+        let found = present
+            .iter()
+            .find(|it| kind(it) == of_kind && !is_ours(it) && matches(it));
+        existing.extend(found.filter(|_| !is_installed).map(|it| Existing {
+            addon,
+            found: reference(it),
+            replaces,
+        }));
+    };
+    if let Some(settings) = &addons.nvidia {
+        let [class, plugin] = nvidia::objects(settings);
+        look("nvidia", vec![class.clone()], "RuntimeClass", &|it| {
+            name(it) == name(&class)
+        });
+        look("nvidia", vec![plugin], "DaemonSet", &|it| runs(it, "k8s-device-plugin"));
     }
+    if let Some(pool) = &addons.metallb {
+        look("metallb", metallb::objects(pool).into(), "IPAddressPool", &|it| {
+            items(&it["spec"]["addresses"])
+                .iter()
+                .any(|range| pool.overlaps(text(range)))
+        });
+    }
+    if let Some(server) = &addons.metrics_server {
+        let objects = metrics_server::objects(server);
+        look("metrics_server", objects.clone(), "APIService", &|it| {
+            find(&objects, it).is_some()
+        });
+    }
+    if let Some(collector) = &addons.fluent_bit {
+        look("fluent_bit", fluent_bit::objects(collector), "DaemonSet", &|it| {
+            runs(it, "fluent-bit")
+        });
+    }
+    existing
 }
 
 fn runs(daemon_set: &Value, program: &str) -> bool {

@@ -4,114 +4,80 @@ use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
 use k8s_openapi::api::core::v1::{Container, EmptyDirVolumeSource, PodSpec, Volume};
 use k8s_openapi::api::rbac::v1::RoleBinding;
 use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::{APIService, APIServiceSpec, ServiceReference};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::objects::{MAIN, READ, account, cluster_metadata, container, role_ref, rule, subject, template};
-use super::{NAMESPACE, require};
+use super::objects::{MAIN, NAMESPACE, READ, account, cluster_metadata, container, role_ref, rule, subject, template};
 use crate::kubernetes::typed::{http_probe, metadata, mount, pod_security, port, selector, service, value};
-use crate::site::quorate_yaml::invalid::Invalid;
-use crate::site::quorate_yaml::placement::Placement;
+use crate::site::quorate_yaml::platform::MetricsServer;
 
 const NAME: &str = "quorate-metrics-server";
 const PORT: u16 = 8443;
 const USER: i64 = 65_534;
 
-/// The metrics-server Deployment.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
-pub struct MetricsServer {
-    /// The server's image.
-    pub image: String,
-    /// Verify the kubelets' certificates. kubeadm's are self-signed unless `serverTLSBootstrap` is set.
-    pub verify_kubelets: bool,
-    /// Node selector, tolerations and resources.
-    pub pod: Placement,
+pub(super) fn objects(settings: &MetricsServer) -> Vec<Value> {
+    let rules = vec![
+        rule("", &["nodes", "pods"], READ),
+        rule("", &["nodes/metrics"], &["get"]),
+        rule("authentication.k8s.io", &["tokenreviews"], &["create"]),
+        rule("authorization.k8s.io", &["subjectaccessreviews"], &["create"]),
+    ];
+    let mut objects = account(NAME, rules);
+    objects.extend([
+        value(&RoleBinding {
+            metadata: metadata(NAMESPACE, NAME),
+            role_ref: role_ref("Role", "extension-apiserver-authentication-reader"),
+            subjects: Some(vec![subject(NAME)]),
+        }),
+        value(&service(NAMESPACE, NAME, NAME, &[("https", PORT)])),
+        value(&Deployment {
+            metadata: metadata(NAMESPACE, NAME),
+            spec: Some(DeploymentSpec {
+                selector: selector(NAME),
+                template: template(NAME, pod_spec(settings)),
+                ..DeploymentSpec::default()
+            }),
+            status: None,
+        }),
+        value(&api_service()),
+    ]);
+    objects
 }
 
-impl Default for MetricsServer {
-    fn default() -> Self {
-        Self {
-            image: "registry.k8s.io/metrics-server/metrics-server:v0.7.2".to_owned(),
-            verify_kubelets: false,
-            pod: Placement::default(),
-        }
-    }
-}
-
-impl MetricsServer {
-    pub(super) fn check(&self) -> Result<(), Invalid> {
-        self.pod
-            .check()
-            .or_else(|error| require(false, format!("metrics_server.pod.{error}"), ""))
-    }
-
-    pub(super) fn objects(&self) -> Vec<Value> {
-        let rules = vec![
-            rule("", &["nodes", "pods"], READ),
-            rule("", &["nodes/metrics"], &["get"]),
-            rule("authentication.k8s.io", &["tokenreviews"], &["create"]),
-            rule("authorization.k8s.io", &["subjectaccessreviews"], &["create"]),
-        ];
-        let mut objects = account(NAME, rules);
-        objects.extend([
-            value(&RoleBinding {
-                metadata: metadata(NAMESPACE, NAME),
-                role_ref: role_ref("Role", "extension-apiserver-authentication-reader"),
-                subjects: Some(vec![subject(NAME)]),
-            }),
-            value(&service(NAMESPACE, NAME, NAME, &[("https", PORT)])),
-            value(&Deployment {
-                metadata: metadata(NAMESPACE, NAME),
-                spec: Some(DeploymentSpec {
-                    selector: selector(NAME),
-                    template: template(NAME, self.pod_spec()),
-                    ..DeploymentSpec::default()
-                }),
-                status: None,
-            }),
-            value(&api_service()),
-        ]);
-        objects
-    }
-
-    fn pod_spec(&self) -> PodSpec {
-        let probe = |path| {
-            let mut probe = http_probe(path, "https", 10, 6);
-            probe.http_get.get_or_insert_default().scheme = Some("HTTPS".to_owned());
-            probe
-        };
-        let server = Container {
-            args: Some(vec![
-                format!("--secure-port={PORT}"),
-                format!("--kubelet-insecure-tls={}", !self.verify_kubelets),
-                // An offline site may have no DNS records for its nodes.
-                "--kubelet-preferred-address-types=InternalIP".to_owned(),
-                "--cert-dir=/certificates".to_owned(),
-                "--metric-resolution=20s".to_owned(),
-            ]),
-            ports: Some(vec![port("https", PORT)]),
-            readiness_probe: Some(probe("/readyz")),
-            liveness_probe: Some(probe("/livez")),
-            volume_mounts: Some(vec![mount("certificates", "/certificates")]),
-            ..container(&self.image)
-        };
-        let mut pod = PodSpec {
-            containers: vec![server],
-            service_account_name: Some(NAME.to_owned()),
-            priority_class_name: Some("system-cluster-critical".to_owned()),
-            security_context: Some(pod_security(USER)),
-            volumes: Some(vec![Volume {
-                name: "certificates".to_owned(),
-                empty_dir: Some(EmptyDirVolumeSource::default()),
-                ..Volume::default()
-            }]),
-            ..PodSpec::default()
-        };
-        self.pod.apply(&mut pod, MAIN);
-        pod
-    }
+fn pod_spec(settings: &MetricsServer) -> PodSpec {
+    let probe = |path| {
+        let mut probe = http_probe(path, "https", 10, 6);
+        probe.http_get.get_or_insert_default().scheme = Some("HTTPS".to_owned());
+        probe
+    };
+    let server = Container {
+        args: Some(vec![
+            format!("--secure-port={PORT}"),
+            format!("--kubelet-insecure-tls={}", !settings.verify_kubelets),
+            // An offline site may have no DNS records for its nodes.
+            "--kubelet-preferred-address-types=InternalIP".to_owned(),
+            "--cert-dir=/certificates".to_owned(),
+            "--metric-resolution=20s".to_owned(),
+        ]),
+        ports: Some(vec![port("https", PORT)]),
+        readiness_probe: Some(probe("/readyz")),
+        liveness_probe: Some(probe("/livez")),
+        volume_mounts: Some(vec![mount("certificates", "/certificates")]),
+        ..container(&settings.image)
+    };
+    let mut pod = PodSpec {
+        containers: vec![server],
+        service_account_name: Some(NAME.to_owned()),
+        priority_class_name: Some("system-cluster-critical".to_owned()),
+        security_context: Some(pod_security(USER)),
+        volumes: Some(vec![Volume {
+            name: "certificates".to_owned(),
+            empty_dir: Some(EmptyDirVolumeSource::default()),
+            ..Volume::default()
+        }]),
+        ..PodSpec::default()
+    };
+    settings.pod.apply(&mut pod, MAIN);
+    pod
 }
 
 fn api_service() -> APIService {

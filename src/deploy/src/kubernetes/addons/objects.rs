@@ -11,9 +11,10 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::Value;
 
-use super::NAMESPACE;
 use crate::kubernetes::typed::{container_security, labels, metadata, selector, strings, value};
 
+/// The namespace of the add-ons' pods. Some need host paths, which the platform's namespaces forbid.
+pub(crate) const NAMESPACE: &str = "kube-system";
 /// The name of each add-on's only container.
 pub(super) const MAIN: &str = "main";
 pub(super) const READ: &[&str] = &["get", "list", "watch"];

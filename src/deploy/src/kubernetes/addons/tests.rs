@@ -1,9 +1,11 @@
-//! Validation of the add-ons' settings, and the consistency of their objects.
+//! The consistency of the add-ons' objects.
 
 use serde_json::json;
 
-use super::Addons;
+use super::directory::objects_of;
+use super::{coredns, existing};
 use crate::kubernetes::inspect::{is_workload, items, kind, name, text};
+use crate::site::quorate_yaml::platform::Addons;
 
 const ALL: &str = "{nvidia: {}, metallb: {addresses: [10.0.0.240-10.0.0.250, 10.0.1.0/28]}, nfs: {server: 10.0.0.10, path: /srv}, \
     metrics_server: {}, fluent_bit: {output: {name: forward, port: 24224}}, coredns: {forward: {corp.example: [10.0.0.2]}}}";
@@ -16,7 +18,7 @@ fn parse(yaml: &str) -> Addons {
 fn the_image_list_covers_every_container_and_every_mount_has_a_volume() {
     let addons = parse(ALL);
     addons.check().unwrap();
-    let workloads = Vec::from_iter(addons.objects("tier", None).into_iter().filter(is_workload));
+    let workloads = Vec::from_iter(objects_of(&addons, "tier", None).into_iter().filter(is_workload));
     assert_eq!(workloads.len(), 3);
     for workload in &workloads {
         let pod = &workload["spec"]["template"]["spec"];
@@ -32,7 +34,7 @@ fn the_image_list_covers_every_container_and_every_mount_has_a_volume() {
 
 #[test]
 fn the_backup_volume_is_retained_and_reserved_for_its_claim() {
-    let objects = parse(ALL).objects("tier", Some("backups"));
+    let objects = objects_of(&parse(ALL), "tier", Some("backups"));
     let [volume, claim] =
         ["PersistentVolume", "PersistentVolumeClaim"].map(|of| objects.iter().find(|it| kind(it) == of).unwrap());
     assert_eq!(volume["spec"]["persistentVolumeReclaimPolicy"], "Retain");
@@ -42,33 +44,14 @@ fn the_backup_volume_is_retained_and_reserved_for_its_claim() {
 
 #[test]
 fn coredns_forwards_only_the_listed_zones() {
-    let corefile = |yaml| text(&parse(yaml).coredns.unwrap().config_map("site.local")["data"]["Corefile"]).to_owned();
+    let corefile =
+        |yaml| text(&coredns::config_map(&parse(yaml).coredns.unwrap(), "site.local")["data"]["Corefile"]).to_owned();
     assert!(!corefile("coredns: {}").contains("forward"));
     let stub = corefile(ALL);
     assert!(stub.contains("kubernetes site.local ") && stub.contains("\ncorp.example {") && stub.contains("NXDOMAIN"));
     let upstream = corefile("coredns: {forward: {'.': ['10.0.0.2:5353']}}");
     assert!(upstream.contains("forward . 10.0.0.2:5353") && !upstream.contains("NXDOMAIN"));
     parse(ALL).coredns.unwrap().check_zones("corp.example").unwrap_err();
-}
-
-#[test]
-fn invalid_settings_are_named() {
-    for (yaml, expected) in [
-        ("metallb: {}", "addresses is empty"),
-        ("metallb: {addresses: [10.0.0.9-10.0.0.1]}", "10.0.0.9-10.0.0.1"),
-        ("metallb: {addresses: [10.0.0.0/33]}", "10.0.0.0/33"),
-        ("nfs: {server: 'nas:/srv', path: /}", "nfs.server"),
-        ("nfs: {server: nas, path: srv}", "nfs.path"),
-        ("nvidia: {image: ''}", "image"),
-        ("coredns: {replicas: 1}", "replicas is 1"),
-        ("coredns: {forward: {'a {': [10.0.0.2]}}", "the zone"),
-        ("coredns: {forward: {corp: [dns.corp]}}", "dns.corp"),
-        ("fluent_bit: {output: {host: a}}", "no `name`"),
-        (r#"fluent_bit: {output: {name: "a\n[INPUT]"}}"#, "invalid entry"),
-    ] {
-        let problem = parse(yaml).check().unwrap_err().problem;
-        assert!(problem.contains(expected), "{yaml}: {problem}");
-    }
 }
 
 #[test]
@@ -92,16 +75,12 @@ fn site_add_ons_replace_bundled_ones_unless_those_are_installed() {
         (pool("10.0.0.251 - 10.0.0.255"), None),
         (pool("fd00::/64"), None),
     ] {
-        let found = addons.existing(std::slice::from_ref(&object));
+        let found = existing(&addons, std::slice::from_ref(&object));
         assert_eq!(
             Vec::from_iter(found.iter().map(|it| it.addon)),
             Vec::from_iter(expected),
             "{object}"
         );
-        assert!(
-            addons
-                .existing(&[addons.objects("tier", None), vec![object]].concat())
-                .is_empty()
-        );
+        assert!(existing(&addons, &[objects_of(&addons, "tier", None), vec![object]].concat()).is_empty());
     }
 }

@@ -44,7 +44,7 @@ fn saved(values: &Values, backup: &Backup) -> Vec<String> {
     }
     if backup.key_secret.is_some() {
         files.extend([ADMIN_TOKEN, ADMIN_TOKENS].map(|file| format!("secrets/{file}")));
-        files.extend(crate::kubernetes::platform::secrets::originals(values));
+        files.extend(crate::site::quorate_yaml::layout::platform::originals(values));
         // `secrets: folder` promises that the CA key stays off the cluster; such a tier is restored with a new CA.
         if values.secrets == SecretStorage::Cluster {
             files.extend([CA_CERT, CA_KEY, ROUTERS_CERT, ROUTERS_KEY].map(|file| format!("secrets/pki/{file}")));

@@ -12,9 +12,9 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
-use super::MonitoringSettings;
 use super::server::{CONFIG_DIR, DATA, DATA_DIR, Server, item};
 use crate::kubernetes::typed::{disruption_budget, metadata, mount, selector, value};
+use crate::site::quorate_yaml::platform::MonitoringSettings;
 
 /// The name of Prometheus's StatefulSet and other objects.
 pub(crate) const NAME: &str = "quorate-prometheus";

@@ -6,29 +6,17 @@ use super::{accounts, bootstrap};
 use crate::credentials::password;
 use crate::credentials::replace_private;
 use crate::kubernetes::chart::Generated;
-use crate::kubernetes::workloads::{CACHE_PASSWORD, DATABASE_PASSWORD, OPERATOR_TOKEN, S3_KEY, SYNCER_TOKEN};
+use crate::kubernetes::workloads::{CACHE_PASSWORD, DATABASE_PASSWORD, S3_KEY, SYNCER_TOKEN};
 use crate::kubernetes::{redis, routers, seaweedfs, sidecar};
 use crate::kubernetes::{registry, triton};
 use crate::site::quorate_yaml::Values;
 use crate::site::quorate_yaml::implied;
+use crate::site::quorate_yaml::layout::platform::{originals, secret_path as file};
 use crate::site::quorate_yaml::platform::Platform;
 use crate::site::quorate_yaml::platform::TritonPool;
 
-fn file(name: &str) -> String {
-    format!("secrets/{}/{name}", registry::NAME)
-}
-
 fn has_registry(values: &Values) -> bool {
     values.platform.as_ref().is_some_and(Platform::has_registry)
-}
-
-/// The randomly generated files, by their paths in the folder.
-pub(crate) fn originals(values: &Values) -> Vec<String> {
-    if has_registry(values) {
-        [OPERATOR_TOKEN, SYNCER_TOKEN, DATABASE_PASSWORD].map(file).into()
-    } else {
-        Vec::new()
-    }
 }
 
 /// Generates the missing files in the tier's folder `dir`.

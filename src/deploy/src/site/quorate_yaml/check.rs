@@ -49,7 +49,7 @@ impl Values {
         self.check_combinations()?;
         self.check_disks()?;
         self.check_pods()?;
-        crate::kubernetes::addons::directory::check(self).or_else(|invalid| wrong(invalid.problem, &invalid.remedy))?;
+        self.check_addons()?;
         self.check_tuning()?;
         self.backup.iter().try_for_each(|backup| backup.check(self))?;
         let label = |text: &str| {
@@ -113,6 +113,24 @@ impl Values {
             ),
             None => Ok(()),
         }
+    }
+
+    /// Checks the add-ons against the tier's settings.
+    fn check_addons(&self) -> Result<(), Problem> {
+        let Some(addons) = self.platform.as_ref().map(|it| &it.addons) else {
+            return Ok(());
+        };
+        if addons.nfs.is_some() && self.backup.as_ref().is_none_or(|it| it.claim.is_none()) {
+            return wrong(
+                "platform.addons.nfs is set without backup.claim",
+                "add `backup: {claim: backups}`",
+            );
+        }
+        let zones = addons
+            .coredns
+            .iter()
+            .try_for_each(|it| it.check_zones(&self.cluster_domain));
+        zones.or_else(|invalid| wrong(invalid.problem, &invalid.remedy))
     }
 
     fn check_pods(&self) -> Result<(), Problem> {

@@ -3,10 +3,9 @@
 use quorate_output::Problem;
 
 use super::invalid::Invalid;
-use super::platform::Platform;
-use super::platform::TritonPool;
+use super::layout::platform::{REGISTRY, ROUTE, TRITON};
+use super::platform::{Platform, TritonPool};
 use super::{FILE, Seaweedfs, Values};
-use crate::kubernetes::{registry, route, triton};
 
 /// Validates the section, and adds the service accounts, cached buckets and response cache that it implies.
 pub(crate) fn resolve(values: &mut Values) -> Result<(), Problem> {
@@ -17,9 +16,9 @@ pub(crate) fn resolve(values: &mut Values) -> Result<(), Problem> {
         .map_err(|invalid| Problem::usage(format!("{FILE}: {}", invalid.problem), invalid.remedy))?;
     let account = |name: &str| format!("{}/{name}", platform.namespace);
     if !values.applications.contains(&account("*")) {
-        for name in [registry::NAME, triton::NAME]
+        for name in [REGISTRY, TRITON]
             .into_iter()
-            .chain(platform.has_route().then_some(route::NAME))
+            .chain(platform.has_route().then_some(ROUTE))
         {
             add(&mut values.applications, account(name));
         }
@@ -100,9 +99,9 @@ fn check(values: &Values, platform: &Platform) -> Result<(), Invalid> {
             "routers is 0".to_owned(),
             "use 1 or more: the model registry's database is created through them",
         )
-    } else if names.any(|name| name == registry::NAME) {
+    } else if names.any(|name| name == REGISTRY) {
         (
-            format!("a cluster is named `{}`, which the platform reserves", registry::NAME),
+            format!("a cluster is named `{REGISTRY}`, which the platform reserves"),
             "choose another name",
         )
     } else if store(values, platform).is_some_and(|store| store.cached_buckets.contains(bucket)) {

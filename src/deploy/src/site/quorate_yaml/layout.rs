@@ -3,6 +3,7 @@
 pub(crate) mod backup;
 pub(crate) mod files;
 pub(crate) mod mariadb;
+pub(crate) mod platform;
 pub(crate) mod pods;
 pub(crate) mod redis;
 pub mod routers;

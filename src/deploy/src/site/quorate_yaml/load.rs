@@ -5,7 +5,7 @@ use std::path::Path;
 use quorate_output::Problem;
 
 use super::layout::files::{ADMIN_TOKEN, PASSWORDS};
-use super::layout::{redis, seaweedfs};
+use super::layout::{platform, redis, seaweedfs};
 use super::platform::Platform;
 use super::{FILE, LOCK_FILE, Redis, Seaweedfs, Values, implied, locked, previous};
 use crate::config::{check_password_file, read_values};
@@ -56,7 +56,7 @@ pub fn warnings(dir: &Path) -> anyhow::Result<Vec<String>> {
     let files = files
         .chain(values.redis.iter().map(|it| it.secret_file(redis::PASSWORD)))
         .chain(values.seaweedfs.iter().flat_map(of_store))
-        .chain(crate::kubernetes::platform::secrets::originals(&values))
+        .chain(platform::originals(&values))
         .chain([format!("secrets/{ADMIN_TOKEN}")])
         .map(|name| dir.join(name))
         .filter(|path| path.exists());

@@ -1,6 +1,8 @@
 //! The `platform` section of `quorate.yaml`.
 
+mod addons;
 mod check;
+mod monitoring;
 mod pool;
 
 use std::collections::BTreeMap;
@@ -8,10 +10,10 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::addons::{Addons, CoreDns, FluentBit, MetalLb, MetricsServer, Nfs, Nvidia};
+pub(crate) use self::monitoring::{JAEGER, MonitoringSettings, OTLP_PORT, TracingSettings};
 pub(crate) use self::pool::{ResponseCache, TritonPool};
 use super::placement::Placement;
-use crate::kubernetes::addons::Addons;
-use crate::kubernetes::monitoring::{MonitoringSettings, TracingSettings};
 
 /// The inference platform: Triton, the model registry and optional components.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

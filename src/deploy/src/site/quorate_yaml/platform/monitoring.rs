@@ -5,10 +5,14 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{JAEGER, OTLP_PORT};
 use crate::site::quorate_yaml::invalid::Invalid;
 use crate::site::quorate_yaml::placement::Placement;
 use crate::site::quorate_yaml::validation::{check_name, check_pod, is_domain, is_label, require};
+
+/// The name of Jaeger's Deployment and Service.
+pub(crate) const JAEGER: &str = "quorate-jaeger";
+/// Jaeger's port for OTLP over HTTP.
+pub(crate) const OTLP_PORT: u16 = 4318;
 
 /// Prometheus, Alertmanager and Grafana.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -105,21 +109,21 @@ impl MonitoringSettings {
         vec![self.prometheus_image(), self.alertmanager_image(), self.grafana_image()]
     }
 
-    pub(super) fn prometheus_image(&self) -> &str {
+    pub(crate) fn prometheus_image(&self) -> &str {
         self.prometheus
             .image
             .as_deref()
             .unwrap_or("quay.io/prometheus/prometheus:v3.5.0")
     }
 
-    pub(super) fn alertmanager_image(&self) -> &str {
+    pub(crate) fn alertmanager_image(&self) -> &str {
         self.alertmanager
             .image
             .as_deref()
             .unwrap_or("quay.io/prometheus/alertmanager:v0.28.1")
     }
 
-    pub(super) fn grafana_image(&self) -> &str {
+    pub(crate) fn grafana_image(&self) -> &str {
         self.grafana
             .image
             .as_deref()
@@ -152,7 +156,7 @@ impl TracingSettings {
             .unwrap_or_else(|| format!("http://{JAEGER}.{namespace}.svc:{OTLP_PORT}"))
     }
 
-    pub(super) fn jaeger_image(&self) -> &str {
+    pub(crate) fn jaeger_image(&self) -> &str {
         self.jaeger
             .image
             .as_deref()
@@ -174,4 +178,24 @@ fn is_http_url(text: &str) -> bool {
         None => is_domain(host),
     };
     is_host && port.parse::<u16>().is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::site::quorate_yaml::platform::Platform;
+
+    #[test]
+    fn invalid_settings_are_named() {
+        for (text, key) in [
+            ("monitoring: {replicas: 0}", "monitoring.replicas"),
+            ("monitoring: {disk_gib: 0}", "monitoring.disk_gib"),
+            ("monitoring: {namespaces: ['a]']}", "monitoring.namespaces"),
+            ("tracing: {endpoint: 'jaeger:4318'}", "tracing.endpoint"),
+            ("tracing: {endpoint: 'http://jaeger:99999'}", "tracing.endpoint"),
+            ("tracing: {endpoint: 'http://user:secret@jaeger'}", "tracing.endpoint"),
+        ] {
+            let platform: Platform = serde_saphyr::from_str(text).unwrap();
+            assert!(platform.check().unwrap_err().problem.contains(key), "{text}");
+        }
+    }
 }
