@@ -10,12 +10,12 @@ mod archive;
 mod hosts;
 mod known_text;
 mod kubernetes;
+mod plan;
 mod redact;
 #[cfg(test)]
 mod redact_test;
 mod source;
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use futures_util::{StreamExt as _, stream};
@@ -24,18 +24,10 @@ use serde::Serialize;
 use self::archive::Archive;
 pub use self::hosts::Host;
 use self::redact::Redactor;
-use self::source::{Format, Origin, Source};
+use self::source::{Format, Origin};
 
 /// Sources that are read at once, so that those on a lost node time out together.
 const CONCURRENCY: usize = 6;
-/// The supervisors' reports, and the commands that print them.
-const REPORTS: [(&str, &str); 5] = [
-    ("status", "status"),
-    ("findings", "doctor"),
-    ("explain", "explain"),
-    ("events", "events --limit 1000"),
-    ("jobs", "job list"),
-];
 
 /// Where the installation runs.
 #[derive(Debug)]
@@ -55,45 +47,6 @@ pub struct Summary {
     pub bytes: u64,
     /// The sources that are missing from it, each with the reason.
     pub omitted: Vec<String>,
-}
-
-#[derive(Default)]
-struct Plan {
-    sources: Vec<Source>,
-    /// The site's passwords and keys, to be removed wherever they occur.
-    secrets: BTreeSet<String>,
-    /// Names and reasons.
-    omitted: Vec<(String, String)>,
-}
-
-impl Plan {
-    fn add(&mut self, name: impl Into<String>, format: Format, origin: Origin) {
-        self.sources.push(Source {
-            name: name.into(),
-            format,
-            origin,
-        });
-    }
-
-    /// `quorate` is the command line that reaches the supervisors.
-    fn add_reports(&mut self, quorate: &[String]) {
-        for (name, command) in REPORTS {
-            let words = quorate
-                .iter()
-                .map(String::as_str)
-                .chain(command.split(' '))
-                .chain(["--json"]);
-            self.add(format!("{name}.json"), Format::Json, Origin::command(words));
-        }
-    }
-
-    /// Takes the content of a file for a secret if it has the shape of a password.
-    fn add_secret(&mut self, content: &[u8]) {
-        let text = crate::config::decode(content).unwrap_or_default();
-        if (8..=512).contains(&text.trim().len()) && text.trim().lines().count() == 1 {
-            self.secrets.insert(text.trim().to_owned());
-        }
-    }
 }
 
 /// Writes a new archive, which has at most `limit` bytes even when it is unpacked.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use quorate_output::Problem;
 use serde_json::Value;
 
-use super::Plan;
+use super::plan::Plan;
 use super::source::{Format, LOG_LINES, Origin, read_file};
 use crate::kubernetes::inspect::{items, text};
 

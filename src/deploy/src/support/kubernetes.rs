@@ -7,8 +7,9 @@ use futures_util::future::select_ok;
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::Value;
 
+use super::hosts;
+use super::plan::Plan;
 use super::source::{Format, LOG_BYTES, LOG_LINES, Origin};
-use super::{Plan, hosts};
 use crate::kubernetes::PART_OF;
 use crate::kubernetes::addons;
 use crate::kubernetes::inspect::{is_ours, items, name, namespace, text};

@@ -1,12 +1,11 @@
 //! Rejects settings that parse but cannot work.
 
-use std::fmt::Display;
-
 use quorate_output::Problem;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use super::{CertManager, FILE, Values};
+use super::validation::{RESERVED_NAMES, wrong};
+use super::{CertManager, Values};
 
 /// The minimum leaves memory beside the buffer pool for connections, a rebuild's copy and the agent.
 const MEMORY_MIN_MIB: u32 = 384;
@@ -24,22 +23,6 @@ const EVICTION_POLICIES: [&str; 10] = [
     "volatile-ttl",
     "allkeys-lrm",
     "volatile-lrm",
-];
-/// Names of other files and objects, which a cluster's would overwrite.
-pub(super) const RESERVED_NAMES: [&str; 13] = [
-    "answers",
-    "kustomization",
-    "namespace",
-    "pki",
-    "quorate",
-    "redis",
-    "root",
-    "s3",
-    "seaweedfs",
-    "supervisor",
-    "supervisors",
-    "token",
-    "values",
 ];
 
 impl Values {
@@ -126,11 +109,10 @@ impl Values {
                 "add `backup: {claim: backups}`",
             );
         }
-        let zones = addons
+        addons
             .coredns
             .iter()
-            .try_for_each(|it| it.check_zones(&self.cluster_domain));
-        zones.or_else(|invalid| wrong(invalid.problem, &invalid.remedy))
+            .try_for_each(|it| it.check_zones(&self.cluster_domain))
     }
 
     fn check_pods(&self) -> Result<(), Problem> {
@@ -224,8 +206,4 @@ impl Values {
         }
         Ok(())
     }
-}
-
-pub(super) fn wrong(field: impl Display, remedy: &str) -> Result<(), Problem> {
-    Err(Problem::usage(format!("{FILE}: {field}"), remedy))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_output::Problem;
 
-use super::check::{RESERVED_NAMES, wrong};
+use super::validation::{RESERVED_NAMES, is_label, is_object_name, wrong};
 use super::{Sidecar, Values};
 
 /// With its suffixes, a name must fit into a certificate's common name.
@@ -111,7 +111,7 @@ impl Values {
                 (Some(_), _) if store.database.is_some() => {
                     wrong(format!("{path} has both database and store_secret"), "keep one")
                 }
-                (Some(secret), _) if !secret.split('.').all(is_label) => wrong(
+                (Some(secret), _) if !is_object_name(secret) => wrong(
                     format!("{path}.store_secret is not a valid Secret name"),
                     "name a Secret in the tier's namespace that has the key filer.toml",
                 ),
@@ -151,13 +151,6 @@ fn check_name(field: &str, name: &str) -> Result<(), Problem> {
         );
     }
     Ok(())
-}
-
-pub(super) fn is_label(text: &str) -> bool {
-    let letters = text
-        .bytes()
-        .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
-    letters && !text.is_empty() && text.trim_matches('-') == text
 }
 
 /// Whether an object of the cluster `base` may be called `name`.

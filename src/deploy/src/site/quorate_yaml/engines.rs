@@ -181,7 +181,7 @@ impl Redis {
         self.name == Self::NAME
     }
 
-    pub(crate) fn image_warning(&self) -> Option<String> {
+    pub(super) fn image_warning(&self) -> Option<String> {
         (image::program(&self.image) == "redis" && image::version(&self.image) == Some((7, 0))).then(|| {
             format!(
                 "Redis cluster `{}`: in {}, any client with a password can run code (CVE-2025-49844). Use the latest 7.2, or later",
@@ -231,7 +231,7 @@ impl Seaweedfs {
     }
 
     /// Explains why an old image does not start. It is only a warning, because a private image may be numbered differently.
-    pub(crate) fn image_warning(&self) -> Option<String> {
+    pub(super) fn image_warning(&self) -> Option<String> {
         let version = image::version(&self.image)?;
         let verdict = if version.0 < 4 {
             "will not start"

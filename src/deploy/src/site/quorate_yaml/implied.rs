@@ -2,18 +2,17 @@
 
 use quorate_output::Problem;
 
-use super::invalid::Invalid;
 use super::layout::platform::{REGISTRY, ROUTE, TRITON};
 use super::platform::{Platform, TritonPool};
-use super::{FILE, Seaweedfs, Values};
+use super::validation::wrong;
+use super::{Seaweedfs, Values};
 
 /// Validates the section, and adds the service accounts, cached buckets and response cache that it implies.
 pub(crate) fn resolve(values: &mut Values) -> Result<(), Problem> {
     let Some(platform) = values.platform.clone() else {
         return Ok(());
     };
-    check(values, &platform)
-        .map_err(|invalid| Problem::usage(format!("{FILE}: {}", invalid.problem), invalid.remedy))?;
+    check(values, &platform)?;
     let account = |name: &str| format!("{}/{name}", platform.namespace);
     if !values.applications.contains(&account("*")) {
         for name in [REGISTRY, TRITON]
@@ -63,21 +62,21 @@ pub(crate) fn store<'a>(values: &'a Values, platform: &Platform) -> Option<&'a S
         .find(|store| platform.seaweedfs.as_ref().is_none_or(|name| *name == store.name))
 }
 
-fn check(values: &Values, platform: &Platform) -> Result<(), Invalid> {
+fn check(values: &Values, platform: &Platform) -> Result<(), Problem> {
     platform.check()?;
     if platform.namespace == values.namespace {
-        return Err(Invalid::new(
+        return wrong(
             format!("platform.namespace is `{}`, the tier's own", platform.namespace),
             "use a separate namespace for applications",
-        ));
+        );
     }
     let databases: Vec<&str> = values.clusters.keys().map(String::as_str).collect();
     let stores: Vec<&str> = values.seaweedfs.iter().map(|store| store.name.as_str()).collect();
     if !platform.pools.is_empty() && stores.is_empty() {
-        return Err(Invalid::new(
+        return wrong(
             "platform needs SeaweedFS for its models",
             "add `seaweedfs: {}` at the top level",
-        ));
+        );
     }
     check_choice("database", platform.database.as_deref(), &databases)?;
     check_choice("seaweedfs", platform.seaweedfs.as_deref(), &stores)?;
@@ -112,11 +111,11 @@ fn check(values: &Values, platform: &Platform) -> Result<(), Invalid> {
     } else {
         return Ok(());
     };
-    Err(Invalid::new(problem, remedy))
+    wrong(problem, remedy)
 }
 
 /// There is no default among several clusters: adding one could move the registry away from its data.
-fn check_choice(key: &str, chosen: Option<&str>, names: &[&str]) -> Result<(), Invalid> {
+fn check_choice(key: &str, chosen: Option<&str>, names: &[&str]) -> Result<(), Problem> {
     let problem = match chosen {
         Some(name) if !names.contains(&name) => format!("platform.{key} is {name:?}"),
         None if names.len() > 1 => format!("platform.{key} is not set, and the tier has several clusters"),
@@ -127,5 +126,5 @@ fn check_choice(key: &str, chosen: Option<&str>, names: &[&str]) -> Result<(), I
     } else {
         format!("name one of: {}", names.join(", "))
     };
-    Err(Invalid::new(problem, remedy))
+    wrong(problem, &remedy)
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::addons::{Addons, CoreDns, FluentBit, MetalLb, MetricsServer, Nfs, Nvidia};
 pub(crate) use self::monitoring::{JAEGER, MonitoringSettings, OTLP_PORT, TracingSettings};
-pub(crate) use self::pool::{ResponseCache, TritonPool};
+pub(crate) use self::pool::{NVIDIA, ResponseCache, TritonPool};
 use super::placement::Placement;
 
 /// The inference platform: Triton, the model registry and optional components.

@@ -5,10 +5,10 @@
 use quorate_output::Problem;
 use quorate_supervisor::config::RedisPolicy;
 
-use super::check::wrong;
+use super::validation::wrong;
 use super::{Redis, Values};
 
-const NAME: &str = "triton-cache";
+pub(super) const NAME: &str = "triton-cache";
 const PORT: u16 = 6391;
 
 impl Values {
@@ -18,7 +18,7 @@ impl Values {
     }
 
     /// Adds the cache cluster, unless `redis` lists it. It takes its image, nodes and storage class from the first Redis cluster.
-    pub(crate) fn add_response_cache(&mut self) -> Result<(), Problem> {
+    pub(super) fn add_response_cache(&mut self) -> Result<(), Problem> {
         if let Some(listed) = self.response_cache() {
             if listed.evicts() {
                 return Ok(());

@@ -1,30 +1,16 @@
 //! Disk sizes and limits that follow from the declared sizes.
 
-use super::quantity::Quantity;
-use super::{Disk, FILE, Redis, Values};
+use super::disk::SMALL;
+use super::{FILE, Redis, Values};
 
 /// A Redis disk holds an AOF of twice the data, its rewrite, and a quarantined AOF.
 const REDIS_COPIES: u64 = 4;
 const REDIS_GIB_MIN: u64 = 10;
 const SCRATCH_GIB_MIN: u64 = 100;
-/// The default size of any other disk.
-pub(super) const SMALL: &str = "2Gi";
-
-impl Disk {
-    pub(crate) fn mib(&self) -> u64 {
-        Quantity(self.size.clone()).amount().unwrap_or_default() as u64 >> 20
-    }
-
-    fn default_to(&mut self, size: String) {
-        if self.size.is_empty() {
-            self.size = size;
-        }
-    }
-}
 
 impl Values {
     /// Fills in the sizes that are not set.
-    pub(crate) fn derive_sizes(&mut self) {
+    pub(super) fn derive_sizes(&mut self) {
         let databases = self.clusters.values_mut().map(|it| &mut it.disk);
         for disk in databases
             .chain(self.seaweedfs.iter_mut().map(|it| &mut it.disk))
@@ -42,7 +28,7 @@ impl Values {
         }
     }
 
-    pub(crate) fn size_warnings(&self) -> impl Iterator<Item = String> {
+    pub(super) fn size_warnings(&self) -> impl Iterator<Item = String> {
         let small = self
             .redis
             .with_paths("redis")

@@ -5,8 +5,8 @@ use quorate_mariadb::{Layout, contract};
 use quorate_output::Problem;
 
 use super::Values;
-use super::check::wrong;
 use super::placement::Placement;
+use super::validation::wrong;
 use crate::server_settings;
 use crate::server_settings::{MANAGED, check_settings};
 

@@ -1,24 +1,51 @@
-//! The checks of names and pods that the sections of `platform` share.
+//! The error for a setting that parses but cannot work, and the checks that the sections share.
 
-use super::invalid::Invalid;
+use std::fmt::Display;
+
+use quorate_output::Problem;
+
+use super::FILE;
 use super::placement::Placement;
 
 /// The length of a DNS label.
-pub(crate) const MAX_LABEL: usize = 63;
+pub(super) const MAX_LABEL: usize = 63;
 const MAX_DOMAIN: usize = 253;
+/// Names of other files and objects, which a cluster's would overwrite.
+pub(super) const RESERVED_NAMES: [&str; 13] = [
+    "answers",
+    "kustomization",
+    "namespace",
+    "pki",
+    "quorate",
+    "redis",
+    "root",
+    "s3",
+    "seaweedfs",
+    "supervisor",
+    "supervisors",
+    "token",
+    "values",
+];
 
-pub(crate) fn require(holds: bool, problem: &str, remedy: &str) -> Result<(), Invalid> {
-    holds
-        .then_some(())
-        .ok_or_else(|| Invalid::new(format!("platform.{problem}"), remedy))
+/// `problem` has the key and its value, and `remedy` what to write instead.
+pub(super) fn wrong(problem: impl Display, remedy: &str) -> Result<(), Problem> {
+    Err(Problem::usage(format!("{FILE}: {problem}"), remedy))
 }
 
-pub(crate) fn check_pod(path: &str, pod: &Placement) -> Result<(), Invalid> {
+/// Here and in the following checks, keys are relative to `platform`.
+pub(super) fn require(holds: bool, problem: &str, remedy: &str) -> Result<(), Problem> {
+    if holds {
+        return Ok(());
+    }
+    wrong(format!("platform.{problem}"), remedy)
+}
+
+pub(super) fn check_pod(path: &str, pod: &Placement) -> Result<(), Problem> {
     pod.check()
-        .map_err(|error| Invalid::new(format!("platform.{path}.pod.{} is invalid", error.key), error.problem))
+        .or_else(|error| wrong(format!("platform.{path}.pod.{} is invalid", error.key), &error.problem))
 }
 
-pub(crate) fn check_name(path: &str, name: Option<&str>) -> Result<(), Invalid> {
+pub(super) fn check_name(path: &str, name: Option<&str>) -> Result<(), Problem> {
     name.map_or(Ok(()), |name| {
         require(
             is_domain(name),
@@ -28,12 +55,20 @@ pub(crate) fn check_name(path: &str, name: Option<&str>) -> Result<(), Invalid> 
     })
 }
 
-pub(crate) fn is_label(text: &str) -> bool {
-    (1..=MAX_LABEL).contains(&text.len())
-        && text.trim_matches('-') == text
-        && text.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+pub(super) fn is_label(text: &str) -> bool {
+    text.len() <= MAX_LABEL && is_segment(text)
 }
 
-pub(crate) fn is_domain(text: &str) -> bool {
+pub(super) fn is_domain(text: &str) -> bool {
     text.len() <= MAX_DOMAIN && text.split('.').all(is_label)
+}
+
+/// Unlike DNS, Kubernetes does not limit the length of a segment.
+pub(super) fn is_object_name(text: &str) -> bool {
+    text.split('.').all(is_segment)
+}
+
+fn is_segment(text: &str) -> bool {
+    let letters = text.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+    letters && !text.is_empty() && text.trim_matches('-') == text
 }

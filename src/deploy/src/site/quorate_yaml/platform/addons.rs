@@ -7,6 +7,7 @@ mod metrics_server;
 mod nfs;
 mod nvidia;
 
+use quorate_output::Problem;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +17,6 @@ pub(crate) use self::metallb::MetalLb;
 pub(crate) use self::metrics_server::MetricsServer;
 pub(crate) use self::nfs::Nfs;
 pub(crate) use self::nvidia::Nvidia;
-use crate::site::quorate_yaml::invalid::Invalid;
 use crate::site::quorate_yaml::validation::require;
 
 /// Each add-on is off unless set.
@@ -39,7 +39,7 @@ pub struct Addons {
 
 impl Addons {
     /// Returns the first invalid setting.
-    pub(crate) fn check(&self) -> Result<(), Invalid> {
+    pub(crate) fn check(&self) -> Result<(), Problem> {
         for image in self.images() {
             let valid = !image.is_empty() && image.chars().all(|it| it.is_ascii_graphic());
             require(valid, &format!("addons.*.image is {image:?}"), "write REPOSITORY:TAG")?;
@@ -86,7 +86,7 @@ mod tests {
                 .unwrap()
                 .check()
                 .unwrap_err()
-                .problem;
+                .what;
             assert!(problem.contains(expected), "{yaml}: {problem}");
         }
     }

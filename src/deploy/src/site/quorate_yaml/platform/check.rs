@@ -1,8 +1,9 @@
 //! Validation of the `platform` section.
 
+use quorate_output::Problem;
+
 use super::{IngressSettings, Platform, ResponseCache, TritonPool};
-use crate::site::quorate_yaml::invalid::Invalid;
-use crate::site::quorate_yaml::validation::{MAX_LABEL, check_name, check_pod, is_domain, is_label, require};
+use crate::site::quorate_yaml::validation::{MAX_LABEL, check_name, check_pod, is_domain, is_label, require, wrong};
 
 /// Leaves room for the prefix and suffixes of a pod's name.
 const MAX_POOL_NAME: usize = 24;
@@ -29,7 +30,7 @@ impl Platform {
     /// # Errors
     ///
     /// The first invalid setting.
-    pub(crate) fn check(&self) -> Result<(), Invalid> {
+    pub(crate) fn check(&self) -> Result<(), Problem> {
         let namespace = &self.namespace;
         require(
             is_label(namespace) && namespace != "default" && !namespace.starts_with("kube-"),
@@ -66,7 +67,7 @@ impl Platform {
         self.addons.check()
     }
 
-    fn check_active(&self) -> Result<(), Invalid> {
+    fn check_active(&self) -> Result<(), Problem> {
         if self.pools.is_empty() {
             let is_unused = self.active.is_none() && self.ingress.is_none();
             return require(
@@ -81,10 +82,10 @@ impl Platform {
                 .active
                 .as_ref()
                 .map_or_else(|| "not set".to_owned(), |name| format!("{name:?}"));
-            return Err(Invalid::new(
+            return wrong(
                 format!("platform.active is {value}"),
-                format!("name the pool that receives traffic: {names}"),
-            ));
+                &format!("name the pool that receives traffic: {names}"),
+            );
         };
         require(
             pool.replicas > 0 || self.pools.len() == 1,
@@ -95,7 +96,7 @@ impl Platform {
 }
 
 impl TritonPool {
-    fn check_pod(&self, path: &str) -> Result<(), Invalid> {
+    fn check_pod(&self, path: &str) -> Result<(), Problem> {
         let resource = &self.gpu_resource;
         require(
             resource
@@ -118,7 +119,7 @@ impl TritonPool {
         check_pod(path, &self.pod)
     }
 
-    fn check_repository(&self, path: &str, registry_bucket: &str) -> Result<(), Invalid> {
+    fn check_repository(&self, path: &str, registry_bucket: &str) -> Result<(), Problem> {
         for (key, seconds) in self.rollout.entries() {
             require(
                 (1..=MAX_SECONDS).contains(&seconds),
@@ -154,7 +155,7 @@ impl TritonPool {
         )
     }
 
-    fn check_options(&self, path: &str) -> Result<(), Invalid> {
+    fn check_options(&self, path: &str) -> Result<(), Problem> {
         require(
             !(self.uses_redis() && self.predates_redis()),
             &format!("{path}.cache is redis, which {} does not support", self.image),
@@ -202,7 +203,7 @@ impl TritonPool {
 }
 
 impl IngressSettings {
-    fn check(&self) -> Result<(), Invalid> {
+    fn check(&self) -> Result<(), Problem> {
         check_name("ingress.class", self.class.as_deref())?;
         check_name("ingress.tls_secret", self.tls_secret.as_deref())?;
         match &self.host {

@@ -2,10 +2,10 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
+use quorate_output::Problem;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::site::quorate_yaml::invalid::Invalid;
 use crate::site::quorate_yaml::placement::Placement;
 use crate::site::quorate_yaml::validation::{check_name, check_pod, is_domain, is_label, require};
 
@@ -76,7 +76,7 @@ impl Default for MonitoringSettings {
 }
 
 impl MonitoringSettings {
-    pub(crate) fn check(&self) -> Result<(), Invalid> {
+    pub(crate) fn check(&self) -> Result<(), Problem> {
         // The anomaly baselines need 25 hours of samples.
         for (key, value, min) in [
             ("replicas", self.replicas, 1),
@@ -132,7 +132,7 @@ impl MonitoringSettings {
 }
 
 impl TracingSettings {
-    pub(crate) fn check(&self) -> Result<(), Invalid> {
+    pub(crate) fn check(&self) -> Result<(), Problem> {
         // A supervisor does not start with an invalid URL, and its image has no CA certificates for HTTPS.
         require(
             self.endpoint.as_deref().is_none_or(is_http_url),
@@ -195,7 +195,7 @@ mod tests {
             ("tracing: {endpoint: 'http://user:secret@jaeger'}", "tracing.endpoint"),
         ] {
             let platform: Platform = serde_saphyr::from_str(text).unwrap();
-            assert!(platform.check().unwrap_err().problem.contains(key), "{text}");
+            assert!(platform.check().unwrap_err().what.contains(key), "{text}");
         }
     }
 }

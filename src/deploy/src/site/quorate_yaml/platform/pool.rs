@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::site::quorate_yaml::placement::Placement;
 
+/// The prefix of the resources that NVIDIA's device plugin advertises.
+pub(crate) const NVIDIA: &str = "nvidia.com/";
 /// The first release with a Redis cache, as year and month.
 const FIRST_WITH_REDIS: (u8, u8) = (23, 6);
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
+use quorate_output::Problem;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::site::quorate_yaml::invalid::Invalid;
 use crate::site::quorate_yaml::validation::{is_domain, require};
 
 /// CoreDNS without an upstream resolver.
@@ -37,7 +37,7 @@ impl CoreDns {
         [cluster_domain, "in-addr.arpa", "ip6.arpa"]
     }
 
-    pub(super) fn check(&self) -> Result<(), Invalid> {
+    pub(super) fn check(&self) -> Result<(), Problem> {
         require(
             self.replicas >= 2,
             &format!("addons.coredns.replicas is {}", self.replicas),
@@ -63,7 +63,7 @@ impl CoreDns {
     }
 
     /// Rejects a forwarded zone that CoreDNS serves itself: it would not start.
-    pub(crate) fn check_zones(&self, cluster_domain: &str) -> Result<(), Invalid> {
+    pub(crate) fn check_zones(&self, cluster_domain: &str) -> Result<(), Problem> {
         Self::own_zones(cluster_domain).into_iter().try_for_each(|zone| {
             let problem = format!("addons.coredns.forward has {zone}, which the cluster serves itself");
             require(

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use quorate_output::Problem;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::site::quorate_yaml::invalid::Invalid;
 use crate::site::quorate_yaml::placement::Placement;
 use crate::site::quorate_yaml::validation::{is_domain, require};
 
@@ -46,7 +46,7 @@ impl FluentBit {
             .filter_map(|(key, value)| Some((key, scalar(value)?)))
     }
 
-    pub(super) fn check(&self) -> Result<(), Invalid> {
+    pub(super) fn check(&self) -> Result<(), Problem> {
         let has = |key: &str| self.output.keys().any(|it| it.eq_ignore_ascii_case(key));
         require(
             has("name"),

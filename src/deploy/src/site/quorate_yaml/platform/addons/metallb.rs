@@ -2,10 +2,10 @@
 
 use std::net::IpAddr;
 
+use quorate_output::Problem;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::site::quorate_yaml::invalid::Invalid;
 use crate::site::quorate_yaml::validation::{is_domain, require};
 
 /// An address pool. MetalLB itself is installed from its upstream release.
@@ -33,7 +33,7 @@ impl Default for MetalLb {
 }
 
 impl MetalLb {
-    pub(super) fn check(&self) -> Result<(), Invalid> {
+    pub(super) fn check(&self) -> Result<(), Problem> {
         let remedy = "list ranges such as 10.0.0.240-10.0.0.250 or 10.0.0.240/32";
         require(!self.addresses.is_empty(), "addons.metallb.addresses is empty", remedy)?;
         for range in &self.addresses {

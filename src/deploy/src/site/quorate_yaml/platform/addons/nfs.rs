@@ -1,9 +1,9 @@
 //! The key `platform.addons.nfs`.
 
+use quorate_output::Problem;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::site::quorate_yaml::invalid::Invalid;
 use crate::site::quorate_yaml::validation::{is_domain, require};
 
 /// An existing NFS export that uid 999 can write to.
@@ -20,7 +20,7 @@ pub struct Nfs {
 }
 
 impl Nfs {
-    pub(super) fn check(&self) -> Result<(), Invalid> {
+    pub(super) fn check(&self) -> Result<(), Problem> {
         let valid = is_domain(&self.server.to_ascii_lowercase());
         require(
             valid,

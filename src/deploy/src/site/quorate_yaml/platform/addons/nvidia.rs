@@ -1,9 +1,9 @@
 //! The key `platform.addons.nvidia`.
 
+use quorate_output::Problem;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::site::quorate_yaml::invalid::Invalid;
 use crate::site::quorate_yaml::placement::Placement;
 use crate::site::quorate_yaml::validation::require;
 
@@ -27,7 +27,7 @@ impl Default for Nvidia {
 }
 
 impl Nvidia {
-    pub(super) fn check(&self) -> Result<(), Invalid> {
+    pub(super) fn check(&self) -> Result<(), Problem> {
         self.pod
             .check()
             .or_else(|error| require(false, &format!("addons.nvidia.pod.{error}"), ""))
