@@ -11,6 +11,7 @@ mod function_size;
 mod fuzz;
 mod generated;
 mod hygiene;
+mod import_cycles;
 mod links;
 mod purity;
 mod rustdoc;
@@ -89,6 +90,11 @@ pub(crate) const ALL: &[Step] = &[
         "dependencies",
         "crates depend only along the arrows of the design",
         dependencies::run,
+    ),
+    check(
+        "import-cycles",
+        "no import cycle between the files of deploy and of lab",
+        import_cycles::run,
     ),
     check("links", "links between pages lead somewhere", links::run),
     check(
