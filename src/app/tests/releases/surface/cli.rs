@@ -62,6 +62,7 @@ fn collect_required(command: &str, usage: &str, surface: &mut Surface) {
             position += 1;
             surface.insert(format!("requires command {command}: argument {position}"));
         }
-        previous = word;
+        // In `<ID|--host <NAME>>`, the second word is the flag's value.
+        previous = word.rsplit('|').next().filter(|it| !it.ends_with('>')).unwrap_or(word);
     }
 }

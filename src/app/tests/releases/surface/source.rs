@@ -29,7 +29,7 @@ const PATTERNS: &[(&str, &str, &str)] = &[
     ("^src/supervisor/", r#""(quorate_\w*[a-z])""#, "metric {}"),
     ("^src/model/src/(mariadb/)?apply", r#"Ok\(\(\s*"(\w+)","#, "event {}"),
     ("^src/model/src/mariadb/event_kind", r#"=> "(\w+)","#, "event {}"),
-    ("^src/app/(src/)?output/", r"(?:Exit|Self)::(\w+ => \d+),", "exit {}"),
+    ("^src/(app/(src/)?)?output/", r"(?:Exit|Self)::(\w+ => \d+),", "exit {}"),
     ("^src/(planner|supervisor)/src/redis", CODE, "finding redis {}"),
     ("^src/app/(src/cli|cli/src)/redis", CODE, "finding redis {}"),
     ("^src/(planner|supervisor)/src/seaweedfs", CODE, "finding seaweedfs {}"),
@@ -72,9 +72,19 @@ const CLI_JSON_SOURCES: &str = concat!(
     "^src/app/src/cli/([a-z]+)|^src/app/src/(lab)/(?:demo|down|inventory|play)|^src/app/src/(manifests)/answers",
     // The same files from 0.3.0 on.
     "|^src/app/cli/src/([a-z]+)|^src/(lab)/src/(?:demo|down|inventory|play|faults)|^src/deploy/src/(manifests)/(?:answers|values)",
-    "|^src/deploy/src/kubernetes/([a-z]+)|^src/deploy/src/(restore)|^src/(?:app/)?(output)/",
+    "|^src/deploy/src/install/([a-z]+)|^src/deploy/src/(restore)|^src/(?:app/)?(output)/",
     "|^src/app/src/(output)/|^src/model/src/(redis)/(?:examination|health_report|shift|slot_migration|step)"
 );
+
+/// Further sources of `--json` output, whose paths do not name the command.
+const CLI_JSON_FILES: [(&str, &str); 5] = [
+    // The findings of `redis check` are flattened from the shared type.
+    ("src/model/src/tier/finding.rs", "redis"),
+    ("src/deploy/src/site/quorate_yaml/backup.rs", "manifests"),
+    ("src/deploy/src/site/quorate_yaml/disk.rs", "manifests"),
+    ("src/deploy/src/site/quorate_yaml/engines.rs", "manifests"),
+    ("src/deploy/src/site/quorate_yaml/values.rs", "manifests"),
+];
 
 /// A source file without its comments and tests.
 struct File {
@@ -152,9 +162,11 @@ fn collect_cli_json(files: &[File], surface: &mut Surface) -> Result<()> {
     let fields = Regex::new(r"(?m)^((?: +#\[.*\n)*) +(?:pub(?:\(\w+\))? )?([a-z_0-9]+): ")?;
     let (renamed, keys) = (Regex::new(r#"rename = "(\w+)""#)?, Regex::new(r#""(\w+)": "#)?);
     for file in files {
-        // The findings of `redis check` are flattened from the shared type.
-        let shared = (file.path == "src/model/src/tier/finding.rs").then_some("redis");
-        let Some(command) = groups(&paths, &file.path).next().or(shared) else {
+        let listed = CLI_JSON_FILES
+            .iter()
+            .find(|(path, _)| *path == file.path)
+            .map(|it| it.1);
+        let Some(command) = groups(&paths, &file.path).next().or(listed) else {
             continue;
         };
         let mut names: Vec<&str> = groups(&keys, &file.code).collect();
