@@ -1,7 +1,7 @@
 //! An Ingress for Triton's inference paths.
 //!
 //! Triton's management API needs no credentials. The prefix `/v2/models` would expose part of it (`NAME/trace/setting`), so paths are
-//! either exact or a regular expression. A controller that takes the expression literally exposes nothing.
+//! exact, a regular expression, or a prefix that ends with a verb. A controller that takes the expression literally exposes nothing.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +13,9 @@ use k8s_openapi::api::networking::v1::{
 use crate::kubernetes::typed::{metadata, strings};
 use crate::site::quorate_yaml::platform::{IngressSettings, Platform};
 
+const EXACT: &str = "Exact";
+/// NGINX matches such a path as a prefix. Some releases of ingress-nginx refuse a dot in any other kind.
+const CONTROLLER_DEFINED: &str = "ImplementationSpecific";
 /// What may follow a model's name. The name alone returns its metadata.
 const VERBS: [&str; 4] = ["infer", "generate", "generate_stream", "ready"];
 /// For ingress-nginx, F5's NGINX controller and Traefik.
@@ -57,8 +60,8 @@ pub(crate) const GRPC_SERVICE_ANNOTATION: (&str, &str) = ("traefik.ingress.kuber
 struct Rule<'a> {
     service: &'a str,
     port: &'a str,
-    path_type: &'a str,
-    paths: Vec<String>,
+    /// Each with its `pathType`.
+    paths: Vec<(String, &'static str)>,
     annotations: BTreeMap<String, String>,
 }
 
@@ -66,10 +69,8 @@ pub(crate) fn grpc(platform: &Platform, settings: &IngressSettings) -> Ingress {
     let rule = Rule {
         service: GRPC,
         port: "grpc",
-        // Some releases of ingress-nginx refuse a dot in an exact path.
-        path_type: "ImplementationSpecific",
         paths: GRPC_METHODS
-            .map(|method| format!("/inference.GRPCInferenceService/{method}"))
+            .map(|method| (format!("/inference.GRPCInferenceService/{method}"), CONTROLLER_DEFINED))
             .into(),
         annotations: strings(&GRPC_ANNOTATIONS),
     };
@@ -78,15 +79,12 @@ pub(crate) fn grpc(platform: &Platform, settings: &IngressSettings) -> Ingress {
 
 pub(crate) fn http(platform: &Platform, service: &str, settings: &IngressSettings) -> Ingress {
     let mut annotations = BTreeMap::new();
-    let (path_type, paths) = if settings.models.is_empty() {
+    let paths = if settings.models.is_empty() {
         annotations.extend(strings(&REGEX_ANNOTATIONS));
         let model = format!("models/[A-Za-z0-9_.-]+(/versions/[0-9]+)?(/({}))?", VERBS.join("|"));
-        (
-            "ImplementationSpecific",
-            vec![format!("/v2/(health/(live|ready)|{model})$")],
-        )
+        vec![(format!("/v2/(health/(live|ready)|{model})$"), CONTROLLER_DEFINED)]
     } else {
-        ("Exact", exact_paths(&settings.models))
+        listed_paths(settings)
     };
     object(
         platform,
@@ -94,7 +92,6 @@ pub(crate) fn http(platform: &Platform, service: &str, settings: &IngressSetting
         Rule {
             service,
             port: "http",
-            path_type,
             paths,
             annotations,
         },
@@ -105,7 +102,6 @@ fn object(platform: &Platform, settings: &IngressSettings, rule: Rule<'_>) -> In
     let Rule {
         service,
         port,
-        path_type,
         paths,
         mut annotations,
     } = rule;
@@ -124,7 +120,7 @@ fn object(platform: &Platform, settings: &IngressSettings, rule: Rule<'_>) -> In
         }),
         resource: None,
     };
-    let paths = paths.into_iter().map(|path| HTTPIngressPath {
+    let paths = paths.into_iter().map(|(path, path_type)| HTTPIngressPath {
         path: Some(path),
         path_type: path_type.to_owned(),
         backend: backend.clone(),
@@ -150,13 +146,51 @@ fn object(platform: &Platform, settings: &IngressSettings, rule: Rule<'_>) -> In
     }
 }
 
-fn exact_paths(models: &[String]) -> Vec<String> {
-    let mut paths = vec!["/v2/health/live".to_owned(), "/v2/health/ready".to_owned()];
-    for model in models {
-        paths.push(format!("/v2/models/{model}"));
-        paths.extend(VERBS.map(|verb| format!("/v2/models/{model}/{verb}")));
+fn listed_paths(settings: &IngressSettings) -> Vec<(String, &'static str)> {
+    let may_be_nginx = settings.class.as_ref().is_none_or(|it| it.contains("nginx"));
+    let mut paths = Vec::from(["live", "ready"].map(|it| (format!("/v2/health/{it}"), EXACT)));
+    for model in &settings.models {
+        let verbs = VERBS.map(|verb| format!("/v2/models/{model}/{verb}"));
+        if may_be_nginx && model.contains('.') {
+            // The metadata is left out: as a prefix, its path would expose the model's trace settings.
+            paths.extend(verbs.map(|it| (it, CONTROLLER_DEFINED)));
+        } else {
+            paths.push((format!("/v2/models/{model}"), EXACT));
+            paths.extend(verbs.map(|it| (it, EXACT)));
+        }
     }
     paths.sort();
     paths.dedup();
     paths
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn paths(class: &str) -> Vec<(String, &'static str)> {
+        listed_paths(&serde_saphyr::from_str(&format!("{{class: {class}, models: [bert.v2, plain]}}")).unwrap())
+    }
+
+    #[test]
+    fn nginx_gets_no_dot_in_an_exact_path_and_no_prefix_of_a_management_path() {
+        for paths in ["nginx", "null"].map(paths) {
+            assert!(paths.iter().all(|(path, kind)| path.contains('.') != (*kind == EXACT)));
+            let exposes = |url: &str| {
+                let mut paths = paths.iter();
+                paths.any(|(path, kind)| url == path || (*kind != EXACT && url.starts_with(path)))
+            };
+            assert!(exposes("/v2/models/bert.v2/infer") && exposes("/v2/models/plain"));
+            for url in ["bert.v2/trace/setting", "bert.v2/config", "bert.v2-private/infer"] {
+                assert!(!exposes(&format!("/v2/models/{url}")), "{url}");
+            }
+        }
+    }
+
+    #[test]
+    fn other_controllers_get_only_exact_paths() {
+        let paths = paths("traefik");
+        assert!(paths.iter().all(|(_, kind)| *kind == EXACT));
+        assert!(paths.contains(&("/v2/models/bert.v2".to_owned(), EXACT)));
+    }
 }
