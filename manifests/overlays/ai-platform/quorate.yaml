@@ -7,9 +7,13 @@ istio_annotation: true
 sidecar: classic
 # `apps` is the namespace of the examples.
 applications: [ai-platform/*, apps/*]
+# With these sizes the site requests under 24 GiB, and fits workers of 16 GB. docs/sizing.md derives sizes from your data.
+clusters:
+  mariadb: {memory_mib: 2048}
 # Redis replicates asynchronously here, so a failover or power cut can lose its last writes. docs/redis.md has the lossless recipe.
-redis: {}
+redis: {memory_mib: 768}
 seaweedfs:
+  memory_mib: 768
   # Flannel enforces no NetworkPolicy, so only TLS keeps other pods away from the volume servers. See docs/security.md.
   encrypt_content: true
   refuse_sse: true
@@ -30,6 +34,8 @@ platform:
       runtime_class: nvidia
       # The total size of the models; see docs/sizing.md.
       models_gib: 15
+      # `redis` shares the response cache between the pods, and adds a cluster of 6 GiB.
+      cache: local
       pod:
         node_selector: {accelerator: nvidia}
   ingress:

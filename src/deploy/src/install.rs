@@ -8,4 +8,5 @@ pub mod platform;
 mod preflight;
 pub mod replace;
 pub mod secret_storage;
+mod stage;
 pub mod upgrade;

@@ -7,22 +7,18 @@ mod check;
 mod export;
 mod install;
 mod installation;
+mod options;
 mod restart;
-mod stage;
 mod status;
+mod step;
 mod uninstall;
 mod wait;
 
-use std::path::PathBuf;
-use std::time::Duration;
-
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
-use quorate_output::{Console, Exit, timeout};
-use serde::Serialize;
-use serde_json::{Value, json};
+use quorate_output::{Console, Exit};
 
-use crate::kubernetes::inspect::{namespace, reference};
+use self::options::Target;
 
 /// The arguments of `quorate platform`.
 #[derive(Debug, Clone, clap::Args)]
@@ -45,73 +41,6 @@ enum Command {
     Restart(restart::Options),
     /// Remove the workloads; data and Secrets are kept unless --delete-data is confirmed
     Uninstall(uninstall::Options),
-}
-
-#[derive(Debug, Clone, clap::Args)]
-struct Target {
-    /// The directory with quorate.yaml
-    #[arg(value_name = "DIR")]
-    dir: PathBuf,
-    /// Show what would be done, and change nothing
-    #[arg(long)]
-    dry_run: bool,
-}
-
-#[derive(Debug, Clone, Copy, clap::Args)]
-struct Timeout {
-    /// How long one step may make no progress, such as 90s or 2h; a bare number is minutes
-    #[arg(long = "timeout", value_name = "TIME", default_value = "30m", value_parser = step_timeout)]
-    duration: Duration,
-}
-
-fn step_timeout(text: &str) -> Result<Duration, String> {
-    let range = Duration::from_secs(1)..=Duration::from_secs(24 * 3600);
-    Some(timeout::minutes(text)?)
-        .filter(|it| range.contains(it))
-        .ok_or_else(|| "use 1s to 24h".to_owned())
-}
-
-/// One entry of a command's plan.
-#[derive(Debug, Serialize)]
-struct Step {
-    action: &'static str,
-    target: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    detail: String,
-}
-
-impl Step {
-    fn new(action: &'static str, target: impl Into<String>) -> Self {
-        Self {
-            action,
-            target: target.into(),
-            detail: String::new(),
-        }
-    }
-
-    fn on(action: &'static str, object: &Value) -> Self {
-        match namespace(object) {
-            "" => Self::new(action, reference(object)),
-            within => Self::new(action, format!("{within}/{}", reference(object))),
-        }
-    }
-}
-
-impl Target {
-    /// Prints the plan after a dry run, and the summary after a real one.
-    fn report(&self, console: Console, steps: &[Step], summary: &str) -> anyhow::Result<Exit> {
-        if console.json {
-            console.document(&json!({"dry_run": self.dry_run, "steps": steps}))?;
-        } else if self.dry_run {
-            for Step { action, target, detail } in steps {
-                console.line(format!("{action:<9} {target}  {detail}").trim_end());
-            }
-            console.remark("dry run: nothing was changed");
-        } else {
-            console.line(summary);
-        }
-        Ok(Exit::Ok)
-    }
 }
 
 /// Runs one subcommand.

@@ -7,7 +7,9 @@ use quorate_output::default_reason;
 use quorate_output::{Console, Exit, Problem, Progress};
 
 use super::installation::Installation;
-use super::{Step, Target, Timeout, backup_key, export};
+use super::options::{Target, Timeout};
+use super::step::Step;
+use super::{backup_key, export};
 use crate::install::kubectl::Kubectl;
 use crate::site::quorate_yaml::Values;
 use crate::site::quorate_yaml::load;

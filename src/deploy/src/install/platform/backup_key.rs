@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use quorate_backup::repository::{Key, generate_key};
 use quorate_output::{Console, Exit, Problem};
 
-use super::Step;
+use super::step::Step;
 use crate::install::connect::kubernetes;
 use crate::site::quorate_yaml::Values;
 

@@ -1,17 +1,18 @@
 //! `platform check`: reads the cluster for the preflight checks, and prints their findings.
 
 use clap::builder::PossibleValuesParser;
-use quorate_output::{Console, Exit, Tone, fields};
-use serde_json::Value;
+use quorate_output::{Console, Exit, Tone, fields, table};
+use serde_json::{Value, json};
 
+use super::admission;
 use super::installation::{Installation, secret};
-use super::{Target, admission};
+use super::options::Target;
 use crate::install::kubectl::Kubectl;
-use crate::install::preflight::{Check, Finding, RESOURCES, Site};
+use crate::install::preflight::{self, Check, ClusterState, Finding, NodeLoad, RESOURCES, Report, Severity};
 use crate::install::upgrade;
 use crate::kubernetes::addons;
 use crate::kubernetes::addons::COREDNS;
-use crate::kubernetes::inspect::{find, items, name, namespace, text};
+use crate::kubernetes::inspect::{find, is_workload, items, kind, name, namespace, text};
 use crate::site::quorate_yaml::Values;
 use crate::site::quorate_yaml::load;
 
@@ -20,7 +21,7 @@ use crate::site::quorate_yaml::load;
 pub(super) struct Options {
     #[command(flatten)]
     pub(super) target: Target,
-    /// Checks to leave out, such as `images` if the nodes pull from a registry
+    /// Checks to leave out, such as `images` if the nodes pull from a registry. Without `eviction`, evictions are only warnings
     #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = PossibleValuesParser::new(Check::ALL.map(Check::name)))]
     skip: Vec<String>,
 }
@@ -29,9 +30,9 @@ pub(super) async fn run(console: Console, options: &Options) -> anyhow::Result<E
     options.warn(console)?;
     let mut installation = Installation::load(&options.target.dir).await?;
     upgrade::preflight::prepare(&installation.kubectl, &installation.values, &mut installation.objects).await?;
-    let findings = options.findings(&installation).await?;
-    options.print(console, &findings)?;
-    Ok(if findings.iter().any(Finding::blocks) {
+    let report = options.report(&installation).await?;
+    options.print(console, &report)?;
+    Ok(if report.findings.iter().any(Finding::blocks) {
         Exit::Refused
     } else {
         Exit::Ok
@@ -51,13 +52,14 @@ impl Options {
         Ok(())
     }
 
-    pub(super) async fn findings(&self, installation: &Installation) -> anyhow::Result<Vec<Finding>> {
+    pub(super) async fn report(&self, installation: &Installation) -> anyhow::Result<Report> {
         let Installation { values, kubectl, .. } = installation;
         let version: Value = serde_json::from_str(&kubectl.run(&["get", "--raw", "/version"], &[]).await?)?;
         let system = Kubectl::new(addons::NAMESPACE);
         let mut present = kubectl.objects(&["get", RESOURCES, "--all-namespaces"], &[]).await?;
         present.extend(system.get("configmap", COREDNS).await?);
         let mut wanted = [&installation.objects[..], &installation.addons[..]].concat();
+        let mut restarted = restarted(kubectl, &wanted).await?;
         let mut findings = missing_secrets(installation).await?;
         if let Some(settings) = addons::directory::coredns(values) {
             let deployment = system.get("deployment", COREDNS).await?.unwrap_or_default();
@@ -65,20 +67,24 @@ impl Options {
                 .iter()
                 .any(|it| it["name"] == "config-volume")
             {
-                wanted.extend(installation.patch_coredns(settings, true).await?);
+                let patched = installation.patch_coredns(settings, true).await?;
+                restarted.extend(Some(deployment).filter(|it| has_other_template(it, &patched)));
+                wanted.extend(patched);
             } else {
                 let problem = "the cluster does not have kubeadm's Deployment kube-system/coredns";
                 findings.push(Check::Dns.blocker(problem, "remove platform.addons.coredns"));
             }
         }
-        let site = Site {
+        let cluster = ClusterState {
             version: text(&version["gitVersion"]),
             cluster_domain: &values.cluster_domain,
             present: &present,
             wanted: &wanted,
+            restarted: &restarted,
             has_open_volume_servers: values.seaweedfs.iter().any(|it| !it.encrypt_content),
         };
-        findings.extend(site.findings());
+        let mut report = preflight::check(cluster);
+        findings.append(&mut report.findings);
         findings.extend(installation.existing.iter().map(|it| {
             let problem = format!(
                 "platform.addons.{}: the cluster's own {} is used instead",
@@ -88,22 +94,32 @@ impl Options {
         }));
         if !self.skips(Check::Admission) {
             let objects = installation.addons.iter().chain(&installation.objects);
-            findings.extend(
-                admission::check(kubectl, &Vec::from_iter(objects.filter_map(|it| site.for_dry_run(it)))).await?,
-            );
+            let objects = Vec::from_iter(objects.filter_map(|it| preflight::for_dry_run(cluster, it)));
+            findings.extend(admission::check(kubectl, &objects).await?);
         }
-        findings.retain(|it| !self.skips(it.check));
-        Ok(findings)
+        report.findings = self.without_skipped(findings);
+        Ok(report)
     }
 
-    pub(super) fn print(&self, console: Console, findings: &[Finding]) -> anyhow::Result<()> {
+    /// No flag hides an eviction: skipping that check only lets the install proceed.
+    fn without_skipped(&self, mut findings: Vec<Finding>) -> Vec<Finding> {
+        findings.retain(|it| it.check == Check::Eviction || !self.skips(it.check));
+        for finding in findings.iter_mut().filter(|it| self.skips(it.check)) {
+            finding.severity = Severity::Warning;
+        }
+        findings
+    }
+
+    pub(super) fn print(&self, console: Console, report: &Report) -> anyhow::Result<()> {
+        let Report { findings, nodes } = report;
         if console.json {
-            return console.document(&findings);
+            let findings = findings.iter().map(|it| json!(it));
+            return console.document(&Vec::from_iter(findings.chain(nodes.iter().map(node_entry))));
         }
         let mut rows = Vec::new();
         for check in Check::ALL {
             let mut own = findings.iter().filter(|it| it.check == check).peekable();
-            if self.skips(check) {
+            if self.skips(check) && own.peek().is_none() {
                 rows.push((check.name(), "skipped".to_owned(), Tone::Plain));
             } else if own.peek().is_none() {
                 rows.push((check.name(), "ok".to_owned(), Tone::Good));
@@ -121,8 +137,46 @@ impl Options {
             }
         }
         console.line(fields(console, &rows));
+        let header = ["node", "needs memory", "has memory", "needs CPU", "has CPU"];
+        console.line(table(console, &header, nodes.iter().map(node_row).collect()));
         Ok(())
     }
+}
+
+fn node_row(node: &NodeLoad) -> Vec<(String, Tone)> {
+    let (memory, cpu) = (node.memory_mib, node.cpu_millicores);
+    let tone = |is_short| if is_short { Tone::Bad } else { Tone::Plain };
+    vec![
+        (node.name.clone(), Tone::Strong),
+        (format!("{} MiB", memory.needs), tone(memory.needs > memory.has)),
+        (format!("{} MiB", memory.has), Tone::Plain),
+        (format!("{}m", cpu.needs), tone(cpu.needs > cpu.has)),
+        (format!("{}m", cpu.has), Tone::Plain),
+    ]
+}
+
+/// The JSON document is a list of findings, so a node's entry has their fields too.
+fn node_entry(node: &NodeLoad) -> Value {
+    json!({"check": Check::Nodes, "severity": "info", "problem": "", "remedy": "", "node": node})
+}
+
+/// The installed workloads among `objects` whose pod template would change.
+async fn restarted(kubectl: &Kubectl, objects: &[Value]) -> anyhow::Result<Vec<Value>> {
+    let servers = objects.iter().filter(|it| is_workload(it) && kind(it) != "Job");
+    let mut servers = Vec::from_iter(servers.cloned());
+    let mut live = kubectl.live(&servers).await?;
+    if !live.is_empty() {
+        servers.retain(|it| find(&live, it).is_some());
+        let preview = kubectl.objects(&["apply", "--dry-run=server", "--filename", "-"], &servers);
+        // The admission check reports a refusal. Without a preview, every workload counts as changed.
+        let next = preview.await.unwrap_or_default();
+        live.retain(|it| has_other_template(it, &next));
+    }
+    Ok(live)
+}
+
+fn has_other_template(live: &Value, next: &[Value]) -> bool {
+    find(next, live).is_none_or(|it| it["spec"]["template"] != live["spec"]["template"])
 }
 
 async fn missing_secrets(installation: &Installation) -> anyhow::Result<Vec<Finding>> {
@@ -163,4 +217,27 @@ fn user_secrets(values: &Values) -> Vec<Value> {
         secrets.extend(logs.map(|it| secret(addons::NAMESPACE, it)));
     }
     secrets
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_skipped_check_hides_an_eviction() {
+        let remaining = |skip: &[Check]| {
+            let options = Options {
+                target: Target {
+                    dir: ".".into(),
+                    dry_run: false,
+                },
+                skip: skip.iter().map(|it| it.name().to_owned()).collect(),
+            };
+            let findings = options.without_skipped(Check::ALL.map(|it| it.blocker("", "")).into());
+            Vec::from_iter(findings.iter().map(|it| (it.check, it.severity)))
+        };
+        let others = Vec::from_iter(Check::ALL.into_iter().filter(|it| *it != Check::Eviction));
+        assert_eq!(remaining(&others), [(Check::Eviction, Severity::Blocker)]);
+        assert_eq!(remaining(&Check::ALL), [(Check::Eviction, Severity::Warning)]);
+    }
 }

@@ -10,10 +10,11 @@ use quorate_output::Problem;
 use serde_json::{Value, json};
 
 use super::installation::Installation;
-use super::stage::Stage;
 use crate::install::kubectl::Kubectl;
+use crate::install::stage::Stage;
 use crate::kubernetes;
 use crate::kubernetes::inspect::{find, items, kind, name};
+use crate::site::quorate_yaml::{FILE, LOCK_FILE, load};
 
 /// Exported from the namespaces in addition to the generated objects, so that the applications' objects are included.
 const RESOURCES: &str = "serviceaccounts,roles,rolebindings,configmaps,secrets,persistentvolumeclaims,services,ingresses,\
@@ -94,7 +95,7 @@ fn portable(mut object: Value) -> Option<Value> {
     Some(object)
 }
 
-/// Creates `output`, complete or not at all, with the objects and the `quorate.yaml` of `dir`.
+/// Creates `output`, complete or not at all, with the objects, and the `quorate.yaml` and lock file of `dir`.
 pub(super) fn write(output: &Path, objects: Vec<Value>, dir: &Path, key: &Key) -> anyhow::Result<()> {
     let (secrets, plain): (Vec<Value>, Vec<Value>) = objects.into_iter().partition(|it| kind(it) == "Secret");
     // With their namespaces, the Secrets can be restored before any workload.
@@ -104,7 +105,8 @@ pub(super) fn write(output: &Path, objects: Vec<Value>, dir: &Path, key: &Key) -
     let files = [
         ("secrets.yaml.age", encrypted.finish()?),
         ("objects.yaml", kubernetes::yaml(&plain)?.into_bytes()),
-        ("quorate.yaml", fs::read(dir.join("quorate.yaml"))?),
+        (FILE, fs::read(dir.join(FILE))?),
+        (LOCK_FILE, load::input(dir, &[])?.1.text()?.into_bytes()),
     ];
     let write = || -> std::io::Result<()> {
         let parent = std::path::absolute(output)?.with_file_name("");
@@ -144,6 +146,27 @@ mod tests {
     }
 
     #[test]
+    fn the_export_has_the_lock_also_of_a_folder_without_a_lock_file() {
+        let home = tempfile::tempdir().unwrap();
+        let [key, site] = ["key", "site"].map(|it| home.path().join(it));
+        fs::write(&key, generate_key()).unwrap();
+        fs::create_dir(&site).unwrap();
+        fs::write(site.join(FILE), "redis: {disk: {size: 7Gi}}").unwrap();
+        kubernetes::write(&site, &[]).unwrap();
+        fs::write(site.join(FILE), "redis: {}").unwrap();
+        let export = |name: &str| {
+            let output = home.path().join(name);
+            write(&output, Vec::new(), &site, &Key::read(&key).unwrap()).unwrap();
+            assert_eq!(load::values(&output).unwrap().redis.first().unwrap().disk.size, "7Gi");
+            fs::read(output.join(LOCK_FILE)).unwrap()
+        };
+        assert_eq!(export("locked"), fs::read(site.join(LOCK_FILE)).unwrap());
+        fs::remove_file(site.join(LOCK_FILE)).unwrap();
+        export("earlier");
+        assert!(!site.join(LOCK_FILE).exists());
+    }
+
+    #[test]
     fn secrets_are_only_in_the_encrypted_file() {
         let dir = tempfile::tempdir().unwrap();
         let [key, output, settings] = ["key", "new/export", "quorate.yaml"].map(|it| dir.path().join(it));
@@ -154,6 +177,11 @@ mod tests {
             json!({"kind": "Secret", "data": {"password": "c2VjcmV0"}}),
         ];
         write(&output, objects.clone(), dir.path(), &Key::read(&key).unwrap()).unwrap();
+        assert!(
+            fs::read_to_string(output.join(LOCK_FILE))
+                .unwrap()
+                .contains("- mariadb\n")
+        );
         for entry in fs::read_dir(&output).unwrap() {
             assert!(!String::from_utf8_lossy(&fs::read(entry.unwrap().path()).unwrap()).contains("c2VjcmV0"));
         }

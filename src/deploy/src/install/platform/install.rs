@@ -8,13 +8,15 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::backup_key::NewKey;
+use super::check;
 use super::installation::Installation;
-use super::stage::Stage;
+use super::options::Timeout;
+use super::step::Step;
 use super::wait::Waiter;
-use super::{Step, Timeout, check};
 use crate::install::connect::kubernetes;
 use crate::install::preflight::{Check, Finding};
 use crate::install::secret_storage;
+use crate::install::stage::Stage;
 use crate::install::upgrade;
 use crate::install::upgrade::WorkloadUpgrade;
 use crate::kubernetes;
@@ -78,26 +80,26 @@ async fn preflight(console: Console, checks: &check::Options, installation: &Ins
     let deadline = Instant::now() + IMAGE_REPORT_DELAY;
     let mut progress = Progress::new(console);
     progress.stage("checking the cluster");
-    let findings = loop {
-        let findings = checks.findings(installation).await?;
-        let blockers = Vec::from_iter(findings.iter().filter(|it| it.blocks()).map(|it| it.check));
+    let report = loop {
+        let report = checks.report(installation).await?;
+        let blockers = Vec::from_iter(report.findings.iter().filter(|it| it.blocks()).map(|it| it.check));
         let only_images = !blockers.is_empty() && blockers.iter().all(|it| *it == Check::Images);
         if !only_images || checks.target.dry_run || Instant::now() >= deadline {
-            break findings;
+            break report;
         }
         progress.stage("waiting for the nodes to report newly loaded images");
         sleep(RECHECK_INTERVAL).await;
     };
     progress.done();
-    if findings.iter().any(Finding::blocks) {
-        checks.print(console, &findings)?;
+    if report.findings.iter().any(Finding::blocks) {
+        checks.print(console, &report)?;
         let problem = Problem::new(
             "the preflight checks failed; the cluster is unchanged",
             "fix the blockers, or use --skip CHECK",
         );
         return Err(problem.exiting(Exit::Refused).into());
     }
-    for finding in findings {
+    for finding in report.findings {
         console.remark(format_args!("warning: {}; {}", finding.problem, finding.remedy));
     }
     Ok(())
@@ -195,6 +197,9 @@ impl Plan {
         upgrade::prepare_route(kubectl, &installation.stage(Stage::Traffic)).await?;
         let failed = Vec::from_iter(self.live.iter().filter(|it| has_condition(it, "Failed")).cloned());
         waiter.delete("failed Jobs", &failed).await?;
+        let early = installation.objects.iter().filter(|it| Stage::is_created_early(it));
+        let early = early.filter(|it| find(&self.live, it).is_none());
+        kubectl.apply(&Vec::from_iter(early.cloned())).await?;
         for stage in Stage::WITH_PODS {
             self.apply_stage(installation, waiter, stage).await?;
         }

@@ -7,8 +7,8 @@ use std::{fs, io};
 use anyhow::Context as _;
 use serde_json::{Value, json};
 
-use super::stage::Stage;
 use crate::install::kubectl::Kubectl;
+use crate::install::stage::Stage;
 use crate::install::upgrade;
 use crate::kubernetes;
 use crate::kubernetes::addons;

@@ -4,8 +4,9 @@ use quorate_output::{Console, Exit, Problem};
 use serde_json::Value;
 
 use super::installation::Installation;
+use super::options::{Target, Timeout};
+use super::step::Step;
 use super::wait::Waiter;
-use super::{Step, Target, Timeout};
 use crate::install::upgrade::is_in_tier;
 use crate::kubernetes::inspect::{Readiness, find, name, namespace, reference};
 

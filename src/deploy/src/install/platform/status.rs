@@ -8,7 +8,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::installation::Installation;
-use super::{Target, wait};
+use super::options::Target;
+use super::wait;
 use crate::install::kubectl::Kubectl;
 use crate::kubernetes::inspect::{Readiness, find, is_workload, namespace, pod_problem, reference};
 

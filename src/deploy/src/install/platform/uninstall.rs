@@ -6,10 +6,11 @@ use quorate_output::{Console, Exit, Problem};
 use serde_json::Value;
 
 use super::installation::{Installation, secret};
-use super::stage::Stage;
+use super::options::{Target, Timeout};
+use super::step::Step;
 use super::wait::Waiter;
-use super::{Step, Target, Timeout};
 use crate::install::secret_storage;
+use crate::install::stage::Stage;
 use crate::install::upgrade;
 use crate::kubernetes::inspect::{items, kind, name, namespace};
 use crate::site::quorate_yaml::load;

@@ -7,7 +7,7 @@ use quorate_output::{Console, Problem, Progress, timeout};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::Timeout;
+use super::options::Timeout;
 use crate::install::kubectl::Kubectl;
 use crate::kubernetes::inspect::{
     Readiness, find, has_condition, is_workload, kind, namespace, pod_problem, reference,

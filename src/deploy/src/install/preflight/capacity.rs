@@ -1,23 +1,24 @@
 //! Checks that enough nodes accept each workload, and that they have the CPU, memory and GPUs for it.
+//!
+//! These are necessary conditions, whatever the scheduler chooses. `placement` follows its choices.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::workload::{Workload, is_extended, requests, thousandths};
-use super::{Check, Finding, Site, names};
-use crate::kubernetes::addons::DEVICE_PLUGIN;
-use crate::kubernetes::inspect::{is_ours, kind, name, namespace, selects, text};
+use super::cluster_state::{ClusterState, names};
+use super::finding::{Check, Finding};
+use super::workload::{Workload, amount, is_extended, is_finished, requests, thousandths};
+use crate::kubernetes::inspect::{is_ours, kind, name, namespace, text};
 
 /// The requests of other applications' pods, by node and resource. Our own pods are left out, so that a repeated install passes.
 struct Usage<'a>(BTreeMap<(&'a str, &'a str), u64>);
 
 impl<'a> Usage<'a> {
-    fn new(site: Site<'a>, workloads: &[Workload<'_>]) -> Self {
+    fn new(cluster: ClusterState<'a>, workloads: &[Workload<'_>]) -> Self {
         let mut used = BTreeMap::<_, u64>::new();
-        for pod in site.all("Pod") {
-            let finished = matches!(text(&pod["status"]["phase"]), "Succeeded" | "Failed");
-            if finished || workloads.iter().any(|it| selects(it.object, pod)) {
+        for pod in cluster.all("Pod") {
+            if is_finished(pod) || workloads.iter().any(|it| it.owns(pod)) {
                 continue;
             }
             for (resource, amount) in requests(&pod["spec"]) {
@@ -34,8 +35,8 @@ impl<'a> Usage<'a> {
     }
 }
 
-pub(super) fn check(site: Site<'_>, workloads: &[Workload<'_>]) -> Vec<Finding> {
-    let usage = Usage::new(site, workloads);
+pub(super) fn check(cluster: ClusterState<'_>, workloads: &[Workload<'_>]) -> Vec<Finding> {
+    let usage = Usage::new(cluster, workloads);
     let mut findings = Vec::new();
     for workload in workloads {
         if !workload.has_enough_nodes() {
@@ -45,7 +46,7 @@ pub(super) fn check(site: Site<'_>, workloads: &[Workload<'_>]) -> Vec<Finding> 
         for (resource, request) in &workload.requests {
             let problem = own_shortage(&usage, workload, resource, *request)
                 .or_else(|| shared_shortage(&usage, workloads, &workload.nodes, resource));
-            let finding = problem.map(|problem| shortage(site, workload, resource, problem));
+            let finding = problem.map(|problem| shortage(cluster, workload, resource, problem));
             let finding = finding.filter(|it| !findings.contains(it));
             findings.extend(finding);
         }
@@ -107,20 +108,19 @@ fn shared_shortage(usage: &Usage<'_>, workloads: &[Workload<'_>], nodes: &[&Valu
     })
 }
 
-fn shortage(site: Site<'_>, workload: &Workload<'_>, resource: &str, problem: String) -> Finding {
-    let adds_plugin = site.wants("DaemonSet", DEVICE_PLUGIN) && site.get("DaemonSet", DEVICE_PLUGIN).is_none();
+fn shortage(cluster: ClusterState<'_>, workload: &Workload<'_>, resource: &str, problem: String) -> Finding {
     let advertises_none = |node: &&Value| thousandths(&node["status"]["allocatable"][resource]) == 0;
     if !is_extended(resource) {
         Check::Nodes.blocker(
             problem,
             "add capacity, or lower memory_mib or pod.resources in quorate.yaml",
         )
-    } else if adds_plugin && workload.nodes.iter().any(advertises_none) {
+    } else if cluster.adds_device_plugin() && workload.nodes.iter().any(advertises_none) {
         Check::Gpu.warning(
             problem,
             "the install adds the device plugin; these nodes need NVIDIA's driver and container toolkit",
         )
-    } else if let Some(pod) = site
+    } else if let Some(pod) = cluster
         .all("Pod")
         .find(|it| !is_ours(it) && it["status"]["phase"] == "Running" && requests(&it["spec"]).contains_key(resource))
     {
@@ -137,13 +137,5 @@ fn shortage(site: Site<'_>, workload: &Workload<'_>, resource: &str, problem: St
             problem,
             "check the device plugin (platform.addons.nvidia), or lower the pool's replicas or gpus",
         )
-    }
-}
-
-fn amount(resource: &str, thousandths: u64) -> String {
-    if resource == "cpu" || is_extended(resource) {
-        format!("{} {resource}", thousandths as f64 / 1000.0)
-    } else {
-        format!("{} MiB of {resource}", (thousandths / 1000) >> 20)
     }
 }

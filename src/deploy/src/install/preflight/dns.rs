@@ -2,18 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use super::{Check, Finding, Site};
+use super::cluster_state::ClusterState;
+use super::finding::{Check, Finding};
 use crate::kubernetes::addons::{COREDNS, NAMESPACE};
 use crate::kubernetes::inspect::{has_condition, namespace, text};
 
-pub(super) fn check(site: Site<'_>) -> impl Iterator<Item = Finding> {
+pub(super) fn check(cluster: ClusterState<'_>) -> impl Iterator<Item = Finding> {
     // The add-on replaces the running pods; the other checks cover the new ones.
-    let pods = pods(site).filter(|_| !site.wants("Deployment", COREDNS));
-    pods.into_iter().chain(domain(site))
+    let pods = pods(cluster).filter(|_| !cluster.wants("Deployment", COREDNS));
+    pods.into_iter().chain(domain(cluster))
 }
 
-fn pods(site: Site<'_>) -> Option<Finding> {
-    let nodes: BTreeSet<&str> = site
+fn pods(cluster: ClusterState<'_>) -> Option<Finding> {
+    let nodes: BTreeSet<&str> = cluster
         .all("Pod")
         .filter(|pod| namespace(pod) == NAMESPACE && pod["metadata"]["labels"]["k8s-app"] == "kube-dns")
         .filter(|pod| has_condition(pod, "Ready"))
@@ -32,8 +33,8 @@ fn pods(site: Site<'_>) -> Option<Finding> {
     }
 }
 
-fn domain(site: Site<'_>) -> Option<Finding> {
-    let corefile = text(&site.get("ConfigMap", COREDNS)?["data"]["Corefile"]);
+fn domain(cluster: ClusterState<'_>) -> Option<Finding> {
+    let corefile = text(&cluster.get("ConfigMap", COREDNS)?["data"]["Corefile"]);
     let zones: Vec<&str> = corefile
         .lines()
         .filter_map(|line| line.trim().strip_prefix("kubernetes "))
@@ -42,9 +43,12 @@ fn domain(site: Site<'_>) -> Option<Finding> {
         .filter(|zone| !zone.starts_with('{') && !zone.ends_with(".arpa"))
         .collect();
     let served = zones.first()?;
-    (!zones.contains(&site.cluster_domain)).then(|| {
+    (!zones.contains(&cluster.cluster_domain)).then(|| {
         Check::Dns.blocker(
-            format!("CoreDNS serves {served}, but cluster_domain is {}", site.cluster_domain),
+            format!(
+                "CoreDNS serves {served}, but cluster_domain is {}",
+                cluster.cluster_domain
+            ),
             format!("set `cluster_domain: {served}` in quorate.yaml"),
         )
     })

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use super::cluster_state::names;
+use super::finding::{Check, Finding};
 use super::workload::{Workload, is_extended, thousandths};
-use super::{Check, Finding, names};
 use crate::kubernetes::inspect::{items, name, text};
 
 /// By default a kubelet reports only its largest images, up to this number.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Check, Finding, Severity, Site};
+use super::{Check, ClusterState, Finding, Severity};
 use crate::kubernetes::addons::DEVICE_PLUGIN;
 use crate::kubernetes::inspect::{kind, name};
 
@@ -17,7 +17,7 @@ fn node(name: &str, gpus: u32) -> Value {
         "kind": "Node", "metadata": {"name": name, "labels": {"host": name, "gpus": gpus.to_string()}},
         "status": {
             "conditions": [{"type": "Ready", "status": "True"}],
-            "allocatable": {"memory": "8Gi", "nvidia.com/gpu": gpus.to_string()},
+            "allocatable": {"memory": "8Gi", "cpu": "4", "pods": "110", "nvidia.com/gpu": gpus.to_string()},
             "images": [{"names": ["docker.io/library/server:1"]}],
         },
     })
@@ -86,14 +86,15 @@ impl Fixture {
     }
 
     fn findings(&self) -> Vec<Finding> {
-        let site = Site {
+        let cluster = ClusterState {
             version: self.version,
             cluster_domain: "cluster.local",
             present: &self.present,
             wanted: &self.wanted,
+            restarted: &[],
             has_open_volume_servers: true,
         };
-        site.findings()
+        super::check(cluster).findings
     }
 
     #[track_caller]
@@ -294,4 +295,63 @@ fn flannel_and_an_ingress_that_f5_rejects_get_warnings() {
     site.wanted
         .push(json!({"kind": "Ingress", "spec": {"ingressClassName": "f5"}}));
     site.assert_only(Severity::Warning, Check::Dependencies, "without a host");
+}
+
+#[test]
+fn a_triton_that_requests_more_than_the_pool_is_reported() {
+    let mut site = Fixture::new();
+    let image = "nvcr.io/nvidia/tritonserver:23.05-py3";
+    let resources = json!({"requests": {"memory": "4Gi"}, "limits": {"memory": "8Gi"}});
+    site.present.push(json!({
+        "kind": "Pod", "metadata": {"name": "old", "namespace": "b"},
+        "spec": {"nodeName": "n1", "containers": [{"image": image, "resources": resources}]},
+    }));
+    site.object("triton")["spec"]["replicas"] = 0.into();
+    site.pod("triton")["containers"] = json!([
+        {"image": "server:1", "resources": {"requests": {"memory": "3Gi"}}},
+        {"image": image, "resources": {"requests": {"memory": "2Gi"}}},
+    ]);
+    let problem = "b/old requests 4096 MiB of memory, and that of deployment/triton only 2048 MiB";
+    site.assert_only(Severity::Warning, Check::Gpu, problem);
+    site.pod("triton")["containers"][1]["resources"] = resources;
+    site.assert_passes();
+}
+
+#[test]
+fn a_regular_expression_on_the_host_of_another_ingress_is_reported() {
+    let ingress = |name: &str| json!({"kind": "Ingress", "metadata": {"name": name, "namespace": "b"}, "spec": {"ingressClassName": "nginx", "rules": [{}]}});
+    let shared = || {
+        let mut site = Fixture::new();
+        site.present.extend([
+            json!({"kind": "IngressClass", "metadata": {"name": "nginx"}, "spec": {"controller": "k8s.io/ingress-nginx"}}),
+            ingress("shop"),
+        ]);
+        site.wanted.push(ingress("own"));
+        site.object("own")["metadata"]["annotations"] = json!({"nginx.ingress.kubernetes.io/use-regex": "true"});
+        site
+    };
+    let mut site = shared();
+    site.assert_only(
+        Severity::Warning,
+        Check::Dependencies,
+        "b/ingress/shop has no host either",
+    );
+    site.object("own")["spec"]["rules"] = json!([{"host": "a.example"}]);
+    site.assert_passes();
+    site.object("shop")["spec"] = json!({"rules": [{}, {"host": "a.example"}]});
+    site.assert_only(Severity::Warning, Check::Dependencies, "also has the host a.example");
+    for (object, pointer, value) in [
+        ("own", "/metadata/annotations", json!({})),
+        ("shop", "/spec/ingressClassName", json!("internal")),
+        (
+            "shop",
+            "/metadata",
+            json!({"labels": {"app.kubernetes.io/part-of": "quorate"}}),
+        ),
+        ("nginx", "/spec/controller", json!("traefik.io/ingress-controller")),
+    ] {
+        let mut site = shared();
+        *site.object(object).pointer_mut(pointer).unwrap() = value;
+        site.assert_passes();
+    }
 }

@@ -40,6 +40,12 @@ impl Stage {
         }
     }
 
+    /// Whether the object is created with the supervisors if it is new, and only awaited in its own stage. A `DaemonSet`
+    /// has no choice of nodes, so it must take its room before the pods that have one.
+    pub(super) fn is_created_early(object: &Value) -> bool {
+        kind(object) == "DaemonSet"
+    }
+
     pub(super) const fn title(self) -> &'static str {
         match self {
             Self::Namespaces => "namespaces",
