@@ -159,6 +159,7 @@ record_configs() {
     if "$binary" manifests --help >/dev/null 2>&1; then
         "$binary" manifests "$work/manifests" >/dev/null
         cp "$work/manifests/quorate.yaml" "$out/conf"
+        git -C "$root" archive "$commit:manifests/overlays" | gzip -9n >"$out/overlays.tar.gz"
     fi
     if "$binary" init --help >/dev/null 2>&1; then
         "$binary" init "$work/hosts" >/dev/null

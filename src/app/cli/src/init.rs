@@ -31,7 +31,7 @@ pub(super) fn run(console: Console, options: &InitOptions) -> anyhow::Result<Exi
             show(console, dir, &generated);
         }
     } else {
-        hosts::write_example(dir)?;
+        hosts::write_example(dir, &options.remove_cluster)?;
         if console.json {
             console.document(&json!({"example": settings.to_string_lossy()}))?;
         } else {

@@ -161,3 +161,52 @@ fn the_lossless_redis_recipe_reaches_servers_and_routers() {
     assert_eq!(count("hosts", "--masters=3"), 1);
     assert_eq!(count("hosts/web", "durability: replicated"), 1);
 }
+
+#[test]
+fn a_hosts_name_works_in_place_of_its_address() {
+    let dir = tempfile::tempdir().unwrap();
+    let settings = ALL
+        .replace(
+            "web: 10.0.0.4",
+            "web: 10.0.0.4, gpu: 10.0.0.5, lb: 10.0.0.6, nas: 10.0.0.7",
+        )
+        .replace("/mnt/backup", "s3://backups/tier, endpoint: 'http://nas:9000'")
+        + "inference: {servers: [{host: gpu}, {host: c, http: 9000}, {host: elsewhere}]}
+router: {listen: {proxy_from: [lb, 10.1.0.0/16]}, s3: {gateways: ['b:8334'], filers: ['b:8888']}}
+";
+    fs::create_dir(dir.path().join("secrets")).unwrap();
+    let credentials = "AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=example\n";
+    fs::write(dir.path().join("secrets/backup-credentials"), credentials).unwrap();
+    let config = |file: &str| -> serde_json::Value {
+        serde_saphyr::from_str(&fs::read_to_string(dir.path().join("hosts").join(file)).unwrap()).unwrap()
+    };
+    init(dir.path(), &settings).unwrap();
+    let router = config("web/etc/quorate/router.yaml");
+    let servers = router["inference"]["servers"].as_array().unwrap();
+    assert_eq!(
+        Vec::from_iter(servers.iter().map(|it| &it["host"])),
+        ["10.0.0.5", "c.example.org", "elsewhere"]
+    );
+    assert_eq!(
+        router["listen"]["proxy_from"],
+        serde_json::json!(["10.0.0.6", "10.1.0.0/16"])
+    );
+    assert_eq!(router["s3"]["gateways"], serde_json::json!(["10.0.0.2:8334"]));
+    let endpoint = || config("c/etc/quorate/backup.yaml")["repository"]["endpoint"].take();
+    assert_eq!(endpoint(), "http://10.0.0.7:9000");
+    assert!(
+        ["gpu", "lb", "nas"]
+            .iter()
+            .all(|it| !dir.path().join("hosts").join(it).exists())
+    );
+
+    // The certificate has the name.
+    let with_tls = settings.replace("http://nas", "https://a");
+    assert!(
+        init(dir.path(), &with_tls)
+            .unwrap_err()
+            .contains("host nas has no role")
+    );
+    init(dir.path(), &with_tls.replace(", nas: 10.0.0.7", "")).unwrap();
+    assert_eq!(endpoint(), "https://a:9000");
+}

@@ -8,6 +8,7 @@
 
 mod compatibility;
 mod files;
+mod folders;
 mod raft;
 mod surface;
 

@@ -34,8 +34,9 @@ pub struct Generated {
     pub backup_key: Option<PathBuf>,
 }
 
-/// Writes an example `hosts.yaml` into `dir`.
-pub fn write_example(dir: &Path) -> anyhow::Result<()> {
+/// Writes an example `hosts.yaml` into `dir`. If that had a site, `removed` must name all its clusters.
+pub fn write_example(dir: &Path, removed: &[String]) -> anyhow::Result<()> {
+    hosts_yaml::begin(dir, removed)?;
     put(&dir.join(FILE), EXAMPLE.as_bytes())
 }
 
@@ -59,7 +60,7 @@ pub fn generate(dir: &Path, removed: &[String]) -> anyhow::Result<Generated> {
             secrets: &secrets,
         };
         let components = render::components(&host, &input)?;
-        if components.is_empty() && settings.has_triton(name) {
+        if components.is_empty() && hosts_yaml::names::is_named(settings, name) {
             continue;
         }
         if components.is_empty() {

@@ -12,7 +12,7 @@ use super::host::Host;
 use super::secrets::ACCOUNTS;
 use crate::site::hosts_yaml::resolve::saved_secret;
 use crate::site::hosts_yaml::settings::invalid;
-use crate::site::hosts_yaml::{FILE, LOCK_FILE};
+use crate::site::hosts_yaml::{FILE, LOCK_FILE, names};
 use crate::site::{Backup, MariadbCluster, MariadbNode, Router, Supervisor, roles};
 
 /// The sections of a router's configuration that `hosts.yaml` may set.
@@ -87,7 +87,7 @@ pub(super) fn router(host: &Host<'_>, router: &Router) -> anyhow::Result<Compone
     if let Some(listener) = router.redis.first() {
         config["redis"]["durability"] = json!(listener.durability);
     }
-    merge(&mut config, &host.settings.router)?;
+    merge(&mut config, &names::router_sections(host.settings))?;
     let addresses = LISTENERS.iter().filter_map(|it| config.pointer(it)?.as_str());
     own.listeners
         .extend(addresses.filter_map(|it| it.parse::<SocketAddr>().ok()));

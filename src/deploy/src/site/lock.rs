@@ -22,8 +22,6 @@ const RESTORE: &str = "restore it from version control or from a backup";
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Lock {
-    /// Zero only in a file that has been emptied.
-    pub(super) format: u32,
     /// The Kubernetes namespace of the clusters.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) namespace: Option<String>,
@@ -38,6 +36,8 @@ pub(crate) struct Lock {
     pub(crate) seaweedfs: BTreeMap<String, SeaweedfsLock>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) platform: Option<PlatformLock>,
+    /// The last line of the file, so that a truncated file is refused. Zero if it was not read from a file.
+    pub(super) format: u32,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,15 +50,15 @@ pub(crate) struct RedisLock {
 
 /// Each flag is false for a cluster that predates it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[serde(deny_unknown_fields)]
 pub(crate) struct SeaweedfsLock {
     /// Whether the default storage policy is enabled.
     pub(crate) default_policy: bool,
     /// Whether the volume servers keep space free for the kubelet. Disks that are already fuller would become read-only.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) keeps_free_space: bool,
     /// Whether `-dir` is a subdirectory of a pod's disk. Release 0.3.0 and older look for volumes only in its root.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) volumes_in_subdirectory: bool,
     /// The MariaDB cluster that has the filers' metadata.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -75,20 +75,33 @@ pub(crate) struct PlatformLock {
     pub(crate) pools_without_gpu_check: BTreeSet<String>,
 }
 
+/// A command that generates a site's files, and the clusters that it was told to remove.
+pub(crate) struct Removal<'a> {
+    /// `init` or `manifests`.
+    pub(crate) command: &'static str,
+    pub(crate) dir: &'a Path,
+    /// The values of `--remove-cluster`. A name that the site no longer has is ignored, so a command can be repeated.
+    pub(crate) names: &'a [String],
+}
+
 impl Lock {
     /// Reads a lock file. If there is none, `migrate` derives it from the output of an earlier release.
     pub(crate) fn read(path: &Path, migrate: impl FnOnce() -> Result<Self, Problem>) -> Result<Self, Problem> {
         if fs::symlink_metadata(path).is_err_and(|error| is_absent(&error)) {
             return migrate();
         }
+        let remedy = format!("{RESTORE}. If the generated files are intact, delete it: it is then derived from them");
+        let shown = path.display();
         let parsed = read_values::<Self>(path).map_err(|mut problem| {
-            problem.remedy = format!("{RESTORE}, or use the release that wrote it");
+            problem.remedy = format!("if a later release wrote this lock file, use that release. Otherwise {remedy}");
             problem
         })?;
-        let shown = path.display();
+        if let Some(mistake) = parsed.pasted_values().first() {
+            return Err(Problem::usage(format!("{shown}: {mistake}"), remedy));
+        }
         match parsed.value.format {
-            FORMAT => Ok(parsed.value),
-            0 => Err(Problem::usage(format!("`{shown}` is empty or incomplete"), RESTORE)),
+            FORMAT if parsed.ignored_keys().is_empty() => Ok(parsed.value),
+            0 | FORMAT => Err(Problem::usage(format!("`{shown}` is empty or incomplete"), remedy)),
             format => Err(Problem::usage(
                 format!("`{shown}` has format {format}, and this release reads {FORMAT}"),
                 "use the release that wrote it",
@@ -96,12 +109,13 @@ impl Lock {
         }
     }
 
-    /// The content of the file. The format comes last, so that a truncated file is refused.
+    /// The content of the file.
     pub(crate) fn text(&self) -> anyhow::Result<String> {
-        let mut fields = serde_json::to_value(self)?;
-        fields.as_object_mut().and_then(|it| it.remove("format"));
-        let fields = serde_saphyr::to_string(&fields).context("writing YAML")?;
-        Ok(format!("{NOTE}{fields}format: {FORMAT}\n"))
+        let lock = Self {
+            format: FORMAT,
+            ..self.clone()
+        };
+        Ok(NOTE.to_owned() + &serde_saphyr::to_string(&lock).context("writing YAML")?)
     }
 
     /// Replaces the file, and syncs it: the output that it was derived from is overwritten next.
@@ -110,7 +124,7 @@ impl Lock {
             .with_context(|| format!("writing `{}`", path.display()))
     }
 
-    /// The clusters that `next` no longer has, each with its engine.
+    /// The clusters that `next` no longer has, each with its kind. A tier's routers pass to a MariaDB cluster of its name.
     fn removed<'a>(&'a self, next: &'a Self) -> Vec<(&'static str, &'a String)> {
         let tier = self.tier.iter().filter(|it| !next.mariadb.contains(*it));
         let tier = tier.filter(|it| next.tier.as_ref() != Some(*it));
@@ -124,35 +138,41 @@ impl Lock {
             .collect()
     }
 
-    /// Refuses an input `file` that would remove a cluster from the site, unless `allowed` names it. `command` has the
-    /// flag that does so.
+    /// Refuses a change to `next` that removes a cluster which `removal` does not name. `cause` is the subject of the
+    /// message, and `keep` says how to keep the clusters.
     pub(crate) fn check_removals(
         &self,
         next: &Self,
-        allowed: &[String],
-        file: &str,
-        command: &str,
+        removal: &Removal<'_>,
+        cause: &str,
+        keep: &str,
     ) -> Result<(), Problem> {
-        let mut removed = self.removed(next);
-        removed.retain(|(_, name)| !allowed.contains(name));
-        if removed.is_empty() {
+        let removed = self.removed(next);
+        let remains = |name: &&String| next.has_cluster(name) && removed.iter().all(|(_, it)| it != name);
+        if let Some(name) = removal.names.iter().find(remains) {
+            return Err(Problem::usage(
+                format!("--remove-cluster names `{name}`, which the settings still have"),
+                "remove it from the settings file, or omit the flag",
+            ));
+        }
+        let refused = removed.iter().filter(|(_, name)| !removal.names.contains(name));
+        let refused = Vec::from_iter(refused.map(|(kind, name)| format!("{kind} `{name}`")));
+        if refused.is_empty() {
             return Ok(());
         }
-        let clusters = Vec::from_iter(removed.iter().map(|(kind, name)| format!("{kind} `{name}`")));
-        let flags = Vec::from_iter(removed.iter().map(|(_, name)| format!("--remove-cluster {name}")));
-        let keep = match removed.as_slice() {
-            [(_, name)] if self.tier.as_ref() == Some(name) && self.namespace.is_some() => {
-                format!("add `tier: {name}`")
-            }
-            _ => format!("put that back into {file}"),
-        };
+        let flags = String::from_iter(removed.iter().map(|(_, name)| format!(" --remove-cluster {name}")));
         Err(Problem::usage(
-            format!("{file} would remove {} from this site", clusters.join(", ")),
+            format!("{cause} would remove {} from this site", refused.join(", ")),
             format!(
-                "{keep}. If you mean it, or the site was never installed, run `{command} {}`",
-                flags.join(" ")
+                "{keep}. If you mean it, or the site was never installed, run `quorate {} {}{flags}`",
+                removal.command,
+                removal.dir.display()
             ),
         ))
+    }
+
+    fn has_cluster(&self, name: &str) -> bool {
+        self.mariadb.contains(name) || self.redis.contains_key(name) || self.seaweedfs.contains_key(name)
     }
 
     /// The clusters in a supervisor's configuration, as any release has generated it.
@@ -199,7 +219,9 @@ pub(crate) fn unusable_output(path: &Path, state: &str) -> Problem {
             "`{}` {state}, so the settings of the installed site are unknown",
             path.display()
         ),
-        format!("{RESTORE}. If the site was never installed, copy the settings file into an empty directory"),
+        format!(
+            "{RESTORE}. If the site was never installed, copy the settings file into an empty directory, and use that"
+        ),
     )
     .exiting(Exit::Refused)
 }

@@ -9,7 +9,7 @@ use quorate_output::Problem;
 use super::settings::{FILE, LOCK_FILE, Settings, invalid};
 use super::validate::validate;
 use crate::config::read_values;
-use crate::site::lock::{Lock, RedisLock, SeaweedfsLock, read_output, unusable_output};
+use crate::site::lock::{Lock, RedisLock, Removal, SeaweedfsLock, read_output, unusable_output};
 
 /// What the hosts' files are generated from, apart from the secrets.
 pub(crate) struct Input {
@@ -25,13 +25,32 @@ pub(crate) fn read(dir: &Path, removed: &[String]) -> anyhow::Result<Input> {
     let path = dir.join(FILE);
     let settings = read_settings(&path)?;
     let lock = lock(&settings);
-    let installed = Lock::read(&dir.join(LOCK_FILE), || previous(&dir.join("hosts")))?;
-    installed.check_removals(&lock, removed, FILE, "quorate init DIR")?;
+    check_removals(dir, &lock, removed, FILE, "undo that edit")?;
     Ok(Input {
         settings,
         source: fs::read(path).with_context(|| format!("reading {FILE}"))?,
         lock,
     })
+}
+
+/// Checks that a directory without `hosts.yaml` may begin a new site, and clears the lock of the site that it had.
+pub(crate) fn begin(dir: &Path, removed: &[String]) -> anyhow::Result<()> {
+    let (none, keep) = (
+        Lock::default(),
+        format!("restore {FILE} from version control or from a backup"),
+    );
+    if check_removals(dir, &none, removed, &format!("a missing {FILE}"), &keep)? != none {
+        none.write(&dir.join(LOCK_FILE))?;
+    }
+    Ok(())
+}
+
+/// Returns the lock of the site as it was last generated.
+fn check_removals(dir: &Path, next: &Lock, names: &[String], cause: &str, keep: &str) -> Result<Lock, Problem> {
+    let installed = Lock::read(&dir.join(LOCK_FILE), || previous(&dir.join("hosts")))?;
+    let command = "init";
+    installed.check_removals(next, &Removal { command, dir, names }, cause, keep)?;
+    Ok(installed)
 }
 
 fn read_settings(path: &Path) -> Result<Settings, Problem> {
@@ -77,10 +96,13 @@ fn previous(output: &Path) -> Result<Lock, Problem> {
     let hosts = fs::read_dir(output).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let mut hosts = Vec::from_iter(hosts.map_err(unreadable)?.iter().map(fs::DirEntry::path));
     hosts.sort();
-    for host in hosts {
+    for host in &hosts {
         if let Some(documents) = read_output(&host.join("etc/quorate/supervisor.yaml"), "tokens_file")? {
             return Ok(documents.first().map(Lock::of_supervisor).unwrap_or_default());
         }
+    }
+    if hosts.iter().any(|host| host.join("etc/quorate").exists()) {
+        return Err(unusable_output(output, "has no supervisor's configuration"));
     }
     Ok(Lock::default())
 }

@@ -7,9 +7,10 @@ use quorate_api::pki::CA_CERT;
 use quorate_api::tls::TlsFiles;
 use quorate_backup::config::Files;
 use quorate_backup::repository::RepositoryConfig;
-use quorate_router::{InferenceSide, Listen};
+use quorate_router::Listen;
 use quorate_supervisor::config::{ListenConfig, PeerConfig, RaftProfile, RepairConfig};
 
+use super::names;
 use super::ports::{API, FILER, GATEWAY, LINK, MASTER, PROXY, RAFT, REDIS_SERVERS};
 use super::settings::{Backup, FILE, LOCK_FILE, Mariadb, Settings, server_id};
 use crate::site::{
@@ -197,18 +198,8 @@ fn router(settings: &Settings, host: &str) -> Router {
         enrolment: None,
         redis: redis.collect(),
         s3: s3.collect(),
-        inference: settings.inference.clone().map(|it| with_addresses(settings, it)),
+        inference: names::inference(settings),
     }
-}
-
-/// Replaces the names of the site's hosts with their addresses.
-fn with_addresses(settings: &Settings, mut inference: InferenceSide) -> InferenceSide {
-    for server in &mut inference.servers {
-        if let Some(address) = settings.hosts.get(&server.host) {
-            server.host.clone_from(address);
-        }
-    }
-    inference
 }
 
 /// The repository as the worker sees it.
@@ -216,21 +207,11 @@ pub(super) fn repository(settings: &Settings, backup: &Backup, has_ca: bool) -> 
     RepositoryConfig {
         location: backup.repository.clone(),
         key_file: Some(saved_secret(BACKUP_KEY).into()),
-        endpoint: backup.endpoint.as_ref().map(|url| url_with_address(settings, url)),
+        endpoint: backup.endpoint.as_ref().map(|url| names::url(settings, url)),
         region: backup.region.clone(),
         credentials_file: backup.is_s3().then(|| saved_secret(BACKUP_CREDENTIALS).into()),
         ca_file: (backup.is_s3() && has_ca).then(|| saved_secret(BACKUP_CA).into()),
     }
-}
-
-/// Replaces the name of one of the site's hosts in an HTTP URL. With HTTPS the name stays, because the server's
-/// certificate is checked against it.
-fn url_with_address(settings: &Settings, url: &str) -> String {
-    let resolved = url.strip_prefix("http://").and_then(|rest| {
-        let (host, tail) = rest.split_at(rest.find([':', '/']).unwrap_or(rest.len()));
-        Some(format!("http://{}{tail}", settings.hosts.get(host)?))
-    });
-    resolved.unwrap_or_else(|| url.to_owned())
 }
 
 /// The worker saves the input and `secrets`, from which `quorate init` regenerates every host. The CA is left out, so

@@ -110,7 +110,7 @@ pub(crate) struct Backup {
     pub(crate) host: String,
     /// A directory on that host, or `s3://BUCKET/PREFIX`.
     pub(crate) repository: String,
-    /// The URL of an S3 repository's store, unless it is Amazon S3.
+    /// The URL of an S3 repository's store, unless it is Amazon S3. With `http://`, its host may be a name from `hosts`.
     pub(crate) endpoint: Option<String>,
     /// The bucket's region.
     pub(crate) region: Option<String>,
@@ -170,14 +170,6 @@ impl Settings {
     /// The host that creates the filers' database. It has the MariaDB client and the admin password anyway.
     pub(crate) fn store_host(&self) -> Option<&String> {
         self.seaweedfs.as_ref().and(self.mariadb.as_ref())?.hosts.first()
-    }
-
-    /// Whether `host` runs one of the Triton servers of `inference`. Nothing is installed for that.
-    pub(crate) fn has_triton(&self, host: &str) -> bool {
-        self.inference
-            .iter()
-            .flat_map(|it| &it.servers)
-            .any(|it| it.host == host)
     }
 
     /// Whether an application or another component on `host` needs a router.

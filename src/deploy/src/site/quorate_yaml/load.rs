@@ -7,7 +7,7 @@ use quorate_output::Problem;
 use super::layout::files::{ADMIN_TOKEN, PASSWORDS};
 use super::layout::{platform, redis, seaweedfs};
 use super::platform::Platform;
-use super::{FILE, LOCK_FILE, Redis, Seaweedfs, Values, implied, locked, previous};
+use super::{FILE, Redis, Seaweedfs, Values, implied, locked};
 use crate::config::{check_password_file, read_values};
 use crate::site::lock::Lock;
 
@@ -27,8 +27,8 @@ pub fn values(dir: &Path) -> anyhow::Result<Values> {
 /// an existing site.
 pub(crate) fn input(dir: &Path, removed: &[String]) -> anyhow::Result<(Values, Lock)> {
     let Loaded { values, installed, .. } = read(dir)?;
-    locked::check(&values, &installed, removed)?;
-    let lock = locked::lock(&values);
+    locked::check(dir, &values, &installed, removed)?;
+    let lock = locked::lock(&values, &installed);
     Ok((values, lock))
 }
 
@@ -66,7 +66,7 @@ pub fn warnings(dir: &Path) -> anyhow::Result<Vec<String>> {
 
 fn read(dir: &Path) -> anyhow::Result<Loaded> {
     let (mut values, warnings) = read_settings(&dir.join(FILE))?;
-    let installed = Lock::read(&dir.join(LOCK_FILE), || previous::lock(dir))?;
+    let installed = locked::read(dir)?;
     if let Some(platform) = &mut values.platform {
         locked::fill_platform(platform, &installed);
     }

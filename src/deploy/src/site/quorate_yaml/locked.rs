@@ -1,17 +1,42 @@
 //! The settings of `quorate.yaml` whose defaults come from `quorate.lock`.
 
+use std::fs;
+use std::path::Path;
+
 use quorate_output::Problem;
 
-use super::platform::Platform;
-use super::{FILE, Seaweedfs, Values};
-use crate::site::lock::{Lock, PlatformLock, RedisLock, SeaweedfsLock};
+use super::platform::{NVIDIA, Platform};
+use super::quantity::Quantity;
+use super::{FILE, LOCK_FILE, Seaweedfs, Values, previous, response_cache};
+use crate::config::decode;
+use crate::site::lock::{Lock, PlatformLock, RedisLock, Removal, SeaweedfsLock};
 
-/// The prefix of the resources that NVIDIA's device plugin advertises.
-pub(super) const NVIDIA: &str = "nvidia.com/";
 /// The flags of `weed volume` that keep space free.
 const MIN_FREE_FLAGS: [&str; 2] = ["minFreeSpace", "minFreeSpacePercent"];
 /// By default, the kubelet evicts pods when less than this share of a node's disk is free.
 pub(crate) const EVICTION_PERCENT: u8 = 15;
+
+/// The lock of the site in `dir`, as it was last generated.
+pub(super) fn read(dir: &Path) -> Result<Lock, Problem> {
+    let lock = Lock::read(&dir.join(LOCK_FILE), || previous::lock(dir))?;
+    for (name, redis) in &lock.redis {
+        let size = redis.disk_size.clone().unwrap_or_default();
+        if !Quantity(size.clone()).amount().is_some_and(|it| it > 0.0) {
+            return Err(Problem::usage(
+                format!("{LOCK_FILE}: redis.{name}.disk_size is {size:?}"),
+                "restore the file, or write the size of that cluster's volume claims, such as 10Gi",
+            ));
+        }
+    }
+    Ok(lock)
+}
+
+/// Whether the folder's `quorate.yaml` is missing or blank.
+pub(crate) fn lacks_settings(dir: &Path) -> bool {
+    let path = dir.join(FILE);
+    let text = fs::read(&path).and_then(|bytes| decode(&bytes));
+    !path.exists() || text.is_ok_and(|it| it.trim().is_empty())
+}
 
 /// Fills in the platform's unset settings. They are enabled for a new platform.
 pub(super) fn fill_platform(platform: &mut Platform, installed: &Lock) {
@@ -23,7 +48,7 @@ pub(super) fn fill_platform(platform: &mut Platform, installed: &Lock) {
         .own_s3_accounts
         .get_or_insert_with(|| installed.is_none_or(|it| it.own_s3_accounts));
     for (name, pool) in &mut platform.pools {
-        let was_unchecked = installed.is_some_and(|it| it.pools_without_gpu_check.contains(name));
+        let was_unchecked = pool.gpus > 0 && installed.is_some_and(|it| it.pools_without_gpu_check.contains(name));
         pool.require_gpu
             .get_or_insert_with(|| pool.gpu_resource.starts_with(NVIDIA) && !was_unchecked);
     }
@@ -52,8 +77,8 @@ fn has_volume_flag(store: &Seaweedfs, flag: &str) -> bool {
     store.settings.get("volume").is_some_and(|it| it.contains_key(flag))
 }
 
-/// The lock of a site that is installed from these filled settings.
-pub(super) fn lock(values: &Values) -> Lock {
+/// The lock of a site that is installed from these filled settings. A platform is recorded from its first pool on.
+pub(super) fn lock(values: &Values, installed: &Lock) -> Lock {
     let redis = values.redis.iter().map(|it| {
         let disk_size = Some(it.disk.size.clone());
         (it.name.clone(), RedisLock { disk_size })
@@ -67,7 +92,10 @@ pub(super) fn lock(values: &Values) -> Lock {
         };
         (it.name.clone(), lock)
     });
-    let platform = values.platform.as_ref().filter(|it| !it.pools.is_empty());
+    let platform = values
+        .platform
+        .as_ref()
+        .filter(|it| !it.pools.is_empty() || installed.platform.is_some());
     let platform = platform.map(|platform| {
         let pools = platform.pools.iter();
         let unchecked =
@@ -91,19 +119,38 @@ pub(super) fn lock(values: &Values) -> Lock {
 
 /// Refuses settings that would remove a cluster, or move the filers' metadata, as a side effect. `removed` are the
 /// clusters that may go.
-pub(super) fn check(values: &Values, installed: &Lock, removed: &[String]) -> Result<(), Problem> {
-    let (command, next) = ("quorate manifests DIR", lock(values));
+pub(super) fn check(dir: &Path, values: &Values, installed: &Lock, removed: &[String]) -> Result<(), Problem> {
+    let removal = Removal {
+        command: "manifests",
+        dir,
+        names: removed,
+    };
+    let (mut next, none) = (lock(values, installed), Lock::default());
+    // The defaults would replace every setting, even of a cluster that has the default name.
+    if lacks_settings(dir) {
+        let keep = format!("restore {FILE} from version control or from a backup");
+        return installed.check_removals(&none, &removal, &format!("a missing or empty {FILE}"), &keep);
+    }
     // A file that has lost its `namespace` describes other, empty clusters with the same names.
     if let Some(namespace) = installed.namespace.as_ref().filter(|it| **it != values.namespace)
         && values.namespace == Values::default().namespace
     {
-        let checked = installed.check_removals(&Lock::default(), removed, FILE, command);
-        checked.map_err(|mut problem| {
-            problem.remedy = format!("set `namespace: {namespace}`, and {}", problem.remedy);
-            problem
-        })?;
+        let cause = format!("{FILE}: the change of namespace to `{}`", values.namespace);
+        return installed.check_removals(&none, &removal, &cause, &format!("set `namespace: {namespace}`"));
     }
-    installed.check_removals(&next, removed, FILE, command)?;
+    // The platform's pools decide whether there is a response cache.
+    if values.platform.is_some() && !removed.iter().any(|it| it == response_cache::NAME) {
+        next.redis.entry(response_cache::NAME.to_owned()).or_default();
+    }
+    let keep = match &installed.tier {
+        Some(tier) if values.tier().is_none() && !values.clusters.contains_key(tier) => format!("add `tier: {tier}`"),
+        _ => "list every existing cluster there under its present name".to_owned(),
+    };
+    installed.check_removals(&next, &removal, FILE, &keep)?;
+    check_filer_stores(values, installed)
+}
+
+fn check_filer_stores(values: &Values, installed: &Lock) -> Result<(), Problem> {
     for (path, store) in values.seaweedfs.with_paths("seaweedfs") {
         let present = installed.seaweedfs.get(&store.name).and_then(|it| it.database.as_ref());
         if store.database.is_none()

@@ -7,10 +7,13 @@ use std::path::Path;
 use quorate_output::Problem;
 use serde_json::Value;
 
-use super::locked::NVIDIA;
+use super::platform::NVIDIA;
 use crate::site::lock::{Lock, PlatformLock, read_output, unusable_output};
 
 const SUPERVISOR_CONFIG: &str = "config/supervisor-0.yaml";
+const NAMESPACE: &str = "namespace.yaml";
+const KUSTOMIZATION: &str = "kustomization.yaml";
+const TRITON: &str = "platform/triton.yaml";
 const SIDECAR_SECRET: &str = "quorate-sidecar-";
 
 /// The lock of the site that was installed from `dir`. It is empty if nothing was generated there.
@@ -24,19 +27,25 @@ pub(super) fn lock(dir: &Path) -> Result<Lock, Problem> {
         };
     };
     let mut lock = supervisor.first().map(Lock::of_supervisor).unwrap_or_default();
-    let namespace = objects("namespace.yaml")?.unwrap_or_default();
-    lock.namespace = namespace.first().and_then(|it| text(&it["metadata"]["name"]));
-    // These releases removed a group of routers, with its MariaDB cluster, once its file was deleted.
-    let is_kept = |group: &String| dir.join(format!("{group}.yaml")).exists();
-    lock.tier = lock.tier.filter(is_kept);
-    lock.mariadb.retain(is_kept);
+    let required = |file: &str| objects(file)?.ok_or_else(|| missing(file));
+    let incomplete = |file: &str| unusable_output(&dir.join(file), "is incomplete");
+    let namespace = required(NAMESPACE)?
+        .first()
+        .and_then(|it| text(&it["metadata"]["name"]));
+    lock.namespace = Some(namespace.ok_or_else(|| incomplete(NAMESPACE))?);
+    let damaged = |name: &str| incomplete(&format!("{name}.yaml"));
     let sets = |name: &str| {
-        let file = format!("{name}.yaml");
-        let mut all = objects(&file)?.ok_or_else(|| missing(&file))?;
+        let mut all = required(&format!("{name}.yaml"))?;
+        // Other objects follow the StatefulSets, unless the file is truncated.
+        if all
+            .last()
+            .is_some_and(|it| it["kind"] == "StatefulSet" || it["metadata"]["name"].is_null())
+        {
+            return Err(damaged(name));
+        }
         all.retain(|it| it["kind"] == "StatefulSet");
-        Ok::<_, Problem>(all)
+        Ok(all)
     };
-    let damaged = |name: &str| unusable_output(&dir.join(format!("{name}.yaml")), "is incomplete");
     for (name, redis) in &mut lock.redis {
         let size = |set: &Value| text(set.pointer("/spec/volumeClaimTemplates/0/spec/resources/requests/storage")?);
         redis.disk_size = Some(sets(name)?.iter().find_map(size).ok_or_else(|| damaged(name))?);
@@ -62,8 +71,32 @@ pub(super) fn lock(dir: &Path) -> Result<Lock, Problem> {
             )
         });
     }
-    lock.platform = objects("platform/triton.yaml")?.map(|it| platform(&it));
+    let kustomization =
+        read_output(&dir.join(KUSTOMIZATION), "secretGenerator")?.ok_or_else(|| missing(KUSTOMIZATION))?;
+    if kustomization
+        .iter()
+        .flat_map(|it| items(&it["resources"]))
+        .any(|it| it == TRITON)
+    {
+        let objects = required(TRITON)?;
+        if !has_its_workloads(&objects) {
+            return Err(incomplete(TRITON));
+        }
+        lock.platform = Some(platform(&objects));
+    }
     Ok(lock)
+}
+
+/// Whether Triton's file reaches the end of its pools, and the route if a Service leads to it.
+fn has_its_workloads(objects: &[Value]) -> bool {
+    let has_route = objects
+        .iter()
+        .any(|it| it["spec"]["selector"]["app.kubernetes.io/name"] == "inference-route");
+    let last = if has_route { "DaemonSet" } else { "Deployment" };
+    objects.iter().any(|it| it["kind"] == last)
+        && objects
+            .last()
+            .is_some_and(|it| it["spec"]["template"]["spec"]["volumes"].is_array())
 }
 
 fn platform(objects: &[Value]) -> PlatformLock {
