@@ -6,9 +6,10 @@ use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::Command;
+use quorate_deploy::config::settings_schema;
 use quorate_deploy::site::{hosts_yaml, quorate_yaml};
 use quorate_output::{Console, EXIT_CODES, Exit};
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema};
 
 use super::global::HEADING;
 
@@ -25,8 +26,8 @@ pub(super) fn run(console: Console, options: &GenOptions, command: Command) -> a
     let files = [
         ("cli.md", cli(command)),
         ("openapi.json", openapi()?),
-        ("hosts.schema.json", schema::<hosts_yaml::Settings>()?),
-        ("quorate.schema.json", schema::<quorate_yaml::Values>()?),
+        ("hosts.schema.json", json(&settings_schema::<hosts_yaml::Settings>())?),
+        ("quorate.schema.json", json(&settings_schema::<quorate_yaml::Values>())?),
         ("config-supervise.schema.json", schema::<quorate_supervisor::Config>()?),
         ("config-agent.schema.json", schema::<quorate_agent::Config>()?),
         ("config-route.schema.json", schema::<quorate_router::Config>()?),
@@ -54,7 +55,11 @@ fn openapi() -> anyhow::Result<String> {
 }
 
 fn schema<T: JsonSchema>() -> anyhow::Result<String> {
-    let mut text = serde_json::to_string_pretty(&schemars::schema_for!(T)).context("encoding a schema")?;
+    json(&schemars::schema_for!(T))
+}
+
+fn json(schema: &Schema) -> anyhow::Result<String> {
+    let mut text = serde_json::to_string_pretty(schema).context("encoding a schema")?;
     text.push('\n');
     Ok(text)
 }

@@ -23,7 +23,7 @@ fn reference_pages_are_fresh() {
         );
         count += 1;
     }
-    assert_eq!(count, 8);
+    assert_eq!(count, 10);
 }
 
 #[test]

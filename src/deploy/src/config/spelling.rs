@@ -33,6 +33,14 @@ impl Unit {
         }
     }
 
+    /// A regular expression that matches every text which a field with this unit accepts, and few others.
+    pub(super) const fn pattern(self) -> &'static str {
+        match self {
+            Self::Size { .. } => "^[0-9.]+ *([KkMmGgTt][Ii][Bb]?)?$",
+            Self::Time { .. } => "^[0-9Pp]",
+        }
+    }
+
     /// Never rounds. `4G` is refused because it is decimal in Kubernetes and binary in MariaDB.
     fn convert(self, text: &str) -> Option<String> {
         match self {
