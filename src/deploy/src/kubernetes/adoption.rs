@@ -2,14 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use quorate_output::Problem;
 use serde_json::{Value, json};
 
-use super::objects::{MYSQL, NAME, container_security, gpu_toleration, pod_security};
-use super::placement::on_nodes_of;
-use super::{routers, sidecar, supervisors};
+use super::builders::{
+    App, NAME_LABEL, PRIVATE, container, gpu_toleration, item, on_nodes_of, pod, projected_volume, read_only,
+    resources, secret_source, strings, tolerate, value,
+};
+use super::routers::sidecar;
+use super::tier::{MYSQL, files_name};
 use crate::site::quorate_yaml::Values;
 use crate::site::quorate_yaml::layout::files::{ADMIN_TOKEN, CA};
+use crate::site::quorate_yaml::layout::{routers, supervisors};
 
 const FILES: &str = "/etc/quorate-adopt";
 
@@ -57,34 +62,31 @@ impl Adoption {
         arguments.extend(self.files.keys().map(|option| format!("--{option}={FILES}/{option}")));
         // Kubernetes expands `$(NAME)` in arguments.
         arguments.extend(self.arguments.iter().map(|argument| argument.replace('$', "$$")));
-        let keys = |secret: String, keys: &[&str]| json!({"secret": {"name": secret, "items": Value::from_iter(keys.iter().map(|key| json!({"key": key, "path": key})))}});
-        let sources = [
-            json!({"secret": {"name": name}}),
-            keys("quorate-supervisors".to_owned(), &[CA, ADMIN_TOKEN]),
-            keys(format!("quorate-{cluster}"), &["admin"]),
+        let sources = vec![
+            secret_source(&name, []),
+            secret_source(supervisors::FILES, [item(CA, CA), item(ADMIN_TOKEN, ADMIN_TOKEN)]),
+            secret_source(&files_name(cluster), [item("admin", "admin")]),
         ];
-        let mut spec = json!({
-            "restartPolicy": "Never",
+        let adopt = Container {
+            args: Some(arguments),
+            volume_mounts: Some(vec![read_only("files", FILES)]),
+            ..container(Self::CONTAINER, &values.image, resources("100m", "64Mi", "1Gi"))
+        };
+        let mut spec = PodSpec {
+            restart_policy: Some("Never".to_owned()),
             // An interrupted cutover lifts its fence first.
-            "terminationGracePeriodSeconds": 120,
-            "serviceAccountName": routers::ACCOUNT,
-            "automountServiceAccountToken": false,
-            "enableServiceLinks": false,
-            "securityContext": pod_security(MYSQL),
-            "tolerations": [gpu_toleration()],
-            "containers": [{
-                "name": Self::CONTAINER, "image": values.image, "args": arguments,
-                "resources": {"requests": {"cpu": "100m", "memory": "64Mi"}, "limits": {"memory": "1Gi"}},
-                "securityContext": container_security(),
-                "volumeMounts": [{"name": "files", "mountPath": FILES, "readOnly": true}],
-            }],
-            "volumes": [{"name": "files", "projected": {"sources": sources, "defaultMode": 0o440}}],
-        });
+            termination_grace_period_seconds: Some(120),
+            service_account_name: Some(routers::ACCOUNT.to_owned()),
+            enable_service_links: Some(false),
+            ..pod(MYSQL, vec![adopt], vec![projected_volume("files", PRIVATE, sources)])
+        };
         sidecar::add(&mut spec, values, cluster);
-        Ok(json!({
-            "apiVersion": "v1", "kind": "Pod",
-            "metadata": {"name": name, "namespace": values.namespace, "labels": {NAME: "quorate-adopt"}},
-            "spec": on_nodes_of(spec, &values.router_pod),
+        let mut metadata = App::new(&values.namespace, &name).metadata();
+        metadata.labels = Some(strings(&[(NAME_LABEL, "quorate-adopt")]));
+        Ok(value(&Pod {
+            metadata,
+            spec: Some(tolerate(on_nodes_of(spec, &values.router_pod), [gpu_toleration()])),
+            status: None,
         }))
     }
 

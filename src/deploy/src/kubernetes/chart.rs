@@ -3,45 +3,63 @@
 use std::fmt::Write as _;
 
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::objects::{NAME, PART_OF};
+use super::builders::{NAME_LABEL, PART_OF};
+use super::files::Files;
 
 /// The content of `.helmignore`. Helm stores the chart in the cluster, where no server needs the CA's key. The
 /// manifests listed here are only for `kubectl apply -k`.
-pub(crate) const IGNORED: &str =
-    ".gitignore\nsecrets/pki/ca.key\nsecrets/pki/issued/\nnamespace.yaml\nkustomization.yaml\n";
+const IGNORED: &str = ".gitignore\nsecrets/pki/ca.key\nsecrets/pki/issued/\nnamespace.yaml\nkustomization.yaml\n";
 /// The content of Helm's `values.yaml`. It sets nothing: certificates contain the pods' names, so everything is
 /// computed from `quorate.yaml`.
-pub(crate) const HELM_VALUES: &str =
+const HELM_VALUES: &str =
     "# Nothing is set here: change quorate.yaml, run `quorate manifests` again, then `helm upgrade`.\n";
 /// Keeps Secrets after `helm uninstall`: volumes outlive a release and are useless without their passwords.
 const KEEP: &str = "  annotations: {helm.sh/resource-policy: keep}\n";
 
-/// `Chart.yaml`.
-pub(crate) fn description() -> Value {
-    json!({
+/// Adds the chart's files to `files`. `objects` is the template of all objects other than `configs` and `secrets`.
+pub(super) fn render(
+    objects: String,
+    configs: &[Generated],
+    secrets: &[Generated],
+    files: &mut Files,
+) -> anyhow::Result<()> {
+    let description = json!({
         "apiVersion": "v2", "name": "quorate", "type": "application",
         "description": "High availability for MariaDB, Redis Cluster and SeaweedFS",
         "version": env!("CARGO_PKG_VERSION"), "appVersion": env!("CARGO_PKG_VERSION"), "kubeVersion": ">=1.28.0-0",
-    })
+    });
+    files.config("Chart.yaml", &description)?;
+    files.put(".helmignore", IGNORED);
+    files.put("values.yaml", HELM_VALUES);
+    files.put("templates/objects.yaml", objects);
+    files.put("templates/generated.yaml", generated(configs, secrets));
+    Ok(())
 }
 
-/// The template of all objects in these files.
-pub(crate) fn objects(namespace: &str, files: &[String]) -> String {
-    let mut text = format!(
+/// A template that fails in any other namespace.
+pub(super) fn require_namespace(namespace: &str) -> String {
+    format!(
         "{{{{- if ne .Release.Namespace \"{namespace}\" }}}}\n\
          {{{{- fail \"the certificates are for the namespace `{namespace}`: add `--namespace {namespace}`, or change quorate.yaml and run `quorate manifests` again\" }}}}\n\
          {{{{- end }}}}\n"
-    );
-    for file in files {
-        let _written = write!(text, "---\n{{{{ .Files.Get \"{file}\" }}}}\n");
-    }
-    text
+    )
+}
+
+/// The template of the manifest `NAME.yaml`.
+pub(super) fn include(name: &str) -> String {
+    format!("---\n{{{{ .Files.Get \"{name}.yaml\" }}}}\n")
+}
+
+/// As [`include`], only if the cluster lacks a namespace. Helm refuses to adopt an existing one.
+pub(super) fn include_unless_present(name: &str, namespace: &str) -> String {
+    let include = include(name);
+    format!("{{{{- if not (lookup \"v1\" \"Namespace\" \"\" \"{namespace}\") }}}}\n{include}{{{{- end }}}}\n")
 }
 
 /// The template of ConfigMaps and Secrets.
-pub(crate) fn generated(configs: &[Generated], secrets: &[Generated]) -> String {
+fn generated(configs: &[Generated], secrets: &[Generated]) -> String {
     let mut text = String::new();
     for (kind, filter, keep, all) in [
         ("ConfigMap", "toJson", "", configs),
@@ -64,7 +82,7 @@ pub(crate) fn generated(configs: &[Generated], secrets: &[Generated]) -> String 
                 .unwrap_or_default();
             let _written = write!(
                 text,
-                "---\napiVersion: v1\nkind: {kind}\nmetadata:\n  name: {name}\n{namespace}  labels: {{{PART_OF}: quorate, {NAME}: quorate}}\n{keep}{secret_type}data:\n"
+                "---\napiVersion: v1\nkind: {kind}\nmetadata:\n  name: {name}\n{namespace}  labels: {{{PART_OF}: quorate, {NAME_LABEL}: quorate}}\n{keep}{secret_type}data:\n"
             );
             for file in files {
                 let (key, path) = entry(file);

@@ -3,29 +3,33 @@
 use quorate_api::pki::{ROUTERS_CERT, ROUTERS_KEY};
 
 use super::chart::Generated;
-use super::{backup, mariadb, redis, routers, seaweedfs, secrets_job, sidecar, supervisors};
+use super::routers::component;
+use super::routers::container::{CONFIG_FILE, credentials};
+use super::seaweedfs::secrets::{DATABASE, IDENTITIES, STORE};
+use super::seaweedfs::{accounts, tls};
+use super::secrets::job::VALUES_CONFIG_MAP;
+use super::tier::files_name;
+use super::{backup, platform, redis, routers};
 use crate::site::quorate_yaml::layout::files::{ADMIN_TOKEN, ADMIN_TOKENS, CA, PASSWORDS, RENEWAL_KEY};
+use crate::site::quorate_yaml::layout::{self, mariadb, seaweedfs, supervisors};
 use crate::site::quorate_yaml::{Backup, FILE, Seaweedfs, SecretStorage, Values};
 
 /// The ConfigMaps.
 pub(crate) fn configs(values: &Values) -> Vec<Generated> {
     let of = |names: Vec<String>| names.into_iter().map(|name| format!("config/{name}.yaml"));
-    let mut configs = vec![Generated::new(
-        "quorate-supervisors",
-        of(supervisors::names().collect()),
-    )];
+    let mut configs = vec![Generated::new(supervisors::FILES, of(supervisors::names().collect()))];
     if values.secrets == SecretStorage::Cluster {
-        configs.push(Generated::new(secrets_job::VALUES_CONFIG_MAP, [FILE.to_owned()]));
+        configs.push(Generated::new(VALUES_CONFIG_MAP, [FILE.to_owned()]));
     }
     for servers in values.redis.iter() {
         configs.push(Generated::new(
-            redis::secret(servers),
+            files_name(&servers.name),
             [format!("redis.conf=config/{}.conf", servers.name)],
         ));
     }
     for (cluster, database) in &values.clusters {
         configs.push(Generated::new(
-            format!("quorate-{cluster}"),
+            files_name(cluster),
             of(mariadb::names(cluster, database))
                 .chain(mariadb::option_file(cluster, database).map(|file| format!("config/{file}"))),
         ));
@@ -43,26 +47,25 @@ pub(crate) fn secrets(values: &Values) -> Vec<Generated> {
     files.extend(values.renew_certificates.then(|| format!("secrets/{RENEWAL_KEY}")));
     files.extend([ADMIN_TOKEN, ADMIN_TOKENS].map(|name| format!("secrets/{name}")));
     files.extend(values.redis.iter().map(redis::password_entry));
-    let mut secrets = vec![Generated::new("quorate-supervisors", files)];
+    let mut secrets = vec![Generated::new(supervisors::FILES, files)];
     for servers in values.redis.iter() {
-        let mut files = certificates(values, redis::names(servers));
-        files.extend([redis::PASSWORD, redis::LOGIN].map(|name| servers.secret_file(name)));
-        secrets.push(Generated::new(redis::secret(servers), files));
+        let mut files = certificates(values, layout::redis::names(servers));
+        files.extend([layout::redis::PASSWORD, redis::LOGIN].map(|name| servers.secret_file(name)));
+        secrets.push(Generated::new(files_name(&servers.name), files));
     }
     secrets.extend(values.seaweedfs.iter().flat_map(|store| of_seaweedfs(values, store)));
     for group in values.router_groups() {
         if let Some(database) = values.clusters.get(group) {
             let mut files = certificates(values, mariadb::names(group, database));
             files.extend(PASSWORDS.map(|account| format!("secrets/{group}/{account}")));
-            secrets.push(Generated::new(format!("quorate-{group}"), files));
+            secrets.push(Generated::new(files_name(group), files));
         }
         // The filers' sidecars use this Secret, and `quorate secrets share` copies it to other namespaces.
-        let files = sidecar::files(values, group).into_iter();
-        let files = files.map(|name| sidecar::folder(group).join(name).display().to_string());
+        let files = component::secret_files(values, group);
         secrets.push(Generated::new(routers::secret(group, true), files));
         if values.routers > 0 {
-            let mut files = vec![format!("router.yaml=config/{group}-router.yaml")];
-            files.extend(sidecar::credentials(values, group));
+            let mut files = vec![format!("{CONFIG_FILE}=config/{group}-router.yaml")];
+            files.extend(credentials(values, group));
             secrets.push(Generated::new(routers::secret(group, false), files));
         }
     }
@@ -71,7 +74,7 @@ pub(crate) fn secrets(values: &Values) -> Vec<Generated> {
         files.extend(backup::files::secret_entries(values, settings));
         secrets.push(Generated::new(Backup::FILES, files));
     }
-    secrets.extend(super::platform::secrets::generated(values));
+    secrets.extend(platform::secrets(values));
     secrets
 }
 
@@ -83,20 +86,18 @@ fn certificates(values: &Values, subjects: impl IntoIterator<Item = String>) -> 
 }
 
 fn of_seaweedfs(values: &Values, store: &Seaweedfs) -> [Generated; 2] {
-    let mut filers = vec![seaweedfs::IDENTITIES, seaweedfs::KEY];
+    let mut filers = vec![IDENTITIES, seaweedfs::KEY];
     if store.store_secret.is_none() {
-        filers.extend([seaweedfs::STORE, seaweedfs::DATABASE, seaweedfs::PASSWORD]);
+        filers.extend([STORE, DATABASE, seaweedfs::PASSWORD]);
     }
-    let keys = super::platform::accounts::of(values, store)
-        .into_iter()
-        .map(|it| it.key_file);
-    let mut servers = certificates(values, [seaweedfs::certificate(store)]);
-    servers.extend(store.tls.then(|| store.secret_file(seaweedfs::SECURITY)));
+    let keys = accounts::of(values, store).into_iter().map(|it| it.key_file);
+    let mut servers = certificates(values, [tls::certificate(store)]);
+    servers.extend(store.tls.then(|| store.secret_file(tls::SECURITY)));
     [
         Generated::new(
-            seaweedfs::secret(store),
+            files_name(&store.name),
             filers.iter().map(|name| store.secret_file(name)).chain(keys),
         ),
-        Generated::new(seaweedfs::tls_secret(store), servers),
+        Generated::new(tls::secret(store), servers),
     ]
 }

@@ -1,12 +1,15 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use quorate_api::pki::CA_CERT;
 use quorate_api::tls::{TlsFiles, inspect};
+use serde_json::{Value, json};
 
 use super::*;
 use crate::config::{RoleConfig, read_checked};
-use crate::kubernetes::inject;
+use crate::kubernetes::secrets::certificates;
 use crate::site::quorate_yaml::layout::files::CA;
+use crate::site::quorate_yaml::layout::supervisors;
 
 /// Every file below a folder, with its content.
 fn files(dir: &Path) -> BTreeMap<PathBuf, String> {
@@ -374,10 +377,9 @@ fn a_second_cluster_does_not_take_the_place_of_the_first() {
         write(dir, &[])
             .unwrap_err()
             .to_string()
-            .contains("no longer has `mariadb`")
+            .contains("would remove the MariaDB cluster `mariadb`")
     );
-    fs::remove_file(dir.join("mariadb.yaml")).unwrap();
-    write(dir, &[]).unwrap();
+    write(dir, &["mariadb".to_owned()]).unwrap();
 }
 
 /// Redis verifies its own and its clients' certificates with OpenSSL.
@@ -427,5 +429,8 @@ fn only_new_volume_servers_get_a_subdirectory() {
     assert_eq!(generate(), new);
     let existing = new.replace("/quorate-volumes", "");
     fs::write(&file, &existing).unwrap();
+    assert_eq!(generate(), new, "the lock file decides");
+    fs::write(&file, &existing).unwrap();
+    fs::remove_file(dir.path().join(LOCK_FILE)).unwrap();
     assert_eq!(generate(), existing);
 }

@@ -2,6 +2,8 @@
 
 use serde_json::Value;
 
+use super::builders::PART_OF;
+
 /// A string field.
 pub(crate) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
@@ -60,7 +62,7 @@ pub(crate) fn has_labels(object: &Value, labels: &Value) -> bool {
 
 /// Whether Quorate has generated the object.
 pub(crate) fn is_ours(object: &Value) -> bool {
-    object["metadata"]["labels"]["app.kubernetes.io/part-of"] == "quorate"
+    object["metadata"]["labels"][PART_OF] == "quorate"
 }
 
 /// The images of a pod spec's containers.

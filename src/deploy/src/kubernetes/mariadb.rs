@@ -1,21 +1,53 @@
 //! A MariaDB cluster: a StatefulSet whose main container is MariaDB's own image, with the agent as its first process.
 
-use serde_json::{Value, json};
+use k8s_openapi::api::core::v1::{Container, PodSpec};
+use serde_json::Value;
 
-use super::objects::{
-    MYSQL, container_security, disruption_budget, network_policy, pod_name, pod_security, probe, secrets_volume,
-    service, stateful_set,
+use super::builders::{
+    App, SETTINGS, annotate, config_map_volume, container, digest, field_env, mount, place, ports, read_only,
+    resources, secret_env, task_container, words,
 };
-use super::placement::place;
-pub(super) use crate::site::quorate_yaml::layout::mariadb::{PROXY_PORT, names, option_file};
-pub(super) use crate::site::quorate_yaml::layout::pods::METRICS;
+use super::files::Files;
+use super::tier::{self, MYSQL, PROGRAM, PROGRAM_DIR, files_name};
+use crate::site::quorate_yaml::layout::mariadb::{PROXY_PORT, names, option_file};
+use crate::site::quorate_yaml::layout::pods::{CONFIG, DATA, METRICS, SECRETS};
 use crate::site::quorate_yaml::{Database, Values};
+use crate::site::{Site, roles};
 
-/// The directory into which an init container copies the `quorate` binary.
-pub(super) const PROGRAM: &str = "/opt/quorate";
+const PORTS: [(&str, u16); 2] = [("door", PROXY_PORT), ("metrics", METRICS)];
 
-/// The content of that file.
-pub(super) fn options(database: &Database) -> String {
+/// Adds the configurations of the cluster `name` to `files`, and returns its objects.
+pub(super) fn render(site: &Site, values: &Values, name: &str, files: &mut Files) -> anyhow::Result<Vec<Value>> {
+    let cluster = site.mariadb.iter().find(|it| it.name == name);
+    let Some((cluster, database)) = cluster.zip(values.clusters.get(name)) else {
+        return Ok(Vec::new());
+    };
+    // Only the first node's configuration is hashed: the others differ only in name and server id, and adding a node must not
+    // restart them.
+    let mut first = None;
+    for node in &cluster.nodes {
+        let config = roles::agent(site, cluster, node);
+        first.get_or_insert(files.config(format!("config/{}.yaml", node.member.id), &config)?);
+    }
+    let mut settings = first.unwrap_or_default();
+    if let Some(file) = option_file(name, database) {
+        let options = options(database);
+        settings += &options;
+        files.put(format!("config/{file}"), options);
+    }
+    let (app, pod) = (App::tier(name), place(pod(values, name, database), &database.pod));
+    let mut set = tier::stateful_set(app, name, database.nodes, &database.disk, pod);
+    annotate(&mut set.template, SETTINGS, &digest(&settings));
+    Ok(vec![
+        app.headless_service(name, &PORTS),
+        app.disruption_budget(),
+        tier::network_policy(app, vec![tier::open(PORTS.map(|(name, _)| name))]),
+        app.stateful_set(set),
+    ])
+}
+
+/// The content of the option file.
+fn options(database: &Database) -> String {
     let mut text = "[mariadbd]\n".to_owned();
     for (name, value) in &database.settings {
         text += &format!("{name} = \"{}\"\n", value.replace('\\', "\\\\").replace('"', "\\\""));
@@ -23,75 +55,47 @@ pub(super) fn options(database: &Database) -> String {
     text
 }
 
-/// The cluster's Service, disruption budget, network policy and StatefulSet.
-pub(super) fn objects(values: &Values, name: &str, database: &Database) -> Vec<Value> {
-    vec![
-        service(
-            name,
-            name,
-            true,
-            &[("door", PROXY_PORT, "door"), ("metrics", METRICS, "metrics")],
-        ),
-        disruption_budget(name),
-        network_policy(name, &["door", "metrics"]),
-        stateful_set(
-            name,
-            name,
-            database.nodes,
-            &database.disk,
-            place(pod(values, name, database), &database.pod),
-        ),
-    ]
-}
-
-/// The init container that copies the `quorate` binary into the volume `program`, because the servers' images lack it.
-pub(super) fn program_container(values: &Values) -> Value {
-    json!({
-        "name": "program",
-        "image": values.image,
-        "args": ["copy-to", PROGRAM],
-        "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"memory": "128Mi"}},
-        "securityContext": container_security(),
-        "volumeMounts": [{"name": "program", "mountPath": PROGRAM}],
-    })
-}
-
-fn pod(values: &Values, name: &str, database: &Database) -> Value {
-    let memory = format!("{}Mi", database.memory_mib);
-    let program = json!({"name": "program", "mountPath": PROGRAM});
-    json!({
-        "automountServiceAccountToken": false,
+fn pod(values: &Values, name: &str, database: &Database) -> PodSpec {
+    let (memory, config) = (
+        format!("{}Mi", database.memory_mib),
+        format!("{CONFIG}/$(POD_NAME).yaml"),
+    );
+    let server = Container {
+        command: Some(words(&[PROGRAM, "agent", "--config", &config, "--log-format", "json"])),
+        env: Some(vec![field_env("POD_NAME", "metadata.name")]),
+        ports: Some(ports(&PORTS)),
+        volume_mounts: Some(vec![
+            mount("program", PROGRAM_DIR),
+            mount("data", DATA),
+            mount("tmp", "/tmp"),
+            read_only("config", CONFIG),
+            read_only("secrets", SECRETS),
+        ]),
+        ..container("mariadb", &database.image, resources("250m", &memory, &memory))
+    };
+    let server = tier::with_probes(server, "metrics", "HTTP", Some((2, 2)));
+    let volumes = vec![
+        config_map_volume("config", &files_name(name)),
+        tier::secrets_volume(values, &files_name(name), names(name, database)),
+    ];
+    PodSpec {
         // Allows time for the switchover that precedes a planned stop of the primary.
-        "terminationGracePeriodSeconds": 60,
-        "securityContext": pod_security(MYSQL),
-        "initContainers": [program_container(values)],
-        "containers": [{
-            "name": "mariadb",
-            "image": database.image,
-            "command": [
-                format!("{PROGRAM}/quorate"), "agent", "--config", "/etc/quorate/config/$(POD_NAME).yaml", "--log-format", "json",
-            ],
-            "env": [pod_name()],
-            "ports": [{"name": "door", "containerPort": PROXY_PORT}, {"name": "metrics", "containerPort": METRICS}],
-            // Liveness covers the agent only: a replica that waits for its primary must not be restarted.
-            "startupProbe": probe("/healthz", "metrics", "HTTP", (2, 150)),
-            "livenessProbe": probe("/healthz", "metrics", "HTTP", (10, 6)),
-            "readinessProbe": probe("/readyz", "metrics", "HTTP", (2, 2)),
-            "resources": {"requests": {"cpu": "250m", "memory": memory}, "limits": {"memory": memory}},
-            "securityContext": container_security(),
-            "volumeMounts": [
-                program,
-                {"name": "data", "mountPath": "/var/lib/quorate"},
-                {"name": "tmp", "mountPath": "/tmp"},
-                {"name": "config", "mountPath": "/etc/quorate/config", "readOnly": true},
-                {"name": "secrets", "mountPath": "/etc/quorate/secrets", "readOnly": true},
-            ],
-        }],
-        "volumes": [
-            {"name": "program", "emptyDir": {}},
-            {"name": "tmp", "emptyDir": {}},
-            {"name": "config", "configMap": {"name": format!("quorate-{name}")}},
-            secrets_volume(values, &format!("quorate-{name}"), names(name, database)),
-        ],
-    })
+        termination_grace_period_seconds: Some(60),
+        ..tier::server_pod(values, MYSQL, server, volumes)
+    }
+}
+
+/// The start of a command line for the `mariadb` client, which connects through a router.
+pub(super) fn client_command(values: &Values) -> String {
+    let tls = if values.self_signed_tls { "" } else { " --skip-ssl" };
+    format!("mariadb --no-defaults{tls}")
+}
+
+/// A container that runs a shell script in a cluster's image. The client's password is one key of a Secret.
+pub(super) fn client(name: &str, database: &Database, script: &str, (secret, key): (&str, &str)) -> Container {
+    Container {
+        command: Some(words(&["sh", "-c", script])),
+        env: Some(vec![secret_env("MYSQL_PWD", secret, key)]),
+        ..task_container(name, &database.image)
+    }
 }

@@ -3,12 +3,14 @@
 mod prometheus;
 mod server;
 
-use k8s_openapi::api::core::v1::{SecretVolumeSource, Volume};
+use k8s_openapi::api::core::v1::EnvVar;
 use serde_json::Value;
 
 pub(crate) use self::prometheus::NAME as PROMETHEUS;
-use self::server::{CONFIG_DIR, DATA_DIR, File, Server};
-use super::typed::{disruption_budget, env, mount, service, value};
+use self::server::{DATA_DIR, File, Server};
+use super::builders::{App, env, field_env, secret_volume};
+use crate::site::quorate_yaml::Values;
+use crate::site::quorate_yaml::layout::pods::CONFIG;
 use crate::site::quorate_yaml::platform::{JAEGER, MonitoringSettings, OTLP_PORT, Platform, TracingSettings};
 
 const ALERTMANAGER: &str = "quorate-alertmanager";
@@ -49,23 +51,23 @@ pub(crate) fn objects(platform: &Platform, namespace: &str) -> Vec<Value> {
     objects
 }
 
+/// The variables with which the process `name` sends its traces, if the site collects any.
+pub(super) fn tracing_env(values: &Values, name: &str) -> Vec<EnvVar> {
+    let Some(tracing) = values.platform.as_ref().and_then(|it| it.tracing.as_ref()) else {
+        return Vec::new();
+    };
+    vec![
+        env("QUORATE_OTLP_ENDPOINT", &tracing.endpoint(&values.namespace)),
+        env("OTEL_SERVICE_NAME", &format!("quorate-{name}")),
+    ]
+}
+
 fn alertmanager(settings: &MonitoringSettings, namespace: &str) -> Vec<Value> {
     let peers = format!("{ALERTMANAGER}-peers");
-    let config_dir = settings
-        .alertmanager_secret
-        .as_ref()
-        .map_or(CONFIG_DIR, |_| "/etc/quorate/secret");
-    let secret = settings.alertmanager_secret.as_ref().map(|name| Volume {
-        name: "secret".to_owned(),
-        secret: Some(SecretVolumeSource {
-            secret_name: Some(name.clone()),
-            ..SecretVolumeSource::default()
-        }),
-        ..Volume::default()
-    });
+    let secret = settings.alertmanager_secret.as_ref();
+    let config_dir = secret.map_or(CONFIG, |_| "/etc/quorate/secret");
     let server = Server {
-        namespace,
-        name: ALERTMANAGER,
+        app: App::new(namespace, ALERTMANAGER),
         image: settings.alertmanager_image(),
         placement: settings.alertmanager.pod.clone(),
         args: vec![
@@ -76,30 +78,27 @@ fn alertmanager(settings: &MonitoringSettings, namespace: &str) -> Vec<Value> {
             // A replaced pod never returns at its old address.
             "--cluster.reconnect-timeout=5m".to_owned(),
         ],
-        env: vec![server::pod_ip()],
+        env: vec![field_env("POD_IP", "status.podIP")],
         ports: &[("http", 9093)],
         ready_path: "/-/ready",
         memory_mib: 64,
         files: &[("alertmanager.yaml", include_str!("monitoring/config/alertmanager.yaml"))],
-        secret: secret.map(|volume| (volume, mount("secret", config_dir))),
+        secret: secret.map(|name| (secret_volume("secret", name, None, None), config_dir)),
     };
-    let mut headless = service(namespace, &peers, ALERTMANAGER, &[("gossip", GOSSIP_PORT)]);
-    let spec = headless.spec.get_or_insert_default();
-    (spec.cluster_ip, spec.publish_not_ready_addresses) = (Some("None".to_owned()), Some(true));
+    let headless = server.app.headless_service(&peers, &[("gossip", GOSSIP_PORT)]);
     let mut objects = server.deployment(settings.replicas);
-    objects.extend([value(&headless), value(&disruption_budget(namespace, ALERTMANAGER))]);
+    objects.extend([headless, server.app.disruption_budget()]);
     objects
 }
 
 fn grafana(settings: &MonitoringSettings, namespace: &str) -> Vec<Value> {
     let server = Server {
-        namespace,
-        name: "quorate-grafana",
+        app: App::new(namespace, "quorate-grafana"),
         image: settings.grafana_image(),
         placement: settings.grafana.pod.clone(),
         env: vec![
-            env("GF_PATHS_CONFIG", &format!("{CONFIG_DIR}/grafana.ini")),
-            env("GF_PATHS_PROVISIONING", CONFIG_DIR),
+            env("GF_PATHS_CONFIG", &format!("{CONFIG}/grafana.ini")),
+            env("GF_PATHS_PROVISIONING", CONFIG),
             env("GF_PATHS_DATA", DATA_DIR),
             env("GF_PATHS_PLUGINS", &format!("{DATA_DIR}/plugins")),
             env("TMPDIR", DATA_DIR),
@@ -115,11 +114,10 @@ fn grafana(settings: &MonitoringSettings, namespace: &str) -> Vec<Value> {
 
 fn jaeger(settings: &TracingSettings, namespace: &str) -> Vec<Value> {
     let server = Server {
-        namespace,
-        name: JAEGER,
+        app: App::new(namespace, JAEGER),
         image: settings.jaeger_image(),
         placement: settings.jaeger.pod.clone(),
-        args: vec![format!("--config={CONFIG_DIR}/jaeger.yaml")],
+        args: vec![format!("--config={CONFIG}/jaeger.yaml")],
         ports: &[("http", 16686), ("otlp", OTLP_PORT)],
         ready_path: "/",
         memory_mib: 128,

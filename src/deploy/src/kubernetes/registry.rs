@@ -1,70 +1,71 @@
 //! The model registry's Deployment and Services.
 
+pub(super) mod bootstrap;
+
 use serde_json::{Value, json};
 
-use super::typed::{disruption_budget, env, service, value};
-use super::workloads::pod;
-use super::workloads::pod::{Replicas, secret_file};
-use super::workloads::{DATABASE_PASSWORD, OPERATOR_TOKEN, S3_KEY, SYNCER_TOKEN, Tier, Workload};
+use self::bootstrap::DATABASE;
+use super::builders::{App, append, env, place, service_account, sidecar_hooks, value};
+use super::routers::sidecar;
+use super::workloads::{self, S3_KEY, secret_file};
+pub(crate) use crate::site::quorate_yaml::layout::platform::REGISTRY as NAME;
+use crate::site::quorate_yaml::layout::platform::{DATABASE_PASSWORD, OPERATOR_TOKEN, SYNCER_TOKEN, originals};
+use crate::site::quorate_yaml::layout::supervisors;
 use crate::site::quorate_yaml::platform::Platform;
+use crate::site::quorate_yaml::{Values, implied};
 
-/// The name of its Deployment, Service, service account and Secret.
-pub(crate) const NAME: &str = crate::site::quorate_yaml::layout::platform::REGISTRY;
-/// The name of its MariaDB database and account.
-pub(crate) const DATABASE: &str = "model_registry";
 const HEADLESS: &str = "model-registry-pods";
-const CONTAINER: &str = "registry";
 const PORT: u16 = 7020;
 
-/// Its objects.
-#[must_use]
-pub(crate) fn workload(platform: &Platform, tier: &Tier<'_>) -> Workload {
-    let (namespace, settings) = (&platform.namespace, &platform.registry);
-    let mut container = pod::model_container(tier, CONTAINER, "serve", PORT);
+pub(super) fn objects(values: &Values, platform: &Platform) -> Vec<Value> {
+    let (app, settings) = (App::new(&platform.namespace, NAME), &platform.registry);
+    let mut container = workloads::model_container(values, "registry", "serve", PORT);
     // For `quorate model` under `kubectl exec`.
-    container.env.get_or_insert_default().extend([
+    let client = [
         env("QUORATE_REGISTRY", &format!("http://127.0.0.1:{PORT}")),
         env("QUORATE_TOKEN_FILE", &secret_file(OPERATOR_TOKEN)),
-    ]);
-    container.lifecycle = Some(pod::pre_stop(&["/quorate", "sidecar", "await-service"]));
-    let mut spec = pod::spec(NAME, NAME, vec![container], pod::config_volumes(NAME, NAME));
-    settings.pod.apply(&mut spec, CONTAINER);
-    let replicas = Replicas {
-        namespace,
-        name: NAME,
-        labels: &[("app.kubernetes.io/component", NAME)],
-        count: settings.replicas,
-        surge: settings.replicas == 1,
-    };
-    let [balanced, mut headless] = [NAME, HEADLESS].map(|name| service(namespace, name, NAME, &[("http", PORT)]));
+    ];
+    append(&mut container.env, client);
+    container.lifecycle = Some(sidecar_hooks(None, "await-service"));
+    let pod = workloads::pod(app, NAME, vec![container], workloads::config_volumes(NAME, NAME));
+    let pod = place(pod, &settings.pod);
+    let mut spec = workloads::deployment(app, NAME, settings.replicas, settings.replicas == 1, pod);
+    sidecar::add_to_template(&mut spec.template, values, implied::router_group(values, platform));
+    let [balanced, mut headless] = [NAME, HEADLESS].map(|name| app.service(name, &[("http", PORT)]));
     headless.spec.get_or_insert_default().cluster_ip = Some("None".to_owned());
-    Workload {
-        deployment: replicas.deployment(spec),
-        config: Some(pod::config_map(namespace, NAME, &config(platform, tier))),
-        others: vec![
-            pod::service_account(namespace, NAME),
-            value(&balanced),
-            value(&headless),
-            value(&disruption_budget(namespace, NAME)),
-        ],
-    }
+    vec![
+        service_account(app.metadata(), false),
+        value(&balanced),
+        value(&headless),
+        app.disruption_budget(),
+        workloads::config_map(app, &config(values, platform), &mut spec.template),
+        app.deployment(spec),
+    ]
+}
+
+/// The files of its Secret.
+pub(super) fn secret_files(values: &Values, platform: &Platform) -> Vec<String> {
+    let mut files = originals(values);
+    files.extend(workloads::s3_key_entry(values, platform, NAME));
+    files
 }
 
 /// The headless Service lets a client try every pod while the cluster IP still leads to a lost node.
-pub(crate) fn urls(namespace: &str, tier: &Tier<'_>) -> [String; 2] {
-    [NAME, HEADLESS].map(|name| format!("http://{name}.{namespace}.svc.{}:{PORT}", tier.cluster_domain))
+pub(super) fn urls(values: &Values, platform: &Platform) -> [String; 2] {
+    let (namespace, domain) = (&platform.namespace, &values.cluster_domain);
+    [NAME, HEADLESS].map(|name| format!("http://{name}.{namespace}.svc.{domain}:{PORT}"))
 }
 
-fn config(platform: &Platform, tier: &Tier<'_>) -> Value {
+fn config(values: &Values, platform: &Platform) -> Value {
     let token = |role: &str, key: &str| json!({"name": role, "role": role, "token_file": secret_file(key)});
     json!({
         "listen": format!("0.0.0.0:{PORT}"),
         "mariadb": {"database": DATABASE, "user": DATABASE, "password_file": secret_file(DATABASE_PASSWORD)},
         "s3": {
-            "endpoint": format!("http://127.0.0.1:{}", tier.s3_port), "bucket": platform.registry.bucket,
+            "endpoint": format!("http://127.0.0.1:{}", workloads::s3_port(values, platform)), "bucket": platform.registry.bucket,
             "access_key": platform.s3_account(NAME), "secret_key_file": secret_file(S3_KEY),
         },
-        "status_url": tier.status_url,
+        "status_url": supervisors::apis(values).first(),
         "tokens": [token("operator", OPERATOR_TOKEN), token("syncer", SYNCER_TOKEN)],
     })
 }

@@ -3,69 +3,51 @@
 //! The Service ignores readiness, because a stopped kubelet makes a working router unready, and kube-proxy then drops the node's traffic.
 //! It selects by a label instead, which [`crate::install::membership`] sets when a pod listens and clears before it stops.
 
-use k8s_openapi::api::apps::v1::{DaemonSet, DaemonSetSpec, DaemonSetUpdateStrategy, RollingUpdateDaemonSet};
-use k8s_openapi::api::core::v1::{
-    ConfigMapProjection, Container, EmptyDirVolumeSource, KeyToPath, PodSpec, PodTemplateSpec, Probe,
-    ProjectedVolumeSource, SecretProjection, ServiceAccountTokenProjection, Toleration, Volume, VolumeProjection,
-};
-use k8s_openapi::api::rbac::v1::{PolicyRule, Role, RoleBinding, RoleRef, Subject};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use std::net::{Ipv4Addr, SocketAddr};
+
+use k8s_openapi::api::apps::v1::{DaemonSetSpec, DaemonSetUpdateStrategy, RollingUpdateDaemonSet};
+use k8s_openapi::api::core::v1::{Container, PodSpec, Probe, VolumeProjection};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use serde_json::Value;
+use quorate_router::{InferenceServer, InferenceSide};
+use serde_json::{Value, json};
 
-use super::typed::{
-    container_security, http_probe, labels, metadata, mount, pod_security, port, selector, strings, value,
+use super::builders::{
+    self, App, NONROOT, container, empty_dir, field_env, http_probe, item, label, mount, ports, projected_volume,
+    resources, role, rule, secret_source, service_account, sidecar_hooks, toleration, words,
 };
-use super::workloads::Workload;
-use super::workloads::pod;
-use super::workloads::pod::{CONFIG_FILE, field_variable, words};
+use super::routers::container::{ADMIN_PORT, secret, token_volume};
+use super::workloads::{self, CONFIG_FILE};
+use crate::site::quorate_yaml::layout::files::CA;
+pub(crate) use crate::site::quorate_yaml::layout::platform::ROUTE as NAME;
+use crate::site::quorate_yaml::layout::platform::TRITON_PORTS;
+use crate::site::quorate_yaml::layout::routers::{ADMIN, CONFIG_DIR, RUN, TOKEN_DIR};
+use crate::site::quorate_yaml::platform::Platform;
+use crate::site::quorate_yaml::{Values, implied, resolve};
+use crate::site::{Site, roles};
 
-/// The name of its DaemonSet, ConfigMap, service account and Role.
-pub(crate) const NAME: &str = crate::site::quorate_yaml::layout::platform::ROUTE;
 /// The headless Service of the active pool's pods.
 pub(crate) const PODS: &str = "inference-pods";
 /// The label that is `true` on the pods that take connections.
 pub(crate) const SERVING: &str = "quorate.io/serving";
 /// How long the calls of a stopping router may take.
-pub(crate) const DRAIN_S: i64 = 60;
+const DRAIN_S: i64 = 60;
 /// For the `preStop` hook.
 const LEAVE_S: i64 = 45;
-const USER: i64 = 65_532;
-const ADMIN: &str = "quorate-admin";
 
-/// Where a router's configuration expects its files.
-#[derive(Debug)]
-pub(crate) struct Identity<'a> {
-    /// The Secret with the CA certificate.
-    pub secret: &'a str,
-    pub ca: &'a str,
-    pub token: &'a str,
-    pub audience: &'a str,
-    pub state_dir: &'a str,
-    pub admin_port: u16,
-}
-
-pub(crate) fn workload(namespace: &str, image: &str, config: &Value, identity: &Identity<'_>) -> Workload {
-    let pod = PodSpec {
-        service_account_name: Some(NAME.to_owned()),
-        automount_service_account_token: Some(true),
-        enable_service_links: Some(false),
-        priority_class_name: Some("system-node-critical".to_owned()),
-        security_context: Some(pod_security(USER)),
-        termination_grace_period_seconds: Some(LEAVE_S + DRAIN_S),
-        tolerations: Some(vec![Toleration {
-            operator: Some("Exists".to_owned()),
-            ..Toleration::default()
-        }]),
-        containers: vec![container(image, identity)],
-        volumes: Some(volumes(identity)),
-        ..PodSpec::default()
-    };
-    let mut pod_labels = labels(NAME);
+pub(super) fn objects(site: &Site, values: &Values, platform: &Platform) -> anyhow::Result<Vec<Value>> {
+    let (app, group) = (
+        App::new(&platform.namespace, NAME),
+        implied::router_group(values, platform),
+    );
+    let mut template = app.template(pod(values, group));
     // A mesh's proxy would accept connections on behalf of a lost pod.
-    pod_labels.extend(strings(&[("sidecar.istio.io/inject", "false")]));
-    let spec = DaemonSetSpec {
-        selector: selector(NAME),
+    label(&mut template, "sidecar.istio.io/inject", "false");
+    let mut objects = vec![service_account(app.metadata(), false)];
+    let rules = vec![rule("", &["pods"], &["list", "patch"])];
+    objects.extend(role(app.metadata(), (&platform.namespace, NAME), rules));
+    let config = config(site, values, platform, group)?;
+    objects.push(workloads::config_map(app, &config, &mut template));
+    objects.push(app.daemon_set(DaemonSetSpec {
         update_strategy: Some(DaemonSetUpdateStrategy {
             type_: Some("RollingUpdate".to_owned()),
             rolling_update: Some(RollingUpdateDaemonSet {
@@ -73,137 +55,66 @@ pub(crate) fn workload(namespace: &str, image: &str, config: &Value, identity: &
                 max_unavailable: Some(IntOrString::Int(0)),
             }),
         }),
-        template: PodTemplateSpec {
-            metadata: Some(ObjectMeta {
-                labels: Some(pod_labels),
-                ..ObjectMeta::default()
-            }),
-            spec: Some(pod),
-        },
+        template,
         ..DaemonSetSpec::default()
-    };
-    Workload {
-        deployment: value(&DaemonSet {
-            metadata: metadata(namespace, NAME),
-            spec: Some(spec),
-            status: None,
-        }),
-        config: Some(pod::config_map(namespace, NAME, config)),
-        others: account(namespace),
-    }
+    }));
+    Ok(objects)
 }
 
-/// A path's directory and file name.
-fn split(path: &str) -> (&str, &str) {
-    path.rsplit_once('/').unwrap_or_default()
+/// The routers link to the supervisors only for their reports.
+fn config(site: &Site, values: &Values, platform: &Platform, group: &str) -> anyhow::Result<Value> {
+    let [http, grpc, metrics] = TRITON_PORTS.map(|(_, port)| SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)));
+    let servers = vec![InferenceServer {
+        // The final dot saves the lookups of the search domains.
+        host: format!("{PODS}.{}.svc.{}.", platform.namespace, values.cluster_domain),
+        ..InferenceServer::default()
+    }];
+    let usual = roles::router(site, &resolve::router(values, group, false))?;
+    Ok(json!({
+        "cluster": usual.cluster, "supervisors": usual.supervisors, "tls": usual.tls, "enrolment": usual.enrolment,
+        "state_file": usual.state_file, "listen": {"admin": usual.listen.admin}, "limits": {"drain_ms": DRAIN_S * 1000},
+        "mariadb": false, "inference": InferenceSide { servers, http, grpc, metrics: Some(metrics), ..InferenceSide::default() },
+    }))
 }
 
-fn container(image: &str, identity: &Identity<'_>) -> Container {
-    let (config_dir, _) = split(identity.ca);
-    let hook = |verb| pod::pre_stop(&["/quorate", "sidecar", verb]);
-    let mut lifecycle = hook("leave-service");
-    lifecycle.post_start = hook("join-service").pre_stop;
-    Container {
-        name: "quorate".to_owned(),
-        image: Some(image.to_owned()),
-        args: Some(words(&[
-            "route",
-            "--config",
-            &format!("{config_dir}/{CONFIG_FILE}"),
-            "--log-format",
-            "json",
-        ])),
+fn pod(values: &Values, group: &str) -> PodSpec {
+    let config = format!("{CONFIG_DIR}/{CONFIG_FILE}");
+    let router = Container {
+        args: Some(words(&["route", "--config", &config, "--log-format", "json"])),
         env: Some(vec![
-            field_variable("QUORATE_POD", "metadata.name"),
-            field_variable("QUORATE_POD_NAMESPACE", "metadata.namespace"),
-            field_variable("QUORATE_SERVING", &format!("metadata.labels['{SERVING}']")),
+            field_env("QUORATE_POD", "metadata.name"),
+            field_env("QUORATE_POD_NAMESPACE", "metadata.namespace"),
+            field_env("QUORATE_SERVING", &format!("metadata.labels['{SERVING}']")),
         ]),
-        ports: Some(vec![port(ADMIN, identity.admin_port)]),
-        lifecycle: Some(lifecycle),
+        ports: Some(ports(&[(ADMIN_PORT, ADMIN)])),
+        lifecycle: Some(sidecar_hooks(Some("join-service"), "leave-service")),
         // A hung router must not use up the time that a stopping one gets.
         liveness_probe: Some(Probe {
             termination_grace_period_seconds: Some(1),
-            ..http_probe("/healthz", ADMIN, 5, 3)
+            ..http_probe("/healthz", ADMIN_PORT, 5, 3)
         }),
-        resources: Some(pod::resources("100m", "64Mi", Some(("memory", "512Mi")))),
-        security_context: Some(container_security()),
         volume_mounts: Some(vec![
-            mount("config", config_dir),
-            mount("token", split(identity.token).0),
-            mount("state", identity.state_dir),
+            mount("config", CONFIG_DIR),
+            mount("token", TOKEN_DIR),
+            mount("state", RUN),
         ]),
-        ..Container::default()
+        ..container("quorate", &values.image, resources("100m", "64Mi", "512Mi"))
+    };
+    let mut config = VolumeProjection::default();
+    NAME.clone_into(&mut config.config_map.get_or_insert_default().name);
+    let ca = secret_source(&secret(group, true), [item(CA, CA)]);
+    let volumes = vec![
+        projected_volume("config", None, vec![config, ca]),
+        token_volume("token"),
+        empty_dir("state"),
+    ];
+    PodSpec {
+        service_account_name: Some(NAME.to_owned()),
+        automount_service_account_token: Some(true),
+        enable_service_links: Some(false),
+        priority_class_name: Some("system-node-critical".to_owned()),
+        termination_grace_period_seconds: Some(LEAVE_S + DRAIN_S),
+        tolerations: Some(vec![toleration(None, None)]),
+        ..builders::pod(NONROOT, vec![router], volumes)
     }
-}
-
-fn volumes(identity: &Identity<'_>) -> Vec<Volume> {
-    let projected = |name: &str, sources| Volume {
-        name: name.to_owned(),
-        projected: Some(ProjectedVolumeSource {
-            sources: Some(sources),
-            default_mode: None,
-        }),
-        ..Volume::default()
-    };
-    let (_, file) = split(identity.ca);
-    let [mut config, mut ca, mut token] = <[VolumeProjection; 3]>::default();
-    config.config_map = Some(ConfigMapProjection {
-        name: NAME.to_owned(),
-        ..ConfigMapProjection::default()
-    });
-    ca.secret = Some(SecretProjection {
-        name: identity.secret.to_owned(),
-        items: Some(vec![KeyToPath {
-            key: file.to_owned(),
-            path: file.to_owned(),
-            mode: None,
-        }]),
-        optional: None,
-    });
-    token.service_account_token = Some(ServiceAccountTokenProjection {
-        audience: Some(identity.audience.to_owned()),
-        expiration_seconds: Some(3600),
-        path: split(identity.token).1.to_owned(),
-    });
-    let state = Volume {
-        name: "state".to_owned(),
-        empty_dir: Some(EmptyDirVolumeSource::default()),
-        ..Volume::default()
-    };
-    vec![
-        projected("config", vec![config, ca]),
-        projected("token", vec![token]),
-        state,
-    ]
-}
-
-fn account(namespace: &str) -> Vec<Value> {
-    let rule = PolicyRule {
-        api_groups: Some(words(&[""])),
-        resources: Some(words(&["pods"])),
-        verbs: words(&["list", "patch"]),
-        ..PolicyRule::default()
-    };
-    let binding = RoleBinding {
-        metadata: metadata(namespace, NAME),
-        role_ref: RoleRef {
-            api_group: "rbac.authorization.k8s.io".to_owned(),
-            kind: "Role".to_owned(),
-            name: NAME.to_owned(),
-        },
-        subjects: Some(vec![Subject {
-            kind: "ServiceAccount".to_owned(),
-            name: NAME.to_owned(),
-            namespace: Some(namespace.to_owned()),
-            api_group: None,
-        }]),
-    };
-    vec![
-        pod::service_account(namespace, NAME),
-        value(&Role {
-            metadata: metadata(namespace, NAME),
-            rules: Some(vec![rule]),
-        }),
-        value(&binding),
-    ]
 }

@@ -1,110 +1,105 @@
 //! The supervisors: a StatefulSet of three.
 
-use serde_json::{Value, json};
+use k8s_openapi::api::core::v1::{Container, PodSpec};
+use k8s_openapi::api::scheduling::v1::PriorityClass;
+use serde_json::Value;
 
-use super::objects::{
-    PRIORITY_CLASS, container_security, disruption_budget, labels, network_policy, pod_name, pod_security, probe,
-    role_with_binding, rule, secrets_volume, service, stateful_set,
+use super::builders::{
+    self, App, NONROOT, SETTINGS, annotate, cluster_role, config_map_volume, container, digest, env, field_env, mount,
+    place, ports, read_only, resources, role, rule, service_account, value, words,
 };
-use super::placement::place;
+use super::files::Files;
+use super::tier::{self, PRIORITY_CLASS};
+use super::{monitoring, seaweedfs};
 use crate::site::quorate_yaml::Values;
-pub(super) use crate::site::quorate_yaml::layout::supervisors::{
-    API, COUNT, LINK, PEERS, RAFT, SET, address, apis, names,
+use crate::site::quorate_yaml::layout::files::{ADMIN_TOKEN, CA};
+use crate::site::quorate_yaml::layout::pods::{CONFIG, DATA, SECRETS};
+use crate::site::quorate_yaml::layout::supervisors::{
+    API, API_SERVICE, COUNT, FILES, LINK, PEERS, RAFT, SET, apis, names,
 };
+use crate::site::{Site, roles};
 
+const APP: App<'static> = App::tier(SET);
 /// Name of their service account.
 const ACCOUNT: &str = "quorate-supervisor";
-/// The user that they run as; any but root will do.
-const USER: u32 = 65_532;
+const PORTS: [(&str, u16); 3] = [("raft", RAFT), ("link", LINK), ("api", API)];
 
-/// Their RBAC objects, Services, disruption budget, network policy and StatefulSet.
-pub(super) fn objects(values: &Values) -> Vec<Value> {
-    let ports = [("raft", RAFT, "raft"), ("link", LINK, "link"), ("api", API, "api")];
+/// Adds their configurations to `files`, and returns their objects.
+pub(super) fn render(site: &Site, values: &Values, files: &mut Files) -> anyhow::Result<Vec<Value>> {
+    let mut settings = String::new();
+    for supervisor in &site.supervisors {
+        let config = roles::supervisor(site, supervisor)?;
+        settings = files.config(format!("config/{}.yaml", supervisor.member.id), &config)?;
+    }
+    let pod = place(pod(values), &values.supervisor_pod);
+    let mut set = tier::stateful_set(APP, PEERS, COUNT, &values.supervisor_disk, pod);
+    annotate(&mut set.template, SETTINGS, &digest(&settings));
     let mut objects = rbac(&values.namespace);
     objects.extend([
-        service(PEERS, SET, true, &ports),
-        service("quorate-api", SET, false, &[("api", API, "api")]),
-        disruption_budget(SET),
-        network_policy(SET, &["raft", "link", "api"]),
-        stateful_set(
-            SET,
-            PEERS,
-            COUNT,
-            &values.supervisor_disk,
-            place(pod(values), &values.supervisor_pod),
-        ),
+        APP.headless_service(PEERS, &PORTS),
+        value(&APP.service(API_SERVICE, &[("api", API)])),
+        APP.disruption_budget(),
+        tier::network_policy(APP, vec![tier::open(PORTS.map(|(name, _)| name))]),
+        APP.stateful_set(set),
     ]);
-    objects
+    Ok(objects)
 }
 
 /// Their priority class, service account and minimal RBAC rules. `make test-kubernetes` removes each permission and
 /// checks that something fails.
 fn rbac(namespace: &str) -> Vec<Value> {
-    let mut objects = vec![
-        json!({
-            "apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass",
-            "metadata": {"name": PRIORITY_CLASS, "labels": labels(SET)},
-            "value": 1_000_000, "description": "Supervisors and databases, which applications depend on",
-        }),
-        json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": ACCOUNT, "labels": labels(SET)}}),
+    let priority = PriorityClass {
+        metadata: APP.metadata_named(PRIORITY_CLASS),
+        value: 1_000_000,
+        description: Some("Supervisors and databases, which applications depend on".to_owned()),
+        ..PriorityClass::default()
+    };
+    let mut objects = vec![value(&priority), service_account(APP.metadata_named(ACCOUNT), true)];
+    let here = vec![
+        rule("", &["pods"], &["list", "patch"]),
+        rule("", &["pods/status"], &["patch"]),
+        rule("", &["events"], &["create"]),
     ];
-    let here = [
-        rule("", "pods", &["list", "patch"]),
-        rule("", "pods/status", &["patch"]),
-        rule("", "events", &["create"]),
-    ];
-    objects.extend(role_with_binding("Role", ACCOUNT, (namespace, ACCOUNT), &here));
+    objects.extend(role(App::tier(ACCOUNT).metadata(), (namespace, ACCOUNT), here));
     // The name includes the namespace, or a second tier would overwrite the first one's binding.
-    let everywhere = [rule("authentication.k8s.io", "tokenreviews", &["create"])];
-    objects.extend(role_with_binding(
-        "ClusterRole",
-        &format!("{ACCOUNT}-{namespace}"),
-        (namespace, ACCOUNT),
-        &everywhere,
-    ));
+    let metadata = App::tier(ACCOUNT).metadata_named(&format!("{ACCOUNT}-{namespace}"));
+    let everywhere = vec![rule("authentication.k8s.io", &["tokenreviews"], &["create"])];
+    objects.extend(cluster_role(metadata, (namespace, ACCOUNT), everywhere));
     objects
 }
 
-fn pod(values: &Values) -> Value {
-    let port = |name: &str, port: u16| json!({"name": name, "containerPort": port});
-    let api = apis(values).join(",");
+fn pod(values: &Values) -> PodSpec {
     // With these, `kubectl exec supervisor-0 -- quorate status` needs no options.
     let mut environment = vec![
-        pod_name(),
-        json!({"name": "QUORATE_API", "value": api}),
-        json!({"name": "QUORATE_CA", "value": "/etc/quorate/secrets/ca.crt"}),
-        json!({"name": "QUORATE_TOKEN_FILE", "value": "/etc/quorate/secrets/token"}),
+        field_env("POD_NAME", "metadata.name"),
+        env("QUORATE_API", &apis(values).join(",")),
+        env("QUORATE_CA", &format!("{SECRETS}/{CA}")),
+        env("QUORATE_TOKEN_FILE", &format!("{SECRETS}/{ADMIN_TOKEN}")),
     ];
-    environment.extend(super::seaweedfs::environment(values));
-    if let Some(endpoint) = super::platform::otlp_endpoint(values) {
-        environment.push(json!({"name": "QUORATE_OTLP_ENDPOINT", "value": endpoint}));
-        environment.push(json!({"name": "OTEL_SERVICE_NAME", "value": "quorate-supervisor"}));
+    environment.extend(seaweedfs::client_env(values));
+    environment.extend(monitoring::tracing_env(values, "supervisor"));
+    let config = format!("{CONFIG}/$(POD_NAME).yaml");
+    let supervisor = Container {
+        args: Some(words(&["supervise", "--config", &config, "--log-format", "json"])),
+        env: Some(environment),
+        ports: Some(ports(&PORTS)),
+        volume_mounts: Some(vec![
+            mount("data", DATA),
+            read_only("config", CONFIG),
+            read_only("secrets", SECRETS),
+        ]),
+        ..container("supervisor", &values.image, resources("100m", "128Mi", "512Mi"))
+    };
+    let supervisor = tier::with_probes(supervisor, "api", "HTTPS", Some((5, 3)));
+    let secrets = tier::secrets_volume(values, FILES, names());
+    PodSpec {
+        service_account_name: Some(ACCOUNT.to_owned()),
+        automount_service_account_token: None,
+        termination_grace_period_seconds: Some(30),
+        ..builders::pod(
+            NONROOT,
+            vec![supervisor],
+            vec![config_map_volume("config", FILES), secrets],
+        )
     }
-    json!({
-        "serviceAccountName": ACCOUNT,
-        "terminationGracePeriodSeconds": 30,
-        "securityContext": pod_security(USER),
-        "containers": [{
-            "name": "supervisor",
-            "image": values.image,
-            "args": ["supervise", "--config", "/etc/quorate/config/$(POD_NAME).yaml", "--log-format", "json"],
-            "env": environment,
-            "ports": [port("raft", RAFT), port("link", LINK), port("api", API)],
-            "startupProbe": probe("/healthz", "api", "HTTPS", (2, 150)),
-            "livenessProbe": probe("/healthz", "api", "HTTPS", (10, 6)),
-            "readinessProbe": probe("/readyz", "api", "HTTPS", (5, 3)),
-            // No CPU limit: a throttled leader would be mistaken for a dead one.
-            "resources": {"requests": {"cpu": "100m", "memory": "128Mi"}, "limits": {"memory": "512Mi"}},
-            "securityContext": container_security(),
-            "volumeMounts": [
-                {"name": "data", "mountPath": "/var/lib/quorate"},
-                {"name": "config", "mountPath": "/etc/quorate/config", "readOnly": true},
-                {"name": "secrets", "mountPath": "/etc/quorate/secrets", "readOnly": true},
-            ],
-        }],
-        "volumes": [
-            {"name": "config", "configMap": {"name": "quorate-supervisors"}},
-            secrets_volume(values, "quorate-supervisors", names()),
-        ],
-    })
 }

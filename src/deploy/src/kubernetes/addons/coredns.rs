@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::objects;
+use super::objects::NAMESPACE;
+use crate::kubernetes::builders::App;
 use crate::site::quorate_yaml::platform::CoreDns;
 
 /// The name of kubeadm's Deployment and ConfigMap.
@@ -28,7 +29,7 @@ pub(crate) fn config_map(settings: &CoreDns, cluster_domain: &str) -> Value {
         }
     }
     corefile += &server_block(".", &format!("reload\nhealth {{\n    lameduck 5s\n}}\n{other_names}"));
-    objects::config_map(CONFIG_MAP, "Corefile", &corefile)
+    App::new(NAMESPACE, CONFIG_MAP).config_map(&[("Corefile", &corefile)])
 }
 
 /// A strategic merge patch for the Deployment.

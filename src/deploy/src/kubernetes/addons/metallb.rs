@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 
-use crate::kubernetes::typed::metadata;
+use crate::kubernetes::builders::App;
 use crate::site::quorate_yaml::platform::MetalLb;
 
 const POOL: &str = "quorate";
 
 pub(super) fn objects(settings: &MetalLb) -> [Value; 2] {
-    let metadata = metadata(&settings.namespace, POOL);
+    let metadata = App::new(&settings.namespace, POOL).metadata();
     [
         (
             "IPAddressPool",

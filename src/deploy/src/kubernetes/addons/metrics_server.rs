@@ -1,16 +1,18 @@
 //! metrics-server, registered as the aggregated API `metrics.k8s.io`.
 
-use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
-use k8s_openapi::api::core::v1::{Container, EmptyDirVolumeSource, PodSpec, Volume};
-use k8s_openapi::api::rbac::v1::RoleBinding;
+use k8s_openapi::api::apps::v1::DeploymentSpec;
+use k8s_openapi::api::core::v1::{Container, PodSpec};
 use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::{APIService, APIServiceSpec, ServiceReference};
 use serde_json::Value;
 
-use super::objects::{MAIN, NAMESPACE, READ, account, cluster_metadata, container, role_ref, rule, subject, template};
-use crate::kubernetes::typed::{http_probe, metadata, mount, pod_security, port, selector, service, value};
+use super::objects::{NAMESPACE, READ, account, container};
+use crate::kubernetes::builders::{
+    self, App, cluster_metadata, empty_dir, http_probe, mount, place, ports, role_binding, rule, value, with_scheme,
+};
 use crate::site::quorate_yaml::platform::MetricsServer;
 
 const NAME: &str = "quorate-metrics-server";
+const APP: App<'static> = App::new(NAMESPACE, NAME);
 const PORT: u16 = 8443;
 const USER: i64 = 65_534;
 
@@ -21,34 +23,25 @@ pub(super) fn objects(settings: &MetricsServer) -> Vec<Value> {
         rule("authentication.k8s.io", &["tokenreviews"], &["create"]),
         rule("authorization.k8s.io", &["subjectaccessreviews"], &["create"]),
     ];
-    let mut objects = account(NAME, rules);
+    let mut objects = account(APP, rules);
     objects.extend([
-        value(&RoleBinding {
-            metadata: metadata(NAMESPACE, NAME),
-            role_ref: role_ref("Role", "extension-apiserver-authentication-reader"),
-            subjects: Some(vec![subject(NAME)]),
-        }),
-        value(&service(NAMESPACE, NAME, NAME, &[("https", PORT)])),
-        value(&Deployment {
-            metadata: metadata(NAMESPACE, NAME),
-            spec: Some(DeploymentSpec {
-                selector: selector(NAME),
-                template: template(NAME, pod_spec(settings)),
-                ..DeploymentSpec::default()
-            }),
-            status: None,
+        role_binding(
+            APP.metadata(),
+            "extension-apiserver-authentication-reader",
+            (NAMESPACE, NAME),
+        ),
+        value(&APP.service(NAME, &[("https", PORT)])),
+        APP.deployment(DeploymentSpec {
+            template: APP.template(place(pod(settings), &settings.pod)),
+            ..DeploymentSpec::default()
         }),
         value(&api_service()),
     ]);
     objects
 }
 
-fn pod_spec(settings: &MetricsServer) -> PodSpec {
-    let probe = |path| {
-        let mut probe = http_probe(path, "https", 10, 6);
-        probe.http_get.get_or_insert_default().scheme = Some("HTTPS".to_owned());
-        probe
-    };
+fn pod(settings: &MetricsServer) -> PodSpec {
+    let probe = |path| with_scheme(http_probe(path, "https", 10, 6), "HTTPS");
     let server = Container {
         args: Some(vec![
             format!("--secure-port={PORT}"),
@@ -58,26 +51,18 @@ fn pod_spec(settings: &MetricsServer) -> PodSpec {
             "--cert-dir=/certificates".to_owned(),
             "--metric-resolution=20s".to_owned(),
         ]),
-        ports: Some(vec![port("https", PORT)]),
+        ports: Some(ports(&[("https", PORT)])),
         readiness_probe: Some(probe("/readyz")),
         liveness_probe: Some(probe("/livez")),
         volume_mounts: Some(vec![mount("certificates", "/certificates")]),
         ..container(&settings.image)
     };
-    let mut pod = PodSpec {
-        containers: vec![server],
+    PodSpec {
         service_account_name: Some(NAME.to_owned()),
+        automount_service_account_token: None,
         priority_class_name: Some("system-cluster-critical".to_owned()),
-        security_context: Some(pod_security(USER)),
-        volumes: Some(vec![Volume {
-            name: "certificates".to_owned(),
-            empty_dir: Some(EmptyDirVolumeSource::default()),
-            ..Volume::default()
-        }]),
-        ..PodSpec::default()
-    };
-    settings.pod.apply(&mut pod, MAIN);
-    pod
+        ..builders::pod(USER, vec![server], vec![empty_dir("certificates")])
+    }
 }
 
 fn api_service() -> APIService {

@@ -6,8 +6,7 @@ use k8s_openapi::api::core::v1::{
 };
 use serde_json::Value;
 
-use super::objects::{cluster_metadata, list, quantities};
-use crate::kubernetes::typed::{metadata, value};
+use crate::kubernetes::builders::{App, cluster_metadata, quantities, value, words};
 use crate::site::quorate_yaml::platform::Nfs;
 
 /// Kubernetes requires a capacity, but does not enforce it on NFS.
@@ -25,7 +24,7 @@ pub(super) fn objects(settings: &Nfs, namespace: &str, claim: &str) -> [Value; 2
                 read_only: None,
             }),
             mount_options: Some(settings.mount_options.clone()).filter(|it| !it.is_empty()),
-            access_modes: Some(list(&["ReadWriteMany"])),
+            access_modes: Some(words(&["ReadWriteMany"])),
             capacity: Some(quantities(CAPACITY)),
             persistent_volume_reclaim_policy: Some("Retain".to_owned()),
             claim_ref: Some(ObjectReference {
@@ -38,12 +37,12 @@ pub(super) fn objects(settings: &Nfs, namespace: &str, claim: &str) -> [Value; 2
         status: None,
     };
     let claim = PersistentVolumeClaim {
-        metadata: metadata(namespace, claim),
+        metadata: App::new(namespace, claim).metadata(),
         spec: Some(PersistentVolumeClaimSpec {
             volume_name: Some(name),
             // Without this, the claim would get the default class and never bind.
             storage_class_name: Some(String::new()),
-            access_modes: Some(list(&["ReadWriteMany"])),
+            access_modes: Some(words(&["ReadWriteMany"])),
             resources: Some(VolumeResourceRequirements {
                 requests: Some(quantities(CAPACITY)),
                 limits: None,

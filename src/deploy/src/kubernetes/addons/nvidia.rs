@@ -1,11 +1,11 @@
 //! NVIDIA's device plugin, which advertises `nvidia.com/gpu`, and the RuntimeClass that gives containers the driver.
 
-use k8s_openapi::api::core::v1::{Container, PodSpec, Toleration};
+use k8s_openapi::api::core::v1::{Container, PodSpec};
 use k8s_openapi::api::node::v1::RuntimeClass;
 use serde_json::Value;
 
-use super::objects::{MAIN, cluster_metadata, container, daemon_set, host_path, template};
-use crate::kubernetes::typed::{mount, strings, value};
+use super::objects::{NAMESPACE, container, daemon_set, host_path};
+use crate::kubernetes::builders::{App, cluster_metadata, mount, place, strings, toleration, value};
 use crate::site::quorate_yaml::platform::Nvidia;
 
 pub(crate) const DEVICE_PLUGIN: &str = "quorate-nvidia-device-plugin";
@@ -24,20 +24,16 @@ pub(super) fn objects(settings: &Nvidia) -> [Value; 2] {
         .security_context
         .get_or_insert_default()
         .read_only_root_filesystem = None;
-    let mut pod = PodSpec {
+    let pod = PodSpec {
         containers: vec![plugin],
         volumes: Some(vec![host_path("sockets", SOCKETS)]),
         runtime_class_name: Some(RUNTIME.to_owned()),
         priority_class_name: Some("system-node-critical".to_owned()),
         automount_service_account_token: Some(false),
-        tolerations: Some(vec![Toleration {
-            key: Some("nvidia.com/gpu".to_owned()),
-            operator: Some("Exists".to_owned()),
-            ..Toleration::default()
-        }]),
+        tolerations: Some(vec![toleration(Some("nvidia.com/gpu"), None)]),
         ..PodSpec::default()
     };
-    settings.pod.apply(&mut pod, MAIN);
+    let mut pod = place(pod, &settings.pod);
     pod.node_selector
         .get_or_insert_with(|| strings(&[("accelerator", "nvidia")]));
     let class = RuntimeClass {
@@ -45,5 +41,6 @@ pub(super) fn objects(settings: &Nvidia) -> [Value; 2] {
         handler: RUNTIME.to_owned(),
         ..RuntimeClass::default()
     };
-    [value(&class), daemon_set(DEVICE_PLUGIN, template(DEVICE_PLUGIN, pod))]
+    let app = App::new(NAMESPACE, DEVICE_PLUGIN);
+    [value(&class), daemon_set(app, app.template(pod))]
 }

@@ -1,11 +1,12 @@
 //! The contents of the backup worker's ConfigMap and Secret.
 
+use k8s_openapi::api::core::v1::Volume;
 use quorate_api::pki::{CA_CERT, CA_KEY, ROUTERS_CERT, ROUTERS_KEY};
-use serde_json::{Value, json};
 
+use crate::kubernetes::builders::{PRIVATE, item, secret_volume};
 use crate::site::quorate_yaml::layout::backup::{S3_CREDENTIALS, key, relative, router_file, router_groups};
 use crate::site::quorate_yaml::layout::files::{ADMIN_TOKEN, ADMIN_TOKENS, PASSWORDS};
-use crate::site::quorate_yaml::layout::{redis, seaweedfs};
+use crate::site::quorate_yaml::layout::{platform, redis, seaweedfs};
 use crate::site::quorate_yaml::{Backup, FILE, LOCK_FILE, SecretStorage, Values};
 
 /// The files of the ConfigMap.
@@ -24,12 +25,13 @@ pub(crate) fn secret_entries(values: &Values, backup: &Backup) -> Vec<String> {
 }
 
 /// A volume that lays the Secret out as the tier's `secrets` directory.
-pub(super) fn saved_volume(values: &Values, backup: &Backup) -> Value {
-    let items: Value = saved(values, backup)
-        .iter()
-        .map(|file| json!({"key": key(file), "path": relative(file)}))
-        .collect();
-    json!({"name": "saved", "secret": {"secretName": Backup::FILES, "items": items, "defaultMode": 0o440}})
+pub(super) fn saved_volume(values: &Values, backup: &Backup) -> Volume {
+    let items = Vec::from_iter(
+        saved(values, backup)
+            .iter()
+            .map(|file| item(&key(file), relative(file))),
+    );
+    secret_volume("saved", Backup::FILES, PRIVATE, Some(items))
 }
 
 /// The secrets from which all others are derived.
@@ -44,7 +46,7 @@ fn saved(values: &Values, backup: &Backup) -> Vec<String> {
     }
     if backup.key_secret.is_some() {
         files.extend([ADMIN_TOKEN, ADMIN_TOKENS].map(|file| format!("secrets/{file}")));
-        files.extend(crate::site::quorate_yaml::layout::platform::originals(values));
+        files.extend(platform::originals(values));
         // `secrets: folder` promises that the CA key stays off the cluster; such a tier is restored with a new CA.
         if values.secrets == SecretStorage::Cluster {
             files.extend([CA_CERT, CA_KEY, ROUTERS_CERT, ROUTERS_KEY].map(|file| format!("secrets/pki/{file}")));

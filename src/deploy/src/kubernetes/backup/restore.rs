@@ -2,17 +2,21 @@
 //!
 //! They are not part of the folder: Helm and Argo CD would delete the claim, and the data, when it left the folder again.
 
+use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaim};
 use quorate_output::Problem;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::{WORK, mount, repository_pod};
-use crate::kubernetes::objects::{NAME, claim, labels};
-use crate::kubernetes::placement::on_nodes_of;
-use crate::site::quorate_yaml::layout::pods::SECRETS;
-use crate::site::quorate_yaml::{FILE, Values};
+use super::repository;
+use crate::kubernetes::builders::{
+    App, NAME_LABEL, PRIVATE, claim, claim_volume, config_map_volume, container, gpu_toleration, on_nodes_of,
+    resources, secret_volume, strings, tolerate, value, words,
+};
+use crate::kubernetes::tier::{files_name, job_spec};
+use crate::site::quorate_yaml::layout::pods::{CONFIG, DATA, SECRETS};
+use crate::site::quorate_yaml::{Backup, Database, FILE, Values};
 
 const LABEL: &str = "quorate-restore";
-const AGENT_CONFIG: &str = "/etc/quorate/config";
 
 /// A claim and a Job per MariaDB cluster. `point` has the options of `quorate restore` that select the restore point.
 pub fn restore_jobs(values: &Values, point: &[String]) -> Result<Vec<Value>, Problem> {
@@ -22,52 +26,9 @@ pub fn restore_jobs(values: &Values, point: &[String]) -> Result<Vec<Value>, Pro
             "add one that names the repository",
         )
     })?;
-    let mut objects = Vec::new();
-    for (cluster, database) in values
-        .clusters
-        .iter()
-        .filter(|(name, _)| !backup.schedule.exclude.contains(*name))
-    {
-        let mut arguments = ["restore", "--new-tier"].map(str::to_owned).to_vec();
-        arguments.extend([
-            format!("--cluster={cluster}"),
-            format!("--agent-config={AGENT_CONFIG}/{cluster}-0.yaml"),
-        ]);
-        arguments.extend_from_slice(point);
-        let memory_mib = database.memory_mib.max(backup.memory_mib);
-        let pod = repository_pod(values, backup, &database.image, &arguments, memory_mib);
-        let mut pod = on_nodes_of(pod, &database.pod);
-        pod["restartPolicy"] = "Never".into();
-        // The volume binds to this pod's node, which must therefore have room for the database.
-        pod["containers"][0]["resources"]["requests"]["memory"] = format!("{}Mi", database.memory_mib).into();
-        // The StatefulSet uses an existing claim of this name.
-        let (data, files) = (format!("data-{cluster}-0"), format!("quorate-{cluster}"));
-        mount(
-            &mut pod,
-            WORK,
-            json!({"name": "data", "persistentVolumeClaim": {"claimName": data}}),
-        );
-        mount(
-            &mut pod,
-            AGENT_CONFIG,
-            json!({"name": "agent", "configMap": {"name": files}}),
-        );
-        mount(
-            &mut pod,
-            SECRETS,
-            json!({"name": "secrets", "secret": {"secretName": files, "defaultMode": 0o440}}),
-        );
-        objects.push(json!({
-            "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-            "metadata": {"name": data, "namespace": values.namespace, "labels": {NAME: cluster}},
-            "spec": claim(&database.disk),
-        }));
-        objects.push(json!({
-            "apiVersion": "batch/v1", "kind": "Job",
-            "metadata": {"name": format!("restore-{cluster}"), "namespace": values.namespace, "labels": labels(LABEL)},
-            "spec": {"backoffLimit": 0, "template": {"metadata": {"labels": {NAME: LABEL}}, "spec": pod}},
-        }));
-    }
+    let clusters = values.clusters.iter();
+    let saved = clusters.filter(|(name, _)| !backup.schedule.exclude.contains(*name));
+    let objects = Vec::from_iter(saved.flat_map(|(name, database)| objects(values, backup, name, database, point)));
     if objects.is_empty() {
         return Err(Problem::usage(
             "this tier backs up no MariaDB cluster, so it needs no restore Job",
@@ -75,4 +36,39 @@ pub fn restore_jobs(values: &Values, point: &[String]) -> Result<Vec<Value>, Pro
         ));
     }
     Ok(objects)
+}
+
+fn objects(values: &Values, backup: &Backup, cluster: &str, database: &Database, point: &[String]) -> [Value; 2] {
+    let mut arguments = words(&["restore", "--new-tier", &format!("--cluster={cluster}")]);
+    arguments.push(format!("--agent-config={CONFIG}/{cluster}-0.yaml"));
+    arguments.extend_from_slice(point);
+    // The volume binds to this pod's node, which must therefore have room for the database.
+    let [request, limit] =
+        [database.memory_mib, database.memory_mib.max(backup.memory_mib)].map(|it| format!("{it}Mi"));
+    let restore = Container {
+        command: Some(repository::command(arguments)),
+        ..container(Backup::NAME, &database.image, resources("100m", &request, &limit))
+    };
+    // The StatefulSet uses an existing claim of this name.
+    let (data, files) = (format!("data-{cluster}-0"), files_name(cluster));
+    let volumes = vec![
+        (DATA, claim_volume("data", &data)),
+        (CONFIG, config_map_volume("agent", &files)),
+        (SECRETS, secret_volume("secrets", &files, PRIVATE, None)),
+    ];
+    let mut pod = on_nodes_of(repository::pod(values, backup, restore, volumes), &database.pod);
+    pod.restart_policy = Some("Never".to_owned());
+    let app = App::new(&values.namespace, LABEL);
+    let mut claim = PersistentVolumeClaim {
+        metadata: app.metadata_named(&data),
+        spec: Some(claim(&database.disk.size, database.disk.storage_class.as_deref())),
+        status: None,
+    };
+    claim.metadata.labels = Some(strings(&[(NAME_LABEL, cluster)]));
+    let job = Job {
+        metadata: app.metadata_named(&format!("restore-{cluster}")),
+        spec: Some(job_spec(LABEL, tolerate(pod, [gpu_toleration()]), 0)),
+        status: None,
+    };
+    [value(&claim), value(&job)]
 }

@@ -1,117 +1,68 @@
-//! The filers' metadata store: a database in one of the tier's MariaDB clusters, or one that the operator provides.
+//! The filers' metadata store in one of the tier's MariaDB clusters. A store that the operator provides needs none of this.
 
-use quorate_seaweedfs::store::{SCHEMA, schema_of};
-use serde_json::{Value, json};
+use k8s_openapi::api::core::v1::{Container, PodSpec};
+use serde_json::Value;
 
-use super::{DATABASE, FILER, PASSWORD, STORE, USER, secret};
-use crate::kubernetes::objects::{container_security, job, labels, pod_security};
-use crate::kubernetes::placement::on_nodes_of;
-use crate::kubernetes::routers::TUNNEL;
-use crate::kubernetes::sidecar;
+use super::kind::Kind;
+use super::secrets::{self, DATABASE, schema};
+use super::server::USER;
+use crate::kubernetes::builders::{App, append, pod, read_only, service_account, value};
+use crate::kubernetes::mariadb;
+use crate::kubernetes::routers::sidecar;
+use crate::kubernetes::tier::{self, files_name};
+use crate::site::quorate_yaml::layout::routers::TUNNEL;
+use crate::site::quorate_yaml::layout::seaweedfs::PASSWORD;
 use crate::site::quorate_yaml::{Seaweedfs, Sidecar, Values};
 
-/// The name of the database and of its account.
-pub(crate) fn schema(config: &Seaweedfs) -> String {
-    if config.has_default_name() {
-        SCHEMA.to_owned()
-    } else {
-        schema_of(&config.name)
-    }
-}
-
-/// The volume `secrets`, which has `filer.toml`.
-pub(super) fn volume(config: &Seaweedfs) -> Value {
-    let Some(external) = &config.store_secret else {
-        return json!({"name": "secrets", "secret": {"secretName": secret(config), "defaultMode": 0o440}});
+/// Connects the filers' pod to MariaDB.
+pub(super) fn connect(pod: &mut PodSpec, values: &Values, config: &Seaweedfs) {
+    let Some(cluster) = values.filer_database(config) else {
+        return;
     };
-    // With `items`, a Secret that lacks the key stops the pod; a filer would fall back to a store of its own.
-    json!({"name": "secrets", "projected": {"defaultMode": 0o440, "sources": [
-        {"secret": {"name": secret(config)}},
-        {"secret": {"name": external, "items": [{"key": STORE, "path": STORE}]}},
-    ]}})
+    // Without the database a filer exits, and Kubernetes restarts it with growing backoff.
+    let query = format!("-u {0} -e 'SELECT 1' {0}", schema(config));
+    let wait = client(
+        values,
+        cluster,
+        "database",
+        (&files_name(&config.name), PASSWORD),
+        &query,
+    );
+    append(&mut pod.init_containers, [wait]);
+    add_router(pod, values, config, cluster);
 }
 
-/// Connects the filers' pod to MariaDB, and returns the additional objects that this needs. An external store needs
-/// none.
-pub(super) fn connect(pod: &mut Value, values: &Values, config: &Seaweedfs) -> Vec<Value> {
+/// The filers' service account, and the Job that creates their database.
+pub(super) fn objects(values: &Values, config: &Seaweedfs) -> Vec<Value> {
     let Some(cluster) = values.filer_database(config) else {
         return Vec::new();
     };
-    if let Some(first) = pod["initContainers"].as_array_mut() {
-        first.push(wait_for_database(values, config, cluster));
+    let script = format!("-u admin < {}/{DATABASE}", secrets::DIR);
+    let create = client(values, cluster, "create", (&files_name(cluster), "admin"), &script);
+    let mut pod = pod(USER, vec![create], vec![secrets::volume(config)]);
+    if values.sidecar == Sidecar::Native {
+        add_router(&mut pod, values, config, cluster);
     }
-    add_router(pod, values, config, cluster);
-    let account = json!({
-        "apiVersion": "v1", "kind": "ServiceAccount", "automountServiceAccountToken": false,
-        "metadata": {"name": config.name, "labels": labels(&config.name)},
-    });
-    vec![account, prepare(values, config, cluster)]
+    let job = tier::job(&format!("{}-database", config.name), pod, Kind::Filer.placement(config));
+    vec![service_account(App::tier(&config.name).metadata(), false), value(&job)]
 }
 
-fn add_router(pod: &mut Value, values: &Values, config: &Seaweedfs, cluster: &str) {
-    pod["serviceAccountName"] = config.name.as_str().into();
+fn add_router(pod: &mut PodSpec, values: &Values, config: &Seaweedfs, cluster: &str) {
+    pod.service_account_name = Some(config.name.clone());
     sidecar::add(pod, values, cluster);
 }
 
 /// A container that runs the `mariadb` client through a router, and retries until it succeeds.
-fn client(
-    values: &Values,
-    cluster: &str,
-    name: &str,
-    (user, secret, key): (&str, &str, &str),
-    arguments: &str,
-) -> Value {
-    let image = values.clusters.get(cluster).map(|database| database.image.clone());
+fn client(values: &Values, cluster: &str, name: &str, password: (&str, &str), arguments: &str) -> Container {
     let server = match values.sidecar {
         Sidecar::Native => format!("-h 127.0.0.1 -P {TUNNEL}"),
         Sidecar::Classic => format!("-h {cluster}-rw"),
     };
-    let tls = if values.self_signed_tls { "" } else { " --skip-ssl" };
-    let run = format!("until mariadb --no-defaults{tls} {server} -u {user} {arguments}; do sleep 1; done");
-    json!({
-        "name": name, "image": image, "command": ["sh", "-c", run],
-        "env": [{"name": "MYSQL_PWD", "valueFrom": {"secretKeyRef": {"name": secret, "key": key}}}],
-        "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"memory": "128Mi"}},
-        "securityContext": container_security(),
-        "volumeMounts": [{"name": "secrets", "mountPath": "/etc/seaweedfs", "readOnly": true}],
-    })
-}
-
-/// The init container that waits for the filers' database. Without the database a filer exits, and Kubernetes restarts
-/// it with growing backoff.
-fn wait_for_database(values: &Values, config: &Seaweedfs, cluster: &str) -> Value {
-    let schema = schema(config);
-    client(
-        values,
-        cluster,
-        "database",
-        (&schema, &secret(config), PASSWORD),
-        &format!("-e 'SELECT 1' {schema}"),
-    )
-}
-
-/// The Job that creates the filers' database.
-fn prepare(values: &Values, config: &Seaweedfs, cluster: &str) -> Value {
-    let account = ("admin", format!("quorate-{cluster}"), "admin");
-    let create = client(
-        values,
-        cluster,
-        "create",
-        (account.0, &account.1, account.2),
-        &format!("< /etc/seaweedfs/{DATABASE}"),
-    );
-    let mut pod = json!({
-        "restartPolicy": "OnFailure",
-        "automountServiceAccountToken": false,
-        "securityContext": pod_security(USER),
-        "containers": [create],
-        "volumes": [volume(config)],
-    });
-    if values.sidecar == Sidecar::Native {
-        add_router(&mut pod, values, config, cluster);
+    let client = mariadb::client_command(values);
+    let script = format!("until {client} {server} {arguments}; do sleep 1; done");
+    let database = values.clusters.get(cluster).cloned().unwrap_or_default();
+    Container {
+        volume_mounts: Some(vec![read_only("secrets", secrets::DIR)]),
+        ..mariadb::client(name, &database, &script, password)
     }
-    job(
-        &format!("{}-database", config.name),
-        &on_nodes_of(pod, FILER.placement(config)),
-    )
 }

@@ -10,7 +10,7 @@ use k8s_openapi::api::networking::v1::{
     IngressTLS, ServiceBackendPort,
 };
 
-use crate::kubernetes::typed::{metadata, strings};
+use crate::kubernetes::builders::{App, strings};
 use crate::site::quorate_yaml::platform::{IngressSettings, Platform};
 
 const EXACT: &str = "Exact";
@@ -129,7 +129,7 @@ fn object(platform: &Platform, settings: &IngressSettings, rule: Rule<'_>) -> In
         hosts: Some(Vec::from_iter(settings.host.clone())),
         secret_name: Some(secret.clone()),
     });
-    let mut metadata = metadata(&platform.namespace, service);
+    let mut metadata = App::new(&platform.namespace, service).metadata();
     metadata.annotations = Some(annotations);
     Ingress {
         metadata,

@@ -3,34 +3,29 @@
 use k8s_openapi::api::core::v1::Container;
 use serde_json::{Value, json};
 
-use crate::kubernetes::registry;
-use crate::kubernetes::typed::mount;
-use crate::kubernetes::workloads::{SYNCER_TOKEN, Tier, pod};
-use crate::site::quorate_yaml::platform::TritonPool;
+use crate::kubernetes::builders::{append, field_env, mount};
+use crate::kubernetes::{registry, workloads};
+use crate::site::quorate_yaml::Values;
+use crate::site::quorate_yaml::layout::platform::SYNCER_TOKEN;
+use crate::site::quorate_yaml::platform::{Platform, TritonPool};
 
 /// The volume that it shares with Triton.
-pub(crate) const VOLUME: &str = "models";
+pub(super) const VOLUME: &str = "models";
 /// Where both mount it.
-pub(crate) const DIRECTORY: &str = "/models";
+pub(super) const DIRECTORY: &str = "/models";
 const PORT: u16 = 8003;
 
-pub(crate) fn container(tier: &Tier<'_>) -> Container {
-    let mut container = pod::model_container(tier, "syncer", "sync", PORT);
-    container
-        .env
-        .get_or_insert_default()
-        .push(pod::field_variable("QUORATE_POD", "metadata.name"));
-    container
-        .volume_mounts
-        .get_or_insert_default()
-        .push(mount(VOLUME, DIRECTORY));
+pub(super) fn container(values: &Values) -> Container {
+    let mut container = workloads::model_container(values, "syncer", "sync", PORT);
+    append(&mut container.env, [field_env("QUORATE_POD", "metadata.name")]);
+    append(&mut container.volume_mounts, [mount(VOLUME, DIRECTORY)]);
     container
 }
 
-pub(crate) fn config(namespace: &str, name: &str, pool: &TritonPool, tier: &Tier<'_>) -> Value {
+pub(super) fn config(values: &Values, platform: &Platform, name: &str, pool: &TritonPool) -> Value {
     let mut config = json!({
-        "registry": registry::urls(namespace, tier),
-        "token_file": pod::secret_file(SYNCER_TOKEN),
+        "registry": registry::urls(values, platform),
+        "token_file": workloads::secret_file(SYNCER_TOKEN),
         "pool": name,
         "directory": DIRECTORY,
         "listen": format!("0.0.0.0:{PORT}"),

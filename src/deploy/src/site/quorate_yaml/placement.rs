@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1 as core;
-use k8s_openapi::apimachinery::pkg::api::resource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -93,32 +91,6 @@ impl Placement {
             toleration.check().map_err(invalid("tolerations"))?;
         }
         self.resources.check().map_err(invalid("resources"))
-    }
-
-    /// Adds the selector and tolerations to `pod`, and the resources to its container `main`.
-    pub(crate) fn apply(&self, pod: &mut core::PodSpec, main: &str) {
-        if !self.node_selector.is_empty() {
-            let selector = pod.node_selector.get_or_insert_default();
-            selector.extend(self.node_selector.clone());
-        }
-        for toleration in self.tolerations.iter().cloned() {
-            pod.tolerations.get_or_insert_default().push(core::Toleration {
-                key: toleration.key,
-                operator: toleration.operator,
-                value: toleration.value,
-                effect: toleration.effect,
-                toleration_seconds: toleration.seconds,
-            });
-        }
-        if let Some(container) = pod.containers.iter_mut().find(|it| it.name == main) {
-            let target = container.resources.get_or_insert_default();
-            let merged = self.resources.over(Resources {
-                requests: from_kubernetes(target.requests.take()),
-                limits: from_kubernetes(target.limits.take()),
-            });
-            target.requests = to_kubernetes(merged.requests);
-            target.limits = to_kubernetes(merged.limits);
-        }
     }
 }
 
@@ -225,16 +197,6 @@ fn fits(resource: &str, request: &Quantity, limit: &Quantity) -> bool {
     request == limit || (can_overcommit(resource) && request < limit)
 }
 
-fn from_kubernetes(list: Option<BTreeMap<String, resource::Quantity>>) -> BTreeMap<String, Quantity> {
-    let entries = list.into_iter().flatten();
-    entries.map(|(name, it)| (name, Quantity(it.0))).collect()
-}
-
-fn to_kubernetes(list: BTreeMap<String, Quantity>) -> Option<BTreeMap<String, resource::Quantity>> {
-    let convert = |(name, it): (String, Quantity)| (name, resource::Quantity(it.0));
-    (!list.is_empty()).then(|| list.into_iter().map(convert).collect())
-}
-
 fn check_label(key: &str, value: &str) -> Result<(), String> {
     let valid = |text: &str, max: usize, inner: &str| {
         let alphanumeric = |it: char| it.is_ascii_alphanumeric();
@@ -265,25 +227,6 @@ mod tests {
 
     fn placement(value: Value) -> Placement {
         serde_json::from_value(value).unwrap()
-    }
-
-    #[test]
-    fn defaults_yield_so_that_no_request_exceeds_its_limit() {
-        let mut pod = core::PodSpec::default();
-        pod.containers.push(core::Container {
-            name: "main".to_owned(),
-            ..core::Container::default()
-        });
-        for resources in [
-            json!({"requests": {"cpu": 2, "memory": "1Gi"}, "limits": {"memory": "1Gi", "a.io/gpu": 1}}),
-            json!({"requests": {"memory": "2G"}, "limits": {"cpu": 0.5}}),
-        ] {
-            placement(json!({"resources": resources})).apply(&mut pod, "main");
-        }
-        assert_eq!(
-            json!(pod.containers[0].resources),
-            json!({"requests": {"cpu": "0.5", "memory": "2G"}, "limits": {"cpu": "0.5", "memory": "2G", "a.io/gpu": "1"}})
-        );
     }
 
     #[test]

@@ -13,7 +13,7 @@ use quorate_router::Listen;
 use quorate_supervisor::config::{KubernetesConfig, ListenConfig, PeerConfig, RaftProfile, RouterCertificatesConfig};
 
 use super::layout::files::{ADMIN_TOKENS, CA, RENEWAL_KEY, ROUTER};
-use super::layout::pods::{self, METRICS, SECRETS};
+use super::layout::pods::{self, CONFIG, DATA, METRICS, SECRETS};
 use super::layout::supervisors::{API, LINK, RAFT};
 use super::layout::{backup, mariadb, redis, routers, seaweedfs, supervisors};
 use super::{Backup, Database, FILE, LOCK_FILE, Values};
@@ -127,7 +127,7 @@ fn supervisor(values: &Values, id: String) -> Supervisor {
             link: any(LINK),
             api: any(API),
         },
-        member: member(id, "/var/lib/quorate/raft", secrets),
+        member: member(id, &format!("{DATA}/raft"), secrets),
     }
 }
 
@@ -141,7 +141,7 @@ fn mariadb_cluster(values: &Values, name: &str, database: &Database) -> MariadbC
         metrics: any(METRICS),
         socket: Some("/tmp/mariadbd.sock".into()),
         passwords_dir: SECRETS.into(),
-        member: member(id, "/var/lib/quorate/mariadb", []),
+        member: member(id, &format!("{DATA}/mariadb"), []),
     });
     let mut sizes = roles::mariadb_sizes(database.buffer_pool_mib());
     let mut options = database.settings.keys();
@@ -153,7 +153,7 @@ fn mariadb_cluster(values: &Values, name: &str, database: &Database) -> MariadbC
         id: None,
         nodes: nodes.collect(),
         sizes,
-        include: mariadb::option_file(name, database).map(|file| Path::new("/etc/quorate/config").join(file)),
+        include: mariadb::option_file(name, database).map(|file| Path::new(CONFIG).join(file)),
     }
 }
 
@@ -189,8 +189,8 @@ pub(crate) fn router(values: &Values, group: &str, is_sidecar: bool) -> Router {
         cluster: group.to_owned(),
         is_sidecar,
         listen: Listen {
-            rw: listen(3306),
-            ro: listen(3307),
+            rw: listen(routers::RW),
+            ro: listen(routers::RO),
             tunnel: is_sidecar.then(|| loopback(routers::TUNNEL)),
             admin: Some(any(routers::ADMIN)),
             proxy_from: Vec::new(),
@@ -198,7 +198,7 @@ pub(crate) fn router(values: &Values, group: &str, is_sidecar: bool) -> Router {
         self_signed_tls: values.self_signed_tls,
         enrolment: Some(Enrolment {
             api: supervisors::apis(values),
-            token_file: routers::TOKEN.into(),
+            token_file: Path::new(routers::TOKEN_DIR).join(routers::TOKEN),
         }),
         redis: redis.collect(),
         s3: s3.collect(),
@@ -221,7 +221,7 @@ fn worker(values: &Values, settings: &Backup) -> site::Backup {
     });
     let routers = backup::router_groups(values).map(|(index, group)| worker_router(values, index, group));
     site::Backup {
-        member: member(Backup::NAME.to_owned(), backup::WORK, mariadb.chain(redis).chain(s3)),
+        member: member(Backup::NAME.to_owned(), DATA, mariadb.chain(redis).chain(s3)),
         routers: routers.collect(),
         schedule: settings.schedule.clone(),
         repository: settings.repository(),

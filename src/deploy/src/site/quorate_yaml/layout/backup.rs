@@ -6,7 +6,6 @@ use crate::site::quorate_yaml::Values;
 pub(crate) const CONFIG: &str = "/etc/quorate-backup";
 /// The tier's `secrets` directory, as it is saved.
 pub(crate) const SAVED: &str = "/etc/quorate/saved/secrets";
-pub(crate) const WORK: &str = "/var/lib/quorate";
 pub(crate) const REDIS_DIR: &str = "/var/lib/redis-scratch";
 /// The worker's login at a SeaweedFS cluster.
 pub(crate) const S3_CREDENTIALS: &str = "s3.env";

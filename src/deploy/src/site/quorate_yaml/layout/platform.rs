@@ -9,6 +9,8 @@ pub(crate) const REGISTRY: &str = "model-registry";
 pub(crate) const TRITON: &str = "triton";
 /// The name of the inference route's DaemonSet, ConfigMap, service account and Role.
 pub(crate) const ROUTE: &str = "inference-route";
+/// The ports of Triton, and of the route in front of it.
+pub(crate) const TRITON_PORTS: [(&str, u16); 3] = [("http", 8000), ("grpc", 8001), ("metrics", 8002)];
 
 /// Key of the registry's operator token in its Secret.
 pub(crate) const OPERATOR_TOKEN: &str = "token";

@@ -9,6 +9,10 @@ use crate::site::quorate_yaml::Values;
 
 /// Where a pod finds its secrets.
 pub(crate) const SECRETS: &str = "/etc/quorate/secrets";
+/// Where it finds its ConfigMap.
+pub(crate) const CONFIG: &str = "/etc/quorate/config";
+/// The disk of a supervisor or a MariaDB node, and the backup worker's scratch space.
+pub(crate) const DATA: &str = "/var/lib/quorate";
 /// Port of health and metrics.
 pub(crate) const METRICS: u16 = 9104;
 

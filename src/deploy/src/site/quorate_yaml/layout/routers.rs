@@ -10,8 +10,12 @@ pub(crate) const AUDIENCE: &str = "quorate";
 pub(crate) const RUN: &str = "/run/quorate";
 /// Mount point of the router's Secret: its configuration, the CA bundle and its passwords.
 pub(crate) const CONFIG_DIR: &str = "/etc/quorate";
-/// File of the service account token.
-pub(crate) const TOKEN: &str = "/var/run/secrets/quorate/token";
+/// Directory and file name of the service account token.
+pub(crate) const TOKEN_DIR: &str = "/var/run/secrets/quorate";
+pub(crate) const TOKEN: &str = "token";
+/// The MySQL ports for the primary and for replicas.
+pub(crate) const RW: u16 = 3306;
+pub(crate) const RO: u16 = 3307;
 /// A sidecar's `tunnel` port, which connects directly to the primary.
 pub(crate) const TUNNEL: u16 = 3308;
 /// Directory for the spools of uploads in progress.

@@ -7,6 +7,10 @@ use crate::site::quorate_yaml::Values;
 pub(crate) const SET: &str = "supervisor";
 /// The headless Service that gives each supervisor its DNS name.
 pub(crate) const PEERS: &str = "supervisors";
+/// The Service of their REST API.
+pub(crate) const API_SERVICE: &str = "quorate-api";
+/// Their ConfigMap and Secret.
+pub(crate) const FILES: &str = "quorate-supervisors";
 /// The number of supervisors.
 pub(crate) const COUNT: u16 = 3;
 /// Their ports.

@@ -3,14 +3,17 @@
 use quorate_api::tls::{Role, cluster_name};
 use serde_json::{Value, json};
 
-use super::objects::{issued_secret_name, labels, pod_host};
-use super::{mariadb, redis, seaweedfs, supervisors};
 use crate::credentials::CertificateSubject;
+use crate::kubernetes::builders::labels;
+use crate::kubernetes::seaweedfs::tls;
+use crate::kubernetes::tier::issued_secret;
+use crate::site::quorate_yaml::layout::pods::pod_host;
+use crate::site::quorate_yaml::layout::{mariadb, redis, supervisors};
 use crate::site::quorate_yaml::{Backup, Values};
 
 /// Every process that needs a certificate. A MariaDB agent's is valid for its own cluster, the others for all router
 /// groups.
-pub(super) fn subjects(values: &Values) -> Vec<CertificateSubject> {
+pub(crate) fn subjects(values: &Values) -> Vec<CertificateSubject> {
     let holder = |role, name| CertificateSubject {
         role,
         name,
@@ -21,15 +24,15 @@ pub(super) fn subjects(values: &Values) -> Vec<CertificateSubject> {
     all.extend(supervisors::names().map(|name| CertificateSubject {
         hosts: vec![
             pod_host(values, &name, supervisors::PEERS),
-            format!("quorate-api.{}.svc", values.namespace),
+            format!("{}.{}.svc", supervisors::API_SERVICE, values.namespace),
         ],
         ..holder(Role::Supervisor, name)
     }));
     let servers = values.redis.iter().flat_map(redis::names);
     all.extend(servers.map(|name| holder(Role::Redis, name)));
     all.extend(values.seaweedfs.iter().map(|store| CertificateSubject {
-        hosts: vec![seaweedfs::volume_hosts(values, store)],
-        ..holder(Role::Seaweedfs, seaweedfs::certificate(store))
+        hosts: vec![tls::volume_hosts(values, store)],
+        ..holder(Role::Seaweedfs, tls::certificate(store))
     }));
     all.extend(
         values
@@ -51,7 +54,7 @@ pub(super) fn subjects(values: &Values) -> Vec<CertificateSubject> {
 }
 
 /// One cert-manager `Certificate` per process; empty without cert-manager.
-pub(super) fn requests(values: &Values) -> Vec<Value> {
+pub(crate) fn requests(values: &Values) -> Vec<Value> {
     let issuer = values.cert_manager.as_ref().and_then(|it| it.issuer.split_once('/'));
     let Some((kind, name)) = issuer else { return Vec::new() };
     let request = |holder: &CertificateSubject| {
@@ -67,7 +70,7 @@ pub(super) fn requests(values: &Values) -> Vec<Value> {
             "apiVersion": "cert-manager.io/v1", "kind": "Certificate",
             "metadata": {"name": holder.name, "labels": labels("quorate")},
             "spec": {
-                "secretName": issued_secret_name(&holder.name), "issuerRef": {"kind": kind, "name": name},
+                "secretName": issued_secret(&holder.name), "issuerRef": {"kind": kind, "name": name},
                 "commonName": subject, "dnsNames": names, "ipAddresses": ["127.0.0.1"],
                 "usages": ["digital signature", "server auth", "client auth"],
                 "privateKey": {"algorithm": "ECDSA", "encoding": "PKCS8", "rotationPolicy": "Always"},

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::kubernetes::routers;
+use crate::site::quorate_yaml::layout::routers;
 use crate::site::quorate_yaml::{FILE, Values};
 
 /// Each warning continues a sentence that begins with the workload's name.

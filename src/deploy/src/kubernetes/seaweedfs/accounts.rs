@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::kubernetes::{registry, triton};
 use crate::site::quorate_yaml::implied;
+use crate::site::quorate_yaml::layout::platform::{REGISTRY, TRITON};
 use crate::site::quorate_yaml::platform::TritonPool;
 use crate::site::quorate_yaml::{Seaweedfs, Values};
 
@@ -30,16 +30,13 @@ pub(crate) fn of(values: &Values, store: &Seaweedfs) -> Vec<Account> {
         .then(|| format!("Admin:{}", platform.registry.bucket));
     let polled = platform.pools.values().filter_map(TritonPool::location);
     let reads = polled.flat_map(|(bucket, _)| [format!("Read:{bucket}"), format!("List:{bucket}")]);
-    [
-        (registry::NAME, BTreeSet::from_iter(writes)),
-        (triton::NAME, reads.collect()),
-    ]
-    .into_iter()
-    .filter(|(_, actions)| !actions.is_empty())
-    .map(|(name, actions)| Account {
-        name,
-        actions,
-        key_file: store.secret_file(&format!("s3.{name}")),
-    })
-    .collect()
+    [(REGISTRY, BTreeSet::from_iter(writes)), (TRITON, reads.collect())]
+        .into_iter()
+        .filter(|(_, actions)| !actions.is_empty())
+        .map(|(name, actions)| Account {
+            name,
+            actions,
+            key_file: store.secret_file(&format!("s3.{name}")),
+        })
+        .collect()
 }
