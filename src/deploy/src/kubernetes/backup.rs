@@ -13,8 +13,8 @@ use serde_json::Value;
 
 pub use self::restore::restore_jobs;
 use super::builders::{
-    App, SETTINGS, annotate, append, claim, container, digest, empty_dir, gpu_toleration, lost_node_tolerations, mount,
-    place, ports, resources, scratch_dir, tolerate, volume, words,
+    App, SETTINGS, annotate, append, claim, container, digest, empty_dir, gpu_toleration, host_env,
+    lost_node_tolerations, mount, place, ports, resources, scratch_dir, tolerate, volume, words,
 };
 use super::files::Files;
 use super::redis;
@@ -62,6 +62,7 @@ fn pod(values: &Values, backup: &Backup) -> PodSpec {
     let limit = format!("{}Mi", backup.memory_mib);
     let worker = Container {
         command: Some(repository::command(words(&["backup", "serve", "--log-format=json"]))),
+        env: Some(vec![host_env()]),
         ports: Some(ports(&[("metrics", METRICS)])),
         ..container(Backup::NAME, image, resources("100m", "256Mi", &limit))
     };

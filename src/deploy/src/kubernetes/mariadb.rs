@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::{Container, PodSpec};
 use serde_json::Value;
 
 use super::builders::{
-    App, SETTINGS, annotate, config_map_volume, container, digest, field_env, mount, place, ports, read_only,
+    App, SETTINGS, annotate, config_map_volume, container, digest, field_env, host_env, mount, place, ports, read_only,
     resources, secret_env, task_container, words,
 };
 use super::files::Files;
@@ -62,7 +62,7 @@ fn pod(values: &Values, name: &str, database: &Database) -> PodSpec {
     );
     let server = Container {
         command: Some(words(&[PROGRAM, "agent", "--config", &config, "--log-format", "json"])),
-        env: Some(vec![field_env("POD_NAME", "metadata.name")]),
+        env: Some(vec![field_env("POD_NAME", "metadata.name"), host_env()]),
         ports: Some(ports(&PORTS)),
         volume_mounts: Some(vec![
             mount("program", PROGRAM_DIR),

@@ -153,3 +153,46 @@ fn chart_template(values: &Values, manifests: &[&str]) -> String {
     }));
     text
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::kubernetes::inspect::{items, kind, name, text};
+    use crate::site::quorate_yaml::resolve;
+
+    #[test]
+    fn every_role_gets_the_name_of_its_node_but_no_job_does() {
+        let settings = "{secrets: cluster, redis: {}, seaweedfs: {}, backup: {claim: nfs}, platform: {route: true}}";
+        let values: Values = serde_saphyr::from_str(settings).unwrap();
+        let files = files(&resolve::site(&values), &values, Files::default()).unwrap().0;
+        let manifests = files
+            .iter()
+            .filter(|(path, text)| text.starts_with(NOTE) || path.ends_with("/patch.yaml"));
+        let host = json!({"name": "QUORATE_HOST", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}});
+        let mut found = BTreeSet::new();
+        for object in manifests.flat_map(|(_, text)| serde_saphyr::from_multiple::<Value>(text).unwrap()) {
+            if kind(&object).ends_with("Job") {
+                assert!(!object.to_string().contains("QUORATE_HOST"), "{object}");
+            }
+            let pod = &object["spec"]["template"]["spec"];
+            let containers = items(&pod["initContainers"]).iter().chain(items(&pod["containers"]));
+            let named = containers.filter(|it| items(&it["env"]).contains(&host));
+            found.extend(named.map(|it| format!("{}/{}", name(&object), text(&it["name"]))));
+        }
+        let expected = [
+            "any/quorate",
+            "backup/backup",
+            "backup/router-mariadb",
+            "inference-route/quorate",
+            "mariadb-router/quorate",
+            "mariadb/mariadb",
+            "model-registry/quorate",
+            "seaweedfs-filer/quorate",
+            "supervisor/supervisor",
+            "triton-default/quorate",
+        ];
+        assert_eq!(Vec::from_iter(found), expected);
+    }
+}

@@ -12,8 +12,8 @@ use quorate_router::{InferenceServer, InferenceSide};
 use serde_json::{Value, json};
 
 use super::builders::{
-    self, App, NONROOT, container, empty_dir, field_env, http_probe, item, label, mount, ports, projected_volume,
-    resources, role, rule, secret_source, service_account, sidecar_hooks, toleration, words,
+    self, App, NONROOT, container, empty_dir, field_env, host_env, http_probe, item, label, mount, ports,
+    projected_volume, resources, role, rule, secret_source, service_account, sidecar_hooks, toleration, words,
 };
 use super::routers::container::{ADMIN_PORT, secret, token_volume};
 use super::workloads::{self, CONFIG_FILE};
@@ -82,6 +82,7 @@ fn pod(values: &Values, group: &str) -> PodSpec {
     let router = Container {
         args: Some(words(&["route", "--config", &config, "--log-format", "json"])),
         env: Some(vec![
+            host_env(),
             field_env("QUORATE_POD", "metadata.name"),
             field_env("QUORATE_POD_NAMESPACE", "metadata.namespace"),
             field_env("QUORATE_SERVING", &format!("metadata.labels['{SERVING}']")),

@@ -5,8 +5,8 @@ use k8s_openapi::api::scheduling::v1::PriorityClass;
 use serde_json::Value;
 
 use super::builders::{
-    self, App, NONROOT, SETTINGS, annotate, cluster_role, config_map_volume, container, digest, env, field_env, mount,
-    place, ports, read_only, resources, role, rule, service_account, value, words,
+    self, App, NONROOT, SETTINGS, annotate, cluster_role, config_map_volume, container, digest, env, field_env,
+    host_env, mount, place, ports, read_only, resources, role, rule, service_account, value, words,
 };
 use super::files::Files;
 use super::tier::{self, PRIORITY_CLASS};
@@ -72,6 +72,7 @@ fn pod(values: &Values) -> PodSpec {
     // With these, `kubectl exec supervisor-0 -- quorate status` needs no options.
     let mut environment = vec![
         field_env("POD_NAME", "metadata.name"),
+        host_env(),
         env("QUORATE_API", &apis(values).join(",")),
         env("QUORATE_CA", &format!("{SECRETS}/{CA}")),
         env("QUORATE_TOKEN_FILE", &format!("{SECRETS}/{ADMIN_TOKEN}")),

@@ -59,6 +59,11 @@ pub(crate) fn field_env(name: &str, path: &str) -> EnvVar {
     variable
 }
 
+/// Gives a role the name of its host, which is the node's.
+pub(crate) fn host_env() -> EnvVar {
+    field_env("QUORATE_HOST", "spec.nodeName")
+}
+
 /// A variable with one key of a Secret.
 pub(crate) fn secret_env(name: &str, secret: &str, key: &str) -> EnvVar {
     let mut variable = EnvVar {

@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::{Container, ServiceAccountTokenProjection, Volum
 use quorate_router::S3Cache;
 
 use crate::kubernetes::builders::{
-    self, NONROOT, default_seccomp, empty_dir, mount, ports, projected_volume, read_only, resize, resources,
+    self, NONROOT, default_seccomp, empty_dir, host_env, mount, ports, projected_volume, read_only, resize, resources,
     scratch_dir, secret_volume, words,
 };
 use crate::kubernetes::{redis, tier};
@@ -61,6 +61,7 @@ pub(crate) fn container(values: &Values, is_sidecar: bool) -> Container {
     let config = format!("{CONFIG_DIR}/{CONFIG_FILE}");
     let mut router = Container {
         args: Some(words(&["route", "--config", &config, "--log-format", "json"])),
+        env: Some(vec![host_env()]),
         ports: Some(ports(&[(ADMIN_PORT, ADMIN)])),
         // Delays the application's start until the router has its certificate and accepts connections.
         startup_probe: Some(tier::probe("/healthz", ADMIN_PORT, "HTTP", (1, 300))),

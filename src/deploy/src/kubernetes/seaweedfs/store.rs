@@ -42,6 +42,10 @@ pub(super) fn objects(values: &Values, config: &Seaweedfs) -> Vec<Value> {
     let mut pod = pod(USER, vec![create], vec![secrets::volume(config)]);
     if values.sidecar == Sidecar::Native {
         add_router(&mut pod, values, config, cluster);
+        // A Job's router lives for seconds, and needs no host name.
+        for router in pod.init_containers.iter_mut().flatten() {
+            router.env = None;
+        }
     }
     let job = tier::job(&format!("{}-database", config.name), pod, Kind::Filer.placement(config));
     vec![service_account(App::tier(&config.name).metadata(), false), value(&job)]
