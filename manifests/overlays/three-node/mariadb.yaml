@@ -96,6 +96,10 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        - name: QUORATE_HOST
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
         image: mariadb:10.11
         livenessProbe:
           failureThreshold: 6
@@ -294,6 +298,11 @@ spec:
         - /etc/quorate/router.yaml
         - --log-format
         - json
+        env:
+        - name: QUORATE_HOST
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
         image: localhost/quorate:0.4.0
         lifecycle:
           preStop:

@@ -207,6 +207,10 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        - name: QUORATE_HOST
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
         - name: QUORATE_API
           value: >-
             https://supervisor-0.supervisors.quorate.svc.cluster.local:7003,https://supervisor-1.supervisors.quorate.svc.cluster.local:7003,https://supervisor-2.supervisors.quorate.svc.cluster.local:7003
