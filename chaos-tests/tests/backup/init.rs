@@ -31,7 +31,7 @@ fn generated_hosts_form_a_tier_with_backups() {
 }
 
 /// Scenario: Three generated hosts with all engines start beside old servers. They lose every disk, and the operator loses the
-/// settings and secrets. The repository and the key restore the rows, keys, objects and passwords.
+/// settings and secrets. The repository and the key restore the rows, keys, objects, passwords and `hosts.lock`.
 #[test]
 fn generated_hosts_with_all_engines_are_restored_from_the_repository() {
     run("hosts.sh", ["all"]);
@@ -39,7 +39,7 @@ fn generated_hosts_with_all_engines_are_restored_from_the_repository() {
 
 /// Scenario: A generated site of three data hosts and an application host loses the host of the MariaDB primary under load.
 /// All three engines accept writes again within 30 s, and keep every acknowledged write apart from Redis's last second.
-/// The status reports the loss, and is healthy again after the host boots.
+/// The status names every server's host, reports the loss, and is healthy again after the host boots.
 #[test]
 fn a_generated_site_survives_the_loss_of_a_host() {
     let python = Clients::new(Path::new(SOURCES), "init").unwrap().python().unwrap();

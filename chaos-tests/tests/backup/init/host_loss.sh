@@ -30,6 +30,7 @@ eventually application create
 application write >log/application 2>&1 &
 step await-writes
 eventually is_healthy
+application host-names
 lost=$(application primary-host)
 
 echo "$SECONDS s: $lost loses power"
@@ -41,10 +42,12 @@ is_degraded
 # Once the host is back, its disk could hide a write that only it had.
 step verify
 is_degraded
+application host-names
 
 echo "$SECONDS s: $lost boots"
 boot "$lost"
 eventually is_healthy
+application host-names
 step await-writes
 step verify
 application gaps

@@ -68,10 +68,13 @@ set_up db3 --no-start
 [ "$SCOPE" = all ] || exit 0
 
 for host in "${HOSTS[@]}"; do power_off "$host"; done
+mv tier/hosts.lock lost.lock
 rm -r tier
 install -o mysql -m 600 passwords/backup.key key
 quorate restore --new-tier --repository /mnt/repository --key key --files-to tier
+cmp lost.lock tier/hosts.lock
 quorate init tier
+cmp lost.lock tier/hosts.lock
 new_hosts "${HOSTS[@]}"
 set_up db1 --no-start
 on db1 runuser -u mysql -- quorate restore --new-tier --repository /mnt/repository --key /run/work/key --agent-config /etc/quorate/agent.yaml

@@ -61,8 +61,9 @@ boot() { # boot HOST: from its disk, with the units that are enabled there
   until pid=$(xargs <"/proc/$parent/task/$parent/children") && grep -qsx sleep "/proc/$pid/comm"; do sleep 0.05; done
   pids[$1]=$pid parents[$1]=$parent
   ip link add "port$pid" master switch up type veth peer name eth0 address "02:00:00:00:00:0${address##*.}" netns "$pid"
+  # The hostname differs from the name in hosts.yaml, so that a server which reports it is noticed.
   on "$1" sh -ec "
-    hostname $1
+    hostname $1-machine
     ip link set lo up; ip address add $address/24 dev eth0; ip link set eth0 up
     mount -t tmpfs tmpfs /tmp
     mount --bind /run/disks/$1/lib /var/lib

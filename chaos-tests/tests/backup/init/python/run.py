@@ -126,11 +126,25 @@ def gaps():
 def primary_host():
     """Prints the host of the MariaDB primary. It must have a Redis master too, or Redis would not fail over."""
     now = status()
-    [primary] = [it["id"] for it in now["clusters"][0]["nodes"] if it["role"] == "primary"]
-    host = primary.removeprefix("mariadb-")
+    [host] = [it["host"] for it in now["clusters"][0]["nodes"] if it["role"] == "primary"]
     masters = [it["host"] for it in now["redis"][0]["members"] if it["role"] == "master"]
     assert sorted(masters) == ["db1", "db2", "db3"], f"Redis has its masters on {masters}"
     print(host)
+
+
+def host_names():
+    """Every server and router has the name that hosts.yaml gives its host, also while that host is down."""
+    now, data = status(), ["db1", "db2", "db3"]
+    [mariadb], [redis], [seaweedfs] = now["clusters"], now["redis"], now["seaweedfs"]
+    for kind, listed in [("supervisor", now["overview"]["supervisors"]), ("mariadb", mariadb["nodes"])]:
+        assert {it["id"]: it.get("host") for it in listed} == {f"{kind}-{it}": it for it in data}, listed
+    routers = {it["id"]: it.get("host") for it in mariadb["routers"]}
+    assert "router-app1" in routers and all(name == f"router-{host}" for name, host in routers.items()), routers
+    names = {f"10.0.0.{number}": name for number, name in enumerate(data, 1)}
+    for members in redis["members"], seaweedfs["members"]:
+        assert {it["host"] for it in members} == set(data), members
+        for it in members:
+            assert it["host"] == names[it["address"].split(":")[0]], it
 
 
 def degraded(host):
@@ -142,5 +156,5 @@ def degraded(host):
 
 
 if __name__ == "__main__":
-    steps = [create, write, await_writes, verify, gaps, primary_host, degraded]
+    steps = [create, write, await_writes, verify, gaps, primary_host, host_names, degraded]
     {it.__name__.replace("_", "-"): it for it in steps}[sys.argv[1]](*sys.argv[2:])
