@@ -301,3 +301,33 @@ fn the_backup_worker_saves_the_lock_file_beside_the_input() {
             .contains("- /etc/quorate-backup/quorate.lock\n")
     );
 }
+
+#[test]
+fn an_existing_site_gets_no_new_backup_key_and_no_new_secrets() {
+    let site = Site::new(HOSTS);
+    fs::remove_file(site.path("secrets/backup.key")).unwrap();
+    site.refuses(&[], "could not read the existing backups");
+    let lock = site.read(HOSTS.lock);
+    fs::remove_file(site.path(HOSTS.lock)).unwrap();
+    site.refuses(&[], "could not read the existing backups");
+
+    let checkout = Site::empty(HOSTS);
+    checkout.put(HOSTS.input, HOSTS.settings);
+    checkout.put(HOSTS.lock, lock);
+    checkout.refuses(&[], "new credentials would not match");
+}
+
+#[test]
+fn backups_that_are_added_to_a_site_get_a_key() {
+    let site = Site::with(HOSTS, &HOSTS.settings.replace("backup:", "# backup:"));
+    site.edit("# backup:", "backup:");
+    site.generate();
+    assert!(site.path("secrets/backup.key").exists());
+}
+
+#[test]
+fn the_images_of_a_site_without_its_settings_are_not_guessed() {
+    let site = Site::new(KUBERNETES);
+    fs::remove_file(site.path(KUBERNETES.input)).unwrap();
+    site.refuses(&["--images"], "would remove");
+}

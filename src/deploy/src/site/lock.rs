@@ -36,6 +36,9 @@ pub(crate) struct Lock {
     pub(crate) seaweedfs: BTreeMap<String, SeaweedfsLock>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) platform: Option<PlatformLock>,
+    /// Whether `quorate init` has generated a backup key. A new one could not read the repository.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_backup_key: bool,
     /// The last line of the file, so that a truncated file is refused. Zero if it was not read from a file.
     pub(super) format: u32,
 }

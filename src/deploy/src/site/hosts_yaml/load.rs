@@ -4,8 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Context as _;
-use quorate_output::Problem;
+use quorate_output::{Exit, Problem};
 
+use super::resolve::BACKUP_KEY;
 use super::settings::{FILE, LOCK_FILE, Settings, invalid};
 use super::validate::validate;
 use crate::config::read_values;
@@ -25,7 +26,8 @@ pub(crate) fn read(dir: &Path, removed: &[String]) -> anyhow::Result<Input> {
     let path = dir.join(FILE);
     let settings = read_settings(&path)?;
     let lock = lock(&settings);
-    check_removals(dir, &lock, removed, FILE, "undo that edit")?;
+    let installed = check_removals(dir, &lock, removed, FILE, "undo that edit")?;
+    check_secrets(dir, &installed, &lock)?;
     Ok(Input {
         settings,
         source: fs::read(path).with_context(|| format!("reading {FILE}"))?,
@@ -51,6 +53,37 @@ fn check_removals(dir: &Path, next: &Lock, names: &[String], cause: &str, keep: 
     let command = "init";
     installed.check_removals(next, &Removal { command, dir, names }, cause, keep)?;
     Ok(installed)
+}
+
+/// Refuses to generate anew the secrets that an existing site depends on.
+fn check_secrets(dir: &Path, installed: &Lock, next: &Lock) -> Result<(), Problem> {
+    let (secrets, has_clusters) = (
+        dir.join("secrets"),
+        installed.tier.is_some() || !installed.mariadb.is_empty(),
+    );
+    let key = secrets.join(BACKUP_KEY);
+    let (what, remedy) = if has_clusters && !secrets.exists() {
+        (
+            format!(
+                "`{}` is missing; new credentials would not match the installed hosts",
+                secrets.display()
+            ),
+            format!(
+                "put the `secrets` directory back. If the tier was never installed, copy {FILE} into an empty directory"
+            ),
+        )
+    } else if installed.has_backup_key && next.has_backup_key && !key.exists() {
+        (
+            format!(
+                "`{}` is missing; a new key could not read the existing backups",
+                key.display()
+            ),
+            "put your copy back. For a new, empty repository, create that file with `quorate backup keygen`".to_owned(),
+        )
+    } else {
+        return Ok(());
+    };
+    Err(Problem::new(what, remedy).exiting(Exit::Refused))
 }
 
 fn read_settings(path: &Path) -> Result<Settings, Problem> {
@@ -83,6 +116,7 @@ fn lock(settings: &Settings) -> Lock {
         mariadb: settings.mariadb.iter().map(|_| settings.name.clone()).collect(),
         redis: redis.map(|name| (name, RedisLock::default())).into_iter().collect(),
         seaweedfs: seaweedfs.into_iter().collect(),
+        has_backup_key: settings.backup.is_some(),
         ..Lock::default()
     }
 }
@@ -98,7 +132,9 @@ fn previous(output: &Path) -> Result<Lock, Problem> {
     hosts.sort();
     for host in &hosts {
         if let Some(documents) = read_output(&host.join("etc/quorate/supervisor.yaml"), "tokens_file")? {
-            return Ok(documents.first().map(Lock::of_supervisor).unwrap_or_default());
+            let mut lock = documents.first().map(Lock::of_supervisor).unwrap_or_default();
+            lock.has_backup_key = documents.iter().any(|it| it.get("backup").is_some());
+            return Ok(lock);
         }
     }
     if hosts.iter().any(|host| host.join("etc/quorate").exists()) {

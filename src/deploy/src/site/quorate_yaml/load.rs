@@ -18,9 +18,9 @@ struct Loaded {
     warnings: Vec<String>,
 }
 
-/// Reads the folder's `quorate.yaml`, or returns the defaults if it does not exist.
+/// Reads the settings that the folder would be generated from. A new folder has the defaults.
 pub fn values(dir: &Path) -> anyhow::Result<Values> {
-    Ok(read(dir)?.values)
+    Ok(input(dir, &[])?.0)
 }
 
 /// Reads the settings for generating the folder, and the lock that they lead to. Only the clusters in `removed` may leave
@@ -121,5 +121,5 @@ pub fn read_existing(dir: &Path) -> anyhow::Result<Values> {
         let why = format!("there is no {FILE} in `{}`", dir.display());
         return Err(Problem::usage(why, "name the folder that `quorate manifests` has written").into());
     }
-    values(dir)
+    Ok(read(dir)?.values)
 }
