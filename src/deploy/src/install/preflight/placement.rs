@@ -11,12 +11,14 @@ use serde::Serialize;
 
 use super::cluster_state::ClusterState;
 use super::finding::{Check, Finding};
-use super::rollout::waves;
+use super::rollout::{Wave, waves};
 use super::scheduler::{Node, Pod, Scheduler, Shortage};
 use super::workload::{Workload, amount, raise, share};
 use crate::kubernetes::inspect::{name, namespace};
 
-const REMEDY: &str = "free that much on the node, add a node, or lower memory_mib or pod.resources in quorate.yaml";
+const REMEDY: &str = "make room on the node, add a node, or lower memory_mib or pod.resources in quorate.yaml";
+/// Each round makes room for at least one more pod.
+const ROUNDS_MAX: usize = 16;
 /// Thousandths of a byte.
 const MIB: u64 = 1000 << 20;
 
@@ -48,15 +50,9 @@ pub(super) fn check(cluster: ClusterState<'_>, workloads: &[Workload<'_>]) -> (V
         mut nodes,
         mut shortages,
         ..
-    } = start.run(&waves, None);
-    for rollout in waves.iter().flatten().filter(|it| !it.new_pods.is_empty()) {
-        let run = start.run(&waves, Some(rollout));
-        for shortage in run.shortages.into_iter().filter(|it| it.victim.is_some()) {
-            if let Some((node, worse)) = nodes.get_mut(shortage.node).zip(run.nodes.get(shortage.node)) {
-                raise(&mut node.needs, &worse.needs);
-            }
-            shortages.push(shortage);
-        }
+    } = simulate(&start, &waves);
+    if !shortages.is_empty() {
+        raise_until_sufficient(&mut nodes, start, &waves);
     }
     shortages.sort_by_key(|it| it.victim.is_none());
     let mut findings = BTreeMap::new();
@@ -77,6 +73,43 @@ pub(super) fn check(cluster: ClusterState<'_>, workloads: &[Workload<'_>]) -> (V
         }
     });
     (loads.collect(), findings.into_values().collect())
+}
+
+/// The likely run, with the evictions of all other runs and the needs of their nodes.
+fn simulate<'a>(start: &Scheduler<'a>, waves: &'a [Wave<'a>]) -> Scheduler<'a> {
+    let mut likely = start.run(waves, None);
+    for rollout in waves.iter().flatten().filter(|it| !it.new_pods.is_empty()) {
+        let run = start.run(waves, Some(rollout));
+        for shortage in run.shortages.into_iter().filter(|it| it.victim.is_some()) {
+            if let Some((node, worse)) = likely.nodes.get_mut(shortage.node).zip(run.nodes.get(shortage.node)) {
+                raise(&mut node.needs, &worse.needs);
+            }
+            likely.shortages.push(shortage);
+        }
+    }
+    likely
+}
+
+/// A node with more room attracts more pods. So the short nodes get what they need, until the install passes.
+fn raise_until_sufficient<'a>(
+    nodes: &mut BTreeMap<&'a str, Node<'a>>,
+    mut start: Scheduler<'a>,
+    waves: &'a [Wave<'a>],
+) {
+    for _ in 0..ROUNDS_MAX {
+        for (roomier, node) in start.nodes.values_mut().zip(nodes.values()) {
+            raise(&mut roomier.has, &node.needs);
+        }
+        let outcome = simulate(&start, waves);
+        if outcome.shortages.is_empty() {
+            return;
+        }
+        for name in outcome.shortages.iter().map(|it| it.node) {
+            if let Some((node, worse)) = nodes.get_mut(name).zip(outcome.nodes.get(name)) {
+                raise(&mut node.needs, &worse.needs);
+            }
+        }
+    }
 }
 
 fn finding(shortage: &Shortage<'_>, node: &Node<'_>) -> Finding {

@@ -125,9 +125,8 @@ impl<'a> Scheduler<'a> {
         let (rollout, candidates) = (pod.0, self.candidates(pod));
         let mut fitting = candidates.clone();
         fitting.retain(|(_, node)| node.lacks(&rollout.requests).is_none());
-        let preference = |node: &Node<'a>| (node.is_avoided, node.count(rollout.workload));
-        let best = fitting.iter().map(|(_, node)| preference(node)).min();
-        fitting.retain(|(_, node)| Some(preference(node)) == best);
+        let best = fitting.iter().map(|(_, node)| node.aversion(rollout)).min();
+        fitting.retain(|(_, node)| Some(node.aversion(rollout)) == best);
         if let Some(node) = self.most_harmful(&fitting).or_else(|| emptiest(rollout, fitting)) {
             self.bind(rollout, node);
             return true;
@@ -202,7 +201,9 @@ impl<'a> Scheduler<'a> {
 }
 
 fn emptiest<'a>(rollout: &Rollout<'a>, nodes: Vec<(&'a str, &Node<'a>)>) -> Option<&'a str> {
-    let emptiest = nodes.into_iter().min_by_key(|(_, node)| Reverse(node.room(rollout)));
+    let emptiest = nodes
+        .into_iter()
+        .min_by_key(|(_, node)| (node.aversion(rollout), Reverse(node.room(rollout))));
     emptiest.map(|(name, _)| name)
 }
 
@@ -241,6 +242,11 @@ impl<'a> Node<'a> {
     fn count(&self, workload: &Workload<'a>) -> usize {
         let owners = self.pods.iter().filter_map(|it| it.owner);
         owners.filter(|it| ptr::eq(*it, workload)).count()
+    }
+
+    /// The preferences that outweigh free resources in the scheduler's scores. Lower is better.
+    fn aversion(&self, rollout: &Rollout<'a>) -> (bool, usize) {
+        (self.is_avoided, self.count(rollout.workload))
     }
 
     /// A resource of which too little is free.
