@@ -71,9 +71,9 @@ def http(url, body=None, method=None, token="", trust=None, limit=10):
         return json.load(answer)
 
 
-def api(path):
+def api(path, body=None, method=None):
     """For whatever is asked often: each start of kubectl takes a tenth of a second from the pods."""
-    return http(ADMIN["clusters"][0]["cluster"]["server"] + path, token=ADMIN["users"][0]["user"]["token"])
+    return http(ADMIN["clusters"][0]["cluster"]["server"] + path, body, method, token=ADMIN["users"][0]["user"]["token"])
 
 
 def pods(namespace="quorate", prefix=""):

@@ -322,6 +322,7 @@ def a_backup_exports_the_objects_and_encrypts_the_secrets():
     platform("backup", "--output", output)
     exported = {(it["kind"], it["metadata"]["name"]) for it in parse((output / "objects.yaml").read_text())}
     assert {("StatefulSet", "mariadb"), ("Deployment", "triton-default"), ("Ingress", "triton")} <= exported
+    assert (output / "quorate.lock").read_text() == (FOLDER / "quorate.lock").read_text()
     token = api(f"/api/v1/namespaces/{NAMESPACE}/secrets/model-registry")["data"]["token"]
     assert not [file for file in output.iterdir() if token.encode() in file.read_bytes()]
     is_recoverable = token in run("age", "--decrypt", "--identity", restore.KEY, output / "secrets.yaml.age")

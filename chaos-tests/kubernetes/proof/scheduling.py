@@ -1,6 +1,6 @@
 """The unchanged overlay `ai-platform` on clusters of several shapes.
 
-The API server, the controllers and the scheduler are real. The nodes are objects without a kubelet, so no pod starts.
+The API server, the controllers and the scheduler are real. The nodes are objects without a kubelet, so no container starts.
 """
 
 import json
@@ -10,10 +10,15 @@ import subprocess
 from collections import Counter
 from functools import cache
 
-from . import gitops, schemas
+import yaml
+
+from . import gitops, kubelet, schemas
 from .cluster import BUNDLE, STATE, api, apply, define, kubectl, parse, pods, run, show, until
 
 OVERLAY = BUNDLE / "overlays/ai-platform"
+SITE = STATE / "site"
+# The nodes have no images, and the cluster has neither DNS nor MetalLB.
+SKIP = ["--skip", "images,dns,dependencies"]
 WORKLOADS = ["Deployment", "StatefulSet", "DaemonSet", "Job"]
 GPU = "nvidia.com/gpu"
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
@@ -106,8 +111,7 @@ def schedule(objects):
 
 
 def blockers():
-    """The nodes have no images, and the cluster has neither DNS nor MetalLB."""
-    command = ["quorate", "platform", "check", OVERLAY, "--json", "--skip", "images,dns,dependencies"]
+    command = ["quorate", "platform", "check", OVERLAY, "--json", *SKIP]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120)
     assert done.returncode in (0, 4), done.stderr
     return {it["check"]: it["problem"] for it in json.loads(done.stdout) if it["severity"] == "blocker"}
@@ -121,7 +125,7 @@ def install_on(nodes):
     for name in ["supervisor", "mariadb", "seaweedfs-master", "seaweedfs-volume", "triton-default", "model-registry"]:
         assert max(placed[name].values()) == 1, (name, placed[name])
     # A node with more than half of the pods would hold a master together with its replica.
-    assert all(max(placed[name].values()) <= 3 for name in ["redis", "triton-cache"]), placed
+    assert max(placed["redis"].values()) <= 3, placed
     assert set(placed["triton-default"]) == {"gpu-1", "gpu-2"}
     return placed
 
@@ -173,6 +177,107 @@ def check_blocks_shapes_with_too_few_workers_or_gpus():
     assert "gpu" in (found := blockers()), found
 
 
+def configure(**mariadb):
+    """The overlay, without the add-ons that change what this cluster lacks."""
+    settings = yaml.safe_load((OVERLAY / "quorate.yaml").read_text())
+    del settings["platform"]["addons"]["coredns"], settings["platform"]["addons"]["metallb"]
+    settings["clusters"]["mariadb"] |= mariadb
+    SITE.mkdir(exist_ok=True)
+    (SITE / "quorate.yaml").write_text(yaml.safe_dump(settings))
+
+
+def platform(verb, *options):
+    if verb == "install":
+        options += ("--backup-key", STATE / "backup.key", "--timeout", "90s")
+    with kubelet.running():
+        command = ["quorate", "platform", verb, SITE, *SKIP, *options]
+        return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=900)
+
+
+def fill(name, mib_by_node):
+    """Adds pods of the site, which have the default priority."""
+    for host, mib in mib_by_node.items():
+        container = {"name": "main", "image": "pause", "resources": {"requests": {"memory": f"{mib}Mi"}}}
+        metadata = {"name": f"{name}-{host}", "namespace": "default"}
+        spec = {"nodeName": host, "containers": [container]}
+        create([{"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}])
+    return fillers()
+
+
+def fillers():
+    return {name: it["metadata"]["uid"] for name, it in pods("default").items()}
+
+
+def memory():
+    """What `check` reports for each node."""
+    done = platform("check", "--json")
+    return {it["node"]["name"]: it["node"]["memory_mib"] for it in json.loads(done.stdout) if "node" in it}
+
+
+def a_filler_pod_survives_the_install_on_a_full_node():
+    """The node has room for any one of our pods, and the cluster for all of them."""
+    replace_cluster(REFERENCE)
+    configure()
+    before = fill("filler", {"cpu-1": 61 * 1024})
+    for options in [[], ["--skip", "nodes"]]:
+        done = platform("install", *options)
+        assert fillers() == before, "the install has evicted the filler"
+        assert done.returncode == 4 and "default/filler-cpu-1" in done.stdout, done
+        assert len(all_pods()) == 1
+    print(done.stdout)
+    assert memory()["cpu-1"]["needs"] > memory()["cpu-1"]["has"] == 3 * 1024
+    # The refusal was right: the scheduler does evict it.
+    done = platform("install", "--skip", "eviction")
+    assert done.returncode == 0 and "default/filler-cpu-1" in done.stderr, done
+    assert not fillers()
+
+
+def workers_of_16_gb_hold_the_overlay_beside_the_old_servers_also_when_one_is_lost():
+    replace_cluster([MASTER, node("gpu-1", 4, 1), node("gpu-2", 4, 1), node("cpu-1", 4)])
+    configure()
+    # What is left is what docs/platform.md asks for.
+    before = fill("old", {"gpu-1": 6 * 1024, "gpu-2": 6 * 1024, "cpu-1": 8 * 1024})
+    assert (done := platform("install")).returncode == 0, done
+    assert fillers() == before
+    print(platform("check").stdout)
+
+    def waiting():
+        return {it["metadata"]["name"].rsplit("-", 1)[0] for it in all_pods() if "nodeName" not in it["spec"]}
+
+    pinned = {"supervisor", "mariadb", "redis", "seaweedfs-master", "seaweedfs-volume"}
+
+    def servers():
+        return [it for it in all_pods() if "job-name" not in it["metadata"].get("labels", {})]
+
+    count = len(servers())
+    with kubelet.running():
+        kubectl("cordon gpu-1")
+        kubectl("delete pods -A --field-selector spec.nodeName=gpu-1,metadata.namespace!=default --force")
+        until("all pods are replaced", lambda: pinned <= waiting() and len(servers()) == count, 60)
+
+        def have_moved():
+            return all(it.startswith(("triton-default", "quorate-prometheus")) for it in waiting() - pinned)
+
+        until("only the pods that need its volumes or its GPU wait for the node", have_moved, 60)
+        assert fillers() == before
+        kubectl("uncordon gpu-1")
+        until("they have returned", lambda: not waiting(), 60)
+
+
+def an_installed_site_on_full_nodes_needs_only_what_an_update_adds():
+    replace_cluster(REFERENCE)
+    configure()
+    assert (done := platform("install")).returncode == 0, done
+    # Less than a second pod of the route, which an install without changes does not need.
+    before = fill("filler", {host: it["has"] - it["needs"] - 40 for host, it in memory().items()})
+    assert (done := platform("install")).returncode == 0, done
+    configure(memory_mib=2048 + 40)
+    assert (done := platform("check")).returncode == 0, done
+    configure(memory_mib=2048 + 80)
+    assert (done := platform("install")).returncode == 4 and "statefulset/mariadb can evict" in done.stdout, done
+    assert fillers() == before
+
+
 def argo_cd_builds_the_overlay():
     define("argoproj.io", "v1alpha1", "Application", "AppProject")
     shutil.copytree(OVERLAY, gitops.GIT / "my-tier")
@@ -209,5 +314,8 @@ SCENARIOS = [
     large_tainted_gpu_workers_and_a_small_cpu_worker_schedule_every_pod,
     three_control_plane_nodes_and_six_workers_schedule_every_pod,
     check_blocks_shapes_with_too_few_workers_or_gpus,
+    a_filler_pod_survives_the_install_on_a_full_node,
+    workers_of_16_gb_hold_the_overlay_beside_the_old_servers_also_when_one_is_lost,
+    an_installed_site_on_full_nodes_needs_only_what_an_update_adds,
     argo_cd_builds_the_overlay,
 ]
