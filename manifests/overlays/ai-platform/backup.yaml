@@ -37,7 +37,7 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: backup
-        quorate.io/settings: e277d712
+        quorate.io/settings: ecc4cbbe
       labels:
         app.kubernetes.io/name: backup
         app.kubernetes.io/part-of: quorate
@@ -50,6 +50,11 @@ spec:
         - serve
         - --log-format=json
         - --config=/etc/quorate-backup/backup.yaml
+        env:
+        - name: QUORATE_HOST
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
         image: mariadb:10.11
         livenessProbe:
           failureThreshold: 6
@@ -106,6 +111,11 @@ spec:
         - route
         - --config=/etc/quorate-backup/backup.mariadb.yaml
         - --log-format=json
+        env:
+        - name: QUORATE_HOST
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
         image: localhost/quorate:0.4.0
         name: router-mariadb
         ports:
@@ -175,7 +185,7 @@ spec:
         name: redis
         resources:
           limits:
-            memory: 1024Mi
+            memory: 768Mi
           requests:
             cpu: 10m
             memory: 32Mi
@@ -276,8 +286,6 @@ spec:
             path: mariadb/router
           - key: redis
             path: redis
-          - key: triton-cache_redis
-            path: triton-cache/redis
           - key: seaweedfs
             path: seaweedfs
           - key: s3

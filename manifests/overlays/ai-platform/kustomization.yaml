@@ -13,9 +13,6 @@ configMapGenerator:
   - redis.conf=config/redis.conf
   name: quorate-redis
 - files:
-  - redis.conf=config/triton-cache.conf
-  name: quorate-triton-cache
-- files:
   - config/mariadb-0.yaml
   - config/mariadb-1.yaml
   - config/mariadb-2.yaml
@@ -23,6 +20,7 @@ configMapGenerator:
 - files:
   - config/backup.mariadb.yaml
   - quorate.yaml
+  - quorate.lock
   - config/backup.yaml
   name: quorate-backup
 generatorOptions:
@@ -36,7 +34,6 @@ resources:
 - supervisors.yaml
 - mariadb.yaml
 - redis.yaml
-- triton-cache.yaml
 - seaweedfs.yaml
 - backup.yaml
 - platform/namespaces.yaml
@@ -53,4 +50,4 @@ transformers:
     name: tier
     namespace: quorate
   unsetOnly: true
-# From the answers 357473ff.
+# From the answers ecc238a3.

@@ -70,7 +70,7 @@ spec:
   template:
     metadata:
       annotations:
-        quorate.io/settings: 2a0e1b8d
+        quorate.io/settings: 50c0ab52
       labels:
         app.kubernetes.io/name: mariadb
         app.kubernetes.io/part-of: quorate
@@ -96,6 +96,10 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        - name: QUORATE_HOST
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
         image: mariadb:10.11
         livenessProbe:
           failureThreshold: 6
@@ -121,10 +125,10 @@ spec:
           timeoutSeconds: 3
         resources:
           limits:
-            memory: 4096Mi
+            memory: 2048Mi
           requests:
             cpu: 250m
-            memory: 4096Mi
+            memory: 2048Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
@@ -294,6 +298,11 @@ spec:
         - /etc/quorate/router.yaml
         - --log-format
         - json
+        env:
+        - name: QUORATE_HOST
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
         image: localhost/quorate:0.4.0
         lifecycle:
           preStop:
@@ -314,10 +323,6 @@ spec:
           name: redis
         - containerPort: 6380
           name: cache
-        - containerPort: 6391
-          name: redis-6391
-        - containerPort: 6392
-          name: cache-6392
         - containerPort: 8333
           name: s3
         readinessProbe:
@@ -407,24 +412,6 @@ spec:
   - name: cache
     port: 6380
     targetPort: cache
-  selector:
-    app.kubernetes.io/name: mariadb-router
----
-apiVersion: v1
-kind: Service
-metadata:
-  labels:
-    app.kubernetes.io/name: mariadb-router
-    app.kubernetes.io/part-of: quorate
-  name: triton-cache
-spec:
-  ports:
-  - name: redis
-    port: 6379
-    targetPort: redis-6391
-  - name: cache
-    port: 6380
-    targetPort: cache-6392
   selector:
     app.kubernetes.io/name: mariadb-router
 ---

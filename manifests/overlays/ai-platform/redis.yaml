@@ -75,7 +75,7 @@ spec:
   template:
     metadata:
       annotations:
-        quorate.io/settings: 9fb63f63
+        quorate.io/settings: 49ce9a83
       labels:
         app.kubernetes.io/name: redis
         app.kubernetes.io/part-of: quorate
@@ -180,10 +180,10 @@ spec:
           timeoutSeconds: 3
         resources:
           limits:
-            memory: 1024Mi
+            memory: 768Mi
           requests:
             cpu: 100m
-            memory: 1024Mi
+            memory: 768Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
@@ -242,7 +242,7 @@ spec:
         runAsUser: 999
         seccompProfile:
           type: RuntimeDefault
-      terminationGracePeriodSeconds: 1214
+      terminationGracePeriodSeconds: 1060
       tolerations:
       - effect: NoExecute
         key: node.kubernetes.io/not-ready

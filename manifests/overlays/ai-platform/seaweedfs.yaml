@@ -191,10 +191,10 @@ spec:
           timeoutSeconds: 3
         resources:
           limits:
-            memory: 1024Mi
+            memory: 768Mi
           requests:
             cpu: 50m
-            memory: 1024Mi
+            memory: 768Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
@@ -400,10 +400,10 @@ spec:
           timeoutSeconds: 3
         resources:
           limits:
-            memory: 1024Mi
+            memory: 768Mi
           requests:
             cpu: 50m
-            memory: 1024Mi
+            memory: 768Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
@@ -535,6 +535,11 @@ spec:
         - /etc/quorate/router.yaml
         - --log-format
         - json
+        env:
+        - name: QUORATE_HOST
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
         image: localhost/quorate:0.4.0
         lifecycle:
           postStart:
@@ -668,10 +673,10 @@ spec:
           timeoutSeconds: 3
         resources:
           limits:
-            memory: 1024Mi
+            memory: 768Mi
           requests:
             cpu: 50m
-            memory: 1024Mi
+            memory: 768Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
@@ -782,7 +787,7 @@ spec:
           timeoutSeconds: 3
         resources:
           limits:
-            memory: 1024Mi
+            memory: 768Mi
           requests:
             cpu: 50m
             memory: 64Mi

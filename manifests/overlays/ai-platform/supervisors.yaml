@@ -183,7 +183,7 @@ spec:
   template:
     metadata:
       annotations:
-        quorate.io/settings: 9c2427a5
+        quorate.io/settings: 6a286d73
       labels:
         app.kubernetes.io/name: supervisor
         app.kubernetes.io/part-of: quorate
@@ -207,6 +207,10 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        - name: QUORATE_HOST
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
         - name: QUORATE_API
           value: >-
             https://supervisor-0.supervisors.quorate.svc.cluster.local:7003,https://supervisor-1.supervisors.quorate.svc.cluster.local:7003,https://supervisor-2.supervisors.quorate.svc.cluster.local:7003
@@ -353,7 +357,6 @@ rules:
   resourceNames:
   - quorate-supervisors
   - quorate-redis
-  - quorate-triton-cache
   - quorate-seaweedfs
   - quorate-seaweedfs-tls
   - quorate-mariadb
@@ -442,7 +445,7 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-secrets
     app.kubernetes.io/part-of: quorate
-  name: quorate-secrets-c4298fd9
+  name: quorate-secrets-8a6cc54a
 spec:
   backoffLimit: 100
   template:
@@ -457,7 +460,7 @@ spec:
         - /etc/quorate
         env:
         - name: ANSWERS
-          value: sha256-357473ff
+          value: sha256-ecc238a3
         image: localhost/quorate:0.4.0
         name: secrets
         resources:
@@ -525,7 +528,7 @@ spec:
             - /etc/quorate
             env:
             - name: ANSWERS
-              value: sha256-357473ff
+              value: sha256-ecc238a3
             image: localhost/quorate:0.4.0
             name: secrets
             resources:

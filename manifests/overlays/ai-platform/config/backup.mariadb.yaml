@@ -55,7 +55,7 @@ server:
   proxy_protocol: none
 local_infile: true
 redis:
-- nodes:
+  nodes:
   - redis-0.redis-nodes.quorate.svc.cluster.local:6379
   - redis-1.redis-nodes.quorate.svc.cluster.local:6379
   - redis-2.redis-nodes.quorate.svc.cluster.local:6379
@@ -66,25 +66,6 @@ redis:
   cache: 127.0.0.1:6380
   user: null
   password_file: /etc/quorate/redis
-  tls:
-    ca: /etc/quorate/ca.crt
-    cert: /run/quorate/router.crt
-    key: /run/quorate/router.key
-    name: redis.quorate
-  wait_ms: 3000
-  cache_wait_ms: 50
-  cache_keep_s: 0
-- nodes:
-  - triton-cache-0.triton-cache-nodes.quorate.svc.cluster.local:6379
-  - triton-cache-1.triton-cache-nodes.quorate.svc.cluster.local:6379
-  - triton-cache-2.triton-cache-nodes.quorate.svc.cluster.local:6379
-  - triton-cache-3.triton-cache-nodes.quorate.svc.cluster.local:6379
-  - triton-cache-4.triton-cache-nodes.quorate.svc.cluster.local:6379
-  - triton-cache-5.triton-cache-nodes.quorate.svc.cluster.local:6379
-  listen: 127.0.0.1:6391
-  cache: 127.0.0.1:6392
-  user: null
-  password_file: /etc/quorate/redis-triton-cache
   tls:
     ca: /etc/quorate/ca.crt
     cert: /run/quorate/router.crt

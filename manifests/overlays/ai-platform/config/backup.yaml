@@ -27,14 +27,6 @@ redis:
       cert: /etc/quorate/secrets/backup.crt
       key: /etc/quorate/secrets/backup.key
       name: redis.quorate
-  triton-cache:
-    router: 127.0.0.1:6391
-    password_file: /etc/quorate/secrets/triton-cache_redis
-    tls:
-      ca: /etc/quorate/secrets/ca.crt
-      cert: /etc/quorate/secrets/backup.crt
-      key: /etc/quorate/secrets/backup.key
-      name: redis.quorate
 redis_sidecar_dir: /var/lib/redis-scratch
 seaweedfs:
   seaweedfs:
@@ -47,6 +39,7 @@ seaweedfs:
 files:
   configs:
   - /etc/quorate-backup/quorate.yaml
+  - /etc/quorate-backup/quorate.lock
   secrets:
   - /etc/quorate/saved/secrets
 metrics:

@@ -15,8 +15,8 @@ server:
   socket: /tmp/mariadbd.sock
   server_id: 11
   sizes:
-    buffer_pool_mib: 2457
-    redo_log_mib: 614
+    buffer_pool_mib: 1228
+    redo_log_mib: 307
 tls:
   ca: /etc/quorate/secrets/ca.crt
   cert: /etc/quorate/secrets/mariadb-0.crt

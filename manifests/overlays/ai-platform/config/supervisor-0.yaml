@@ -42,22 +42,6 @@ redis:
       key: /etc/quorate/secrets/supervisor-0.key
       name: redis.quorate
     repair: automatic
-  triton-cache:
-    nodes:
-    - triton-cache-0.triton-cache-nodes.quorate.svc.cluster.local:6379
-    - triton-cache-1.triton-cache-nodes.quorate.svc.cluster.local:6379
-    - triton-cache-2.triton-cache-nodes.quorate.svc.cluster.local:6379
-    - triton-cache-3.triton-cache-nodes.quorate.svc.cluster.local:6379
-    - triton-cache-4.triton-cache-nodes.quorate.svc.cluster.local:6379
-    - triton-cache-5.triton-cache-nodes.quorate.svc.cluster.local:6379
-    password_file: /etc/quorate/secrets/redis-triton-cache
-    tls:
-      ca: /etc/quorate/secrets/ca.crt
-      cert: /etc/quorate/secrets/supervisor-0.crt
-      key: /etc/quorate/secrets/supervisor-0.key
-      name: redis.quorate
-    repair: automatic
-    policy: cache
 seaweedfs:
   seaweedfs:
     masters:
@@ -79,8 +63,6 @@ backup:
   keep: 2
   keep_days: 7
   archive: true
-  exclude:
-  - triton-cache
 peers:
 - id: supervisor-0
   raft: supervisor-0.supervisors.quorate.svc.cluster.local:7001

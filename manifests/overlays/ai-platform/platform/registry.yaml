@@ -151,6 +151,11 @@ spec:
         - /etc/quorate/router.yaml
         - --log-format
         - json
+        env:
+        - name: QUORATE_HOST
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
         image: localhost/quorate:0.4.0
         lifecycle:
           postStart:

@@ -207,6 +207,11 @@ spec:
         - /etc/quorate/router.yaml
         - --log-format
         - json
+        env:
+        - name: QUORATE_HOST
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
         image: localhost/quorate:0.4.0
         lifecycle:
           postStart:
@@ -264,12 +269,7 @@ spec:
         - --model-repository=/models
         - --model-control-mode=explicit
         - --strict-readiness=false
-        - --cache-config=redis,host=127.0.0.1
-        - --cache-config=redis,port=6392
-        - --cache-config=redis,pool_size=16
-        - --cache-config=redis,connect_timeout=200
-        - --cache-config=redis,socket_timeout=200
-        - --cache-config=redis,wait_timeout=200
+        - --cache-config=local,size=268435456
         command:
         - sh
         - -c
@@ -307,11 +307,6 @@ spec:
           value: /tmp
         - name: ORT_DISABLE_TELEMETRY
           value: "1"
-        - name: TRITONCACHE_REDIS_PASSWORD
-          valueFrom:
-            secretKeyRef:
-              key: cache
-              name: triton
         image: nvcr.io/nvidia/tritonserver:24.10-py3
         lifecycle:
           preStop:
@@ -607,6 +602,10 @@ spec:
         - --log-format
         - json
         env:
+        - name: QUORATE_HOST
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
         - name: QUORATE_POD
           valueFrom:
             fieldRef:

@@ -28,14 +28,6 @@ data:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: quorate-triton-cache
-  labels: {app.kubernetes.io/part-of: quorate, app.kubernetes.io/name: quorate}
-data:
-  redis.conf: {{ .Files.Get "config/triton-cache.conf" | toJson }}
----
-apiVersion: v1
-kind: ConfigMap
-metadata:
   name: quorate-mariadb
   labels: {app.kubernetes.io/part-of: quorate, app.kubernetes.io/name: quorate}
 data:
@@ -51,4 +43,5 @@ metadata:
 data:
   backup.mariadb.yaml: {{ .Files.Get "config/backup.mariadb.yaml" | toJson }}
   quorate.yaml: {{ .Files.Get "quorate.yaml" | toJson }}
+  quorate.lock: {{ .Files.Get "quorate.lock" | toJson }}
   backup.yaml: {{ .Files.Get "config/backup.yaml" | toJson }}

@@ -8,8 +8,6 @@
 ---
 {{ .Files.Get "redis.yaml" }}
 ---
-{{ .Files.Get "triton-cache.yaml" }}
----
 {{ .Files.Get "seaweedfs.yaml" }}
 ---
 {{ .Files.Get "backup.yaml" }}
