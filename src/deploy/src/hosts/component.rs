@@ -77,7 +77,11 @@ impl Component {
         let text = serde_saphyr::to_string(config).context("writing YAML")?;
         self.files
             .insert(format!("/etc/quorate/{name}.yaml"), format!("{NOTE}{text}").into());
-        let unit = unit.replacen("[Service]\n", &format!("[Service]\nEnvironment=QUORATE_HOST={host}\n"), 1);
+        let unit = unit.replacen(
+            "[Service]\n",
+            &format!("[Service]\nEnvironment=QUORATE_HOST={host}\n"),
+            1,
+        );
         self.units.insert(format!("quorate-{name}.service"), unit);
         Ok(self)
     }

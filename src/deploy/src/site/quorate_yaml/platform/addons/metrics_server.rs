@@ -36,4 +36,3 @@ impl MetricsServer {
             .or_else(|error| require(false, &format!("addons.metrics_server.pod.{error}"), ""))
     }
 }
-

@@ -33,4 +33,3 @@ impl Nvidia {
             .or_else(|error| require(false, &format!("addons.nvidia.pod.{error}"), ""))
     }
 }
-
