@@ -50,7 +50,7 @@ help: ## Show this list
 setup: ## Install what is missing: compiler, MariaDB, Redis and SeaweedFS
 	@scripts/setup.sh
 
-demo: setup ## Start all three engines, kill a server of each under load, and count lost writes (ONCE=1 ARGS=--verbose)
+demo: setup ## Start all three engines, lose a whole host under load, and show each write gap and the lost writes (ONCE=1 ARGS=--verbose)
 	@[ -x "$(DEMO)" ] || echo "demo: first build, about 20 minutes on two cores; later runs take seconds"
 	@$(CARGO) build --locked $(AS_TESTED)
 	@"$(DEMO)" lab demo $(if $(ONCE),--once) $(ARGS)

@@ -1,5 +1,6 @@
 //! A lab of real servers, driven as a user drives it: through the binary and `lab.json`.
 
+use std::collections::BTreeMap;
 use std::io::PipeWriter;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -241,6 +242,16 @@ impl Lab {
         let path = self.dir.join("lab.json");
         let text = std::fs::read_to_string(&path).with_context(|| format!("reading {}", path.display()))?;
         serde_json::from_str(&text).with_context(|| format!("parsing {}", path.display()))
+    }
+
+    /// The host of each process, by its id.
+    ///
+    /// # Errors
+    /// If `lab.json` cannot be read.
+    pub fn hosts(&self) -> Result<BTreeMap<String, String>> {
+        Ok(info::hosts(&serde_json::from_str(
+            &self.must(&["--json", "lab", "status"])?,
+        )?))
     }
 
     /// Runs an operator command and returns what it printed.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde::Deserialize;
+use serde_json::Value;
 
 /// The parts of `lab.json` that a harness needs.
 #[derive(Debug, Clone, Deserialize)]
@@ -162,6 +163,18 @@ pub struct Server {
     /// URL of its agent's metrics.
     #[serde(default)]
     pub metrics: String,
+}
+
+/// The `host` of every entry at any depth of `lab.json`, by its `id`.
+pub(super) fn hosts(part: &Value) -> BTreeMap<String, String> {
+    if let (Some(id), Some(host)) = (part["id"].as_str(), part["host"].as_str()) {
+        return [(id.to_owned(), host.to_owned())].into();
+    }
+    let fields = part.as_object().into_iter().flat_map(|fields| fields.values());
+    fields
+        .chain(part.as_array().into_iter().flatten())
+        .flat_map(hosts)
+        .collect()
 }
 
 impl Info {

@@ -1,4 +1,4 @@
-//! A lab whose processes are grouped into hosts, each with a disk that can lose power.
+//! A lab in which each host has a disk that can lose power.
 //!
 //! Three hosts have the data tier, with the lossless Redis recipe. The fourth has the router, the registry and the backups.
 
@@ -20,6 +20,7 @@ use crate::standalone::Connection;
 use crate::wait::until;
 
 pub(super) const DATA_HOSTS: usize = 3;
+const HOSTS: [&str; 4] = ["data1", "data2", "data3", "app1"];
 const FILE_SYSTEMS: [FileSystem; 4] = [FileSystem::Ext4, FileSystem::Xfs, FileSystem::Ext4, FileSystem::Ext4];
 const LAYOUT: &str =
     "--redis 9 --redis-replicated --redis-fsync always --seaweedfs 3 --restart-delay 200ms --timeout 300";
@@ -171,30 +172,13 @@ impl Site {
     }
 }
 
-/// A process of the tier is on the host of its number. Each host gets one Redis server of each shard, and one master.
+/// The index in [`HOSTS`] of each process's host.
 fn placement(lab: &Lab) -> Result<BTreeMap<String, usize>> {
-    let (info, mut hosts) = (lab.info()?, BTreeMap::new());
-    let store = info.seaweedfs.context("the lab has no SeaweedFS")?;
-    hosts.extend(info.supervisors.into_iter().map(|it| it.id).zip(0..));
-    hosts.extend(info.mariadb.into_iter().map(|it| it.id).zip(0..));
-    for servers in [store.masters, store.volumes, store.filers, store.gateways] {
-        hosts.extend(servers.into_iter().map(|it| it.id).zip(0..));
-    }
-    let mut shards = BTreeMap::<_, Vec<_>>::new();
-    for server in info.redis {
-        let history = Connection::open(&server.address)?.field("INFO replication", "master_replid")?;
-        shards.entry(history).or_default().push(server.id);
-    }
-    for (nth, shard) in shards.into_values().enumerate() {
-        ensure!(shard.len() == DATA_HOSTS, "a shard has the servers {shard:?}");
-        hosts.extend(shard.into_iter().zip((nth..).map(|host| host % DATA_HOSTS)));
-    }
-    for id in ["r1", "b1", "registry"] {
-        if lab.dir().join(format!("conf/{id}.yaml")).exists() {
-            hosts.insert(id.to_owned(), DATA_HOSTS);
-        }
-    }
-    Ok(hosts)
+    let processes = lab.hosts()?.into_iter().map(|(id, host)| {
+        let index = HOSTS.iter().position(|name| *name == host);
+        Ok((id, index.with_context(|| format!("host {host} has no disk"))?))
+    });
+    processes.collect()
 }
 
 fn signal(pid: i32, signal: Signal) {

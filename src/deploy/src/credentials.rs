@@ -57,7 +57,7 @@ pub(crate) fn admin_token(token: &Path, records: &Path) -> anyhow::Result<()> {
 }
 
 /// The S3 gateways' identities file: the account `app` with all permissions, and `others`.
-pub(crate) fn s3_identities(key: &str, others: Vec<Value>) -> Value {
+pub fn s3_identities(key: &str, others: Vec<Value>) -> Value {
     let all = [
         vec![s3_identity("app", key, &["Admin", "Read", "Write", "List", "Tagging"])],
         others,
@@ -81,7 +81,7 @@ pub(crate) fn redis_login(password: &str) -> String {
 }
 
 /// Generates a password file if it is missing.
-pub(crate) fn ensure(path: &Path) -> anyhow::Result<()> {
+pub fn ensure(path: &Path) -> anyhow::Result<()> {
     if path.exists() {
         return Ok(());
     }

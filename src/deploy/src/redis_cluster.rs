@@ -19,9 +19,23 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Forms a cluster of empty servers, of which the first `masters` get the slots. Does nothing if they already form a
 /// cluster.
 pub async fn form(client: &Client, nodes: &[String], masters: usize) -> anyhow::Result<()> {
+    form_with_pairs(client, nodes, masters, &[]).await
+}
+
+/// A replica and its master, as indexes into the list of servers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Pair {
+    /// The replica.
+    pub replica: usize,
+    /// Its master.
+    pub master: usize,
+}
+
+/// As [`form`], with the replicas' masters given: for servers whose addresses do not show which of them share a host.
+pub async fn form_with_pairs(client: &Client, nodes: &[String], masters: usize, pairs: &[Pair]) -> anyhow::Result<()> {
     // On a busy machine a step can time out, or collide with a supervisor's repair. The next attempt resumes.
     for _ in 1..ATTEMPTS {
-        match Box::pin(attempt(client, nodes, masters)).await {
+        match Box::pin(attempt(client, nodes, masters, pairs)).await {
             Err(error)
                 if !error
                     .downcast_ref::<Problem>()
@@ -32,10 +46,10 @@ pub async fn form(client: &Client, nodes: &[String], masters: usize) -> anyhow::
             result => return result,
         }
     }
-    Box::pin(attempt(client, nodes, masters)).await
+    Box::pin(attempt(client, nodes, masters, pairs)).await
 }
 
-async fn attempt(client: &Client, nodes: &[String], masters: usize) -> anyhow::Result<()> {
+async fn attempt(client: &Client, nodes: &[String], masters: usize, pairs: &[Pair]) -> anyhow::Result<()> {
     let client = &client.polling();
     for _ in 0..POLLS_MAX {
         let observations = client.poll(nodes).await;
@@ -73,7 +87,9 @@ async fn attempt(client: &Client, nodes: &[String], masters: usize) -> anyhow::R
                 }
                 steps => steps?,
             };
-            return join(client, nodes, &steps, &observations, &()).await.map(drop);
+            introduce(client, nodes, &steps, &observations, &()).await?;
+            attach_pairs(client, nodes, pairs).await?;
+            return attach_remaining(client, nodes, &()).await.map(drop);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -108,6 +124,18 @@ pub async fn join(
     observations: &Observations,
     host: &dyn OperationHost,
 ) -> anyhow::Result<HealthReport> {
+    introduce(client, nodes, steps, observations, host).await?;
+    attach_remaining(client, nodes, host).await
+}
+
+/// Executes the creation steps, and waits until all nodes know each other.
+async fn introduce(
+    client: &Client,
+    nodes: &[String],
+    steps: &[Step],
+    observations: &Observations,
+    host: &dyn OperationHost,
+) -> anyhow::Result<()> {
     for step in steps {
         host.note(step.to_string());
         client
@@ -124,6 +152,47 @@ pub async fn join(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+    Ok(())
+}
+
+async fn attach_pairs(client: &Client, nodes: &[String], pairs: &[Pair]) -> anyhow::Result<()> {
+    if pairs.is_empty() {
+        return Ok(());
+    }
+    let observations = client.poll(nodes).await;
+    // A cluster that is in use keeps its pairs.
+    if observations
+        .values()
+        .any(|it| matches!(it, Observation::Reachable(view) if view.keys > 0))
+    {
+        return Ok(());
+    }
+    let view = |index: usize| {
+        let address = nodes.get(index).context("a pair names an unknown server")?;
+        match observations.get(address) {
+            Some(Observation::Reachable(view)) => Ok(view),
+            _ => Err(anyhow::anyhow!("{address} does not answer")),
+        }
+    };
+    let has_slots = |view: &View| view.own_line().is_some_and(|own| !own.slots.is_empty());
+    for pair in pairs {
+        let (replica, master) = (view(pair.replica)?, view(pair.master)?);
+        if has_slots(replica) || !has_slots(master) || replica.master() == Some(&master.id) {
+            continue;
+        }
+        let step = Step::Replicate {
+            node: replica.id.clone(),
+            master: master.id.clone(),
+        };
+        client
+            .execute(&step, &observations)
+            .await
+            .with_context(|| step.to_string())?;
+    }
+    Ok(())
+}
+
+async fn attach_remaining(client: &Client, nodes: &[String], host: &dyn OperationHost) -> anyhow::Result<HealthReport> {
     // A repair gives each master one replica. The remaining servers are attached one at a time.
     for _ in nodes {
         let (found, healthy) = repair(&mut Session::new(client, nodes, host), Policy::Store)

@@ -2,8 +2,7 @@
 
 use std::fs;
 
-use quorate_deploy::credentials::random_secret;
-use quorate_deploy::credentials::replace_private;
+use quorate_deploy::credentials::{self, random_secret};
 use quorate_output::Problem;
 
 use super::dir::LabDir;
@@ -18,11 +17,7 @@ pub(crate) const S3_CREDENTIALS: &str = "s3-credentials";
 
 /// Creates a random secret unless it exists.
 pub(crate) fn ensure(dir: &LabDir, name: &str) -> anyhow::Result<()> {
-    let path = dir.secret(name);
-    if path.exists() {
-        return Ok(());
-    }
-    replace_private(&path, random_secret().as_bytes())
+    credentials::ensure(&dir.secret(name))
 }
 
 /// Reads an account's password from the secret file of the same name.

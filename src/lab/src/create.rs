@@ -182,6 +182,8 @@ fn layout(dir: &LabDir, options: &UpOptions, restore: Option<&Restore>) -> anyho
         check::resumes(dir, &before, &spec)?;
         (spec.cluster, spec.base_port) = (before.cluster, before.base_port);
         (spec.backup, spec.origin) = (spec.backup.take().or(before.backup), before.origin);
+        // The Redis servers' hosts follow from it.
+        spec.engines.redis_shards = before.engines.redis_shards;
     }
     spec.base_port = match options.base_port {
         Some(base) => base,

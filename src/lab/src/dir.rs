@@ -147,6 +147,11 @@ impl LabDir {
         self.0.join("run").join("runner.sock")
     }
 
+    /// While this file exists, the runner starts no process of the host.
+    pub(crate) fn host_off(&self, host: &str) -> PathBuf {
+        self.0.join("run").join(format!("{host}.off"))
+    }
+
     /// A server's unix socket.
     pub(crate) fn socket(&self, id: &str) -> PathBuf {
         self.0.join("run").join(format!("{id}.sock"))

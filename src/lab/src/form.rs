@@ -3,12 +3,13 @@
 use anyhow::Context as _;
 use futures_util::future::try_join_all;
 use quorate_api::redis::RedisTls;
-use quorate_deploy::redis_cluster::form as form_redis;
+use quorate_deploy::redis_cluster::form_with_pairs;
 use quorate_redis::{Account, Client, Tls};
 
 use super::dir::LabDir;
+use super::hosts::redis_pairs;
 use super::inventory::Inventory;
-use super::redis::{MASTERS, tls};
+use super::redis::tls;
 use super::spec::LabSpec;
 
 /// Forms each cluster, unless it exists from an earlier start.
@@ -23,7 +24,9 @@ pub(super) async fn form(dir: &LabDir, inventory: &Inventory) -> anyhow::Result<
     };
     let client = Client::new(Account::default()).encrypted(tls);
     let clusters = Vec::from_iter(spec.redis_clusters().iter().map(|it| spec.redis_addresses(&it.name)));
-    let masters = spec.engines.redis_shards.unwrap_or(MASTERS);
-    let forming = clusters.iter().map(|nodes| form_redis(&client, nodes, masters.into()));
+    let (masters, pairs) = (spec.redis_shards(), redis_pairs(&spec));
+    let forming = clusters
+        .iter()
+        .map(|nodes| form_with_pairs(&client, nodes, masters.into(), &pairs));
     try_join_all(forming).await.map(drop)
 }

@@ -1,5 +1,6 @@
 //! `lab.json`: the lab's processes with their addresses and pids. Only the runner writes it.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
@@ -55,6 +56,9 @@ pub struct Inventory {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlatformEntry {
     pub(crate) id: String,
+    /// Its host; none if the runner is of a release before hosts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) host: Option<String>,
     pub(crate) pid: Option<u32>,
     /// Its base URL.
     pub(crate) url: String,
@@ -77,6 +81,9 @@ impl PlatformEntry {
 pub struct WorkerEntry {
     /// Its id.
     pub(crate) id: String,
+    /// Its host; none if the runner is of a release before hosts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) host: Option<String>,
     /// Its process, while it runs.
     pub(crate) pid: Option<u32>,
     /// The repository's location.
@@ -133,6 +140,9 @@ pub struct AccountEntry {
 pub struct SupervisorEntry {
     /// Its id.
     pub(crate) id: String,
+    /// Its host; none if the runner is of a release before hosts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) host: Option<String>,
     /// Its process, while it runs.
     pub(crate) pid: Option<u32>,
     /// URL of its REST API.
@@ -148,6 +158,9 @@ pub struct SupervisorEntry {
 pub struct NodeEntry {
     /// Its id.
     pub(crate) id: String,
+    /// Its host; none if the runner is of a release before hosts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) host: Option<String>,
     /// Its cluster, where the lab has several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cluster: Option<String>,
@@ -174,6 +187,9 @@ pub struct NodeEntry {
 pub struct RouterEntry {
     /// Its id.
     pub(crate) id: String,
+    /// Its host; none if the runner is of a release before hosts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) host: Option<String>,
     /// Its cluster, where the lab has several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
@@ -219,6 +235,9 @@ pub struct RouterEntry {
 pub struct ServerEntry {
     /// Its id.
     pub(crate) id: String,
+    /// Its host; none if the runner is of a release before hosts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) host: Option<String>,
     /// Its process, while it runs.
     pub(crate) pid: Option<u32>,
     /// Its agent, while it runs.
@@ -232,6 +251,16 @@ pub struct ServerEntry {
     /// URL of its agent's metrics.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) metrics: String,
+}
+
+/// What the entries of all kinds have in common.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Process<'a> {
+    pub(crate) id: &'a str,
+    pub(crate) host: Option<&'a str>,
+    /// For a server under an agent, the server's.
+    pub(crate) pid: Option<u32>,
+    pub(crate) agent_pid: Option<u32>,
 }
 
 impl Inventory {
@@ -300,6 +329,32 @@ impl Inventory {
         all.filter(|(_, pid)| pid.is_none())
             .map(|(id, _)| id.as_str())
             .collect()
+    }
+
+    /// Every process.
+    pub(crate) fn processes(&self) -> impl Iterator<Item = Process<'_>> {
+        let supervisors = self.supervisors.iter().map(|it| (&it.id, &it.host, it.pid, None));
+        supervisors
+            .chain(self.mariadb.iter().map(|it| (&it.id, &it.host, it.pid, it.agent_pid)))
+            .chain(self.routers.iter().map(|it| (&it.id, &it.host, it.pid, None)))
+            .chain(self.servers().map(|it| (&it.id, &it.host, it.pid, it.agent_pid)))
+            .chain(self.backup.iter().map(|it| (&it.id, &it.host, it.pid, None)))
+            .chain(self.platform.iter().map(|it| (&it.id, &it.host, it.pid, None)))
+            .map(|(id, host, pid, agent_pid)| Process {
+                id,
+                host: host.as_deref(),
+                pid,
+                agent_pid,
+            })
+    }
+
+    /// The processes of each host.
+    pub(crate) fn hosts(&self) -> BTreeMap<&str, Vec<Process<'_>>> {
+        let mut hosts = BTreeMap::<_, Vec<_>>::new();
+        for (host, process) in self.processes().filter_map(|it| Some((it.host?, it))) {
+            hosts.entry(host).or_default().push(process);
+        }
+        hosts
     }
 
     /// The servers of Redis and SeaweedFS.

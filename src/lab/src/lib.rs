@@ -8,6 +8,8 @@
 //!                        └─ maintains DIR/lab.json: addresses and pids
 //! ```
 //!
+//! Every process belongs to a named host (`hosts`), so that a fault can hit all processes of a host at once.
+//!
 //! Everything else (`status`, `down`, `kill`, `freeze`, the demo, tests) reads `lab.json`. A process is signalled only
 //! if its command line shows that it belongs to this lab (`process`).
 
@@ -24,7 +26,9 @@ mod dir;
 mod down;
 mod faults;
 mod form;
+mod hosts;
 pub(crate) mod inventory;
+mod layout;
 mod logs;
 mod options;
 mod platform;
@@ -42,7 +46,7 @@ mod up;
 
 pub use dir::LabDir;
 pub use down::{DownOptions, down};
-pub use faults::{Fault, KillScope, inject_fault};
+pub use faults::{Fault, KillScope, Target, inject_fault};
 pub use inventory::Inventory;
 pub use options::UpOptions;
 pub use show::show;

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::addresses::loopback;
 use super::dir::{LabDir, TOKENS};
+use super::hosts::Hosts;
 use super::inventory::{Inventory, PlatformEntry};
 use super::spec::{LabSpec, ListenerKind, REGISTRY};
 use super::{accounts, show};
@@ -129,8 +130,10 @@ pub(super) fn triton_command(dir: &LabDir, id: &str) -> anyhow::Result<Command> 
 
 /// The platform's part of `lab.json`, before any process runs.
 pub(super) fn entries(spec: &LabSpec) -> Vec<PlatformEntry> {
+    let hosts = Hosts::of(spec);
     let entry = |id: &str, address: &str| PlatformEntry {
         id: id.to_owned(),
+        host: hosts.name(id),
         pid: None,
         url: format!("http://{address}"),
         grpc: None,

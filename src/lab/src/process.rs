@@ -79,8 +79,11 @@ pub(crate) fn kill_server(dir: &LabDir, node: &str) -> usize {
         .count()
 }
 
-/// The server that is a child of `agent`, unless it only initialises a data directory.
-pub(crate) fn server_of(agent: u32) -> Option<u32> {
+/// The server that is a child of `agent`, unless it only initialises a data directory. `known` is the last result.
+pub(crate) fn server_of(agent: u32, known: Option<u32>) -> Option<u32> {
+    if known.is_some_and(|server| is_child(server, agent)) {
+        return known;
+    }
     let tasks = fs::read_dir(format!("/proc/{agent}/task")).ok()?;
     tasks
         .flatten()
@@ -95,7 +98,7 @@ pub(crate) fn server_of(agent: u32) -> Option<u32> {
 }
 
 /// Whether `pid` still is a child of `parent`, and alive.
-pub(crate) fn is_child(pid: u32, parent: u32) -> bool {
+fn is_child(pid: u32, parent: u32) -> bool {
     stat(pid).is_some_and(|stat| stat.parent == parent && !stat.dead)
 }
 

@@ -15,12 +15,10 @@ use tokio::process::Command;
 
 use super::agents;
 use super::dir::LabDir;
-use super::spec::LabSpec;
+use super::spec::{LabSpec, REDIS_SHARDS};
 
 /// The memory for keys in a cluster with the policy `cache`.
 const CACHE_MIB: u32 = 64;
-/// The default number of masters; the other servers are replicas.
-pub(super) const MASTERS: u16 = 3;
 /// Most servers in one cluster.
 pub(super) const REDIS_MAX: u16 = 12;
 /// The first of these that is found in PATH is used.
@@ -28,7 +26,7 @@ const PROGRAMS: [&str; 2] = ["redis-server", "valkey-server"];
 
 /// Checks that there are enough servers for a cluster, and that Redis or Valkey is installed.
 pub(super) fn check(servers: u16, shards: Option<u16>) -> Result<(), Problem> {
-    let masters = shards.unwrap_or(MASTERS);
+    let masters = shards.unwrap_or(REDIS_SHARDS);
     if servers == 0 {
         return Ok(());
     }

@@ -20,8 +20,8 @@ use quorate_supervisor::config::RedisPolicy;
 use super::dir::LabDir;
 use super::inventory::Inventory;
 use super::options::{BackupOptions, UpOptions};
-use super::spec::{LabSpec, RedisCluster};
-use super::{accounts, backup, database, redis, seaweedfs, show};
+use super::spec::{LabSpec, REDIS_SHARDS, RedisCluster};
+use super::{accounts, backup, database, seaweedfs, show};
 
 /// The timeout of one login through the router.
 const LOGIN_MAX: Duration = Duration::from_secs(10);
@@ -84,7 +84,7 @@ impl Restore {
             options.cluster = databases;
         }
         if options.redis == 0 && !caches.is_empty() {
-            options.redis = 2 * redis::MASTERS;
+            options.redis = 2 * REDIS_SHARDS;
         }
         if options.engines.redis_clusters.is_empty() {
             let policy = RedisPolicy::Store;

@@ -13,19 +13,19 @@ use anyhow::Context as _;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable as _;
 use quorate_api::tls::Role;
-use quorate_deploy::credentials::replace_private;
+use quorate_deploy::credentials::{replace_private, s3_identities};
 use quorate_deploy::site::roles;
 use quorate_deploy::weed;
 use quorate_output::Problem;
 use quorate_seaweedfs::{ONE_MACHINE_ENV, Tls, security_toml_text, store};
 use quorate_supervisor::config::SeaweedfsTls;
-use serde_json::json;
 use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::Instant;
 
 use super::database::options;
 use super::dir::LabDir;
+use super::hosts::Hosts;
 use super::inventory::Inventory;
 use super::spec::{LabSpec, WeedPorts, WeedRole};
 use super::{accounts, agents, check};
@@ -95,13 +95,7 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
         replace_private(&data.join("security.toml"), text.unwrap_or_default().as_bytes())?;
     }
     let app = accounts::read(dir, accounts::APP)?;
-    let actions = ["Admin", "Read", "Write", "List", "Tagging"];
-    let identity = json!({
-        "name": app.user,
-        "credentials": [{"accessKey": app.user, "secretKey": app.password}],
-        "actions": actions,
-    });
-    let text = serde_json::to_vec_pretty(&json!({"identities": [identity]}))?;
+    let text = serde_json::to_vec_pretty(&s3_identities(&app.password, Vec::new()))?;
     replace_private(&identities(dir), &text)
 }
 
@@ -239,6 +233,7 @@ fn flags(dir: &LabDir, spec: &LabSpec, own: &WeedPorts, masters: &str) -> Vec<St
         .seaweedfs_replication
         .as_deref()
         .unwrap_or(weed::REPLICATION);
+    let host = Hosts::of(spec).name(&own.id).unwrap_or_default();
     let mut flags = match own.role {
         WeedRole::Master => weed::Master {
             port,
@@ -255,7 +250,7 @@ fn flags(dir: &LabDir, spec: &LabSpec, own: &WeedPorts, masters: &str) -> Vec<St
             masters,
             volumes_max: Some(VOLUMES_EACH),
             // 001 and 002 place all copies in one rack.
-            rack: if replication.ends_with('0') { &own.id } else { "lab" },
+            rack: if replication.ends_with('0') { &host } else { "lab" },
             min_free_percent: None,
         }
         .flags(),

@@ -31,12 +31,23 @@ pub(crate) async fn print(console: Console, dir: &LabDir) -> anyhow::Result<()> 
         console.line("the lab's runner is dead: nothing is restarted; `quorate lab down` cleans up");
     }
     console.line(table(console, &["process", "pid", "addresses"], rows(&inventory)));
+    print_hosts(console, &inventory);
     match status(&inventory).await {
         Ok(view) => print_status(console, &view),
         Err(error) => console.line(format_args!("no status: {error}")),
     }
     print_addresses(console, dir, &inventory);
     Ok(())
+}
+
+fn print_hosts(console: Console, inventory: &Inventory) {
+    let rows = Vec::from_iter(inventory.hosts().into_iter().map(|(host, processes)| {
+        let ids = Vec::from_iter(processes.iter().map(|it| it.id));
+        vec![(host.to_owned(), Tone::Strong), (ids.join(" "), Tone::Plain)]
+    }));
+    if !rows.is_empty() {
+        console.line(table(console, &["host", "processes"], rows));
+    }
 }
 
 /// Prints how to connect to each of the lab's services.

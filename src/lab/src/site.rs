@@ -15,6 +15,7 @@ use quorate_supervisor::config::{ListenConfig, PeerConfig, RepairConfig};
 use super::accounts::{ADMIN, S3_CREDENTIALS};
 use super::addresses::{LabCluster, ListenerKind, RouterPorts, SupervisorPorts, WeedPorts, WeedRole};
 use super::dir::{LabDir, TOKENS};
+use super::hosts::Hosts;
 use super::spec::{Kind, LabBackup, LabSpec, WORKER};
 
 /// `server_id` of m1; the others follow.
@@ -24,7 +25,11 @@ const CACHED_BUCKET: &str = "models";
 
 /// The site that the lab runs.
 pub(crate) fn site(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<Site> {
-    let lab = Lab { dir, spec };
+    let lab = Lab {
+        dir,
+        spec,
+        hosts: Hosts::of(spec),
+    };
     let supervisors = spec.supervisor_ports().into_iter().map(|it| lab.supervisor(it));
     let mariadb = spec.clusters().into_iter().filter(|_| spec.mariadb > 0);
     let redis = spec.redis_clusters().into_iter().map(|it| RedisCluster {
@@ -57,13 +62,14 @@ pub(crate) fn site(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<Site> {
 struct Lab<'a> {
     dir: &'a LabDir,
     spec: &'a LabSpec,
+    hosts: Hosts,
 }
 
 impl Lab<'_> {
     fn member(&self, id: &str, secrets: impl IntoIterator<Item = (Secret, PathBuf)>) -> Member {
         Member {
             id: id.to_owned(),
-            host: None,
+            host: self.hosts.name(id),
             tls: self.dir.tls(id),
             state_dir: self.dir.data(id),
             secrets: secrets.into_iter().collect(),

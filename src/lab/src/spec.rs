@@ -1,7 +1,6 @@
 //! A lab's layout: its processes and their ports. It is stored in `DIR/spec.json`, so that `lab up` can resume.
 
 mod engines;
-mod layout;
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -12,13 +11,14 @@ use quorate_supervisor::config::{BackupConfig, RaftProfile, RedisPolicy};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::engines::{EngineOptions, RedisCluster};
-pub(crate) use super::addresses::{LabCluster, ListenerKind, RedisPorts, RouterPorts, WeedPorts, WeedRole};
+pub(crate) use super::addresses::{LabCluster, ListenerKind, RouterPorts, WeedPorts, WeedRole};
 use super::dir::LabDir;
-use super::ports;
 use quorate_output::Problem;
 
 /// Most MariaDB nodes in a lab: more would not teach anything new.
 pub(crate) const MARIADB_MAX: u16 = 9;
+/// The default number of Redis masters; the other servers are replicas.
+pub(crate) const REDIS_SHARDS: u16 = 3;
 /// The id of the backup worker.
 pub(crate) const WORKER: &str = "b1";
 /// The id of the model registry.
@@ -180,61 +180,17 @@ impl LabSpec {
         }
     }
 
+    /// How many shards each Redis Cluster was formed with.
+    pub(crate) fn redis_shards(&self) -> u16 {
+        self.engines.redis_shards.unwrap_or(REDIS_SHARDS)
+    }
+
     pub(crate) fn seaweedfs_clusters(&self) -> Vec<String> {
         match (self.seaweedfs, self.engines.seaweedfs_clusters.as_slice()) {
             (0, _) => Vec::new(),
             (_, []) => vec!["store".to_owned()],
             (_, named) => named.to_vec(),
         }
-    }
-
-    /// Checks that all its ports are free.
-    pub(crate) fn check_ports(&self) -> Result<(), Problem> {
-        ports::check_block(self.base_port, self.port_count())
-    }
-
-    /// `host:port` of the servers of one Redis Cluster.
-    pub(crate) fn redis_addresses(&self, cluster: &str) -> Vec<String> {
-        self.redis_ports()
-            .iter()
-            .filter(|it| it.cluster == cluster)
-            .map(RedisPorts::address)
-            .collect()
-    }
-
-    /// The processes of one SeaweedFS cluster that have this role.
-    pub(crate) fn weed_servers(&self, cluster: &str, role: WeedRole) -> Vec<WeedPorts> {
-        self.weed_ports()
-            .into_iter()
-            .filter(|it| it.cluster == cluster && it.role == role)
-            .collect()
-    }
-
-    /// The clusters that a process belongs to: all for a supervisor.
-    pub(crate) fn clusters_of(&self, id: &str) -> Vec<LabCluster> {
-        let nodes = self.node_ports().into_iter().map(|it| (it.id, it.cluster));
-        let routers = self.router_ports().into_iter().map(|it| (it.id, it.cluster));
-        let own = nodes.chain(routers).find(|(other, _)| other == id);
-        own.map_or_else(|| self.clusters(), |(_, cluster)| vec![cluster])
-    }
-
-    /// Every process, in the order in which they are started.
-    pub(crate) fn processes(&self) -> Vec<(String, Kind)> {
-        let supervisors = self.supervisor_ports().into_iter().map(|it| (it.id, Kind::Supervisor));
-        let agents = self.node_ports().into_iter().map(|it| (it.id, Kind::Agent));
-        let routers = self.router_ports().into_iter().map(|it| (it.id, Kind::Router));
-        let redis = self.redis_ports().into_iter().map(|it| (it.id, Kind::Redis));
-        let weed = self.weed_ports().into_iter().map(|it| (it.id, Kind::Weed(it.role)));
-        let tritons = self.triton_ports().into_iter();
-        supervisors
-            .chain(agents)
-            .chain(routers)
-            .chain(redis)
-            .chain(weed)
-            .chain(self.backup.iter().map(|_| (WORKER.to_owned(), Kind::Backup)))
-            .chain(self.registry.then(|| (REGISTRY.to_owned(), Kind::Registry)))
-            .chain(tritons.flat_map(|it| [(it.id, Kind::Triton), (it.syncer_id, Kind::Syncer)]))
-            .collect()
     }
 
     /// Reads the layout of an existing lab; none if there is none.

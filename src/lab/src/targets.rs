@@ -6,9 +6,10 @@ use quorate_api::redis::RedisTls;
 use quorate_output::Problem;
 use quorate_supervisor::config::SeaweedfsConfig;
 
+use super::dir::LabDir;
 use super::site::site;
 use super::spec::{LabSpec, WeedRole};
-use super::{LabDir, configs, redis};
+use super::{configs, redis};
 
 /// The servers of one of a lab's Redis Clusters; none without a lab.
 pub fn redis_servers(lab: Option<&Path>, cluster: Option<&str>) -> anyhow::Result<Vec<String>> {

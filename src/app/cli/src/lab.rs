@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use quorate_lab::demo::{self, DemoOptions};
-use quorate_lab::{self as lab, DownOptions, Fault, KillScope, LabDir, UpOptions, runner};
+use quorate_lab::{self as lab, DownOptions, Fault, KillScope, LabDir, Target, UpOptions, runner};
 use quorate_output::{Console, Exit};
 
 use super::global::Global;
@@ -38,33 +38,24 @@ enum LabVerb {
     Status,
     /// Stop a lab
     Down(DownOptions),
-    /// Kill a process with SIGKILL: m1's server, s1, r1, registry, t1, sync1
+    /// Kill a process with SIGKILL: m1's server, s1, r1, registry, t1, sync1; or a whole host
     Kill {
-        /// The process's name, as shown by `quorate lab status`
-        id: String,
+        #[command(flatten)]
+        target: TargetOptions,
         /// Kill the server's agent instead of the server
-        #[arg(long, conflicts_with = "all")]
+        #[arg(long, conflicts_with_all = ["all", "host"])]
         agent: bool,
-        /// Kill the agent and the server, as the loss of a machine would
-        #[arg(long)]
+        /// Kill the agent and the server
+        #[arg(long, conflicts_with = "host")]
         all: bool,
     },
-    /// Suspend a process with SIGSTOP; for a MariaDB node, both the agent and the server
-    Freeze {
-        /// The process's name, as shown by `quorate lab status`
-        id: String,
-    },
-    /// Resume a frozen process with SIGCONT
-    Thaw {
-        /// The process's name, as shown by `quorate lab status`
-        id: String,
-    },
-    /// Stop a process gracefully and start it again immediately
-    Restart {
-        /// The process's name, as shown by `quorate lab status`
-        id: String,
-    },
-    /// Kill a primary under load and count the lost writes
+    /// Suspend a process or a host with SIGSTOP; for a MariaDB node, both the agent and the server
+    Freeze(TargetOptions),
+    /// Resume a frozen process or host with SIGCONT
+    Thaw(TargetOptions),
+    /// Stop a process or a host gracefully and start it again immediately
+    Restart(TargetOptions),
+    /// Lose a host under load, and show each engine's write gap and lost writes
     Demo(DemoOptions),
     /// Run the lab's process manager
     #[command(hide = true)]
@@ -77,9 +68,29 @@ enum LabVerb {
     },
 }
 
+#[derive(Debug, Clone, clap::Args)]
+#[group(required = true, multiple = false)]
+struct TargetOptions {
+    /// The process's name, as shown by `quorate lab status`
+    id: Option<String>,
+    /// All processes of this host at once, such as data1; `quorate lab status` lists the hosts
+    #[arg(long, value_name = "NAME")]
+    host: Option<String>,
+}
+
+impl From<TargetOptions> for Target {
+    fn from(options: TargetOptions) -> Self {
+        match options.host {
+            Some(name) => Self::Host(name),
+            None => Self::Process(options.id.unwrap_or_default()),
+        }
+    }
+}
+
 pub(super) async fn run(console: Console, global: &Global, options: LabOptions) -> anyhow::Result<Exit> {
     let named = options.dir.as_deref().or(global.lab.as_deref());
     let dir = || LabDir::at(named.unwrap_or_else(|| Path::new(DEFAULT_DIR)));
+    let inject = async |fault, target: TargetOptions| lab::inject_fault(console, &dir()?, fault, &target.into()).await;
     match options.verb {
         LabVerb::Up { options, detach, tied } => {
             let until = match (detach, tied) {
@@ -91,17 +102,17 @@ pub(super) async fn run(console: Console, global: &Global, options: LabOptions) 
         }
         LabVerb::Status => lab::show(console, &dir()?).await,
         LabVerb::Down(options) => lab::down(console, &dir()?, options).await,
-        LabVerb::Kill { id, agent, all } => {
-            let scope = match (agent, all) {
+        LabVerb::Kill { target, agent, all } => {
+            let scope = match (agent, all || target.host.is_some()) {
                 (true, _) => KillScope::Agent,
                 (false, true) => KillScope::All,
                 (false, false) => KillScope::Server,
             };
-            lab::inject_fault(console, &dir()?, Fault::Kill(scope), &id).await
+            inject(Fault::Kill(scope), target).await
         }
-        LabVerb::Freeze { id } => lab::inject_fault(console, &dir()?, Fault::Freeze, &id).await,
-        LabVerb::Thaw { id } => lab::inject_fault(console, &dir()?, Fault::Thaw, &id).await,
-        LabVerb::Restart { id } => lab::inject_fault(console, &dir()?, Fault::Restart, &id).await,
+        LabVerb::Freeze(target) => inject(Fault::Freeze, target).await,
+        LabVerb::Thaw(target) => inject(Fault::Thaw, target).await,
+        LabVerb::Restart(target) => inject(Fault::Restart, target).await,
         LabVerb::Demo(options) => demo::demo(console, named, options).await,
         LabVerb::Run { attached, log } => {
             telemetry::start(&log)?;

@@ -64,6 +64,16 @@ fn counts(out: &str, engine: &str) -> (u64, u64) {
     (numbers.next().unwrap(), lost)
 }
 
+/// The lost writes that no replica had confirmed. Only Redis has any.
+fn lost_tail(out: &str, engine: &str) -> u64 {
+    if engine != "Redis" {
+        return 0;
+    }
+    let note = out.lines().find_map(|line| line.strip_suffix(" of them lost"));
+    let number = note.and_then(|note| note.rsplit(' ').next()?.parse().ok());
+    number.unwrap_or_else(|| panic!("no note on the asynchronous tail: {out}"))
+}
+
 #[test]
 fn the_demo_fits_one_screen_and_proves_each_engine_with_many_writes() {
     let (out, err) = demo(home_with_weed().path(), &[]);
@@ -71,10 +81,13 @@ fn the_demo_fits_one_screen_and_proves_each_engine_with_many_writes() {
     // `make` prints two lines before these, and without `--once` four follow.
     assert!(screen.lines().count() <= 24 - 6, "{screen}");
     assert!(screen.lines().all(|line| line.chars().count() <= 100), "{screen}");
-    assert!(!screen.contains("UNAVAILABLE"), "{screen}");
+    assert!(
+        !screen.contains("UNAVAILABLE") && !screen.contains("not healthy"),
+        "{screen}"
+    );
     for engine in ["MariaDB", "Redis", "SeaweedFS"] {
         let (acknowledged, lost) = counts(&out, engine);
-        assert!(acknowledged >= 100 && lost == 0, "{screen}");
+        assert!(acknowledged >= 100 && lost == lost_tail(&out, engine), "{screen}");
     }
 }
 
@@ -87,6 +100,8 @@ fn the_demo_loses_no_write_of_any_engine() {
         assert!(engine["acknowledged"].as_u64() > Some(0), "{result:#}");
         assert!(engine["write_gap_ms"].is_u64(), "{result:#}");
     }
+    assert!(result["host"].as_str().unwrap().starts_with("data"), "{result:#}");
+    assert_ne!(result["primary"], result["killed"]);
     assert_eq!(result["lost"], serde_json::json!([]));
     assert_eq!(result["redis"]["lost"], 0);
     assert_eq!(result["seaweedfs"]["lost"], 0);
@@ -98,7 +113,7 @@ fn without_weed_the_demo_reports_that_and_shows_two_engines() {
     let (out, err) = demo(home.path(), &["--verbose"]);
     assert!(err.contains("without SeaweedFS") && err.contains("make setup"), "{err}");
     assert!(
-        out.contains("writes lost:          0") && counts(&out, "Redis").1 == 0,
+        out.contains("writes lost:          0") && counts(&out, "Redis").1 == lost_tail(&out, "Redis"),
         "{out}"
     );
     assert!(!out.contains("SeaweedFS"), "{out}");

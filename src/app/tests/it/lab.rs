@@ -194,6 +194,111 @@ fn a_lab_in_the_foreground_stays_until_it_is_interrupted() {
     assert_eq!(processes_of(&path), "");
 }
 
+/// The pids of a host's supervisors, routers, servers and agents.
+fn pids_on(inventory: &Value, host: &str) -> Vec<u64> {
+    let lists = ["supervisors", "mariadb", "redis", "routers"].map(|list| inventory[list].as_array().unwrap());
+    let entries = lists.into_iter().flatten().filter(|it| it["host"] == host);
+    let mut pids = Vec::from_iter(
+        entries
+            .flat_map(|it| [&it["pid"], &it["agent_pid"]])
+            .filter_map(Value::as_u64),
+    );
+    pids.sort_unstable();
+    pids
+}
+
+fn count_stopped(pids: &[u64]) -> usize {
+    let states = pids
+        .iter()
+        .filter_map(|pid| fs::read_to_string(format!("/proc/{pid}/status")).ok());
+    states.filter(|status| status.contains("State:\tT")).count()
+}
+
+/// Waits until all engines are healthy, and returns the status.
+fn wait_all_healthy(lab: &Lab) -> Value {
+    let mut status = Value::Null;
+    for _ in 0..600 {
+        status = lab.status();
+        if status["overview"]["state"] == "healthy" && is_healthy(&status["clusters"][0]) {
+            return status;
+        }
+        thread::sleep(Duration::from_millis(100));
+    }
+    panic!("the tier is not healthy: {status:#}");
+}
+
+/// Injects a fault into a host, and returns the pids that the command reports.
+fn inject(lab: &Lab, verb: &str, host: &str) -> Vec<u64> {
+    let (code, out, err) = lab.lab(&[verb, "--host", host, "--json"]);
+    assert_eq!(code, 0, "{out}{err}");
+    let outcome: Value = serde_json::from_str(&out).unwrap();
+    let mut pids: Vec<u64> = serde_json::from_value(outcome["pids"].clone()).unwrap();
+    pids.sort_unstable();
+    pids
+}
+
+#[test]
+fn a_fault_takes_either_a_process_or_a_host() {
+    let lab = Lab::new();
+    for args in ["freeze", "thaw m1 --host data1", "kill --agent --host data1"] {
+        let (code, _, err) = lab.lab(&Vec::from_iter(args.split(' ')));
+        assert!(code == 2 && err.contains("--host"), "{args}: {err}");
+    }
+}
+
+#[test]
+fn a_whole_host_is_frozen_thawed_and_killed() {
+    let lab = Lab::new();
+    let (code, out, err) = lab.lab(&["up", "--detach", "--redis", "9", "--timeout", "180"]);
+    assert_eq!(code, 0, "{err}");
+    assert!(
+        out.lines()
+            .any(|it| it.contains("data1") && it.contains("s1 m1 c1 c6 c8")),
+        "{out}"
+    );
+    let status = wait_all_healthy(&lab);
+    let members = status["redis"][0]["members"].as_array().unwrap();
+    for shard in status["redis"][0]["shards"].as_array().unwrap() {
+        let servers = shard["replicas"].as_array().unwrap().iter().chain([&shard["master"]]);
+        let servers = servers.map(|address| members.iter().find(|it| it["address"] == *address).unwrap());
+        let mut hosts = Vec::from_iter(servers.map(|it| it["host"].as_str().unwrap()));
+        hosts.sort_unstable();
+        assert_eq!(hosts, ["data1", "data2", "data3"], "{status:#}");
+    }
+    let (code, _, err) = lab.lab(&["kill", "--host", "data4"]);
+    assert!(code == 2 && err.contains("app1, data1, data2, data3"), "{err}");
+
+    let (inventory, primary) = (lab.inventory(), &status["clusters"][0]["primary"]);
+    let node = inventory["mariadb"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|it| it["id"] == *primary);
+    let host = node.unwrap()["host"].as_str().unwrap();
+    let pids = pids_on(&inventory, host);
+    let all = ["app1", "data1", "data2", "data3"]
+        .map(|it| pids_on(&inventory, it))
+        .concat();
+    // A supervisor, and four servers with their agents.
+    assert_eq!((pids.len(), inject(&lab, "freeze", host)), (9, pids.clone()));
+    assert_eq!((count_stopped(&pids), count_stopped(&all)), (9, 9));
+    lab.wait("a failover", |it| it["phase"] == "open" && it["primary"] != *primary);
+    assert_eq!(inject(&lab, "thaw", host), pids);
+    assert_eq!(count_stopped(&all), 0);
+    wait_all_healthy(&lab);
+
+    let inventory = lab.inventory();
+    let (pids, router) = (pids_on(&inventory, host), pids_on(&inventory, "app1"));
+    assert_eq!(inject(&lab, "kill", host), pids);
+    lab.wait("the restart of the host", |_| {
+        let restarted = pids_on(&lab.inventory(), host);
+        restarted.len() == 9 && restarted.iter().all(|pid| !pids.contains(pid))
+    });
+    wait_all_healthy(&lab);
+    assert_eq!(pids_on(&lab.inventory(), "app1"), router);
+    assert_ne!(inject(&lab, "restart", "app1"), router);
+}
+
 /// A signal to a process of the lab, by its place in the inventory.
 pub(crate) fn signal(inventory: &Value, list: &str, id: &str, signal: &str) {
     let process = inventory[list].as_array().unwrap().iter().find(|it| it["id"] == id);

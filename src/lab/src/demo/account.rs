@@ -6,12 +6,14 @@ use std::time::Duration;
 use anyhow::Context as _;
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, Opts};
+use quorate_api::rest::StatusView;
 use quorate_output::Console;
 use serde::Serialize;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
+use super::load::Load;
+use super::mariadb::Outcomes;
 use super::summary::Row;
-use super::writers::Outcomes;
 
 /// The timeout for reading all rows back.
 const READ_MAX: Duration = Duration::from_secs(30);
@@ -33,13 +35,16 @@ pub(super) struct FailoverReport {
     refused: usize,
     /// How often a writer had to reconnect.
     reconnects: u64,
-    /// Last acknowledgement before the failover to the first after it.
+    /// The longest that a writer waited between two acknowledgements.
     write_gap: Duration,
 }
 
 /// The JSON form of the report.
 #[derive(Debug, Serialize)]
 pub(super) struct Document<'a> {
+    /// The host that was lost.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) host: Option<&'a str>,
     killed: &'a str,
     primary: Option<String>,
     epoch: Option<u64>,
@@ -51,9 +56,9 @@ pub(super) struct Document<'a> {
     refused: usize,
     reconnects: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
-    redis: Option<&'a super::redis::FailoverReport>,
+    pub(super) redis: Option<&'a super::redis::FailoverReport>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    seaweedfs: Option<&'a super::seaweedfs::FailoverReport>,
+    pub(super) seaweedfs: Option<&'a super::seaweedfs::FailoverReport>,
 }
 
 impl FailoverReport {
@@ -61,14 +66,13 @@ impl FailoverReport {
     pub(super) async fn verify(
         opts: &Opts,
         killed: String,
-        killed_at: Instant,
+        load: &Load,
         outcomes: Vec<Outcomes>,
     ) -> anyhow::Result<Self> {
         let present = timeout(READ_MAX, read_back(opts))
             .await
             .context("reading everything back took too long")?
             .context("reading everything back")?;
-        let mut times: Vec<Instant> = Vec::new();
         let mut account = Self {
             killed,
             acknowledged: 0,
@@ -86,14 +90,11 @@ impl FailoverReport {
             let committed = outcome.unknown.iter().filter(|id| present.contains(id)).count();
             account.unknown_present += committed;
             account.unknown_absent += outcome.unknown.len() - committed;
-            for (id, at) in outcome.acknowledged {
-                times.push(at);
-                if !present.contains(&id) {
-                    account.lost.push(id);
-                }
-            }
+            let ids = outcome.acknowledged.iter().map(|(id, _)| *id);
+            account.lost.extend(ids.filter(|id| !present.contains(id)));
+            let gap = load.gap(outcome.acknowledged.iter().map(|(_, at)| *at));
+            account.write_gap = account.write_gap.max(gap);
         }
-        account.write_gap = gap_around(times, killed_at);
         Ok(account)
     }
 
@@ -105,6 +106,8 @@ impl FailoverReport {
             write_gap_ms: self.write_gap.as_millis(),
             acknowledged: self.acknowledged,
             lost: self.lost.len(),
+            has_passed: self.lost.is_empty(),
+            note: None,
             others: vec![
                 (self.refused, "refused"),
                 (self.unknown_present, "committed without a result"),
@@ -133,18 +136,14 @@ impl FailoverReport {
         console.line(format_args!("reconnects:           {}", self.reconnects));
     }
 
-    /// The report as a JSON document.
-    pub(super) fn document<'a>(
-        &'a self,
-        primary: Option<String>,
-        epoch: Option<u64>,
-        redis: Option<&'a super::redis::FailoverReport>,
-        seaweedfs: Option<&'a super::seaweedfs::FailoverReport>,
-    ) -> Document<'a> {
+    /// The report as a JSON document, with the primary of `status` and without the other engines.
+    pub(super) fn document(&self, status: &StatusView) -> Document<'_> {
+        let cluster = status.clusters.first();
         Document {
+            host: None,
             killed: &self.killed,
-            primary,
-            epoch,
+            primary: cluster.and_then(|it| it.primary.clone()),
+            epoch: cluster.map(|it| it.epoch),
             write_gap_ms: self.write_gap.as_millis(),
             acknowledged: self.acknowledged,
             lost: &self.lost,
@@ -152,8 +151,8 @@ impl FailoverReport {
             unknown_absent: self.unknown_absent,
             refused: self.refused,
             reconnects: self.reconnects,
-            redis,
-            seaweedfs,
+            redis: None,
+            seaweedfs: None,
         }
     }
 }
@@ -165,31 +164,4 @@ async fn read_back(opts: &Opts) -> anyhow::Result<BTreeSet<u64>> {
         .await?;
     conn.disconnect().await?;
     Ok(ids.into_iter().collect())
-}
-
-/// The longest time without an acknowledgement that ends after `moment`.
-pub(super) fn gap_around(mut times: Vec<Instant>, moment: Instant) -> Duration {
-    times.sort_unstable();
-    times
-        .windows(2)
-        .filter_map(|pair| match pair {
-            [before, after] if *after >= moment => Some(after.duration_since(*before)),
-            _ => None,
-        })
-        .max()
-        .unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_gap_is_the_longest_one_that_ends_after_the_kill() {
-        let start = Instant::now();
-        let at = |ms| start + Duration::from_millis(ms);
-        let times = vec![at(0), at(900), at(910), at(1_100), at(1_110)];
-        assert_eq!(gap_around(times, at(950)), Duration::from_millis(190));
-        assert_eq!(gap_around(vec![at(0)], at(0)), Duration::ZERO);
-    }
 }

@@ -18,11 +18,19 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::account::FailoverReport;
+use super::health::ready;
 use super::inference::{CLIENTS, Inferences};
+use super::load::Load;
+use super::options::DemoOptions;
 use super::screen::Screen;
-use super::{DemoOptions, Verdict, conclude, lab_options, ready, show_failover, summary};
+use super::session::{Verdict, conclude, lab_options};
+use super::{mariadb, summary};
+use crate::dir::LabDir;
+use crate::faults::{Fault, KillScope, Target, inject};
+use crate::inventory::Inventory;
+use crate::options::UpOptions;
 use crate::up::{self, Until};
-use crate::{Inventory, LabDir, UpOptions, process};
+use crate::{database, process, show};
 
 const MODEL: &str = "demo";
 const TRITONS: u16 = 2;
@@ -112,9 +120,7 @@ impl Demo<'_> {
         let verdict = if has_passed { Verdict::Passed } else { Verdict::Failed };
         let (console, status) = (self.screen.console, ready(&inventory).await?);
         if console.json {
-            let cluster = status.clusters.into_iter().next();
-            let epoch = cluster.as_ref().map(|it| it.epoch);
-            let mariadb = account.document(cluster.and_then(|it| it.primary), epoch, None, None);
+            let mariadb = account.document(&status);
             console.document(
                 &json!({"mariadb": mariadb, "inferences": inferences, "route": routed, "rolled_back": broken}),
             )?;
@@ -139,7 +145,7 @@ impl Demo<'_> {
 
     /// The failover and the rollouts. Also returns the number of the broken version.
     async fn change(&self) -> anyhow::Result<(FailoverReport, Option<u64>)> {
-        let account = show_failover(self.screen, self.dir).await?;
+        let account = Box::pin(self.kill_primary()).await?;
         for model in self.options.model.iter().skip(1) {
             self.release("rolling out the next version under load", model, Exit::Ok)
                 .await?;
@@ -149,6 +155,33 @@ impl Demo<'_> {
         };
         let step = "rolling out a broken version, which must be rolled back";
         Ok((account, Some(self.release(step, model, Exit::Failure).await?)))
+    }
+
+    /// Kills the primary under write load, waits for the recovery, and verifies the writes.
+    async fn kill_primary(&self) -> anyhow::Result<FailoverReport> {
+        let inventory = Inventory::require(self.dir)?;
+        let (opts, load) = (database::writing(&inventory)?, Load::new(mariadb::WRITES_MIN));
+        self.screen.status(&ready(&inventory).await?);
+        let mut progress = self.screen.step("MariaDB: killing the primary under load");
+        mariadb::prepare(&opts).await?;
+        let killing = async {
+            load.warm_up().await;
+            let primary = mariadb::primary(&show::status(&inventory).await?)?;
+            let text = format!("now killing the primary {primary} with SIGKILL");
+            self.screen.milestone(&mut progress, text);
+            inject(
+                self.dir,
+                Fault::Kill(KillScope::Server),
+                &Target::Process(primary.clone()),
+            )
+            .await?;
+            load.killed();
+            anyhow::Ok(primary)
+        };
+        let (outcomes, primary) = tokio::try_join!(async { Ok(mariadb::write(&opts, &load).await) }, killing)?;
+        load.require_recovery("MariaDB", self.dir)?;
+        progress.stage("reading everything back from the new primary");
+        FailoverReport::verify(&opts, primary, &load, outcomes).await
     }
 
     async fn kill_triton(&self, inventory: &Inventory, request: &Value) -> anyhow::Result<Inferences> {

@@ -1,173 +1,189 @@
-//! The Redis failover: a master is killed while applications write, and every key that a replica acknowledged is
-//! read back.
+//! Redis writers, and the result of their keys.
+//!
+//! Replication is asynchronous, so a master's last writes can be lost with it. The writers send `WAIT` now and then,
+//! which separates that tail from the writes that must survive.
 
 use std::time::Duration;
 
 use anyhow::Context as _;
 use futures_util::future::{join_all, try_join_all};
-use quorate_output::Problem;
 use quorate_redis::{Application, Client};
-use rustix::process::Signal;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use super::load::Load;
-use super::screen::Screen;
+use super::load::{Load, WRITERS};
 use super::summary::Row;
-use super::{RECOVERY_MAX, WRITERS};
-use crate::dir::LabDir;
-use crate::inventory::Inventory;
-use crate::{accounts, process, show};
+use crate::accounts;
 
 /// Servers: three masters with a replica each.
 pub(super) const SERVERS: u16 = 6;
-/// Confirmed writes before the kill, and again after it. A third of them go to the killed master's slots.
-const WRITES_MIN: usize = 500;
+/// Writes before the kill, and again after it. A third of them go to the killed master's slots.
+pub(super) const WRITES_MIN: usize = 500;
 /// The request timeout; longer than the router waits for a new master.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-/// The timeout for a replica's acknowledgement, in milliseconds.
-const CONFIRM_MAX_MS: u32 = 1000;
+/// A writer's writes between two `WAIT`s.
+const CONFIRM_EVERY: usize = 50;
+/// The timeout of `WAIT`, in milliseconds. It is far below a failover's time, so that it adds little to the gap.
+const CONFIRM_MAX_MS: u32 = 100;
 /// Pause after each write.
 const PAUSE: Duration = Duration::from_millis(1);
 
 /// The outcome of all writes.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub(super) struct FailoverReport {
     killed: String,
     write_gap_ms: u128,
+    /// The writes that must survive: confirmed by a replica, or sent after the kill.
     acknowledged: usize,
-    pub(super) lost: usize,
+    lost: usize,
     errors: usize,
-    /// Accepted by a master, but not confirmed by its replica.
-    #[serde(skip)]
+    /// The asynchronous tail: acknowledged before the kill by a master alone.
     unconfirmed: usize,
+    unconfirmed_lost: usize,
 }
 
-/// One writer's keys.
-#[derive(Debug, Default)]
-struct Written {
+/// One writer, with its acknowledged writes. The index of a write is its key and its value.
+#[derive(Debug)]
+pub(super) struct Writer {
+    application: Application,
     /// Random, so that a key of an earlier run cannot stand in for a lost one.
     prefix: String,
-    /// Keys that a replica has too.
-    confirmed: Vec<u64>,
-    unconfirmed: usize,
+    ledger: Vec<Write>,
     errors: usize,
-    /// Longest time that a write took.
-    gap: Duration,
 }
 
-/// Kills the first master under load; none if the lab has no Redis.
-pub(super) async fn show_failover(screen: Screen, dir: &LabDir) -> anyhow::Result<Option<FailoverReport>> {
-    let inventory = Inventory::require(dir)?;
-    let Some(address) = inventory.routers.first().and_then(|router| router.redis.clone()) else {
-        return Ok(None);
-    };
-    let mut progress = screen.step("Redis: killing a master under load");
+#[derive(Debug)]
+struct Write {
+    acknowledged_at: Instant,
+    must_survive: bool,
+}
+
+/// Connects the writers to the router at `address`.
+pub(super) async fn connect(address: &str) -> anyhow::Result<Vec<Writer>> {
     let client = Client::default();
-    let connected = try_join_all((0..WRITERS).map(|_| client.application(&address, REQUEST_TIMEOUT))).await;
-    let mut applications = connected.context("connecting to Redis through the router")?;
-    let load = Load::new(WRITES_MIN);
-    let writing = async { Ok(join_all(applications.iter_mut().map(|it| write(it, &load))).await) };
-    let killing = async {
-        load.warm_up().await;
-        let (victim, pid) = master(&inventory).await?;
-        let text = format!("now killing the Redis master {victim} (pid {pid}) with SIGKILL");
-        screen.milestone(&mut progress, text);
-        if !process::signal(pid, dir, Signal::KILL) {
-            return Err(Problem::new(format!("cannot kill {victim} (pid {pid})"), "run the demo again").into());
-        }
-        load.killed();
-        anyhow::Ok(victim)
-    };
-    let (written, killed) = tokio::try_join!(writing, killing)?;
-    if !load.has_recovered() {
-        let limit = RECOVERY_MAX.as_secs();
-        let problem = format!("Redis confirmed no write within {limit} s after {killed} was killed");
-        return Err(Problem::new(problem, format!("the logs are in {}", dir.path().join("log").display())).into());
-    }
-    progress.stage("reading every key back");
-    let reading = applications.iter_mut().zip(&written);
-    let lost = try_join_all(reading.map(|(application, keys)| count_lost(application, keys))).await?;
-    progress.done();
-    Ok(Some(FailoverReport {
-        killed,
-        write_gap_ms: written.iter().map(|it| it.gap.as_millis()).max().unwrap_or_default(),
-        acknowledged: written.iter().map(|it| it.confirmed.len()).sum(),
-        lost: lost.into_iter().sum(),
-        errors: written.iter().map(|it| it.errors).sum(),
-        unconfirmed: written.iter().map(|it| it.unconfirmed).sum(),
-    }))
+    let connected = try_join_all((0..WRITERS).map(|_| client.application(address, REQUEST_TIMEOUT))).await;
+    let applications = connected.context("connecting to Redis through the router")?;
+    let writers = applications.into_iter().map(|application| Writer {
+        application,
+        prefix: accounts::random_id(),
+        ledger: Vec::new(),
+        errors: 0,
+    });
+    Ok(writers.collect())
 }
 
-/// The first master, as the supervisors see it, and its process.
-async fn master(inventory: &Inventory) -> anyhow::Result<(String, u32)> {
-    let status = show::status(inventory).await?;
-    let shards = status.redis.iter().flat_map(|cluster| &cluster.shards);
-    let mut masters = shards.filter_map(|shard| shard.master.as_ref());
-    let server = masters.find_map(|master| inventory.redis.iter().find(|server| server.address == *master));
-    server
-        .and_then(|server| Some((server.id.clone(), server.pid?)))
-        .ok_or_else(|| Problem::new("there is no Redis master to kill", "see `quorate status`").into())
+/// Runs the writers until the load is over.
+pub(super) async fn write(writers: &mut [Writer], load: &Load) {
+    join_all(writers.iter_mut().map(|writer| writer.run(load))).await;
 }
 
-impl Written {
+impl Writer {
     fn name(&self, key: u64) -> String {
         format!("demo:{}:{key}", self.prefix)
     }
-}
 
-async fn write(application: &mut Application, load: &Load) -> Written {
-    let mut written = Written {
-        prefix: accounts::random_id(),
-        ..Written::default()
-    };
-    let mut last = Instant::now();
-    for key in (0..u64::MAX).take_while(|_| !load.is_over()) {
-        let sent = Instant::now();
-        if application.write(&written.name(key), key).await.is_ok() {
-            written.gap = written.gap.max(last.elapsed());
-            // A key without a replica's acknowledgement may be lost with the master.
-            if application
-                .replicas(CONFIRM_MAX_MS)
-                .await
-                .is_ok_and(|replicas| replicas > 0)
-            {
-                written.confirmed.push(key);
+    /// A failed write is repeated, so that the other shards cannot hide the gap of the lost one.
+    async fn run(&mut self, load: &Load) {
+        while !load.is_over() {
+            let (key, sent) = (self.ledger.len() as u64, Instant::now());
+            if self.application.write(&self.name(key), key).await.is_ok() {
                 load.acknowledge(sent);
+                self.ledger.push(Write {
+                    acknowledged_at: Instant::now(),
+                    must_survive: load.is_after_kill(sent),
+                });
+                // After the kill, two shards have no replica that could confirm.
+                if self.ledger.len().is_multiple_of(CONFIRM_EVERY) && !load.is_after_kill(Instant::now()) {
+                    self.confirm().await;
+                }
             } else {
-                written.unconfirmed += 1;
+                self.errors += 1;
+                load.fail();
             }
-            last = Instant::now();
-        } else {
-            written.errors += 1;
+            sleep(PAUSE).await;
         }
-        sleep(PAUSE).await;
     }
-    written
-}
 
-async fn count_lost(application: &mut Application, written: &Written) -> anyhow::Result<usize> {
-    let mut lost = 0;
-    for key in &written.confirmed {
-        let stored = application.read(&written.name(*key)).await;
-        lost += usize::from(stored.context("reading the keys back")? != Some(*key));
+    async fn confirm(&mut self) {
+        if let Ok(1..) = self.application.replicas(CONFIRM_MAX_MS).await {
+            let batch = self.ledger.iter_mut().rev().take(CONFIRM_EVERY);
+            batch.for_each(|write| write.must_survive = true);
+        }
     }
-    Ok(lost)
+
+    /// For each write, whether it must survive and whether it did.
+    async fn read_back(&mut self) -> anyhow::Result<Vec<(bool, bool)>> {
+        let mut results = Vec::new();
+        for (key, write) in (0..).zip(&self.ledger) {
+            let stored = self.application.read(&self.name(key)).await;
+            results.push((
+                write.must_survive,
+                stored.context("reading the keys back")? == Some(key),
+            ));
+        }
+        Ok(results)
+    }
 }
 
 impl FailoverReport {
-    /// The report as a row of the summary.
-    pub(super) fn row(&self) -> Row {
+    /// Reads all keys back through the router and compares.
+    pub(super) async fn verify(writers: &mut [Writer], killed: String, load: &Load) -> anyhow::Result<Self> {
+        let results = try_join_all(writers.iter_mut().map(Writer::read_back)).await?;
+        let gaps = writers
+            .iter()
+            .map(|it| load.gap(it.ledger.iter().map(|write| write.acknowledged_at)));
+        Ok(Self {
+            killed,
+            write_gap_ms: gaps.max().unwrap_or_default().as_millis(),
+            errors: writers.iter().map(|it| it.errors).sum(),
+            ..Self::count(&results.concat())
+        })
+    }
+
+    fn count(results: &[(bool, bool)]) -> Self {
+        let count = |kind| results.iter().filter(|result| **result == kind).count();
+        let (lost, unconfirmed_lost) = (count((true, false)), count((false, false)));
+        Self {
+            acknowledged: count((true, true)) + lost,
+            lost,
+            unconfirmed: count((false, true)) + unconfirmed_lost,
+            unconfirmed_lost,
+            ..Self::default()
+        }
+    }
+
+    /// The report as a row of the summary, which counts the tail too.
+    pub(super) fn row(&self, killed: String) -> Row {
         Row {
             engine: "Redis",
-            killed: format!("master {}", self.killed),
+            killed,
             write_gap_ms: self.write_gap_ms,
-            acknowledged: self.acknowledged,
-            lost: self.lost,
-            others: vec![
-                (self.errors, "returned an error"),
-                (self.unconfirmed, "not confirmed by a replica (WAIT)"),
-            ],
+            acknowledged: self.acknowledged + self.unconfirmed,
+            lost: self.lost + self.unconfirmed_lost,
+            has_passed: self.lost == 0,
+            note: Some(format!(
+                "Redis replicates asynchronously: {} writes were at risk (no WAIT yet), {} of them lost",
+                self.unconfirmed, self.unconfirmed_lost
+            )),
+            others: vec![(self.errors, "returned an error")],
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lost_tail_is_shown_and_only_another_loss_fails_the_demo() {
+        let row = FailoverReport::count(&[(true, true), (false, true), (false, false)]).row(String::new());
+        assert_eq!((row.acknowledged, row.lost, row.has_passed), (3, 1, true));
+        assert!(
+            row.note
+                .unwrap()
+                .contains("2 writes were at risk (no WAIT yet), 1 of them lost")
+        );
+        let row = FailoverReport::count(&[(true, false), (false, true)]).row(String::new());
+        assert_eq!((row.acknowledged, row.lost, row.has_passed), (2, 1, false));
     }
 }

@@ -3,10 +3,13 @@
 
 use std::fmt::Display;
 
+use quorate_api::rest::StatusView;
 use quorate_output::status::print as print_status;
 use quorate_output::{Console, Progress};
 
-use crate::{Inventory, LabDir, show};
+use crate::dir::LabDir;
+use crate::inventory::Inventory;
+use crate::show;
 
 /// The console, and how much to print on it.
 #[derive(Debug, Clone, Copy)]
@@ -51,6 +54,13 @@ impl Screen {
     pub(super) fn detail(self, text: impl Display) {
         if self.verbose {
             self.console.remark(text);
+        }
+    }
+
+    /// Prints the status with `--verbose`.
+    pub(super) fn status(self, status: &StatusView) {
+        if self.verbose && !self.console.json {
+            print_status(self.console, status);
         }
     }
 

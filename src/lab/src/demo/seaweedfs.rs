@@ -1,26 +1,20 @@
-//! The SeaweedFS failover: a volume server is killed while S3 clients upload through the router, and every
-//! acknowledged object is downloaded and compared.
+//! S3 writers that upload through the router. Every acknowledged object is downloaded and compared.
 
 use std::time::Duration;
 
 use anyhow::Context as _;
 use futures_util::future::{join_all, try_join_all};
-use quorate_output::{Console, Problem, Progress};
-use rustix::process::Signal;
+use quorate_output::Console;
 use serde::Serialize;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::account::gap_around;
 use super::bucket::Bucket;
-use super::load::Load;
-use super::screen::Screen;
+use super::load::{Load, WRITERS};
 use super::summary::Row;
-use super::{RECOVERY_MAX, WRITERS};
+use crate::accounts;
 use crate::dir::LabDir;
-use crate::inventory::Inventory;
 use crate::seaweedfs::{VOLUMES_MIN, check};
 use crate::spec::LabSpec;
-use crate::{accounts, process, show};
 
 /// The first upload waits for the masters' election and for the bucket's volumes.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(120);
@@ -29,7 +23,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(120);
 /// Between a writer's uploads: SeaweedFS saturates two cores at about 100 uploads a second.
 const UPLOAD_PAUSE: Duration = Duration::from_millis(50);
 /// Acknowledged uploads before the kill, and again after it.
-const WRITES_MIN: usize = 100;
+pub(super) const WRITES_MIN: usize = 100;
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// Large enough to be stored on volume servers and not in the filers' database.
 const OBJECT_BYTES: usize = 16 * 1024;
@@ -41,13 +35,13 @@ pub(super) struct FailoverReport {
     write_gap_ms: u128,
     acknowledged: usize,
     /// Acknowledged, but missing or with different content.
-    pub(super) lost: usize,
+    lost: usize,
     errors: usize,
 }
 
 /// One writer's uploads.
 #[derive(Debug, Default)]
-struct Ledger {
+pub(super) struct Ledger {
     /// Keys, with the time of their acknowledgement.
     acknowledged: Vec<(String, Instant)>,
     errors: usize,
@@ -66,80 +60,24 @@ pub(super) fn volume_servers(console: Console, dir: &LabDir) -> anyhow::Result<u
     Ok(0)
 }
 
-/// Kills a volume server under load; `None` if the lab has no SeaweedFS.
-pub(super) async fn show_failover(screen: Screen, dir: &LabDir) -> anyhow::Result<Option<FailoverReport>> {
-    let inventory = Inventory::require(dir)?;
-    let Some(address) = inventory.routers.first().and_then(|router| router.s3.clone()) else {
-        return Ok(None);
+/// Creates the bucket, and waits until it accepts uploads.
+pub(super) async fn prepare(bucket: &Bucket) -> anyhow::Result<()> {
+    let attempt = || async {
+        bucket.create().await?;
+        bucket.put("ready", content("ready")).await
     };
-    let bucket = Bucket::new(address, inventory.accounts.app)?;
-    let logs = || format!("the logs are in {}", dir.path().join("log").display());
-    let mut progress = screen.step("SeaweedFS: killing a volume server under load");
-    progress.stage("waiting for SeaweedFS to accept uploads");
-    let prepared = retry(STARTUP_TIMEOUT, || prepare(&bucket)).await;
-    prepared.with_context(|| format!("SeaweedFS accepts no uploads; {}", logs()))?;
-
-    progress.stage(format_args!("{WRITERS} writers upload objects through the router"));
-    let load = Load::new(WRITES_MIN);
-    let writing = async { Ok(join_all((0..WRITERS).map(|_| write(&bucket, &load))).await) };
-    let killing = async {
-        load.warm_up().await;
-        let victim = kill_volume_server(screen, dir, &mut progress).await?;
-        anyhow::Ok((victim, load.killed()))
-    };
-    let (ledgers, (killed, killed_at)) = tokio::try_join!(writing, killing)?;
-    if !load.has_recovered() {
-        let limit = RECOVERY_MAX.as_secs();
-        let problem = format!("SeaweedFS acknowledged no upload within {limit} s after {killed} was killed");
-        return Err(Problem::new(problem, logs()).into());
-    }
-
-    progress.stage("reading every object back");
-    let lost = try_join_all(ledgers.iter().map(|ledger| count_lost(&bucket, ledger))).await;
-    let lost = lost.with_context(|| format!("cannot read the objects back; {}", logs()))?;
-    progress.done();
-    let acknowledged = ledgers.iter().flat_map(|ledger| &ledger.acknowledged);
-    let times: Vec<Instant> = acknowledged.map(|(_, at)| *at).collect();
-    Ok(Some(FailoverReport {
-        killed,
-        acknowledged: times.len(),
-        write_gap_ms: gap_around(times, killed_at).as_millis(),
-        lost: lost.into_iter().sum(),
-        errors: ledgers.iter().map(|ledger| ledger.errors).sum(),
-    }))
+    retry(STARTUP_TIMEOUT, attempt)
+        .await
+        .context("SeaweedFS accepts no uploads")
 }
 
-async fn prepare(bucket: &Bucket) -> reqwest::Result<()> {
-    bucket.create().await?;
-    bucket.put("ready", content("ready")).await
-}
-
-/// Kills the volume server that has the most volumes, and returns its id.
-async fn kill_volume_server(screen: Screen, dir: &LabDir, progress: &mut Progress) -> anyhow::Result<String> {
-    let inventory = Inventory::require(dir)?;
-    let status = show::status(&inventory).await?;
-    let volumes = |address: &str| {
-        let mut views = status.seaweedfs.iter().flat_map(|cluster| &cluster.volume_servers);
-        views.find(|view| view.address == address).map(|view| view.volumes)
-    };
-    let servers = inventory.seaweedfs.iter().flat_map(|cluster| &cluster.volumes);
-    let (server, pid) = servers
-        .filter_map(|server| Some((server, server.pid?)))
-        .max_by_key(|(server, _)| volumes(&server.address))
-        .ok_or_else(|| Problem::new("no SeaweedFS volume server is running", "see `quorate status`"))?;
-    let id = &server.id;
-    screen.milestone(
-        progress,
-        format_args!("now killing the SeaweedFS volume server {id} (pid {pid}) with SIGKILL"),
-    );
-    if !process::signal(pid, dir, Signal::KILL) {
-        return Err(Problem::new(format!("cannot kill {id} (pid {pid})"), "restart the demo").into());
-    }
-    Ok(id.clone())
+/// Runs the writers until the load is over.
+pub(super) async fn write(bucket: &Bucket, load: &Load) -> Vec<Ledger> {
+    join_all((0..WRITERS).map(|_| run_writer(bucket, load))).await
 }
 
 /// Uploads until shortly after the recovery, or until the recovery is overdue.
-async fn write(bucket: &Bucket, load: &Load) -> Ledger {
+async fn run_writer(bucket: &Bucket, load: &Load) -> Ledger {
     // Random, so that an object of an earlier run cannot stand in for a lost one.
     let prefix = accounts::random_id();
     let mut ledger = Ledger::default();
@@ -150,6 +88,7 @@ async fn write(bucket: &Bucket, load: &Load) -> Ledger {
             load.acknowledge(sent);
         } else {
             ledger.errors += 1;
+            load.fail();
         }
         if load.is_over() {
             break;
@@ -193,14 +132,36 @@ where
 }
 
 impl FailoverReport {
+    /// Downloads all objects through the router and compares.
+    pub(super) async fn verify(
+        bucket: &Bucket,
+        ledgers: &[Ledger],
+        killed: String,
+        load: &Load,
+    ) -> anyhow::Result<Self> {
+        let lost = try_join_all(ledgers.iter().map(|ledger| count_lost(bucket, ledger))).await;
+        let gaps = ledgers
+            .iter()
+            .map(|it| load.gap(it.acknowledged.iter().map(|(_, at)| *at)));
+        Ok(Self {
+            killed,
+            write_gap_ms: gaps.max().unwrap_or_default().as_millis(),
+            acknowledged: ledgers.iter().map(|it| it.acknowledged.len()).sum(),
+            lost: lost.context("reading the objects back")?.into_iter().sum(),
+            errors: ledgers.iter().map(|it| it.errors).sum(),
+        })
+    }
+
     /// The report as a row of the summary.
-    pub(super) fn row(&self) -> Row {
+    pub(super) fn row(&self, killed: String) -> Row {
         Row {
             engine: "SeaweedFS",
-            killed: format!("volume server {}", self.killed),
+            killed,
             write_gap_ms: self.write_gap_ms,
             acknowledged: self.acknowledged,
             lost: self.lost,
+            has_passed: self.lost == 0,
+            note: None,
             others: vec![(self.errors, "returned an error")],
         }
     }
@@ -248,7 +209,7 @@ mod tests {
             (200, content("slow")),
         ];
         let both = async { tokio::join!(count_lost(&bucket, &ledger), serve(listener, responses)) };
-        let (lost, ()) = timeout(RECOVERY_MAX, both).await.unwrap();
+        let (lost, ()) = timeout(READ_TIMEOUT, both).await.unwrap();
         assert_eq!(lost.unwrap(), 2);
     }
 }

@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::dir::LabDir;
+use super::hosts::Hosts;
 use super::spec::LabSpec;
 use registry::Registry;
 use slot::Slot;
@@ -51,9 +52,12 @@ pub fn run(dir: LabDir, attached: bool) -> LocalBoxFuture<'static, anyhow::Resul
         let control = control::listen(&dir)?;
         let (events_tx, mut events) = mpsc::channel(EVENTS_MAX);
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-        let mut slots = Vec::new();
+        let (hosts, mut slots) = (Hosts::of(&spec), Vec::new());
         for (id, kind) in spec.processes() {
-            let slot = Slot::new(id, kind, dir.clone(), spec.restart);
+            let host = hosts.name(&id).with_context(|| format!("{id} has no host"))?;
+            // An interrupted demo leaves its host off.
+            let _usually_absent = std::fs::remove_file(dir.host_off(&host));
+            let slot = Slot::new(id, host, kind, dir.clone(), spec.restart);
             slots.push(slot.start(&tasks, events_tx.clone(), stop.clone())?);
         }
         drop(events_tx);

@@ -6,6 +6,7 @@ use super::slot::SlotEvent;
 use crate::accounts;
 use crate::dir::LabDir;
 use crate::dir::TOKEN;
+use crate::hosts::Hosts;
 use crate::inventory::{
     Accounts, Inventory, NodeEntry, RouterEntry, SeaweedEntry, ServerEntry, SupervisorEntry, WorkerEntry,
 };
@@ -23,7 +24,9 @@ pub(super) struct Registry {
 impl Registry {
     /// Creates the inventory, with no process running yet.
     pub(super) fn new(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<Self> {
+        let hosts = Hosts::of(spec);
         let supervisors = spec.supervisor_ports().into_iter().map(|it| SupervisorEntry {
+            host: hosts.name(&it.id),
             id: it.id,
             pid: None,
             api: format!("https://{}", it.api),
@@ -32,6 +35,7 @@ impl Registry {
         });
         let several = spec.clusters().len() > 1;
         let mariadb = spec.node_ports().into_iter().map(|it| NodeEntry {
+            host: hosts.name(&it.id),
             cluster: several.then_some(it.cluster.name),
             pid: None,
             agent_pid: None,
@@ -42,8 +46,9 @@ impl Registry {
             metrics: format!("http://{}/metrics", it.metrics),
             id: it.id,
         });
-        let routers = spec.router_ports().into_iter().map(|it| router(spec, &it));
+        let routers = spec.router_ports().into_iter().map(|it| router(spec, &hosts, &it));
         let redis = spec.redis_ports().into_iter().map(|it| ServerEntry {
+            host: hosts.name(&it.id),
             address: it.address(),
             cluster: (spec.redis_clusters().len() > 1).then_some(it.cluster),
             metrics: format!("http://{}/metrics", it.metrics),
@@ -65,7 +70,7 @@ impl Registry {
             mariadb: mariadb.collect(),
             routers: routers.collect(),
             redis: redis.collect(),
-            seaweedfs: seaweedfs(spec),
+            seaweedfs: seaweedfs(spec, &hosts),
             platform: platform::entries(spec),
             backup: spec
                 .backup
@@ -73,6 +78,7 @@ impl Registry {
                 .zip(spec.worker_metrics())
                 .map(|(backup, metrics)| WorkerEntry {
                     id: WORKER.to_owned(),
+                    host: hosts.name(WORKER),
                     pid: None,
                     repository: backup.location.clone(),
                     metrics: format!("http://{metrics}/metrics"),
@@ -120,10 +126,7 @@ impl Registry {
     /// Looks up the servers' pids.
     pub(super) fn refresh_server_pids(&mut self) -> anyhow::Result<()> {
         let before = self.inventory.clone();
-        let child = |agent: Option<u32>, known: Option<u32>| match (agent?, known) {
-            (agent, Some(server)) if process::is_child(server, agent) => Some(server),
-            (agent, _) => process::server_of(agent),
-        };
+        let child = |agent: Option<u32>, known| process::server_of(agent?, known);
         for node in &mut self.inventory.mariadb {
             node.pid = child(node.agent_pid, node.pid);
         }
@@ -151,12 +154,13 @@ impl Registry {
     }
 }
 
-fn router(spec: &LabSpec, ports: &RouterPorts) -> RouterEntry {
+fn router(spec: &LabSpec, hosts: &Hosts, ports: &RouterPorts) -> RouterEntry {
     let mysql = |address: &str| if spec.mariadb > 0 { address } else { "" }.to_owned();
     let first = |kind| ports.listener(kind, None).map(str::to_owned);
     let (inference_http, inference_grpc) = ports.inference.clone().unzip();
     RouterEntry {
         id: ports.id.clone(),
+        host: hosts.name(&ports.id),
         cluster: (spec.clusters().len() > 1).then(|| ports.cluster.name.clone()),
         pid: None,
         rw: mysql(&ports.rw),
@@ -173,12 +177,13 @@ fn router(spec: &LabSpec, ports: &RouterPorts) -> RouterEntry {
     }
 }
 
-fn seaweedfs(spec: &LabSpec) -> Option<SeaweedEntry> {
+fn seaweedfs(spec: &LabSpec, hosts: &Hosts) -> Option<SeaweedEntry> {
     let all = spec.weed_ports();
     let of = |role| {
         let servers = all.iter().filter(|server| server.role == role);
         let entry = |server: &WeedPorts| ServerEntry {
             id: server.id.clone(),
+            host: hosts.name(&server.id),
             pid: None,
             agent_pid: None,
             address: server.address(),

@@ -31,6 +31,8 @@ const DELAY_MAX: Duration = Duration::from_secs(30);
 const STOP_GRACE: Duration = Duration::from_secs(1);
 /// How long it may take when it is restarted on request: an agent hands its role over first.
 const RESTART_GRACE: Duration = Duration::from_secs(10);
+/// How often a host that is off is polled.
+const HOST_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A process started (`pid`) or ended (none).
 #[derive(Debug)]
@@ -62,6 +64,7 @@ impl SlotHandle {
 #[derive(Debug)]
 pub(super) struct Slot {
     id: String,
+    host: String,
     kind: Kind,
     dir: LabDir,
     delay: RestartDelay,
@@ -75,8 +78,14 @@ enum Ended {
 }
 
 impl Slot {
-    pub(super) const fn new(id: String, kind: Kind, dir: LabDir, delay: RestartDelay) -> Self {
-        Self { id, kind, dir, delay }
+    pub(super) const fn new(id: String, host: String, kind: Kind, dir: LabDir, delay: RestartDelay) -> Self {
+        Self {
+            id,
+            host,
+            kind,
+            dir,
+            delay,
+        }
     }
 
     /// Starts the process and the task that keeps it running.
@@ -153,8 +162,11 @@ impl Slot {
         }
     }
 
-    /// Waits for the process's dependencies.
+    /// Waits for the process's host and its dependencies.
     async fn ready(&self) {
+        while self.dir.host_off(&self.host).exists() {
+            tokio::time::sleep(HOST_POLL_INTERVAL).await;
+        }
         match self.kind {
             Kind::Weed(role) => seaweedfs::ready(&self.dir, role, &self.id).await,
             Kind::Backup => backup::ready(&self.dir).await,
@@ -176,6 +188,8 @@ impl Slot {
             Kind::Syncer => self.role_command(&["model", "sync"])?,
         };
         command
+            // An earlier release in `programs/` ignores the variable, and would refuse `--host`.
+            .env("QUORATE_HOST", &self.host)
             .stdin(Stdio::null())
             .stdout(output.try_clone()?)
             .stderr(output.try_clone()?)

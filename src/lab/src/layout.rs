@@ -1,12 +1,15 @@
-//! Assigns a lab's ports.
+//! Lists a lab's processes and assigns their ports.
 //!
 //! The order is fixed, and additions go last: commands derive the addresses of a lab that an earlier release started from its `spec.json`.
 
-use super::LabSpec;
-use crate::addresses::{
-    Listener, ListenerKind, NodePorts, RedisPorts, RouterPorts, SupervisorPorts, TritonPorts, WeedPorts, WeedRole,
-    loopback,
+use quorate_output::Problem;
+
+use super::addresses::{
+    LabCluster, Listener, ListenerKind, NodePorts, RedisPorts, RouterPorts, SupervisorPorts, TritonPorts, WeedPorts,
+    WeedRole, loopback,
 };
+use super::ports;
+use super::spec::{Kind, LabSpec, REGISTRY, WORKER};
 
 const SUPERVISORS: u16 = 3;
 /// In each SeaweedFS cluster.
@@ -72,6 +75,55 @@ impl LabSpec {
     /// The processes of all SeaweedFS clusters, in the order in which they are started.
     pub(crate) fn weed_ports(&self) -> Vec<WeedPorts> {
         Layout::of(self).weed
+    }
+
+    /// Checks that all its ports are free.
+    pub(crate) fn check_ports(&self) -> Result<(), Problem> {
+        ports::check_block(self.base_port, self.port_count())
+    }
+
+    /// `host:port` of the servers of one Redis Cluster.
+    pub(crate) fn redis_addresses(&self, cluster: &str) -> Vec<String> {
+        self.redis_ports()
+            .iter()
+            .filter(|it| it.cluster == cluster)
+            .map(RedisPorts::address)
+            .collect()
+    }
+
+    /// The processes of one SeaweedFS cluster that have this role.
+    pub(crate) fn weed_servers(&self, cluster: &str, role: WeedRole) -> Vec<WeedPorts> {
+        self.weed_ports()
+            .into_iter()
+            .filter(|it| it.cluster == cluster && it.role == role)
+            .collect()
+    }
+
+    /// The clusters that a process belongs to: all for a supervisor.
+    pub(crate) fn clusters_of(&self, id: &str) -> Vec<LabCluster> {
+        let nodes = self.node_ports().into_iter().map(|it| (it.id, it.cluster));
+        let routers = self.router_ports().into_iter().map(|it| (it.id, it.cluster));
+        let own = nodes.chain(routers).find(|(other, _)| other == id);
+        own.map_or_else(|| self.clusters(), |(_, cluster)| vec![cluster])
+    }
+
+    /// Every process, in the order in which they are started.
+    pub(crate) fn processes(&self) -> Vec<(String, Kind)> {
+        let supervisors = self.supervisor_ports().into_iter().map(|it| (it.id, Kind::Supervisor));
+        let agents = self.node_ports().into_iter().map(|it| (it.id, Kind::Agent));
+        let routers = self.router_ports().into_iter().map(|it| (it.id, Kind::Router));
+        let redis = self.redis_ports().into_iter().map(|it| (it.id, Kind::Redis));
+        let weed = self.weed_ports().into_iter().map(|it| (it.id, Kind::Weed(it.role)));
+        let tritons = self.triton_ports().into_iter();
+        supervisors
+            .chain(agents)
+            .chain(routers)
+            .chain(redis)
+            .chain(weed)
+            .chain(self.backup.iter().map(|_| (WORKER.to_owned(), Kind::Backup)))
+            .chain(self.registry.then(|| (REGISTRY.to_owned(), Kind::Registry)))
+            .chain(tritons.flat_map(|it| [(it.id, Kind::Triton), (it.syncer_id, Kind::Syncer)]))
+            .collect()
     }
 }
 
@@ -244,9 +296,8 @@ mod tests {
 
     #[test]
     fn a_lab_of_the_last_release_keeps_its_addresses() {
-        let spec = serde_json::from_str(include_str!("../../../app/tests/releases/419b4bb8/spec.json")).unwrap();
-        let recorded: Value =
-            serde_json::from_str(include_str!("../../../app/tests/releases/419b4bb8/lab.json")).unwrap();
+        let spec = serde_json::from_str(include_str!("../../app/tests/releases/419b4bb8/spec.json")).unwrap();
+        let recorded: Value = serde_json::from_str(include_str!("../../app/tests/releases/419b4bb8/lab.json")).unwrap();
         let layout = Layout::of(&spec);
         assert_eq!(layout.nodes[2].door, recorded["mariadb"][2]["door"]);
         assert_eq!(layout.redis[5].address(), recorded["redis"][5]["address"]);
