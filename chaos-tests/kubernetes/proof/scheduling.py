@@ -1,6 +1,7 @@
 """The unchanged overlay `ai-platform` on clusters of several shapes.
 
-The API server, the controllers and the scheduler are real. The nodes are objects without a kubelet, so no container starts.
+The API server, the controllers and the scheduler are real. The nodes are objects without a kubelet, so no container
+starts.
 """
 
 import json
