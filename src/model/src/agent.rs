@@ -1,6 +1,7 @@
 //! What the agents of Redis and SeaweedFS have in common in their reports and orders.
 
 use std::fmt;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -57,6 +58,61 @@ impl ProcessState {
             Self::Exited => "exited",
         }
     }
+}
+
+/// The result of an agent's probe of its host: a small synced write to the data directory every second, and the clock.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HostProbe {
+    /// The data directory; of several, the one with the worst result. Empty if the server has none.
+    pub directory: String,
+    /// Why the latest write failed, if it did.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fault: Option<ProbeFault>,
+    /// The duration of the latest write, or the age of the pending one if that is greater, in milliseconds.
+    pub write_ms: u64,
+    /// The host's wall clock when the report was sent.
+    pub clock: UnixMillis,
+}
+
+impl HostProbe {
+    /// A disk that takes this long for the probe's write is stalled.
+    pub const STALLED_AFTER: Duration = Duration::from_secs(2);
+
+    /// [`write_ms`](Self::write_ms) as a duration.
+    #[must_use]
+    pub const fn write_latency(&self) -> Duration {
+        Duration::from_millis(self.write_ms)
+    }
+
+    /// Whether the disk is very slow, or hangs.
+    #[must_use]
+    pub fn is_stalled(&self) -> bool {
+        self.write_latency() >= Self::STALLED_AFTER
+    }
+
+    /// Whether the disk fails writes for a reason other than a lack of space.
+    #[must_use]
+    pub fn refuses_writes(&self) -> bool {
+        matches!(self.fault, Some(ProbeFault::ReadOnly | ProbeFault::WriteFailed))
+    }
+}
+
+/// Why the write of a [`HostProbe`] failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ProbeFault {
+    /// The file system has no free space or inodes, or a quota is exceeded.
+    Full,
+    /// The file system is read-only.
+    ReadOnly,
+    /// Any other error of the disk or the directory, such as an I/O error.
+    WriteFailed,
+    /// The agent has run out of file descriptors, so the disk's state is unknown.
+    NoDescriptors,
+    /// A fault that only a newer release knows.
+    #[serde(other)]
+    Unknown,
 }
 
 /// Why an agent takes no automatic action.

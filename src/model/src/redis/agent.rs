@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{NodeId, Policy};
-use crate::agent::{AutomationBlocker, ProcessState, is_pause_active};
+use crate::agent::{AutomationBlocker, HostProbe, ProcessState, is_pause_active};
 use crate::mariadb::Pause;
 use crate::{DiskSpace, UnixMillis};
 
@@ -31,6 +31,9 @@ pub struct AgentReport {
     /// How much of an AOF or a full synchronization it has read, in MiB.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loaded_mib: Option<u64>,
+    /// The state of its host's disk and clock. Agents of earlier releases send none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host_probe: Option<HostProbe>,
     /// The index of the order that the agent has on disk.
     pub order_index: Option<u64>,
     /// The agent's latest promotions, oldest first. They are kept on disk and repeated in every report.

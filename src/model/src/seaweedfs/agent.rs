@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::agent::{AutomationBlocker, ProcessState, is_pause_active};
+use crate::agent::{AutomationBlocker, HostProbe, ProcessState, is_pause_active};
 use crate::mariadb::Pause;
 use crate::{DiskSpace, UnixMillis};
 
@@ -30,6 +30,9 @@ pub struct AgentReport {
     /// When the agent started, if acknowledged writes may not have reached the disk before that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unclean_start: Option<UnixMillis>,
+    /// The state of its host's disk and clock. Agents of earlier releases send none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host_probe: Option<HostProbe>,
     /// The index of the order that the agent has on disk.
     pub order_index: Option<u64>,
 }
