@@ -159,6 +159,10 @@ impl Config {
         self.peers.iter().find(|peer| peer.name == self.name)
     }
 
+    pub(crate) fn declares(&self, name: &str) -> bool {
+        self.peers.iter().any(|peer| peer.name == name)
+    }
+
     /// Returns `member` with its locally configured addresses. The Raft membership stores the addresses from when it
     /// joined, which may be out of date.
     pub(crate) fn with_configured_addrs(&self, member: &Member) -> Member {

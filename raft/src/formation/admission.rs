@@ -1,5 +1,5 @@
-//! The leader's side of joining the Raft group: assigns a new id to a supervisor that lost its disk, then makes it a
-//! voter.
+//! The leader's side of joining the Raft group: assigns a new id to a supervisor with an empty disk, then makes it a
+//! voter. It replaces the voter of the same name or, under a new name, a dead one that is no longer configured.
 //!
 //! Rule: the name must be configured, and no live member at another address may hold it. The new id is derived from a
 //! committed log index. Invariant: no id is assigned twice, even by different leaders.
@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
+use super::retirement::Roster;
 use crate::config::VOTERS_MAX;
 use crate::net::{AdmitRequest, ErrorCode, JoinRequest, JoinResponse, WireError};
 use crate::node::{Inner, MemberError};
@@ -16,8 +17,6 @@ use crate::types::{Member, RaftId};
 
 /// Timeout for committing a blank entry, which takes milliseconds when there is a quorum.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
-/// A member counts as alive if it responded within this many election timeouts.
-const ALIVE_ELECTION_TIMEOUTS: u32 = 2;
 
 /// Assigns an id that was never used: `VOTERS_MAX` plus the index of a newly committed blank entry.
 pub(crate) async fn join(inner: &Inner, request: JoinRequest) -> Result<JoinResponse, WireError> {
@@ -34,9 +33,9 @@ pub(crate) async fn join(inner: &Inner, request: JoinRequest) -> Result<JoinResp
     })
 }
 
-/// Makes a joined supervisor a voter and removes its previous ids. Idempotent.
+/// Makes a joined supervisor a voter and removes its previous ids or its predecessor. Idempotent.
 pub(crate) async fn admit(inner: &Inner, request: AdmitRequest) -> Result<(), WireError> {
-    inner.require_leader().map_err(to_wire_error)?;
+    let raft = inner.require_leader().map_err(to_wire_error)?;
     let AdmitRequest { node_id, member } = request;
     let members = inner.members();
     let known = members.iter().find(|(id, _)| *id == node_id);
@@ -46,7 +45,7 @@ pub(crate) async fn admit(inner: &Inner, request: AdmitRequest) -> Result<(), Wi
         let message = format!("id {node_id} belongs to `{}`", known.name);
         return Err(WireError::new(ErrorCode::NameInUse, message));
     }
-    let former: BTreeSet<RaftId> = members
+    let mut former: BTreeSet<RaftId> = members
         .iter()
         .filter(|(id, other)| other.name == member.name && *id != node_id)
         .map(|(id, _)| *id)
@@ -59,6 +58,10 @@ pub(crate) async fn admit(inner: &Inner, request: AdmitRequest) -> Result<(), Wi
         inner.add_learner(node_id, member).await.map_err(to_wire_error)?;
     }
     inner.catch_up(node_id).await.map_err(to_wire_error)?;
+    if !raft.voter_ids().any(|id| id == node_id || former.contains(&id)) {
+        let predecessor = Roster::observe(inner).await.predecessor();
+        former.extend(predecessor.map_err(|error| WireError::new(ErrorCode::NotReady, error.to_string()))?);
+    }
     inner.swap_voter(&former, node_id).await.map_err(to_wire_error)?;
     tracing::info!(node_id, ?former, "a supervisor was admitted under a new id");
     let members = inner.members();
@@ -70,22 +73,17 @@ pub(crate) async fn admit(inner: &Inner, request: AdmitRequest) -> Result<(), Wi
 
 /// Checks that the name is configured and that no live member at another address holds it.
 fn check_name(inner: &Inner, member: &Member) -> Result<(), WireError> {
-    let configured = &inner.config.peers;
-    if configured.iter().all(|peer| peer.name != member.name) {
+    if !inner.config.declares(&member.name) {
         let message = format!(
             "no supervisor `{}` is configured at the leader `{}`; add it to the list there",
             member.name, inner.config.name
         );
         return Err(WireError::new(ErrorCode::UnknownName, message));
     }
-    let alive_for = inner.config.profile.election_max() * ALIVE_ELECTION_TIMEOUTS;
-    let response_ages = inner.response_ages();
-    let me = inner.identity().map(|me| me.node_id);
     let holder = inner.members().into_iter().find(|(id, other)| {
-        let alive = Some(*id) == me || response_ages.get(id).is_some_and(|age| *age < alive_for);
         // A member at the same address is this supervisor's previous process, which is dead even if it responded
         // recently.
-        other.name == member.name && alive && other.raft_addr != member.raft_addr
+        other.name == member.name && inner.is_alive(*id) && other.raft_addr != member.raft_addr
     });
     match holder {
         None => Ok(()),

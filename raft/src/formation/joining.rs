@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::probe::{self, PeerStatuses};
+use super::rewind;
 use super::status::Formation;
 use crate::identity::Identity;
 use crate::net::{AdmitRequest, JoinRequest, JoinResponse, Phase, path};
@@ -17,9 +18,24 @@ const ADMIT_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// Requests a new id from the leader of a running group, and stores it as this disk's identity.
 pub(super) async fn request_id(inner: &Arc<Inner>, statuses: &PeerStatuses) -> Formation {
+    let JoinResponse { cluster_id, node_id } = match obtain_id(inner, statuses).await {
+        Ok(response) => response,
+        Err(detail) => return Formation::Joining { id: None, detail },
+    };
+    match inner.save_identity(Identity::new(cluster_id, node_id)) {
+        Ok(()) => Formation::Joining {
+            id: Some(node_id),
+            detail: "has a new id".to_owned(),
+        },
+        Err(error) => Formation::refused(&error),
+    }
+}
+
+/// Requests a new id from the leader. The error describes the last attempt.
+pub(super) async fn obtain_id(inner: &Inner, statuses: &PeerStatuses) -> Result<JoinResponse, String> {
     let mut detail = "no leader is known yet".to_owned();
-    let Some(member) = inner.config.own_member().cloned() else {
-        return Formation::Starting;
+    let Some(member) = inner.config.own_member() else {
+        return Err(detail);
     };
     for (peer, phase) in statuses.running() {
         let Phase::Running { leader, .. } = phase else {
@@ -34,23 +50,12 @@ pub(super) async fn request_id(inner: &Arc<Inner>, statuses: &PeerStatuses) -> F
             continue;
         }
         let request = JoinRequest { member: member.clone() };
-        match inner
-            .call_peer::<_, JoinResponse>(leader, path::JOIN, &request, JOIN_TIMEOUT)
-            .await
-        {
-            Ok(JoinResponse { cluster_id, node_id }) => {
-                return match inner.save_identity(Identity::new(cluster_id, node_id)) {
-                    Ok(()) => Formation::Joining {
-                        id: Some(node_id),
-                        detail: "has a new id".to_owned(),
-                    },
-                    Err(error) => Formation::refused(&error),
-                };
-            }
+        match inner.call_peer(leader, path::JOIN, &request, JOIN_TIMEOUT).await {
+            Ok(response) => return Ok(response),
             Err(error) => detail = error.to_string(),
         }
     }
-    Formation::Joining { id: None, detail }
+    Err(detail)
 }
 
 /// Requests that the leader make this node, which already has its new id, a voter.
@@ -114,9 +119,11 @@ pub(super) async fn check_removal(inner: &Arc<Inner>, me: &Identity) -> Formatio
         } => *cluster_id == me.cluster_id && leader.is_some() && members.iter().all(|(id, _)| *id != me.node_id),
         Phase::IdAssigned { .. } | Phase::Empty => false,
     });
-    if removed {
-        Formation::Removed { id: me.node_id }
-    } else {
+    if !removed {
         Formation::Member
+    } else if rewind::is_superseded(inner, me, &statuses).await {
+        rewind::prepare_rejoin(inner, me, &statuses).await
+    } else {
+        Formation::Removed { id: me.node_id }
     }
 }

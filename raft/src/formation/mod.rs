@@ -4,7 +4,7 @@
 //!   empty disk ── query all peers ─┬─ all empty, same list ──► the lowest name generates a cluster id, assigns ids 1..n
 //!                                  │                           and initialises Raft
 //!                                  ├─ a peer has a log ──────► request a new id from the leader ─► learner ─► voter,
-//!                                  │                           replacing the id whose disk was lost
+//!                                  │                           replacing the id whose disk or machine was lost
 //!                                  └─ a peer is unreachable ─► wait, and report which peer
 //! ```
 //!
@@ -16,9 +16,13 @@ mod bootstrap;
 mod joining;
 mod probe;
 mod request;
+mod retirement;
+mod rewind;
 mod status;
 mod task;
 
 pub(crate) use request::PendingFormRequest;
+pub use retirement::RemovalError;
+pub(crate) use rewind::Rewind;
 pub use status::Formation;
 pub(crate) use task::run;

@@ -34,12 +34,13 @@ pub(super) struct PeerStatuses {
     pub(super) responses: Vec<(Member, Result<StatusResponse, CallError>)>,
 }
 
+pub(super) async fn query_status(inner: &Inner, peer: &Member) -> Result<StatusResponse, CallError> {
+    inner.call_peer(peer, path::STATUS, &(), PROBE_TIMEOUT).await
+}
+
 pub(super) async fn query_statuses(inner: &Inner) -> PeerStatuses {
     let others = inner.config.peers.iter().filter(|peer| peer.name != inner.config.name);
-    let requests = others.map(|peer| async move {
-        let answer = inner.call_peer(peer, path::STATUS, &(), PROBE_TIMEOUT).await;
-        (peer.clone(), answer)
-    });
+    let requests = others.map(|peer| async move { (peer.clone(), query_status(inner, peer).await) });
     PeerStatuses {
         responses: join_all(requests).await,
     }

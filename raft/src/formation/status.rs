@@ -30,6 +30,16 @@ pub enum Formation {
         /// The removed id.
         id: RaftId,
     },
+    /// The disk is an old copy, and has lost entries that this id acknowledged. The node waits until the group can admit
+    /// it under a new id.
+    Rewound {
+        /// The id of the old copy.
+        id: RaftId,
+        /// The reason for waiting.
+        detail: String,
+    },
+    /// The node was rewound, and has stopped Raft. Start it again: it sets its files aside and joins under a new id.
+    RejoinPending,
     /// Formation failed and needs an operator.
     Refused {
         /// The problem and its remedy.

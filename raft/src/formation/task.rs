@@ -1,5 +1,5 @@
 //! The formation task, which bootstraps the Raft group or joins it. It runs one step at a time until this node is a
-//! member, and then checks periodically for removal.
+//! member, and then checks periodically for removal, and after a log conflict for a rewound disk.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::request::PendingFormRequest;
 use super::status::Formation;
-use super::{bootstrap, joining};
+use super::{bootstrap, joining, rewind};
 use crate::config::VOTERS_MAX;
 use crate::node::Inner;
 use crate::types::RaftId;
@@ -27,9 +27,14 @@ pub(crate) async fn run(inner: Arc<Inner>, mut requests: mpsc::Receiver<PendingF
             next = step(&inner) => next,
         };
         let pause = match next {
-            Formation::Member | Formation::Removed { .. } | Formation::Refused { .. } => IDLE_INTERVAL,
+            Formation::Member
+            | Formation::Removed { .. }
+            | Formation::Refused { .. }
+            | Formation::Rewound { .. }
+            | Formation::RejoinPending => IDLE_INTERVAL,
             Formation::Starting | Formation::Waiting { .. } | Formation::Joining { .. } => STEP_INTERVAL,
         };
+        let (is_member, has_stopped) = (next == Formation::Member, next == Formation::RejoinPending);
         inner.formation.send_if_modified(|last| {
             let changed = *last != next;
             if changed {
@@ -38,9 +43,13 @@ pub(crate) async fn run(inner: Arc<Inner>, mut requests: mpsc::Receiver<PendingF
             }
             changed
         });
+        if has_stopped {
+            return;
+        }
         tokio::select! {
             () = inner.cancel.cancelled() => return,
             () = sleep(pause) => {}
+            () = inner.rewind.conflict.notified(), if is_member => sleep(STEP_INTERVAL).await,
             pending = requests.recv() => match pending {
                 Some(pending) => {
                     let answer = bootstrap::accept(&inner, pending.request).await;
@@ -60,6 +69,9 @@ async fn step(inner: &Arc<Inner>) -> Formation {
     };
     if let Err(error) = inner.run_raft().await {
         return Formation::refused(&error);
+    }
+    if let Some(rewound) = rewind::check(inner, &me).await {
+        return rewound;
     }
     if let Err(error) = inner.finish_membership_change().await {
         tracing::warn!(%error, "a membership change that a former leader began is not finished yet");

@@ -21,7 +21,7 @@ mod tls;
 mod wire;
 
 pub(crate) use client::{CallError, Peers, Purpose};
-pub(crate) use network::NetworkFactory;
+pub(crate) use network::{HeartbeatConflicts, NetworkFactory};
 pub(crate) use server::{Server, serve};
 pub use tls::{HandshakeLimit, Revocations, Tls};
 pub(crate) use wire::{AdmitRequest, FormRequest, JoinRequest, JoinResponse, Phase, StatusResponse, path};

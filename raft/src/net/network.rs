@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
@@ -26,6 +26,10 @@ use crate::identity::Identity;
 use crate::machine::{SnapshotBody, SnapshotHeader};
 use crate::types::{Member, RaftId, TypeConfig, Vote};
 
+/// The followers that answered their last heartbeat with a conflict, each with the heartbeat's term. A heartbeat names
+/// the last entry that the follower has acknowledged, so such a follower has lost entries.
+pub(crate) type HeartbeatConflicts = Arc<Mutex<BTreeMap<RaftId, u64>>>;
+
 /// Creates this node's RPC clients.
 #[derive(Debug, Clone)]
 pub(crate) struct NetworkFactory {
@@ -33,6 +37,7 @@ pub(crate) struct NetworkFactory {
     /// Read on each call, because another formation attempt can change the cluster id until the group is initialised.
     pub(crate) identity: Arc<ArcSwapOption<Identity>>,
     pub(crate) peers: Arc<Peers>,
+    pub(crate) heartbeat_conflicts: HeartbeatConflicts,
     /// The configured Raft address of each supervisor, by name.
     pub(crate) addrs: Arc<BTreeMap<String, String>>,
     /// Timeout of one small call; shorter than the election timeout.
@@ -102,6 +107,16 @@ impl Network {
         called.await.map_err(|error| self.error(&error, action))
     }
 
+    fn record_heartbeat(&self, term: u64, reply: &AppendReply) {
+        let conflicts = self.factory.heartbeat_conflicts.lock();
+        let mut conflicts = conflicts.unwrap_or_else(PoisonError::into_inner);
+        if *reply == AppendReply::Conflict {
+            conflicts.insert(self.target, term);
+        } else {
+            conflicts.remove(&self.target);
+        }
+    }
+
     fn error(&self, error: &CallError, action: RPCTypes) -> RPCError<TypeConfig> {
         match error {
             CallError::Timeout { timeout, .. } => RPCError::Timeout(Timeout {
@@ -135,6 +150,9 @@ impl RaftNetworkV2<TypeConfig> for Network {
             self.factory.rpc_timeout
         };
         let reply: AppendReply = self.call(path::APPEND, RPCTypes::AppendEntries, &rpc, timeout).await?;
+        if self.purpose == Purpose::Heartbeat {
+            self.record_heartbeat(rpc.vote.leader_id.term, &reply);
+        }
         reply.result(&rpc).ok_or_else(|| {
             let error = io::Error::other("the follower reported a conflict before the first log entry");
             RPCError::Network(NetworkError::new(&error))

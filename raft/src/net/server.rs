@@ -183,12 +183,21 @@ fn raft(inner: &Inner) -> Result<&Raft, WireError> {
 async fn append(State(inner): State<Arc<Inner>>, body: Bytes) -> JsonResult<impl Serialize> {
     let request: AppendEntriesRequest<TypeConfig> = decode(&body)?;
     inner.record_leader_contact(request.vote.leader_id.voted_for);
-    respond(raft(&inner)?.append_entries(request).await.map(AppendReply::from))
+    let reply = raft(&inner)?.append_entries(request).await.map(AppendReply::from);
+    if matches!(reply, Ok(AppendReply::Conflict)) {
+        inner.rewind.record_conflict();
+    }
+    respond(reply)
 }
 
 fn vote_request(inner: &Inner, body: &Bytes) -> Result<VoteRequest<TypeConfig>, WireError> {
     let own = raft(inner)?.metrics().borrow_watched().vote;
-    Ok(decode::<VoteMessage>(body)?.request(own))
+    let request = decode::<VoteMessage>(body)?.request(own);
+    if inner.rewind.forbids_vote(request.last_log_id) {
+        let why = "the candidate lacks an entry that this supervisor acknowledged before its disk was rewound";
+        return Err(WireError::new(ErrorCode::NotReady, why));
+    }
+    Ok(request)
 }
 
 async fn vote(State(inner): State<Arc<Inner>>, body: Bytes) -> JsonResult<impl Serialize> {
@@ -202,6 +211,10 @@ async fn pre_vote(State(inner): State<Arc<Inner>>, body: Bytes) -> JsonResult<im
 async fn transfer(State(inner): State<Arc<Inner>>, body: Bytes) -> JsonResult<impl Serialize> {
     if let Some(first) = &*inner.compatibility.first_unsupported().borrow() {
         let why = format!("this supervisor is too old to lead ({first}); upgrade it");
+        return Err(WireError::new(ErrorCode::NotReady, why));
+    }
+    if inner.rewind.forgotten.borrow().is_some() {
+        let why = "this supervisor cannot lead: its disk is an old copy";
         return Err(WireError::new(ErrorCode::NotReady, why));
     }
     respond(raft(&inner)?.handle_transfer_leader(decode(&body)?).await)

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
 
-use crate::types::{Member, RaftId};
+use crate::types::{LogId, Member, RaftId};
 
 /// Version of this protocol. Peers of another version are refused.
 pub(crate) const PROTOCOL: &str = "1";
@@ -137,6 +137,9 @@ pub(crate) enum Phase {
 pub(crate) struct StatusResponse {
     pub(crate) name: String,
     pub(crate) peers_digest: String,
+    /// From the leader: the last committed entry that each member has acknowledged.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) acknowledged: Vec<(RaftId, LogId)>,
     #[serde(flatten)]
     pub(crate) phase: Phase,
 }

@@ -36,7 +36,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Give it a small runtime of its own: a busy one delays heartbeats, and that looks like a lost leader.
 #[derive(Debug, Clone)]
 pub struct Node {
-    pub(super) inner: Arc<Inner>,
+    pub(crate) inner: Arc<Inner>,
     server: Arc<Server>,
 }
 

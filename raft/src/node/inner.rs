@@ -14,10 +14,10 @@ use tokio_util::task::TaskTracker;
 use super::leadership::Leadership;
 use crate::compatibility::Compatibility;
 use crate::config::Config;
-use crate::formation::{Formation, PendingFormRequest};
+use crate::formation::{Formation, PendingFormRequest, Rewind};
 use crate::identity::{Identity, IdentityError};
 use crate::machine::{Applied, Raft};
-use crate::net::{ErrorCode, FormRequest, Peers, Phase, StatusResponse, WireError};
+use crate::net::{ErrorCode, FormRequest, HeartbeatConflicts, Peers, Phase, StatusResponse, WireError};
 use crate::types::{Member, RaftId};
 
 /// A leader that has sent nothing for this many election timeouts is no longer reported as the leader.
@@ -33,6 +33,8 @@ pub(crate) struct Inner {
     pub(crate) cancel: CancellationToken,
     pub(crate) compatibility: Compatibility,
     pub(crate) tracker: TaskTracker,
+    pub(crate) rewind: Rewind,
+    pub(super) heartbeat_conflicts: HeartbeatConflicts,
     pub(super) identity: Arc<ArcSwapOption<Identity>>,
     pub(super) running: OnceLock<Running>,
     pub(super) applied: watch::Sender<Applied>,
@@ -133,6 +135,7 @@ impl Inner {
         StatusResponse {
             name: self.config.name.clone(),
             peers_digest: self.config.peers_digest(),
+            acknowledged: self.acknowledged(),
             phase,
         }
     }

@@ -1,6 +1,7 @@
 //! A node's metrics, for status pages and exporters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use openraft::Instant;
@@ -8,8 +9,12 @@ use openraft::async_runtime::WatchReceiver;
 use serde::{Deserialize, Serialize};
 
 use super::handle::Node;
+use super::leadership::Role;
 use crate::compatibility::UnsupportedEntry;
 use crate::types::RaftId;
+
+/// A member counts as alive if it responded within this many election timeouts.
+const ALIVE_ELECTION_TIMEOUTS: u32 = 2;
 
 /// A snapshot of a node's metrics.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +42,9 @@ pub struct NodeMetrics {
     /// On the leader: the time since each member last responded, in milliseconds.
     #[serde(rename = "answered_ms")]
     pub response_age_ms: BTreeMap<RaftId, u64>,
+    /// On the leader: the members that have lost entries which they acknowledged. Their `matched` is out of date.
+    #[serde(default)]
+    pub rewound: BTreeSet<RaftId>,
     /// The first log entry that this build does not support. If set, this supervisor must be upgraded.
     #[serde(rename = "not_understood")]
     pub unsupported_entry: Option<UnsupportedEntry>,
@@ -48,6 +56,7 @@ impl Node {
     pub fn metrics(&self) -> Option<NodeMetrics> {
         let running = self.inner.running.get()?;
         let response_ages = self.inner.response_ages();
+        let rewound = self.inner.rewound_followers();
         let metrics = running.raft.metrics();
         let now = metrics.borrow_watched();
         let matched = now.replication.iter().flatten();
@@ -66,12 +75,44 @@ impl Node {
                 .into_iter()
                 .map(|(id, age)| (id, u64::try_from(age.as_millis()).unwrap_or(u64::MAX)))
                 .collect(),
+            rewound,
             unsupported_entry: self.inner.compatibility.first_unsupported().borrow().clone(),
         })
     }
 }
 
 impl super::Inner {
+    /// On the leader: whether the member is this node or has just responded.
+    pub(crate) fn is_alive(&self, id: RaftId) -> bool {
+        let alive_for = self.config.profile.election_max() * ALIVE_ELECTION_TIMEOUTS;
+        self.identity().is_some_and(|me| me.node_id == id)
+            || self.response_ages().get(&id).is_some_and(|age| *age < alive_for)
+    }
+
+    /// The time since this node was elected; zero unless it leads.
+    pub(crate) fn led_for(&self) -> Duration {
+        let leadership = *self.leadership.borrow();
+        if leadership.role == Role::Leader {
+            leadership.since.elapsed()
+        } else {
+            Duration::ZERO
+        }
+    }
+
+    /// On the leader: the members that rejected their last heartbeat of this term.
+    pub(crate) fn rewound_followers(&self) -> BTreeSet<RaftId> {
+        let Some(raft) = self.raft() else {
+            return BTreeSet::new();
+        };
+        let metrics = raft.metrics();
+        let now = metrics.borrow_watched();
+        let conflicts = self.heartbeat_conflicts.lock().unwrap_or_else(PoisonError::into_inner);
+        let members = now.replication.iter().flatten().map(|(id, _)| *id);
+        members
+            .filter(|id| conflicts.get(id) == Some(&now.current_term))
+            .collect()
+    }
+
     /// On the leader: the time since each other member last responded.
     pub(crate) fn response_ages(&self) -> BTreeMap<RaftId, Duration> {
         let Some(raft) = self.raft() else {

@@ -16,13 +16,14 @@ use super::error::StartError;
 use super::inner::{Inner, Running};
 use super::leadership::Leadership;
 use super::publish::publish;
-use crate::compatibility::{Compatibility, UnsupportedEntry};
+use crate::compatibility::Compatibility;
 use crate::config::{Config, ConfigError};
-use crate::formation::{self, Formation};
+use crate::formation::{self, Formation, Rewind};
 use crate::identity::Identity;
 use crate::log::{LogError, LogStore};
 use crate::machine::{Applied, MachineHost, Raft};
 use crate::net::{self, NetworkFactory, Peers, Server, Tls};
+use crate::set_aside;
 
 /// Capacity of the queue of `FormRequest`s, with which a bootstrapping peer assigns this node its ids. A peer sends one
 /// per attempt.
@@ -50,6 +51,8 @@ pub(super) async fn start(config: Config, tls: &Tls) -> Result<(Arc<Inner>, Serv
         compatibility: Compatibility::new(config.max_command_version, cancel.clone()),
         cancel,
         tracker,
+        rewind: Rewind::default(),
+        heartbeat_conflicts: Arc::default(),
         identity: Arc::new(ArcSwapOption::from_pointee(identity)),
         running: OnceLock::new(),
         applied: watch::channel(Applied::default()).0,
@@ -82,9 +85,7 @@ impl Inner {
         }
         let raft = running.raft.clone();
         if self.running.set(running).is_ok() {
-            let first_unsupported = self.compatibility.first_unsupported();
-            self.tracker
-                .spawn(gate_elections(raft.clone(), first_unsupported, self.cancel.clone()));
+            self.tracker.spawn(gate_elections(Arc::clone(self), raft.clone()));
             let changes = self.leadership.clone();
             self.tracker.spawn(publish(Arc::clone(self), raft, changes));
         }
@@ -96,8 +97,12 @@ impl Inner {
 /// lost.
 fn open_folder(config: &Config) -> Result<Option<Identity>, StartError> {
     let path = config.data_dir.clone();
-    if let Err(source) = fs::create_dir_all(&path) {
-        return Err(StartError::Folder { path, source });
+    match fs::create_dir_all(&path).and_then(|()| set_aside::complete(&path)) {
+        Ok(None) => {}
+        Ok(Some(kept)) => {
+            tracing::warn!(kept = %kept.display(), "the old Raft log was set aside; joining under a new id");
+        }
+        Err(source) => return Err(StartError::Folder { path, source }),
     }
     let identity = Identity::load(&path)?;
     let log = path.join("log");
@@ -136,6 +141,7 @@ async fn open_raft(inner: &Inner, identity: &Identity) -> Result<Running, StartE
         me: identity.node_id,
         identity: Arc::clone(&inner.identity),
         peers: Arc::clone(&inner.peers),
+        heartbeat_conflicts: Arc::clone(&inner.heartbeat_conflicts),
         addrs: Arc::new(addrs.collect()),
         rpc_timeout: inner.config.profile.rpc_timeout(),
     };
@@ -149,16 +155,19 @@ async fn open_raft(inner: &Inner, identity: &Identity) -> Result<Running, StartE
     Ok(Running { raft, log_closed })
 }
 
-/// Disables elections on this node while its log contains an unsupported entry.
-async fn gate_elections(raft: Raft, mut first: watch::Receiver<Option<UnsupportedEntry>>, stop: CancellationToken) {
+/// Disables elections on this node while its log contains an unsupported entry, or lacks an acknowledged one.
+async fn gate_elections(inner: Arc<Inner>, raft: Raft) {
+    let mut unsupported = inner.compatibility.first_unsupported();
+    let mut forgotten = inner.rewind.forgotten.subscribe();
     loop {
-        let may_campaign = first.borrow_and_update().is_none();
-        raft.runtime_config().elect(may_campaign);
+        let is_supported = unsupported.borrow_and_update().is_none();
+        let is_complete = forgotten.borrow_and_update().is_none();
+        raft.runtime_config().elect(is_supported && is_complete);
+        // `inner` holds both senders, so neither channel closes.
         tokio::select! {
-            changed = first.changed() => if changed.is_err() {
-                return;
-            },
-            () = stop.cancelled() => return,
+            _ = unsupported.changed() => {}
+            _ = forgotten.changed() => {}
+            () = inner.cancel.cancelled() => return,
         }
     }
 }

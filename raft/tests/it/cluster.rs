@@ -195,11 +195,10 @@ fn a_lost_disk_rejoins_under_a_new_id_and_replaces_the_old_voter() {
 }
 
 #[test]
-fn a_removed_disk_that_returns_learns_of_its_removal() {
+fn a_replaced_disk_that_returns_is_set_aside() {
     let mut lab = Lab::formed();
     lab.write("one");
     let host = (lab.leader() + 1) % 3;
-    let old_id = lab.node(host).identity().unwrap().node_id;
     lab.crash(host);
     let kept = lab.spare_dir("kept");
     std::fs::rename(&lab.hosts[host].data_dir, &kept).unwrap();
@@ -212,9 +211,13 @@ fn a_removed_disk_that_returns_learns_of_its_removal() {
     std::fs::rename(&kept, &lab.hosts[host].data_dir).unwrap();
     lab.start(host);
     lab.until("the node with the old disk detects its removal", |lab| {
-        *lab.node(host).formation().borrow() == Formation::Removed { id: old_id }
+        *lab.node(host).formation().borrow() == Formation::RejoinPending
     });
-    lab.write("two");
+    lab.stop(host);
+    lab.start(host);
+    let written = lab.write("two");
+    lab.until_applied(host, written);
+    assert!(lab.hosts[host].data_dir.join("rewound-1/log").exists());
 }
 
 #[test]

@@ -23,6 +23,7 @@ pub(crate) struct Lab {
     pub(crate) peers: Vec<Member>,
     pub(crate) hosts: Vec<Host>,
     pub(crate) snapshot_every: u64,
+    profile: Profile,
     folder: TempDir,
 }
 
@@ -54,13 +55,20 @@ impl Lab {
             peers: peers.collect(),
             hosts: hosts.collect(),
             snapshot_every: 10_000,
+            profile: Profile::Balanced,
             folder,
         }
     }
 
     /// Three hosts that have formed a group.
     pub(crate) fn formed() -> Self {
+        Self::formed_with(Profile::Balanced)
+    }
+
+    /// As [`Lab::formed`], with these timeouts.
+    pub(crate) fn formed_with(profile: Profile) -> Self {
         let mut lab = Self::new();
+        lab.profile = profile;
         for host in 0..3 {
             lab.start(host);
         }
@@ -73,6 +81,21 @@ impl Lab {
         lab
     }
 
+    /// Adds a host that does not run, and returns its number.
+    pub(crate) fn add_host(&mut self, name: &str) -> usize {
+        self.peers.push(Member {
+            name: name.to_owned(),
+            raft_addr: reserve().local_addr().unwrap().to_string(),
+            api_addr: String::new(),
+        });
+        self.hosts.push(Host {
+            name: name.to_owned(),
+            data_dir: self.spare_dir(name),
+            running: None,
+        });
+        self.hosts.len() - 1
+    }
+
     pub(crate) fn config(&self, host: usize) -> Config {
         let listen: SocketAddr = self.peers[host].raft_addr.parse().unwrap();
         Config {
@@ -81,7 +104,7 @@ impl Lab {
             listen,
             peers: self.peers.clone(),
             tls_server_name: SUPERVISOR.to_owned(),
-            profile: Profile::Balanced,
+            profile: self.profile,
             snapshot_every: self.snapshot_every,
             max_command_version: quorate_raft::COMMAND_VERSION,
         }
@@ -157,7 +180,7 @@ impl Lab {
                 let role = node.leadership().borrow().role;
                 role == Role::Leader && node.quorum_acked_age().is_some()
             };
-            let mut running = (0..3).filter(|host| lab.is_running(*host));
+            let mut running = (0..lab.hosts.len()).filter(|host| lab.is_running(*host));
             running.find(leads).inspect(|host| found = *host).is_some()
         });
         found
@@ -222,6 +245,14 @@ impl Lab {
         };
         let notes = state.event_log.iter().filter(|entry| entry.kind == "noted");
         notes.map(|entry| entry.key.as_str().to_owned()).collect()
+    }
+
+    /// The names of the voters according to the leader, sorted.
+    pub(crate) fn voters(&self) -> Vec<String> {
+        let members = self.node(self.leader()).members().into_iter();
+        let mut names: Vec<String> = members.filter(|it| it.2).map(|it| it.1.name).collect();
+        names.sort();
+        names
     }
 
     /// A directory for one more disk.

@@ -14,4 +14,6 @@ mod nemesis;
 mod pki;
 mod proxy;
 mod refusal;
+mod replacement;
+mod rewind;
 mod suite;

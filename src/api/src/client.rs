@@ -12,7 +12,8 @@ use reqwest::Method;
 
 use crate::rest::{
     ActionReply, DoctorView, EpochList, EpochView, EventPage, ExplainView, PauseRequest, RaftView, ReasonRequest,
-    RebuildRequest, RouteView, RouterCertificate, RouterCertificateRequest, SwitchoverRequest, TransferRequest,
+    RebuildRequest, RemoveSupervisorRequest, RouteView, RouterCertificate, RouterCertificateRequest, SwitchoverRequest,
+    TransferRequest,
 };
 
 mod call;
@@ -209,6 +210,14 @@ impl Client {
     /// If it is refused or no leader answers.
     pub async fn transfer(&self, request: &TransferRequest) -> Result<ActionReply, ClientError> {
         self.call(&Method::POST, "/v1/raft/transfer", Some(request)).await
+    }
+
+    /// Removes a stopped supervisor that is no longer configured from the Raft group.
+    ///
+    /// # Errors
+    /// If it is refused or no leader answers.
+    pub async fn remove_supervisor(&self, request: &RemoveSupervisorRequest) -> Result<ActionReply, ClientError> {
+        self.call(&Method::POST, "/v1/raft/remove", Some(request)).await
     }
 
     /// Permanently removes a cluster from supervision. Its agents must have been stopped.

@@ -51,7 +51,9 @@ pub use mariadb::{ClusterStatus, ForecastView, NodeRoleView, NodeStatus, PhaseVi
 pub use operation::{IDEMPOTENCY_KEY, JobList, JobStateView, JobView, MaintenanceRequest, OperationReply};
 pub use overview::{ClusterSummary, Health, HistoryView, Overview, SampleView, SeriesView};
 pub use pause::{HeldBackView, PauseView};
-pub use raft::{FROM_FOLLOWER, LEADERLESS, MemberRole, MemberView, RaftView, SupervisorStatus};
+pub use raft::{
+    FROM_FOLLOWER, LEADERLESS, MemberRole, MemberView, RaftView, RemoveSupervisorRequest, SupervisorStatus,
+};
 pub use redis::{RedisShardView, RedisStatus, RepairView, TroubleView};
 pub use redis_operation::{
     RedisAddRequest, RedisFixRequest, RedisRebalanceRequest, RedisRemoveRequest, RedisReshardRequest,

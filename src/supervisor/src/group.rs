@@ -15,7 +15,7 @@ use quorate_api::rest::{MemberRole, MemberView, RaftView};
 use quorate_model::mariadb::{FailoverBlocker, Plan};
 use quorate_model::{Moment, SupervisorId};
 use quorate_planner::mariadb::{plan_if_log_behind, unknown_without_quorum};
-use quorate_raft::Node;
+use quorate_raft::{Formation, Node, RaftId};
 
 use crate::config::PeerConfig;
 use crate::mariadb::machine::Machine;
@@ -61,25 +61,10 @@ pub(crate) struct Voters {
 }
 
 impl Group {
-    /// The group according to this node's Raft state, with every configured peer. [`Group::with_reachability`] adds reachability.
+    /// The group according to this node's Raft state, with every configured peer and every Raft member.
+    /// [`Group::with_reachability`] adds reachability.
     pub(crate) fn read(me: &str, peers: &[PeerConfig], node: &Node) -> Self {
         let leadership = *node.leadership().borrow();
-        let members = node.members();
-        let role = |name: &str| {
-            let member = members.iter().find(|(_, member, _)| member.name == name);
-            member.map_or(MemberRole::Absent, |(id, _, votes)| match votes {
-                _ if leadership.leader == Some(*id) => MemberRole::Leader,
-                true => MemberRole::Follower,
-                false => MemberRole::Learner,
-            })
-        };
-        let members = peers.iter().map(|peer| MemberView {
-            id: peer.id.clone(),
-            role: role(&peer.id),
-            silent_ms: None,
-            raft: peer.raft.clone(),
-            api: peer.api.clone(),
-        });
         let view = RaftView {
             answered_by: me.to_owned(),
             term: leadership.term,
@@ -87,7 +72,7 @@ impl Group {
             quorum_ms: node.quorum_acked_age().map(millis),
             quorum: false,
             applied: node.state().index,
-            members: members.collect(),
+            members: members(me, peers, node, leadership.leader),
         };
         let leaderless = match leadership.leader {
             Some(_) => Duration::ZERO,
@@ -180,7 +165,7 @@ impl Group {
                         self.voteless.push(member.id.clone());
                         member.role = MemberRole::Learner;
                     }
-                    None if is_reachable && lagging_voters.contains(&id) => {
+                    None if is_reachable && (member.rewound || lagging_voters.contains(&id)) => {
                         self.lagging_voters.push(member.id.clone());
                         member.role = MemberRole::Unreachable;
                     }
@@ -302,7 +287,12 @@ impl Group {
 
     /// Further advice for when `missing` supervisors are unreachable.
     fn further_advice(&self, missing: usize) -> String {
-        if !self.lagging_voters.is_empty() {
+        if let Some(rewound) = self.view.members.iter().find(|it| it.rewound) {
+            format!(
+                ". {} runs on an old copy of its disk, and can rejoin only a majority: see docs/runbooks/lost-supervisor-disk.md",
+                rewound.id
+            )
+        } else if !self.lagging_voters.is_empty() {
             let lagging_voters = self.lagging_voters.join(", ");
             format!(". The leader's log does not reach {lagging_voters}, though its link is up: {RAFT_PORT_ADVICE}")
         } else if missing * 2 > self.view.members.len() {
@@ -314,6 +304,36 @@ impl Group {
             format!(". The rest cannot keep a leader: {RAFT_PORT_ADVICE}")
         }
     }
+}
+
+/// The configured supervisors, then the Raft members that are not configured.
+fn members(me: &str, peers: &[PeerConfig], node: &Node, leader: Option<RaftId>) -> Vec<MemberView> {
+    let members = node.members();
+    let rewound_ids = node.metrics().map(|raft| raft.rewound).unwrap_or_default();
+    let is_rewound = matches!(*node.formation().borrow(), Formation::Rewound { .. });
+    let view = |name: &str, raft: &str, api: &str| {
+        let member = members.iter().find(|(_, member, _)| member.name == name);
+        MemberView {
+            id: name.to_owned(),
+            role: member.map_or(MemberRole::Absent, |(id, _, votes)| match votes {
+                _ if leader == Some(*id) => MemberRole::Leader,
+                true => MemberRole::Follower,
+                false => MemberRole::Learner,
+            }),
+            silent_ms: None,
+            undeclared: peers.iter().all(|peer| peer.id != name),
+            rewound: (is_rewound && name == me) || member.is_some_and(|(id, ..)| rewound_ids.contains(id)),
+            raft: raft.to_owned(),
+            api: api.to_owned(),
+        }
+    };
+    let mut views: Vec<MemberView> = peers.iter().map(|it| view(&it.id, &it.raft, &it.api)).collect();
+    for (_, member, _) in &members {
+        if views.iter().all(|it| it.id != member.name) {
+            views.push(view(&member.name, &member.raft_addr, &member.api_addr));
+        }
+    }
+    views
 }
 
 fn millis(span: Duration) -> u64 {

@@ -58,6 +58,8 @@ fn group(leaderless: Duration) -> Group {
         id: id.to_owned(),
         role,
         silent_ms: None,
+        undeclared: false,
+        rewound: false,
         raft: String::new(),
         api: String::new(),
     };

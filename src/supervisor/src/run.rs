@@ -40,6 +40,8 @@ use crate::tier::TierMachine;
 
 /// How long shutdown waits for tasks to end.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time for the threads of a stopped supervisor to release their ports, before it starts again in the same process.
+const REJOIN_DELAY: Duration = Duration::from_secs(1);
 
 /// Runs a supervisor until `shutdown`.
 ///
@@ -54,6 +56,27 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
 /// # Errors
 /// As [`run`].
 pub fn run_as(
+    config: Config,
+    process: ProcessInfo,
+    shutdown: CancellationToken,
+) -> BoxFuture<'static, Result<(), Error>> {
+    Box::pin(async move {
+        loop {
+            match run_once(config.clone(), process.clone(), shutdown.clone()).await {
+                // The disk was an old copy. Everything derived from its log is dropped with it.
+                Err(Error::RaftStopped) if quorate_raft::is_rejoin_pending(&config.data_dir) => {
+                    warn!("restarting the supervisor, which rejoins under a new Raft id");
+                }
+                ended => return ended,
+            }
+            if timeout(REJOIN_DELAY, shutdown.cancelled()).await.is_ok() {
+                return Ok(());
+            }
+        }
+    })
+}
+
+fn run_once(
     config: Config,
     process: ProcessInfo,
     shutdown: CancellationToken,

@@ -33,7 +33,7 @@ impl LaggingVoters {
         raft.leader == Some(raft.id) && raft.term == self.term
     }
 
-    /// The other members that are behind or do not answer; none unless this node has led for some checks.
+    /// The other members that are behind, rewound or silent; none unless this node has led for some checks.
     pub(crate) fn of(&self, raft: &NodeMetrics) -> Vec<RaftId> {
         if !self.still_leads(raft) || self.log_ends.len() <= RESPONSE_CHECKS {
             return Vec::new();
@@ -41,7 +41,7 @@ impl LaggingVoters {
         let due = self.log_ends.front().copied().flatten();
         let answers = |id| raft.response_age_ms.get(id).is_some_and(|ms| *ms < RESPONSE_TIMEOUT_MS);
         let others = raft.matched.iter().filter(|(id, _)| **id != raft.id);
-        let late = others.filter(|(id, matched)| **matched < due || !answers(id));
+        let late = others.filter(|(id, matched)| **matched < due || !answers(id) || raft.rewound.contains(id));
         late.map(|(id, _)| *id).collect()
     }
 }

@@ -1,4 +1,4 @@
-//! `GET /v1/raft`, and the supervisors in `GET /v1/status`.
+//! `GET /v1/raft`, `POST /v1/raft/remove`, and the supervisors in `GET /v1/status`.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -21,7 +21,7 @@ pub struct RaftView {
     pub quorum: bool,
     /// Index of the last command applied here.
     pub applied: u64,
-    /// The members, by id.
+    /// The configured supervisors, then the other Raft members.
     pub members: Vec<MemberView>,
 }
 
@@ -35,6 +35,12 @@ pub struct MemberView {
     /// Milliseconds since the responding supervisor last received a message from it; none if it never has.
     #[serde(default)]
     pub silent_ms: Option<u64>,
+    /// It is a Raft member, but not in the responding supervisor's `peers`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub undeclared: bool,
+    /// Its disk is an old copy, and it has not rejoined yet. Known only to the leader and to that supervisor.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rewound: bool,
     /// `host:port` of its Raft listener.
     pub raft: String,
     /// Base URL of its REST API.
@@ -86,6 +92,12 @@ pub struct SupervisorStatus {
     /// Milliseconds since the responding supervisor last received a message from it; none if it never has.
     #[serde(default)]
     pub silent_ms: Option<u64>,
+    /// It is a Raft member, but not in the responding supervisor's `peers`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub undeclared: bool,
+    /// Its disk is an old copy, and it has not rejoined yet. Known only to the leader and to that supervisor.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rewound: bool,
     /// Its Raft term. Known only for the responding supervisor and, through it, for the leader.
     pub term: u64,
     /// Base URL of its REST API.
@@ -93,4 +105,35 @@ pub struct SupervisorStatus {
     /// Its build; none if it is older than 0.2.0, or not connected to the responding supervisor.
     #[serde(default)]
     pub build: Option<BuildInfo>,
+}
+
+impl SupervisorStatus {
+    /// Why this supervisor makes the overall state degraded, if it does.
+    #[must_use]
+    pub fn problem(&self) -> Option<String> {
+        let problem = if self.undeclared {
+            "is a Raft member, but is not configured"
+        } else if self.rewound {
+            "runs on an old copy of its disk"
+        } else if self.role.votes() {
+            return None;
+        } else {
+            "is not voting"
+        };
+        Some(format!("supervisor {} {problem}", self.id))
+    }
+}
+
+/// `POST /v1/raft/remove`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RemoveSupervisorRequest {
+    /// The supervisor. It must be stopped, and in no supervisor's `peers`.
+    pub name: String,
+    /// The reason, for the audit event. Not blank.
+    #[schema(min_length = 1, max_length = 500)]
+    pub why: String,
+    /// Check the request and change nothing.
+    #[serde(default)]
+    pub dry_run: bool,
 }

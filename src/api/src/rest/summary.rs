@@ -48,8 +48,8 @@ impl Overview {
     pub fn new(quorum: bool, supervisors: Vec<SupervisorStatus>, clusters: Vec<ClusterSummary>) -> Self {
         let mut causes = Vec::new();
         if quorum {
-            let missing = supervisors.iter().filter(|it| !it.role.votes());
-            causes.extend(missing.map(|it| (Health::Degraded, format!("supervisor {} is not voting", it.id))));
+            let problems = supervisors.iter().filter_map(SupervisorStatus::problem);
+            causes.extend(problems.map(|problem| (Health::Degraded, problem)));
         } else {
             causes.push((Health::Critical, "the supervisors have no quorum".to_owned()));
         }

@@ -18,7 +18,7 @@ pub enum AccessRole {
     Viewer,
     /// Run operations on clusters.
     Operator,
-    /// Also add or remove Redis nodes, remove clusters and transfer Raft leadership.
+    /// Also add or remove Redis nodes, remove clusters and supervisors, and transfer Raft leadership.
     Admin,
 }
 

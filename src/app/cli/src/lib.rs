@@ -41,6 +41,7 @@ mod sidecar;
 mod spelling_test;
 mod status;
 mod storage;
+mod supervisor;
 mod support;
 mod switchover;
 mod telemetry;
@@ -104,6 +105,8 @@ enum Verb {
     Job(job::JobOptions),
     /// List the clusters, or stop supervising one
     Cluster(cluster::ClusterOptions),
+    /// Remove a replaced supervisor from the Raft group
+    Supervisor(supervisor::SupervisorOptions),
     /// Create, check, repair and reshard a Redis or Valkey cluster
     Redis(redis::RedisOptions),
     /// Run, check and repair SeaweedFS, and set replication policies
@@ -204,6 +207,7 @@ fn dispatch(console: Console, cli: Cli, build: BuildInfo) -> anyhow::Result<Exit
         Verb::Backup(options) => backup::run(console, &global, options, build),
         Verb::Model(options) => model::run(console, &global, options),
         Verb::Restore(options) => block_on(restore::run(console, &global, options)),
+        Verb::Supervisor(options) => block_on(supervisor::run(console, &global, options)),
         Verb::Cluster(options) => block_on(cluster::run(console, &global, options)),
         Verb::SupportBundle(options) => block_on(support::run(console, &global, options)),
         Verb::Job(options) => block_on(job::run(console, &global, options)),

@@ -32,7 +32,7 @@ enum RoleChoice {
     Viewer,
     /// Run operations on clusters
     Operator,
-    /// Also add or remove Redis nodes, remove clusters and transfer Raft leadership
+    /// Also add or remove Redis nodes, remove clusters and supervisors, and transfer Raft leadership
     Admin,
 }
 

@@ -1,14 +1,15 @@
-//! MariaDB switchover and rebuild, and the transfer of Raft leadership. Each is committed in Raft with its author and
-//! reason before the reply.
+//! MariaDB switchover and rebuild, the transfer of Raft leadership, and the removal of a supervisor. Each is committed
+//! in Raft with its author and reason before the reply.
 
 use std::sync::Arc;
 
 use axum::extract::State;
 use quorate_api::rest::{
-    ActionReply, AdoptEventRequest, ErrorBody, ErrorCode, RebuildRequest, SwitchoverRequest, TransferRequest,
+    ActionReply, AdoptEventRequest, ErrorBody, ErrorCode, RebuildRequest, RemoveSupervisorRequest, SwitchoverRequest,
+    TransferRequest,
 };
 use quorate_model::{Epoch, NodeId};
-use quorate_raft::MemberError;
+use quorate_raft::{MemberError, RemovalError};
 
 use super::api::Api;
 use super::auth::{Admin, Operator};
@@ -137,14 +138,7 @@ pub(super) async fn transfer(
     Body(body): Body<TransferRequest>,
 ) -> ActionAnswer {
     api.require_leader()?;
-    let clusters = api.clusters.load().len() + api.engines.redis.len() + api.engines.seaweedfs.len();
-    if api.visible(&caller).len() < clusters {
-        return Err(ApiError::new(
-            ErrorCode::Forbidden,
-            "the token is limited to some clusters, but this request affects all of them",
-            "use a token without `clusters`",
-        ));
-    }
+    require_all_clusters(&api, &caller)?;
     let members = api.node.members();
     let target = members
         .iter()
@@ -153,9 +147,61 @@ pub(super) async fn transfer(
     let what = format!("Raft leadership handed to {}", body.to);
     let CommonFields { by, why, .. } = CommonFields::new(&caller, body.why, false)?;
     let noted = api.request_tier_change(by, TierRequest::Note { what, why }).await?;
-    api.node.transfer_leadership(*id).await.map_err(|error| match error {
-        MemberError::Timeout(_) => ApiError::new(ErrorCode::Uncertain, error.to_string(), "check /v1/raft"),
-        _ => ApiError::new(ErrorCode::Refused, error.to_string(), "check /v1/raft"),
-    })?;
+    api.node
+        .transfer_leadership(*id)
+        .await
+        .map_err(|it| member_error(&it))?;
     Ok(Outcome::from(noted).action_reply(None))
+}
+
+/// Remove a supervisor that is no longer configured from the Raft group.
+///
+/// It must have been silent for ten seconds, all reachable supervisors must have the same `peers`, and the other voters
+/// must be a working majority.
+#[utoipa::path(post, path = "/v1/raft/remove", tag = "act", security(("bearer" = [])), request_body = RemoveSupervisorRequest, responses(
+    (status = 200, body = ActionReply, description = "Dry run"), (status = 202, body = ActionReply),
+    (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody), (status = 404, body = ErrorBody),
+    (status = 409, body = ErrorBody), (status = 413, body = ErrorBody), (status = 415, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
+    (status = 503, body = ErrorBody)))]
+pub(super) async fn remove_supervisor(
+    caller: Admin,
+    State(api): State<Arc<Api>>,
+    Body(body): Body<RemoveSupervisorRequest>,
+) -> ActionAnswer {
+    api.require_leader()?;
+    require_all_clusters(&api, &caller)?;
+    let CommonFields { by, why, dry_run, .. } = CommonFields::new(&caller, body.why, body.dry_run)?;
+    let ids = api.node.check_removal(&body.name).await.map_err(|error| match error {
+        RemovalError::Unknown(name) => ApiError::unknown("supervisor", &name),
+        _ => ApiError::new(ErrorCode::Refused, error.to_string(), "see `quorate status`"),
+    })?;
+    if dry_run {
+        return Ok(Outcome::default().action_reply(None));
+    }
+    let what = format!("removal of supervisor {} from the Raft group", body.name);
+    let noted = api.request_tier_change(by, TierRequest::Note { what, why }).await?;
+    for id in ids {
+        api.node.remove_member(id).await.map_err(|it| member_error(&it))?;
+    }
+    Ok(Outcome::from(noted).action_reply(None))
+}
+
+fn require_all_clusters(api: &Api, caller: &Admin) -> Result<(), ApiError> {
+    let clusters = api.clusters.load().len() + api.engines.redis.len() + api.engines.seaweedfs.len();
+    if api.visible(caller).len() < clusters {
+        return Err(ApiError::new(
+            ErrorCode::Forbidden,
+            "the token is limited to some clusters, but this request affects all of them",
+            "use a token without `clusters`",
+        ));
+    }
+    Ok(())
+}
+
+fn member_error(error: &MemberError) -> ApiError {
+    let code = match error {
+        MemberError::Timeout(_) => ErrorCode::Uncertain,
+        _ => ErrorCode::Refused,
+    };
+    ApiError::new(code, error.to_string(), "check /v1/raft")
 }

@@ -69,6 +69,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
         .routes(routes!(jobs::job))
         .routes(routes!(jobs::cancel_job))
         .routes(routes!(act::transfer))
+        .routes(routes!(act::remove_supervisor))
         .routes(routes!(sign::router_certificate))
         .routes(routes!(health::healthz))
         .routes(routes!(health::readyz))

@@ -1,6 +1,6 @@
 //! The API's listener, middleware and limits.
 
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -85,6 +85,15 @@ async fn within_limits(request: HttpRequest, next: Next) -> Response {
     response.unwrap_or_else(|_| ApiError::timeout().into_response())
 }
 
+/// Closes the open connections when it is dropped. They would outlive the listener, and answer for a stopped supervisor.
+struct CloseOnDrop(Handle<SocketAddr>);
+
+impl Drop for CloseOnDrop {
+    fn drop(&mut self) {
+        self.0.graceful_shutdown(Some(SHUTDOWN_TIMEOUT));
+    }
+}
+
 /// Serves until the API's stop token is cancelled.
 pub(crate) async fn serve(listener: TcpListener, tls: &Tls, api: Api) -> Result<(), Error> {
     let stop = api.stop.clone();
@@ -97,9 +106,10 @@ pub(crate) async fn serve(listener: TcpListener, tls: &Tls, api: Api) -> Result<
         .handle(handle.clone());
     let api = Arc::new(api);
     let serving = server.serve(router(api.clone()).into_make_service());
+    let connections = CloseOnDrop(handle);
     let stopping = async {
         stop.cancelled().await;
-        handle.graceful_shutdown(Some(SHUTDOWN_TIMEOUT));
+        drop(connections);
         std::future::pending::<()>().await;
     };
     tokio::select! {

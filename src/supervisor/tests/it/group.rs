@@ -197,6 +197,17 @@ impl Group {
         sleep(Duration::from_millis(100)).await;
     }
 
+    /// Stops a supervisor, and waits until it has released its data directory.
+    pub(crate) async fn stop_and_wait(&mut self, id: &str) {
+        let running = self.tasks.len();
+        self.stop_one(id).await;
+        let begin = Instant::now();
+        while self.tasks.len() >= running {
+            assert!(begin.elapsed() < TIMEOUT, "{id} does not end");
+            sleep(Duration::from_millis(20)).await;
+        }
+    }
+
     /// Stops all supervisors, and starts them with what their configurations are now.
     pub(crate) async fn restart(&mut self) {
         std::mem::take(&mut self.stops)

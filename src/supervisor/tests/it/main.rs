@@ -16,6 +16,7 @@ mod fake_agents;
 mod group;
 mod hosts;
 mod links;
+mod members;
 mod records;
 mod rest;
 mod seaweedfs;

@@ -16,7 +16,7 @@ use crate::certificates::until;
 use crate::fake_agents::greet;
 use crate::group::{Group, TIMEOUT};
 
-fn without_mariadb(supervisors: usize) -> Group {
+pub(crate) fn without_mariadb(supervisors: usize) -> Group {
     let mut group = Group::new(supervisors);
     let down = format!("127.0.0.1:{}", free_port().unwrap());
     let master = format!("{down}.{}", free_port().unwrap());
@@ -34,7 +34,7 @@ fn without_mariadb(supervisors: usize) -> Group {
     group
 }
 
-fn about_cache<T: DeserializeOwned>() -> T {
+pub(crate) fn about_cache<T: DeserializeOwned>() -> T {
     serde_json::from_value(json!({"cluster": "cache", "why": "a test"})).unwrap()
 }
 

@@ -71,6 +71,8 @@ pub(super) fn supervisors(group: &Group) -> Vec<SupervisorStatus> {
         id: member.id.clone(),
         role: member.role,
         silent_ms: member.silent_ms,
+        undeclared: member.undeclared,
+        rewound: member.rewound,
         term: group.view.term,
         api: member.api.clone(),
         build: None,

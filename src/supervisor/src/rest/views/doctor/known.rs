@@ -230,11 +230,33 @@ fn of_supervisor(supervisor: &SupervisorStatus, quorum: bool) -> Option<FindingV
         id,
         role,
         silent_ms,
+        undeclared,
+        rewound,
         term: _,
         api: _,
         build: _,
         host: _,
     } = supervisor;
+    if *undeclared {
+        return Some(new_finding(
+            FindingCode::SupervisorUndeclared,
+            SeverityView::Warning,
+            supervisor.problem()?,
+            "failover: the quorum is counted with it, so losing another supervisor may lose the quorum",
+            &format!(
+                "if it is gone for good, run `quorate supervisor remove {id}`; otherwise add it to `peers` on all supervisors"
+            ),
+        ));
+    }
+    if *rewound {
+        return Some(new_finding(
+            FindingCode::SupervisorRewound,
+            SeverityView::Warning,
+            supervisor.problem()?,
+            "failover: it has lost log entries and stores no new ones, so losing another supervisor loses the quorum",
+            "it rejoins by itself once the others have a majority; see docs/runbooks/lost-supervisor-disk.md",
+        ));
+    }
     let is_reporting = silent_ms.is_some_and(|ms| ms < millis(SILENT_AFTER));
     let is_lagging = *role == MemberRole::Unreachable && is_reporting;
     let what = match (role, silent_ms) {
