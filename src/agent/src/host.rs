@@ -9,6 +9,7 @@ pub(crate) mod node;
 pub(crate) mod options;
 pub(crate) mod orders;
 pub(crate) mod peers;
+pub(crate) mod probe;
 pub(crate) mod process;
 pub(crate) mod signals;
 pub(crate) mod state_file;

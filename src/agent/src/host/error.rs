@@ -24,6 +24,9 @@ pub enum ServeError {
     /// The signal handlers could not be installed.
     #[error("cannot listen for SIGTERM and SIGINT")]
     Signals(#[source] io::Error),
+    /// The thread of the disk probe could not be started.
+    #[error("cannot start the disk probe")]
+    DiskProbe(#[source] io::Error),
     /// The health endpoint could not be opened.
     #[error("cannot listen at {address}; choose a free address for --metrics-listen")]
     Listen {

@@ -16,7 +16,7 @@ use quorate_api::link::{FromSupervisor, Hello, Peer, ToSupervisor, encode};
 use quorate_api::log_limit::LogLimit;
 use quorate_api::tls::{Role, Tls, reload_periodically};
 use quorate_api::uplink::{Frame, Link};
-use quorate_model::agent::{AutomationBlocker, ProcessState};
+use quorate_model::agent::{AutomationBlocker, HostProbe, ProcessState};
 use quorate_model::{ClusterId, UnixMillis};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -28,6 +28,7 @@ use super::endpoints::{self, Scrape};
 use super::error::ServeError;
 use super::options::{LinkOptions, NodeOptions};
 use super::orders::{Order, Orders};
+use super::probe::Prober;
 
 /// An unchanged report is repeated after this time.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
@@ -46,7 +47,7 @@ pub(crate) trait Report: Clone + Default + PartialEq + Send + Sync + 'static {
 
     fn new(node: String, host: String) -> Self;
     fn peer(&self, cluster: &str) -> Peer;
-    fn into_frame(self, server: ProcessState, order_index: Option<u64>) -> ToSupervisor;
+    fn into_frame(self, server: ProcessState, order_index: Option<u64>, host_probe: HostProbe) -> ToSupervisor;
     fn order(frame: FromSupervisor) -> Option<Self::Order>;
     /// The pause or other setting in `order` that forbids this node's automatic actions at `now`, if any.
     fn automation_blocker(&self, order: &Self::Order, now: UnixMillis) -> Option<AutomationBlocker>;
@@ -69,12 +70,19 @@ struct Supervision<O> {
     adopts_renewals: bool,
     state_dir: PathBuf,
     orders: Orders<O>,
+    prober: Prober,
     linked: Arc<AtomicU64>,
 }
 
 impl<R: Report> Node<R> {
-    /// Loads the certificate and the stored order. `data_dir` is the default state directory.
-    pub(crate) fn open(options: NodeOptions, data_dir: &Path, server_has_tls: bool) -> Result<Arc<Self>, ServeError> {
+    /// Loads the certificate and the stored order. `data_dir` is the default state directory. With supervisors, the
+    /// disks of the `probed` directories are probed.
+    pub(crate) fn open(
+        options: NodeOptions,
+        data_dir: &Path,
+        probed: &[PathBuf],
+        server_has_tls: bool,
+    ) -> Result<Arc<Self>, ServeError> {
         let (mut report, mut supervision) = (R::default(), None);
         if let Some(link) = &options.link {
             let (tls, node) = link.identity(R::ROLE)?;
@@ -85,6 +93,7 @@ impl<R: Report> Node<R> {
                 adopts_renewals: !server_has_tls,
                 state_dir: state_dir.to_owned(),
                 orders: Orders::load(state_dir, &link.tier, &link.cluster),
+                prober: Prober::start(probed).map_err(ServeError::DiskProbe)?,
                 linked: Arc::default(),
             });
         }
@@ -221,7 +230,7 @@ impl<R: Report> Node<R> {
         let mut status = self.status.subscribe();
         loop {
             let (state, report) = status.borrow_and_update().clone();
-            match encode(&report.into_frame(state, supervision.saved_index())) {
+            match encode(&report.into_frame(state, supervision.saved_index(), supervision.prober.result())) {
                 Ok(frame) => drop(frames.send_replace(Some(Arc::new(frame)))),
                 Err(error) => tracing::error!(%error, "cannot encode the report"),
             }

@@ -76,7 +76,8 @@ async fn announce(
 
 async fn hand_over(agent: &Agent, percent: u64) {
     let Agent { client, data_dir, .. } = agent;
-    let Some((own, _)) = data_dir.membership().filter(|(own, _)| !own.slots.is_empty()) else {
+    let membership = blocking_io(data_dir, DataDir::membership).await;
+    let Some((own, _)) = membership.filter(|(own, _)| !own.slots.is_empty()) else {
         return;
     };
     let observations = agent.poll_cluster().await;

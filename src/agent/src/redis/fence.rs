@@ -14,6 +14,7 @@ use tokio::time::sleep;
 
 use super::agent::POLL_EVERY;
 use super::decision::{WriteFence, write_fence};
+use super::integrity::blocking_io;
 
 const SETTING: &str = "min-replicas-to-write";
 /// The polling interval while the fence cannot block writes, because fencing is off or the server is not a master.
@@ -84,7 +85,7 @@ async fn watch(
 }
 
 async fn is_still_master(client: &Client, data_dir: &DataDir) -> bool {
-    let Some((own, mut addresses)) = data_dir.membership() else {
+    let Some((own, mut addresses)) = blocking_io(data_dir, DataDir::membership).await else {
         return true;
     };
     addresses.push(data_dir.address.clone());

@@ -42,7 +42,12 @@ pub fn serve(
     Box::pin(async move {
         let signals = StopSignals::listen()?;
         let data_dir = DataDir::of(&options.command);
-        let node = Node::open(node, data_dir.dir(), data_dir.certificate().is_some())?;
+        let node = Node::open(
+            node,
+            data_dir.dir(),
+            &[data_dir.dir().to_owned()],
+            data_dir.certificate().is_some(),
+        )?;
         let agent = Agent {
             takeovers: Takeovers::load(node.clone()),
             offsets: RefCell::default(),
@@ -172,8 +177,8 @@ fn command_line(options: &Options, is_new: bool) -> Vec<String> {
 async fn reload_certificate(client: &Client, data_dir: &DataDir, mut loaded: Option<Vec<u8>>) -> Infallible {
     loop {
         sleep(CERTIFICATE_EVERY).await;
-        let changed = data_dir
-            .certificate()
+        let changed = integrity::blocking_io(data_dir, DataDir::certificate)
+            .await
             .filter(|(content, _)| Some(content) != loaded.as_ref());
         let Some((content, setting)) = changed else { continue };
         match async { client.peer(&data_dir.address).await?.config_set(&[setting]).await }.await {

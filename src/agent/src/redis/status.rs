@@ -10,7 +10,7 @@ use quorate_api::files::disk_space;
 use quorate_api::link::{FromSupervisor, Peer, ToSupervisor};
 use quorate_api::tls::Role;
 use quorate_model::UnixMillis;
-use quorate_model::agent::{AutomationBlocker, ProcessState};
+use quorate_model::agent::{AutomationBlocker, HostProbe, ProcessState};
 use quorate_model::redis::{AgentOrder, AgentReport, Observation};
 use quorate_planner::redis::room_for_rewrite;
 use quorate_redis::SyncStatus;
@@ -131,10 +131,11 @@ impl Report for AgentReport {
         }
     }
 
-    fn into_frame(self, server: ProcessState, order_index: Option<u64>) -> ToSupervisor {
+    fn into_frame(self, server: ProcessState, order_index: Option<u64>, host_probe: HostProbe) -> ToSupervisor {
         ToSupervisor::RedisAgent(Box::new(Self {
             server,
             order_index,
+            host_probe: Some(host_probe),
             ..self
         }))
     }

@@ -62,7 +62,20 @@ pub fn serve(
         if let Some(data_dir) = &data_dir {
             quorate_dns::persist(Path::new(data_dir).join(quorate_dns::CACHE_FILE));
         }
-        let node = Node::open(node, Path::new(data_dir.as_deref().unwrap_or(".")), client.has_tls())?;
+        let command = CommandLine(&options.command);
+        let probed = BTreeSet::from_iter(command.directories().into_iter().chain(command.index_directories()));
+        let probed = Vec::from_iter(
+            probed
+                .into_iter()
+                .filter(|it| has_data && !it.is_empty())
+                .map(PathBuf::from),
+        );
+        let node = Node::open(
+            node,
+            Path::new(data_dir.as_deref().unwrap_or(".")),
+            &probed,
+            client.has_tls(),
+        )?;
         node.serve(Box::pin(run(client, &options, &node))).await
     })
 }

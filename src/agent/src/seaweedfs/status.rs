@@ -12,7 +12,7 @@ use quorate_api::link::{FromSupervisor, Peer, ToSupervisor};
 use quorate_api::tls::Role;
 use quorate_dns::Freshness;
 use quorate_model::UnixMillis;
-use quorate_model::agent::{AutomationBlocker, ProcessState};
+use quorate_model::agent::{AutomationBlocker, HostProbe, ProcessState};
 use quorate_model::seaweedfs::{AgentOrder, AgentReport, DataDisk, ServerRole};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::task::spawn_blocking;
@@ -137,10 +137,11 @@ impl Report for AgentReport {
         }
     }
 
-    fn into_frame(self, server: ProcessState, order_index: Option<u64>) -> ToSupervisor {
+    fn into_frame(self, server: ProcessState, order_index: Option<u64>, host_probe: HostProbe) -> ToSupervisor {
         ToSupervisor::SeaweedfsAgent(Box::new(Self {
             server,
             order_index,
+            host_probe: Some(host_probe),
             ..self
         }))
     }

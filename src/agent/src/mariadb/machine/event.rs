@@ -140,6 +140,8 @@ pub enum DiskStatus {
     Full(String),
     /// The write failed, for example because the file system was remounted read-only.
     Failing(String),
+    /// The agent has run out of file descriptors, so the disk was not probed.
+    NoDescriptors,
 }
 
 /// How a step ended.

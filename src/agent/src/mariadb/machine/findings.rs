@@ -88,12 +88,17 @@ impl Machine {
                 why.clone(),
                 "see the kernel's log; repair or replace the disk",
             ),
-            Some(DiskStatus::Writable) | None if stalled >= STALLED_AFTER => (
+            _ if self.probes.lacks_descriptors => (
+                FindingCode::AgentDescriptors,
+                "the agent is out of file descriptors".to_owned(),
+                "raise its limit of open files (`LimitNOFILE`), or the host's `fs.file-max`",
+            ),
+            _ if stalled >= STALLED_AFTER => (
                 FindingCode::DiskStalled,
                 "the disk's write probe timed out".to_owned(),
                 "see the kernel's log and what else writes to the disk",
             ),
-            Some(DiskStatus::Writable) | None => return self.disk_filling_finding(),
+            Some(DiskStatus::Writable | DiskStatus::NoDescriptors) | None => return self.disk_filling_finding(),
         };
         Some(Finding {
             code,

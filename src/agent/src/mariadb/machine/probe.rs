@@ -83,6 +83,8 @@ pub(super) struct Probes {
     pub(super) space: Option<DiskSpace>,
     /// The last result of the disk probe, if it was a failure.
     disk_fault: Option<DiskStatus>,
+    /// Whether the last disk probe could not open its file for lack of descriptors.
+    pub(super) lacks_descriptors: bool,
     /// When a full disk last became writable again.
     space_freed_at: Option<Moment>,
     /// When the server was last seen in its disk-full wait and was not killed.
@@ -102,10 +104,15 @@ impl Probes {
     }
 
     fn on_disk_probed(&mut self, disk: DiskStatus, now: Moment) {
+        self.lacks_descriptors = disk == DiskStatus::NoDescriptors;
+        if self.lacks_descriptors {
+            // The disk keeps its last known state.
+            return self.disk.record_result(self.disk_fault.is_none());
+        }
         self.disk.record_result(disk == DiskStatus::Writable);
         match (&self.disk_fault, &disk) {
             (Some(DiskStatus::Full(_)), DiskStatus::Writable) => self.space_freed_at = Some(now),
-            (_, DiskStatus::Writable) => {}
+            (_, DiskStatus::Writable | DiskStatus::NoDescriptors) => {}
             (_, DiskStatus::Full(_) | DiskStatus::Failing(_)) => self.space_freed_at = None,
         }
         self.disk_fault = Some(disk).filter(|disk| *disk != DiskStatus::Writable);

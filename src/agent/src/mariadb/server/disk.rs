@@ -1,24 +1,20 @@
-//! The disk probe: a small synced write by the agent, which no lock in the server can block.
+//! Runs the [host probe](crate::host::probe) when the state machine requests it, and checks the free space.
 
-use std::fs::OpenOptions;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
-use std::thread;
 
 use quorate_api::files::disk_space;
+use quorate_model::agent::ProbeFault;
 use rustix::fs::{StatVfs, statvfs};
 use tokio::sync::mpsc;
 
+use crate::host::probe::{classify, spawn, write};
 use crate::mariadb::machine::{DiskStatus, Event};
 
-/// The probe file, on the same file system as the data.
-const FILE: &str = "quorate-disk-probe";
 /// With less free space than this, the disk counts as full, because the server's writes may already block.
 const FREE_MIN: u64 = 1024 * 1024;
 /// A full disk counts as full until this much space is free.
 const FREE_RECOVERED: u64 = 16 * 1024 * 1024;
-/// The probe's data, the size of the server's smallest write.
-const PROBE_DATA: [u8; 4096] = [b'\n'; 4096];
 
 /// Runs a probe for each request and reports the result. It uses its own thread, so that a hung disk blocks nothing
 /// else, including the agent's exit.
@@ -38,27 +34,36 @@ pub(crate) fn watch(folder: PathBuf, mut requests: mpsc::Receiver<()>, events: m
             }
         }
     };
-    thread::Builder::new().name("disk-probe".to_owned()).spawn(work)?;
-    Ok(())
+    spawn(work)
 }
 
 fn probe(folder: &Path, min_free: u64) -> DiskStatus {
-    let full = || {
-        // `df -h` shows free space in this case, so name the cause.
-        let lacks_inodes = statvfs(folder).is_ok_and(|found| lacks_inodes(&found));
-        let inodes = if lacks_inodes {
-            " (no inode is left: `df -i`)"
-        } else {
-            ""
-        };
-        DiskStatus::Full(format!("disk full: {}{inodes}", folder.display()))
-    };
     match free_bytes(folder).and_then(|available| write(folder).map(|()| available)) {
-        Ok(available) if available < min_free => full(),
+        Ok(available) if available < min_free => full(folder),
         Ok(_) => DiskStatus::Writable,
-        Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => full(),
-        Err(error) => DiskStatus::Failing(format!("the disk refuses writes: {}: {error}", folder.display())),
+        Err(error) => failed(folder, &error),
     }
+}
+
+fn failed(folder: &Path, error: &io::Error) -> DiskStatus {
+    match classify(error) {
+        ProbeFault::Full => full(folder),
+        ProbeFault::NoDescriptors => DiskStatus::NoDescriptors,
+        ProbeFault::ReadOnly | ProbeFault::WriteFailed | ProbeFault::Unknown => {
+            DiskStatus::Failing(format!("the disk refuses writes: {}: {error}", folder.display()))
+        }
+    }
+}
+
+fn full(folder: &Path) -> DiskStatus {
+    // `df -h` shows free space in this case, so name the cause.
+    let lacks_inodes = statvfs(folder).is_ok_and(|found| lacks_inodes(&found));
+    let inodes = if lacks_inodes {
+        " (no inode is left: `df -i`)"
+    } else {
+        ""
+    };
+    DiskStatus::Full(format!("disk full: {}{inodes}", folder.display()))
 }
 
 /// Bytes that an ordinary user may still write.
@@ -76,18 +81,6 @@ const fn lacks_inodes(found: &StatVfs) -> bool {
     found.f_files > 0 && found.f_favail == 0
 }
 
-/// Truncates and rewrites the file, because overwriting in place would succeed on a full disk.
-fn write(folder: &Path) -> io::Result<()> {
-    let mut options = OpenOptions::new();
-    let mut file = options
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .open(folder.join(FILE))?;
-    file.write_all(&PROBE_DATA)?;
-    file.sync_data()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -102,5 +95,14 @@ mod tests {
         assert_eq!(why, format!("disk full: {}", home.path().display()));
         let gone = home.path().join("gone");
         assert!(matches!(probe(&gone, 1), DiskStatus::Failing(_)));
+    }
+
+    #[test]
+    fn a_lack_of_file_descriptors_is_not_blamed_on_the_disk() {
+        let status = |errno: rustix::io::Errno| failed(Path::new("/data"), &errno.into());
+        assert_eq!(status(rustix::io::Errno::MFILE), DiskStatus::NoDescriptors);
+        assert_eq!(status(rustix::io::Errno::NFILE), DiskStatus::NoDescriptors);
+        assert!(matches!(status(rustix::io::Errno::ROFS), DiskStatus::Failing(_)));
+        assert!(matches!(status(rustix::io::Errno::DQUOT), DiskStatus::Full(_)));
     }
 }

@@ -157,3 +157,15 @@ fn a_torn_relay_log_is_a_permanent_error_only_if_it_outlasts_the_salvage() {
         assert_eq!(facts.apply_failure.is_some(), is_reported);
     }
 }
+
+#[test]
+fn an_agent_without_file_descriptors_does_not_blame_the_disk() {
+    let mut rig = Rig::booted();
+    for _ in 0..10 {
+        rig.event(Event::DiskProbed(DiskStatus::NoDescriptors));
+        rig.tick(400);
+    }
+    let codes = Vec::from_iter(rig.report.findings.iter().map(|it| it.code.as_str()));
+    assert_eq!(codes, [quorate_model::FindingCode::AgentDescriptors.as_str()]);
+    assert!(rig.report.probes.disk_stalled < std::time::Duration::from_secs(1));
+}
