@@ -1,4 +1,4 @@
-//! An ext4 file system on a disk that can fail reads, everywhere or at single sectors.
+//! An ext4 file system on a disk that can hang, flush slowly, fail writes, or fail reads everywhere or at single sectors.
 //!
 //! The loop device's image is served by FUSE, so a fault lies below the page cache, as that of a real disk does.
 
@@ -7,6 +7,8 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::sleep;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use rustix::fs::{Advice, fadvise, syncfs};
@@ -19,6 +21,8 @@ use crate::program;
 /// The image is sparse.
 const IMAGE_BYTES: u64 = 1 << 30;
 const SECTOR_BYTES: u64 = 512;
+/// A held request checks at this interval whether the disk was healed.
+const HOLD_STEP: Duration = Duration::from_millis(10);
 
 /// A mounted disk, which works until it is given a fault.
 #[derive(Debug)]
@@ -31,6 +35,9 @@ pub struct FaultyDisk {
 
 #[derive(Debug, Default)]
 struct State {
+    hangs: bool,
+    flush_delay: Duration,
+    fails_writes: bool,
     fails_reads: bool,
     bad_sectors: BTreeSet<u64>,
     failed_reads: u64,
@@ -47,6 +54,7 @@ impl State {
                     return Err(Errno::IO);
                 }
             }
+            Request::Write(_) | Request::Flush if self.fails_writes => return Err(Errno::IO),
             // A disk remaps a bad sector when it is written.
             Request::Write(bytes) => self.bad_sectors.retain(|it| !bytes.contains(&(it * SECTOR_BYTES))),
             Request::Flush => self.flushes += 1,
@@ -59,13 +67,27 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Holds a request for as long as the faults require, and then admits or fails it.
+fn serve(state: &Mutex<State>, request: Request) -> Result<(), Errno> {
+    let is_held = |waited: Duration| {
+        let state = lock(state);
+        state.hangs || request == Request::Flush && waited < state.flush_delay
+    };
+    let mut waited = Duration::ZERO;
+    while is_held(waited) {
+        sleep(HOLD_STEP);
+        waited += HOLD_STEP;
+    }
+    lock(state).admit(request)
+}
+
 impl FaultyDisk {
     /// Mounts a new disk at the new directory `mount`. Call [`enter_mount_namespace`](crate::enter_mount_namespace) first.
     pub fn create(mount: &Path) -> Result<Self> {
         let (mount, content) = format(mount, FileSystem::Ext4, IMAGE_BYTES)?;
         let (image, state) = (mount.with_extension("fuse"), Arc::<Mutex<State>>::default());
         let (content, shared) = (File::options().read(true).write(true).open(content)?, state.clone());
-        let served = FuseFile::mount(&image, content, move |request| lock(&shared).admit(request))?;
+        let served = FuseFile::mount(&image, content, move |request| serve(&shared, request))?;
         Ok(Self {
             disk: Disk::attach(image, mount)?,
             state,
@@ -95,10 +117,26 @@ impl FaultyDisk {
         evict(&handle)
     }
 
+    /// Answers no request until [`heal`](Self::heal). A process that waits for one cannot be killed meanwhile.
+    pub fn hang(&self) {
+        lock(&self.state).hangs = true;
+    }
+
+    /// Delays every flush of the write cache until [`heal`](Self::heal).
+    pub fn delay_flushes(&self, delay: Duration) {
+        lock(&self.state).flush_delay = delay;
+    }
+
+    /// Fails every write until [`heal`](Self::heal). Ext4 then aborts its journal, and stays read-only for good.
+    pub fn fail_writes(&self) {
+        lock(&self.state).fails_writes = true;
+    }
+
     /// Ends all faults.
     pub fn heal(&self) {
         let mut state = lock(&self.state);
-        state.fails_reads = false;
+        (state.hangs, state.flush_delay) = (false, Duration::ZERO);
+        (state.fails_reads, state.fails_writes) = (false, false);
         state.bad_sectors.clear();
     }
 
@@ -110,6 +148,13 @@ impl FaultyDisk {
     /// The number of times that the disk's write cache was flushed.
     pub fn flushes(&self) -> u64 {
         lock(&self.state).flushes
+    }
+}
+
+/// A disk that hangs cannot be unmounted.
+impl Drop for FaultyDisk {
+    fn drop(&mut self) {
+        self.heal();
     }
 }
 

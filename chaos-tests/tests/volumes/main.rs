@@ -9,6 +9,7 @@
 //!   leftovers the remains of an interrupted repair
 //!   space     many objects, and the files of unmounted copies
 //!   read_errors  disks that fail reads, and the files that agents keep
+//!   bad_disks disks that hang, are slow or refuse writes
 //!   masters   volume ids, scripts and TLS
 //!   policies  buckets that continue with fewer copies, or do not
 //!   default_policy  S3 uploads while servers are down
@@ -18,6 +19,7 @@
 
 mod absence;
 mod agents;
+mod bad_disks;
 mod chunks;
 mod copying;
 mod damage;

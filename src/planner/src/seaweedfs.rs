@@ -22,6 +22,7 @@ mod copies;
 mod coverage;
 mod damage;
 mod deltas;
+mod disk_detector;
 mod drain;
 mod failover;
 mod filer_rules;
@@ -51,6 +52,7 @@ pub use anti_entropy::{AntiEntropyState, copies_differ_finding};
 pub use audit::{Violation, audit, audit_rules};
 pub use coverage::plan_growth;
 pub use deltas::{DELTA_BYTES_MAX, VolumeFacts, deltas};
+pub use disk_detector::DiskDetector;
 pub use drain::{Restrictions, drain_steps};
 pub use failover::{FailureDetector, masters_to_disconnect};
 pub use filer_rules::{RuleAdjustment, effective_policies, policy_gaps, rule_changes};
@@ -67,8 +69,8 @@ pub use schedule::{Estimate, duration, estimate};
 pub use scrub::{Check, CheckDepth, ScrubState};
 pub use servers::{
     FilerReadError, FrontendKind, filers_finding, gateways_finding, gone_servers_finding, hung_servers_finding,
-    mark_full_disks, masters_finding, new_leader_finding, out_of_space, scripts_finding, single_frontend_finding,
-    unregistered_finding,
+    mark_full_disks, masters_finding, new_leader_finding, out_of_space, refused_servers_finding, scripts_finding,
+    single_frontend_finding, unregistered_finding,
 };
 pub use shards::is_erasure_coded;
 pub use text::describe_rules;

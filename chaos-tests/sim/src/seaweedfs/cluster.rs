@@ -126,7 +126,7 @@ impl Cluster for Seaweedfs {
     fn restore(&mut self, tier: &mut Tier) {
         tier.log(|| "all servers are restored".to_owned());
         for machine in &mut self.servers.machines {
-            (machine.is_frozen, machine.is_agent_frozen) = (false, false);
+            (machine.is_frozen, machine.is_agent_frozen, machine.has_slow_disk) = (false, false, false);
             machine.start_at = Some(tier.now + tier.rng.below(SECOND));
         }
     }

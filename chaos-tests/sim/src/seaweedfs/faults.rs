@@ -22,6 +22,8 @@ pub enum Fault {
     Freeze,
     /// Server and agent are frozen.
     FreezeMachine,
+    /// Its disk takes seconds for each write, while it keeps answering.
+    SlowDisk,
 }
 
 impl World<Seaweedfs> {
@@ -34,6 +36,10 @@ impl World<Seaweedfs> {
             Fault::Kill => {}
             Fault::CrashDuringWrite => server.tear(server.copies.keys().next().copied().unwrap_or(0)),
             Fault::LoseDisk => server.copies.clear(),
+            Fault::SlowDisk => {
+                servers.machines[at].has_slow_disk = true;
+                return;
+            }
             Fault::Freeze | Fault::FreezeMachine => {
                 servers.machines[at].is_frozen = true;
                 servers.machines[at].is_agent_frozen |= fault == Fault::FreezeMachine;
@@ -91,7 +97,11 @@ impl World<Seaweedfs> {
         // A copy is destroyed only while all others are intact.
         let is_healthy = cluster.unhealthy(tier).is_none();
         match tier.rng.below(if is_healthy { 18 } else { 14 }) {
-            0 | 1 => self.inject(at, Fault::Freeze),
+            0 => self.inject(at, Fault::Freeze),
+            1 => {
+                self.inject(at, Fault::SlowDisk);
+                self.run_for(2 * span);
+            }
             2 => self.inject(at, Fault::FreezeMachine),
             3 => tier.isolate(&[host(at)], 2 * span),
             4 => tier.partition(&[host(at)], &Vec::from_iter(0..=at % VOTERS), span),

@@ -1,5 +1,5 @@
-//! Checks the SeaweedFS invariants `lost-object`, `write-fence`, `lost-volume`, `commit-first`, `pause` and
-//! `maintenance` of docs/protocol.md.
+//! Checks the SeaweedFS invariants `lost-object`, `write-fence`, `lost-volume`, `slow-disk`, `commit-first`, `pause`
+//! and `maintenance` of docs/protocol.md.
 //!
 //! The checks keep their own history of the servers. A supervisor that starts empty must therefore respect everything
 //! that its predecessor knew.
@@ -20,6 +20,8 @@ use crate::tier::{CLIENT, SECOND, Started, host};
 const PROPAGATION: Micros = 3 * SECOND / 2;
 /// The time for a leader to notice a change of the servers and act on it.
 const REACTION: Micros = 3 * SECOND;
+/// The time for a leader to fence a slow disk.
+const DISK_REACTION: Micros = 6 * SECOND;
 /// Volume servers cache the locations of a volume for this long.
 const FENCE: Micros = 600 * SECOND;
 
@@ -44,6 +46,9 @@ pub(super) struct Oracle {
     recorded: BTreeSet<VolumeId>,
     unfenced: Stopwatch,
     unreported: Stopwatch,
+    /// The servers whose disks have ever been slow.
+    slow_disks: BTreeSet<usize>,
+    slow_disk_written: Stopwatch,
     check_at: Micros,
 }
 
@@ -74,6 +79,30 @@ impl Oracle {
         if now >= self.check_at {
             self.check_at = now + SECOND;
             self.check_volumes(tier, servers);
+            self.check_slow_disk(tier, servers);
+        }
+    }
+
+    /// The only slow disk must get no writes, if all servers serve and the others can hold a volume.
+    fn check_slow_disk(&mut self, tier: &mut Tier, servers: &Servers) {
+        let (machines, topology) = (&servers.machines, &servers.master.topology);
+        self.slow_disks
+            .extend((0..machines.len()).filter(|at| machines[*at].has_slow_disk));
+        let term = tier.term_at(CLIENT);
+        let is_heard = |at: usize| self.nodes[at].serving.elapsed() > 0 && tier.term_at(host(at)) == term;
+        let can_act = self.halted.elapsed() == 0 && self.slow_disks.len() == 1 && (0..machines.len()).all(is_heard);
+        let is_written = |id: &VolumeId| {
+            topology.takes_writes(*id)
+                && !servers.master.marks.contains(id)
+                && topology.copies(*id).count() < machines.len()
+                && topology
+                    .copies(*id)
+                    .any(|(at, _, _)| machines[server(at)].has_slow_disk)
+        };
+        let written = topology.volumes().into_iter().find(|id| can_act && is_written(id));
+        self.slow_disk_written.run_in(tier.now, written.and(term));
+        if let Some(id) = written.filter(|_| self.slow_disk_written.elapsed() > DISK_REACTION) {
+            tier.fail("slow-disk", format!("volume {id} takes writes on the only slow disk"));
         }
     }
 

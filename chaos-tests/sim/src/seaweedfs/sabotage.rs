@@ -17,6 +17,8 @@ pub enum Sabotage {
     CancelIgnored,
     /// Agents discard their orders.
     OrdersIgnored,
+    /// Agents do not sync the write of their disk probe, so it is always fast.
+    ProbeNotSynced,
 }
 
 impl Sabotage {
@@ -37,7 +39,7 @@ impl Sabotage {
             }
             Self::RemovalBeforeCommit => Defect::AppliesEarly,
             Self::CancelIgnored => Defect::IgnoresCancel,
-            Self::OrdersIgnored => return None,
+            Self::OrdersIgnored | Self::ProbeNotSynced => return None,
         })
     }
 }

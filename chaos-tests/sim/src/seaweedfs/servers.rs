@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_agent::seaweedfs::decision::{Trigger, may_restart};
+use quorate_model::agent::HostProbe;
 use quorate_model::seaweedfs::{AgentOrder, AgentReport, FilerConfig, Placement, ServerRole, Topology, VolumeId};
 
 use super::model::{Model, address, server};
@@ -39,6 +40,7 @@ pub struct Master {
 pub(super) struct Machine {
     pub(super) is_frozen: bool,
     pub(super) is_agent_frozen: bool,
+    pub(super) has_slow_disk: bool,
     /// When the master last received its heartbeat; `None` while it is not listed.
     pub(super) last_heartbeat: Option<Micros>,
     pub(super) start_at: Option<Micros>,
@@ -147,7 +149,13 @@ impl Servers {
         }
         if tier.now >= machine.report_at {
             machine.report_at = tier.now + 4 * HEARTBEAT;
+            let is_slow = machine.has_slow_disk && self.sabotage != Some(Sabotage::ProbeNotSynced);
             let report = AgentReport {
+                host_probe: Some(HostProbe {
+                    write_ms: if is_slow { 5000 } else { 5 },
+                    clock: tier.unix(),
+                    ..HostProbe::default()
+                }),
                 node: name.clone(),
                 address: name.clone(),
                 roles: [ServerRole::Volume].into(),

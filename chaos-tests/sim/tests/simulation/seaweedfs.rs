@@ -15,7 +15,7 @@ type Script = fn(Option<Sabotage>) -> Run;
 const VOLUME: u32 = 4;
 
 /// Each bug, the invariant that it breaks, and a script that passes without it.
-pub(crate) const PLANTED: [(Sabotage, &str, Script); 6] = [
+pub(crate) const PLANTED: [(Sabotage, &str, Script); 7] = [
     (Sabotage::InventoryInMemory, "lost-volume", lose_volume_then_supervisor),
     (
         Sabotage::FencesInMemory,
@@ -26,6 +26,7 @@ pub(crate) const PLANTED: [(Sabotage, &str, Script); 6] = [
     (Sabotage::CancelIgnored, "lock-release", depose_leader_during_copy),
     (Sabotage::PauseIgnored, "pause", fail_during_pause),
     (Sabotage::OrdersIgnored, "pause", fail_during_pause),
+    (Sabotage::ProbeNotSynced, "slow-disk", slow_down_one_disk),
 ];
 
 fn start(sabotage: Option<Sabotage>) -> Run {
@@ -256,6 +257,37 @@ fn a_drain_survives_the_loss_of_the_leader() {
         world.tier.record().jobs[&job].state == JobState::Succeeded
     });
     check(&world, holders(&world).len() == 2 && !holders(&world).contains(&0));
+}
+
+fn slow_down_one_disk(sabotage: Option<Sabotage>) -> Run {
+    let mut world = start(sabotage);
+    world.inject(0, Fault::SlowDisk);
+    world.run_for(15 * SECOND);
+    world
+}
+
+#[test]
+fn a_slow_disk_is_fenced_and_its_copies_are_replaced() {
+    let mut world = slow_down_one_disk(None);
+    check(&world, holders(&world).len() == 3);
+    let before = world.cluster.acknowledged();
+    within(&mut world, 4, |world| world.cluster.acknowledged() > before + 10);
+    recovers(&mut world);
+}
+
+#[test]
+fn nothing_moves_if_all_disks_are_slow_or_during_a_pause() {
+    for (slow, is_paused) in [(4, false), (1, true)] {
+        let mut world = start(None);
+        if is_paused {
+            let request = world.tier.submit(Operation::Pause { duration: None });
+            accepted(&mut world, request);
+        }
+        (0..slow).for_each(|at| world.inject(at, Fault::SlowDisk));
+        world.run_for(30 * SECOND);
+        let is_untouched = world.cluster.servers.master.marks.is_empty() && holders(&world) == [0, 1];
+        check(&world, is_untouched);
+    }
 }
 
 #[test]

@@ -3,8 +3,8 @@
 //! Inputs: this supervisor's pings, the masters' pings, the other supervisors' votes, free disk space and the topology.
 //!
 //! Rule: a server is fenced once this supervisor has missed it twice, and most masters and enough other supervisors
-//! miss it too. The fence ends when it answers. Full servers and volumes whose copies have just moved are fenced as
-//! well.
+//! miss it too. The fence ends when it answers. Full servers, those with a bad disk and volumes whose copies have
+//! just moved are fenced as well.
 //!
 //! Invariant: this supervisor's own pings are never enough to fence a server or to count it as lost.
 
@@ -44,6 +44,8 @@ pub struct HangDetector {
     fenced: BTreeSet<String>,
     /// Servers below their minimum free space.
     exhausted: BTreeSet<String>,
+    /// Servers that are fenced for a stalled or failing disk.
+    bad_disks: BTreeSet<String>,
     /// Volumes for which servers may still have cached the former locations of the copies.
     stale: StaleLocations,
     /// When a server was last seen to hang.
@@ -178,6 +180,18 @@ impl HangDetector {
         self.exhausted = exhausted;
     }
 
+    /// Records the servers that the [`DiskDetector`](super::DiskDetector) has fenced, and returns whether they have changed.
+    pub fn set_bad_disks(&mut self, servers: BTreeSet<String>) -> bool {
+        std::mem::replace(&mut self.bad_disks, servers) != self.bad_disks
+    }
+
+    /// The hung servers, and those with a bad disk unless they would be the majority together.
+    fn out_of_service(&self, topology: &Topology) -> BTreeSet<String> {
+        Some(&self.fenced | &self.bad_disks)
+            .filter(|all| is_minority(topology, all))
+            .unwrap_or_else(|| self.fenced.clone())
+    }
+
     /// Records an attempted step, after which the volume's copies may be on different servers.
     pub fn step_attempted(&mut self, step: &Step, now: Moment) {
         match step {
@@ -189,13 +203,20 @@ impl HangDetector {
     /// The volumes to which the masters must currently assign no writes; see [`volumes_to_fence`].
     #[must_use]
     pub fn volumes_to_fence(&self, topology: &Topology, now: Moment) -> BTreeMap<VolumeId, String> {
-        volumes_to_fence(topology, &(&self.fenced | &self.exhausted), &self.stale.volumes(now))
+        let (unusable, moved) = (&self.fenced | &self.exhausted, self.stale.volumes(now));
+        let mut volumes = volumes_to_fence(topology, &unusable, &moved);
+        // A bad disk must not cancel the other fences, if too few servers would be left.
+        if !self.bad_disks.is_empty() {
+            volumes.extend(volumes_to_fence(topology, &(&unusable | &self.bad_disks), &moved));
+        }
+        volumes
     }
 
     /// Whether the masters still list a fenced server, unless more than half of all servers are fenced.
     #[must_use]
     pub fn is_fenced_server_listed(&self, topology: &Topology) -> bool {
-        self.fenced.iter().any(|server| topology.servers.contains_key(server)) && is_minority(topology, &self.fenced)
+        let fenced = self.out_of_service(topology);
+        fenced.iter().any(|server| topology.servers.contains_key(server)) && is_minority(topology, &fenced)
     }
 
     /// The volumes to create now, for buckets that a fence leaves without a writable one
@@ -206,11 +227,12 @@ impl HangDetector {
         if !self.is_fenced_server_listed(topology) {
             return Vec::new();
         }
-        let fenced = self.fenced.iter().filter_map(|server| topology.servers.get(server));
+        let out_of_service = self.out_of_service(topology);
+        let fenced = out_of_service.iter().filter_map(|server| topology.servers.get(server));
         let reserved = fenced.map(|server| server.volumes.len() as u64).sum();
-        let (lost, mut responsive) = (self.lost(now), topology.clone());
+        let (lost, mut responsive) = (&self.lost(now) | &self.bad_disks, topology.clone());
         responsive.servers.retain(|server, _| !lost.contains(server));
-        let unusable = (&(&self.fenced | &self.exhausted), &self.stale.volumes(now));
+        let unusable = (&(&out_of_service | &self.exhausted), &self.stale.volumes(now));
         let mut due = allocations(&responsive, policies, unusable, reserved);
         let key = |it: &Allocation| (it.collection.clone(), it.placement);
         due.retain(|it| !self.allocated.contains_key(&key(it)));

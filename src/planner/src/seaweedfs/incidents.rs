@@ -6,7 +6,10 @@ use std::time::Duration;
 use quorate_model::{FindingCode, Moment};
 
 /// Findings whose text only names servers, so a changed text is reported as a new event.
-const STABLE_TEXT_CODES: [FindingCode; 8] = [
+const STABLE_TEXT_CODES: [FindingCode; 11] = [
+    FindingCode::DiskRefuses,
+    FindingCode::DiskStalled,
+    FindingCode::ServersRefused,
     FindingCode::ServersGone,
     FindingCode::ServersHang,
     FindingCode::MastersHang,

@@ -3,7 +3,7 @@
 //! `text` turns a problem into a [`Finding`]. `FindingCode` names are fixed by the public interface. Each means the
 //! problem that `classify` maps to it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::seaweedfs::{Disk, Placement, Step, StorageFinding, VolumeId};
 use quorate_model::{Finding, FindingCode, Severity};
@@ -125,13 +125,37 @@ impl VolumeProblem<'_> {
     }
 }
 
+/// A problem that an agent's host probe shows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum DiskProblem {
+    RefusesWrites,
+    Stalled,
+    /// The agent cannot run the probe.
+    NoDescriptors,
+}
+
+/// A server's data directory, and its problem.
+#[derive(Debug, Clone)]
+pub(super) struct ProbedDisk {
+    pub(super) problem: DiskProblem,
+    pub(super) host: String,
+    pub(super) directory: String,
+}
+
 /// A problem of the volume servers or their capacity.
 #[derive(Debug)]
 pub(super) enum ServerProblem<'a> {
     NoneRegistered,
     /// These servers run, and the leading master does not list them.
     Unregistered(&'a BTreeSet<String>),
+    /// These servers have run for over a minute without being listed. Each has its host, if that is known.
+    Refused(&'a BTreeMap<String, Option<String>>),
     Hung(&'a BTreeSet<String>),
+    /// The disks with this problem, by server.
+    BadDisks {
+        problem: DiskProblem,
+        disks: BTreeMap<&'a String, &'a ProbedDisk>,
+    },
     Gone {
         servers: &'a BTreeSet<String>,
         grace_s: u32,
@@ -162,6 +186,12 @@ impl ServerProblem<'_> {
         match self {
             Self::NoneRegistered => (FindingCode::ServersUnheard, Severity::Critical),
             Self::Unregistered(_) => (FindingCode::ServersUnheard, Severity::Warning),
+            Self::Refused(_) => (FindingCode::ServersRefused, Severity::Warning),
+            Self::BadDisks { problem, .. } => match problem {
+                DiskProblem::RefusesWrites => (FindingCode::DiskRefuses, Severity::Warning),
+                DiskProblem::Stalled => (FindingCode::DiskStalled, Severity::Warning),
+                DiskProblem::NoDescriptors => (FindingCode::AgentDescriptors, Severity::Warning),
+            },
             Self::Hung(_) => (FindingCode::ServersHang, Severity::Warning),
             Self::Gone { .. } => (FindingCode::ServersGone, Severity::Warning),
             Self::DisksFull(_) => (FindingCode::ServersDisk, Severity::Warning),

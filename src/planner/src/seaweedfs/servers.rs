@@ -59,6 +59,12 @@ pub fn new_leader_finding() -> StorageFinding {
     finding_without_steps(ServiceProblem::LeaderJustElected)
 }
 
+/// The finding for running volume servers that stay unlisted, each with its host if that is known.
+#[must_use]
+pub fn refused_servers_finding(refused: &BTreeMap<String, Option<String>>) -> Option<StorageFinding> {
+    (!refused.is_empty()).then(|| finding_without_steps(ServerProblem::Refused(refused)))
+}
+
 /// Volume servers with less than their minimum free space. SeaweedFS stops writing there too, but checks only once a
 /// minute.
 #[must_use]

@@ -4,6 +4,7 @@
 
 mod control;
 mod default_policy;
+mod disk_detector;
 mod hang_detector;
 mod irregular;
 mod lost;

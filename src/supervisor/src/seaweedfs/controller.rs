@@ -7,7 +7,9 @@
 
 use quorate_api::rest::SeaweedfsStatus;
 use quorate_model::seaweedfs::{AgentOrder, AgentReport, Change, FenceProposal, Seaweedfs};
-use quorate_planner::seaweedfs::{PlanInput, PlannerState, RepairLimits, effective_policies, gone_servers_finding};
+use quorate_planner::seaweedfs::{
+    PlanInput, PlannerState, RepairLimits, effective_policies, gone_servers_finding, refused_servers_finding,
+};
 
 use super::effects::{Effects, Purpose, is_pending};
 use super::fencing::Fencing;
@@ -107,6 +109,11 @@ impl SeaweedfsController {
             } => {
                 self.fencing
                     .record_pings(cx, missed, &missed_by_masters, &mut self.effects);
+                for server in self.fencing.record_probes(cx) {
+                    self.needs_early_survey = true;
+                    let problem = format!("the disk of volume server {server} is much worse than the others");
+                    self.events.fenced(cx, problem, &mut self.effects);
+                }
             }
             Observation::Topology(started, topology) => self.fencing.observe(cx, started, &topology),
             Observation::Frontends(seen) => self.frontends.observe(seen, &mut self.members.known_servers, cx.unix),
@@ -134,13 +141,7 @@ impl SeaweedfsController {
             return;
         };
         let disks = self.members.disks(cx);
-        let mut view = ClusterView::new(
-            cx,
-            survey,
-            &self.fencing.detector.lost(cx.now),
-            &disks,
-            &mut self.scrubber.scrub,
-        );
+        let mut view = ClusterView::new(cx, survey, &self.fencing, &disks, &mut self.scrubber.scrub);
         self.fencing.record_disks(&disks);
         self.policies.track_servers(&view.usable, cx.now, &mut self.effects);
         view.policies = effective_policies(
@@ -180,6 +181,7 @@ impl SeaweedfsController {
         }
         view.findings
             .extend(gone_servers_finding(&missing.gone, cx.record.spec.grace_s));
+        view.findings.extend(refused_servers_finding(&missing.refused));
         self.publish_view(cx, view);
     }
 
@@ -189,6 +191,7 @@ impl SeaweedfsController {
             self.frontends
                 .findings(&self.members.known_servers, self.policies.read_error().as_ref(), &view);
         view.findings.extend(frontends);
+        view.findings.extend(self.fencing.disks.findings());
         view.findings.extend(self.planner_state.inventory.finding(&view.listed));
         view.findings.extend(cx.record.state.broken.finding().map(Into::into));
         self.repairs.on_new_plan(&view);
@@ -317,7 +320,8 @@ impl SeaweedfsController {
     fn act(&mut self, cx: &Context<'_>) {
         for server in self.fencing.detector.count_votes(cx.votes, cx.others_needed) {
             self.fencing.expedite();
-            self.events.fenced(cx, &server, &mut self.effects);
+            let problem = format!("supervisors and masters get no answer from volume server {server}");
+            self.events.fenced(cx, problem, &mut self.effects);
         }
         let reports = self.repairs.reports(cx.now);
         self.events.record(cx, reports, &mut self.effects);
@@ -348,7 +352,7 @@ impl SeaweedfsController {
                 .map(|(address, known)| (address.clone(), known.grpc))
                 .collect(),
             gateways: self.frontends.known_gateways(known_servers),
-            hung_servers: self.fencing.detector.abort_targets(cx.now),
+            hung_servers: self.fencing.abort_targets(cx.now),
             refresh: self.poll.refresh + u64::from(std::mem::take(&mut self.needs_early_survey)),
         };
         if poll != self.poll {

@@ -1,8 +1,8 @@
-//! Keeps writes away from hung or full volume servers, and from volumes whose copies have moved
+//! Keeps writes away from volume servers that hang or whose disk is full or bad, and from volumes whose copies have moved
 //! (docs/decisions/seaweedfs-hangs.md).
 //!
-//! Inputs: pings, votes (the servers that other supervisors find hung), topologies, disk space and the committed
-//! fences. Rule: every second the leader sets the masters' read-only marks that the failure detector requires, and
+//! Inputs: pings, votes (the servers that other supervisors find hung), topologies, disk space, host probes
+//! and the committed fences. Rule: every second the leader sets the masters' read-only marks that the failure detector requires, and
 //! lifts the others. Invariant: a new leader lifts no mark before it has restored the committed fences and completed
 //! two rounds of pings.
 //!
@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{Disk, Policies, Step, Topology, VolumeId};
-use quorate_planner::seaweedfs::{HangDetector, out_of_space, volumes_to_unfence};
+use quorate_planner::seaweedfs::{DiskDetector, HangDetector, out_of_space, volumes_to_unfence};
 
 use super::effects::{Effects, Purpose, is_automatic};
 use super::{Action, Context, RepairError};
@@ -32,6 +32,7 @@ const PINGS_MIN: u8 = 2;
 #[derive(Debug, Default)]
 pub(super) struct Fencing {
     pub(super) detector: HangDetector,
+    pub(super) disks: DiskDetector,
     topology: Arc<Topology>,
     observed: Moment,
     pings: u8,
@@ -83,6 +84,21 @@ impl Fencing {
 
     pub(super) fn record_disks(&mut self, disks: &BTreeMap<String, Disk>) {
         self.detector.set_exhausted(out_of_space(disks));
+    }
+
+    /// Records the agents' host probes, and returns the servers that are newly fenced for their disks.
+    pub(super) fn record_probes(&mut self, cx: &Context<'_>) -> Vec<String> {
+        let reports = Vec::from_iter(cx.agents.values().map(|agent| (&agent.report, agent.at)));
+        let fenced = self.disks.observe(&self.topology, &reports, cx.now);
+        if self.detector.set_bad_disks(self.disks.fenced(&self.topology)) {
+            self.expedite();
+        }
+        fenced
+    }
+
+    /// The servers whose running repairs are aborted.
+    pub(super) fn abort_targets(&self, now: Moment) -> BTreeSet<String> {
+        &self.detector.abort_targets(now) | &self.disks.fenced(&self.topology)
     }
 
     /// Fences a volume as soon as its new copy is listed, so that the fence is committed no later than the location.

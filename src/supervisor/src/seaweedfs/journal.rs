@@ -102,9 +102,8 @@ impl EventRecorder {
         }
     }
 
-    pub(super) fn fenced(&mut self, cx: &Context<'_>, server: &str, effects: &mut Effects) {
+    pub(super) fn fenced(&mut self, cx: &Context<'_>, problem: String, effects: &mut Effects) {
         if cx.term.is_some() && is_automatic(cx) {
-            let problem = format!("supervisors and masters get no answer from volume server {server}");
             let steps = vec!["fence it, as far as other volumes can take the writes".to_owned()];
             append(
                 cx,

@@ -3,12 +3,13 @@
 //! After an election, servers can take a minute to register, and trusting the master's list meanwhile would lower
 //! replication needlessly. Inputs: surveys, agent reports and the committed list of known servers. Rule: an unlisted
 //! server that still responds is awaited until the list has been stable for a minute. One that does not respond, or is
-//! shutting down, is gone.
+//! shutting down, is gone. One that keeps running without being listed is reported as refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{Disk, KnownAgent, KnownServer, KnownServers, ServerRole};
+use quorate_model::agent::ProcessState;
+use quorate_model::seaweedfs::{AgentReport, Disk, KnownAgent, KnownServer, KnownServers, ServerRole};
 use quorate_model::{Moment, UnixMillis};
 
 use super::{Context, Survey};
@@ -42,6 +43,8 @@ pub(super) struct Members {
     /// The last server that was the only one to leave the list. A server that is being stopped unregisters at once, and
     /// runs for up to 40 s more.
     stopping: Option<String>,
+    /// Since when agents have reported their volume servers as running, while the master does not list them.
+    unlisted_since: BTreeMap<String, Moment>,
 }
 
 /// Known servers that the master does not list.
@@ -50,6 +53,8 @@ pub(super) struct UnlistedServers {
     pub(super) running: BTreeSet<String>,
     /// The servers that are down, except those that operators have taken out of service.
     pub(super) gone: BTreeSet<String>,
+    /// The servers that run and should have registered by now, each with its host. They need not be known.
+    pub(super) refused: BTreeMap<String, Option<String>>,
 }
 
 impl Members {
@@ -104,7 +109,36 @@ impl Members {
                 missing.gone.insert(address.clone());
             }
         }
+        missing.refused = self.refused(cx);
+        missing.gone.retain(|address| !missing.refused.contains_key(address));
         Some(missing)
+    }
+
+    fn refused(&mut self, cx: &Context<'_>) -> BTreeMap<String, Option<String>> {
+        let reports = || cx.agents.values().filter(|it| it.connected).map(|it| &it.report);
+        let port = |address: &str| address.rsplit_once(':').map(|(_, port)| port.to_owned());
+        // Without `-ip`, the master may list a server under another address than its agent reports.
+        let reported: BTreeSet<&String> = reports().map(|it| &it.address).collect();
+        let without_agent = self.listed.iter().filter(|it| !reported.contains(it));
+        let unmatched_ports: BTreeSet<String> = without_agent.filter_map(|it| port(it)).collect();
+        let is_unlisted = |report: &&AgentReport| {
+            report.server == ProcessState::Running
+                && report.roles.contains(&ServerRole::Volume)
+                && !self.listed.contains(&report.address)
+                && port(&report.address).is_none_or(|it| !unmatched_ports.contains(&it))
+        };
+        let (before, mut refused) = (std::mem::take(&mut self.unlisted_since), BTreeMap::new());
+        for report in reports().filter(is_unlisted) {
+            let since = before.get(&report.address).copied().unwrap_or(cx.now);
+            self.unlisted_since.insert(report.address.clone(), since);
+            if cx.now.since(since) >= REGISTERS_WITHIN {
+                refused.insert(
+                    report.address.clone(),
+                    Some(report.host.clone()).filter(|it| !it.is_empty()),
+                );
+            }
+        }
+        refused
     }
 
     /// Detects a single server that is stopping. If several leave at once, the master is the likelier cause.

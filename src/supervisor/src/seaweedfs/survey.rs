@@ -1,6 +1,6 @@
 //! The view of the cluster from one survey, with its audited plan.
 //!
-//! Inputs: the survey, the hung servers, disk space and scrub results. Invariant: no action starts from a view that is
+//! Inputs: the survey, the fenced servers, disk space and scrub results. Invariant: no action starts from a view that is
 //! partial, expired or five seconds old, and steps that fail the audit are dropped.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +15,7 @@ use quorate_planner::seaweedfs::{
     unregistered_finding,
 };
 
+use super::fencing::Fencing;
 use super::{Context, Survey, active_jobs};
 
 /// Nothing is started on an older survey.
@@ -26,7 +27,7 @@ pub(super) struct ClusterView {
     pub(super) started: Moment,
     /// The topology as the leading master reports it.
     pub(super) listed: Arc<Topology>,
-    /// The topology without hung servers, and with damage and full disks marked.
+    /// The topology without servers that hang or have a bad disk, and with damage and full disks marked.
     pub(super) usable: Arc<Topology>,
     pub(super) policies: Policies,
     committed_policies: Shared<PolicyFile>,
@@ -46,13 +47,16 @@ impl ClusterView {
     pub(super) fn new(
         cx: &Context<'_>,
         survey: &Survey,
-        hung: &BTreeSet<String>,
+        fencing: &Fencing,
         disk_space: &BTreeMap<String, Disk>,
         scrub: &mut ScrubState,
     ) -> Self {
+        let (hung, bad_disks) = (fencing.detector.lost(cx.now), fencing.disks.fenced(&survey.topology));
         let mut usable = Topology::clone(&survey.topology);
         scrub.mark_damage(&mut usable);
-        usable.servers.retain(|server, _| !hung.contains(server));
+        usable
+            .servers
+            .retain(|server, _| !hung.contains(server) && !bad_disks.contains(server));
         let full = mark_full_disks(&mut usable, disk_space);
         Self {
             started: survey.started,
@@ -60,7 +64,7 @@ impl ClusterView {
             usable: Arc::new(usable),
             committed_policies: cx.record.state.policies.clone(),
             restrictions: active_jobs::restrictions(cx),
-            findings: hung_servers_finding(hung).into_iter().chain(full).collect(),
+            findings: hung_servers_finding(&hung).into_iter().chain(full).collect(),
             ..Self::default()
         }
     }

@@ -1,6 +1,7 @@
 //! The SeaweedFS controller without IO: what it commits, and what a leader with an empty disk recovers from that.
 
 mod harness;
+mod probes;
 
 use std::collections::BTreeMap;
 

@@ -4,7 +4,7 @@ use quorate_model::seaweedfs::collection_label;
 use quorate_model::{Bytes, Finding};
 
 use super::joined;
-use crate::seaweedfs::problems::ServerProblem;
+use crate::seaweedfs::problems::{DiskProblem, ServerProblem};
 
 /// The remedy for a lack of volume slots.
 const ADD_SLOTS: &str = "start volume servers that are down, add one, free space where a disk is nearly full, raise \
@@ -24,6 +24,29 @@ fn problem(found: &ServerProblem<'_>) -> String {
             "running volume servers have not registered with the leading master: {}",
             joined(*servers)
         ),
+        ServerProblem::Refused(servers) => {
+            let named = servers.iter().map(|(server, host)| match host {
+                Some(host) => format!("{server} (host {host})"),
+                None => server.clone(),
+            });
+            format!(
+                "volume servers that run, but that the masters do not accept: {}",
+                joined(named)
+            )
+        }
+        ServerProblem::BadDisks { problem, disks } => {
+            let what = match problem {
+                DiskProblem::RefusesWrites => "servers whose disk refuses writes",
+                DiskProblem::Stalled => "servers whose disk hangs or is very slow",
+                DiskProblem::NoDescriptors => {
+                    "servers whose agent is out of file descriptors, and cannot probe the disk"
+                }
+            };
+            let named = disks
+                .iter()
+                .map(|(server, disk)| format!("{server} (host {}, `{}`)", disk.host, disk.directory));
+            format!("{what}: {}", joined(named))
+        }
         ServerProblem::Hung(servers) => format!("volume servers that do not answer: {}", joined(*servers)),
         ServerProblem::Gone { servers, .. } => format!("volume servers that are gone: {}", joined(*servers)),
         ServerProblem::DisksFull(disks) => {
@@ -63,6 +86,19 @@ fn remedy(found: &ServerProblem<'_>) -> String {
         }
         ServerProblem::Unregistered(_) => {
             "wait: they register within a minute of an election, and repairs are suspended until then".to_owned()
+        }
+        ServerProblem::Refused(_) => "see their logs. After `bad certificate`, give them a valid certificate from the \
+             cluster's CA and check their clocks; otherwise check their list of masters and the network"
+            .to_owned(),
+        ServerProblem::BadDisks {
+            problem: DiskProblem::NoDescriptors,
+            ..
+        } => "raise the agent's limit of open files (`LimitNOFILE`), or the host's `fs.file-max`".to_owned(),
+        ServerProblem::BadDisks { .. } => {
+            "see the kernel's log and what else writes to the disk; repair or replace it. \
+             A volume server that is much worse than the others is fenced, and counts as lost, until its disk has \
+             worked for 30 s, or for five minutes after a relapse"
+                .to_owned()
         }
         ServerProblem::Hung(_) => {
             "check their hosts and disks; `quorate storage serve` restarts a frozen server".to_owned()

@@ -128,7 +128,7 @@ pub(super) struct Quorum {
     pending: Vec<RecordChange<Seaweedfs>>,
     tier: Tier,
     me: SupervisorId,
-    now: Moment,
+    pub(super) now: Moment,
 }
 
 impl Quorum {
