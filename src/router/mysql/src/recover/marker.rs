@@ -111,13 +111,20 @@ pub(crate) fn binlog_form_of(sql: &[u8]) -> BinlogForm {
     if verb.is("LOAD") && is_one_of(object, &["DATA", "XML"]) {
         return BinlogForm::Rows;
     }
+    let may_be_rewritten = |word| match word {
+        Word::Unreadable => REWRITTEN.iter().any(|keyword| {
+            sql.windows(keyword.len())
+                .any(|bytes| bytes.eq_ignore_ascii_case(keyword.as_bytes()))
+        }),
+        word => is_one_of(word, &REWRITTEN),
+    };
     let keeps_marker = is_one_of(verb, &["GRANT", "REVOKE", "TRUNCATE"])
         || verb.is("ALTER") && object.is("TABLE")
         || verb.is("RENAME") && object.is("TABLE")
         || verb.is("DROP") && is_one_of(object, &["DATABASE", "SCHEMA", "VIEW", "USER"])
         || verb.is("CREATE") && is_one_of(object, &["DATABASE", "SCHEMA", "USER", "INDEX", "SEQUENCE"])
         // `CREATE TABLE … SELECT` is logged as rows, and the server may rewrite `CREATE TABLE … LIKE`.
-        || verb.is("CREATE") && object.is("TABLE") && !words.any(|word| is_one_of(word, &REWRITTEN));
+        || verb.is("CREATE") && object.is("TABLE") && !words.any(may_be_rewritten);
     if keeps_marker {
         BinlogForm::Text
     } else {
@@ -159,6 +166,11 @@ mod tests {
             ("CREATE TABLE t (id INT)", BinlogForm::Text),
             ("CREATE TABLE t LIKE u", BinlogForm::None),
             ("CREATE TABLE t AS SELECT 1", BinlogForm::None),
+            (r"CREATE TABLE t COMMENT '\' SELECT 1 -- '", BinlogForm::None),
+            (
+                "CREATE TABLE t (id INT) /*!50100 PARTITION BY KEY () */",
+                BinlogForm::Text,
+            ),
             ("CREATE TEMPORARY TABLE t (id INT)", BinlogForm::None),
             ("ALTER TABLE t ADD v INT", BinlogForm::Text),
             ("DROP TABLE t", BinlogForm::None),

@@ -193,6 +193,25 @@ mod tests {
     }
 
     #[test]
+    fn a_key_is_fixed_only_if_it_is_in_every_sql_mode() {
+        for (mode, rest) in [
+            ("ANSI_QUOTES", r#"v = 1 WHERE id = "other""#),
+            ("ANSI_QUOTES", r#"v = 1 WHERE id = 5 AND "a\" OR 1 -- ""#),
+            ("NO_BACKSLASH_ESCAPES", r"v = 1 WHERE id = '\' OR 1 -- '"),
+            ("NO_BACKSLASH_ESCAPES", r"v = '\' -- ' WHERE id = 5"),
+            ("PIPES_AS_CONCAT", "v = 1 WHERE (id = '5' || v)"),
+            ("HIGH_NOT_PRECEDENCE", "v = 1 WHERE (NOT id = 5)"),
+            ("ORACLE", "v = 1 WHERE id = :1"),
+            ("MSSQL", "v = [a WHERE id = 5 AND b]"),
+        ] {
+            assert!(!meets(&format!("UPDATE t SET {rest}")), "{mode}: {rest}");
+        }
+        for rest in [r#""v" = "w""#, r"v = 'it\'s'", r"v = 'C:\'"] {
+            assert!(meets(&format!("UPDATE t SET {rest} WHERE id = '5'")), "{rest}");
+        }
+    }
+
+    #[test]
     fn every_column_of_the_key_counts_and_numbers_may_equal_several_texts() {
         let column = |name: &str, kind| KeyColumn {
             name: name.into(),

@@ -120,7 +120,11 @@ pub(crate) fn returned_column(text: &[u8]) -> Option<&[u8]> {
 /// Whether a statement may have run as several transactions. With an array of parameters, the server runs only an
 /// insert with a row list as one statement, and anything else row by row. `is_complete` is whether `text` is complete.
 pub(super) fn may_span_transactions(text: &[u8], is_complete: bool) -> bool {
-    let is_array = !is_complete || Words::of(text).any(|word| word == Word::Symbol(b'?'));
+    let may_be_parameter = |word| match word {
+        Word::Unreadable => text.contains(&b'?') || text.contains(&b':'),
+        word => word == Word::Symbol(b'?'),
+    };
+    let is_array = !is_complete || Words::of(text).any(may_be_parameter);
     is_array && ParsedDml::of_table(text).map_or(true, |dml| dml.rows.is_none())
 }
 
@@ -313,6 +317,8 @@ mod tests {
             ("INSERT INTO t VALUES (1) /*!99999 x */", UNCLEAR),
             ("LOAD DATA INFILE 'x' REPLACE INTO TABLE t", UNCLEAR),
             ("INSERT INTO `a``b` VALUES (1)", UNCLEAR),
+            // Two rows with NO_BACKSLASH_ESCAPES, and one without.
+            (r"REPLACE INTO t VALUES ('\'), (2) -- ')", UNCLEAR),
         ] {
             assert_eq!(dml(text), Err(why), "{text}");
         }
@@ -333,6 +339,8 @@ mod tests {
             "DELETE FROM t WHERE v = ?",
             "INSERT INTO t SELECT ?",
             "UPDATE t, u SET t.v = ?",
+            "UPDATE t SET v = :1",
+            r"UPDATE t SET v = '\', w = ? -- '",
         ] {
             assert!(may_span_transactions(text.as_bytes(), true), "{text}");
         }
@@ -340,6 +348,7 @@ mod tests {
             "REPLACE INTO t VALUES (?)",
             "INSERT INTO t SET v = ?",
             "UPDATE t SET v = '?' /* ? */",
+            "UPDATE t SET v = @v := 1",
         ] {
             assert!(!may_span_transactions(text.as_bytes(), true), "{text}");
         }
