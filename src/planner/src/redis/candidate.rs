@@ -200,8 +200,24 @@ fn ineligibility(cluster: &ClusterView<'_>, master: &NodeId, view: &View) -> Opt
     let Some(down) = replication.down_ms else {
         return Some(Ineligibility::NotSyncedSinceStart { keys: view.keys });
     };
-    let link_broke_at = view.at_unix_ms.saturating_sub(down);
-    let last_pong = cluster.peer_reports(master).map(|(_, line)| line.pong_unix_ms).max();
-    let stale = last_pong.unwrap_or(0).saturating_sub(link_broke_at);
+    let stale = last_pong_age_ms(cluster, master).map_or(0, |age| down.saturating_sub(age));
     (stale > STALE_MAX_MS).then_some(Ineligibility::LinkDown { ms: stale })
+}
+
+/// How long ago any node last received a pong from `master`. Each age is taken on the reporting node's own clock.
+///
+/// Nodes also adopt each other's pong times from gossip, in whole seconds and on the sender's clock. Such a time is
+/// skipped if a reachable node has the original or a later one.
+fn last_pong_age_ms(cluster: &ClusterView<'_>, master: &NodeId) -> Option<u64> {
+    let pongs = || {
+        cluster
+            .peer_reports(master)
+            .map(|(reporter, line)| (reporter, line.pong_unix_ms))
+    };
+    let is_first_hand = |pong: u64| !pong.is_multiple_of(1000);
+    let latest_first_hand = pongs().map(|(_, pong)| pong).filter(|pong| is_first_hand(*pong)).max();
+    pongs()
+        .filter(|(_, pong)| is_first_hand(*pong) || Some(*pong) > latest_first_hand)
+        .filter_map(|(reporter, pong)| Some(cluster.views.get(reporter)?.at_unix_ms.saturating_sub(pong)))
+        .min()
 }
