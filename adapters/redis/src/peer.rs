@@ -6,6 +6,7 @@ pub(crate) mod sync;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
+use quorate_model::UnixMillis;
 use quorate_model::redis::{Command, NodeId, NodeLine, Replication};
 use redis::{RedisError, Value, cmd};
 
@@ -60,6 +61,15 @@ impl Peer {
     pub async fn nodes(&mut self) -> Result<BTreeMap<NodeId, NodeLine>, NodeQueryError> {
         let listed: String = cmd("CLUSTER").arg("NODES").query_async(&mut self.connection).await?;
         Ok(nodes(&listed, &self.address)?)
+    }
+
+    /// Its wall clock (`TIME`).
+    ///
+    /// # Errors
+    /// The request fails.
+    pub async fn time(&mut self) -> Result<UnixMillis, NodeQueryError> {
+        let (seconds, micros): (u64, u64) = cmd("TIME").query_async(&mut self.connection).await?;
+        Ok(UnixMillis(seconds.saturating_mul(1000).saturating_add(micros / 1000)))
     }
 
     /// Its commands, by lower-case name.

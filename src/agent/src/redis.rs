@@ -13,6 +13,7 @@ mod acl;
 mod addresses;
 mod agent;
 mod bootstrap;
+mod cluster_clock;
 pub mod decision;
 mod disk;
 mod eligibility;

@@ -24,6 +24,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use super::cluster_clock::ClusterClock;
 use crate::host::error::ServeError;
 
 const FILE: &str = "quorate-users.json";
@@ -35,6 +36,8 @@ const POLL_EVERY: Duration = Duration::from_millis(250);
 const COMPARE_EVERY: usize = 8;
 /// Polls between reads of other nodes' versions while no difference is seen. `CLIENT LIST` is slow with many clients.
 const REFRESH_EVERY: usize = 1200;
+/// Polls between readings of the other nodes' clocks.
+const READ_CLOCKS_EVERY: usize = 120;
 /// Nodes whose versions are read together.
 const PEERS_MAX: usize = 8;
 /// A change is published after this delay. A router sends it to every node, and a node that had copied it first would apply it twice.
@@ -57,6 +60,7 @@ pub(super) struct UserSync<'a> {
     state: AclState,
     configured: BTreeMap<String, String>,
     stored: Stored,
+    clock: ClusterClock,
     warnings: LogLimit<()>,
 }
 
@@ -94,6 +98,7 @@ impl<'a> UserSync<'a> {
             state,
             configured,
             stored,
+            clock: ClusterClock::default(),
             warnings: LogLimit::new(WARN_EVERY),
         })
     }
@@ -120,10 +125,11 @@ impl<'a> UserSync<'a> {
             self.save().await;
             // Routers wait for this count before they acknowledge a change.
             polls = polls.saturating_add(1);
-            let versions = publishable_versions(self.state.versions(), Clock.unix().0);
+            let versions = publishable_versions(self.state.versions(), self.clock.at(Clock.unix()).0);
             server.publish_user_versions(&versions, polls).await?;
             // A new node stays in round 0, and so reads all users as soon as it has joined.
             if !is_alone {
+                self.read_clocks(round).await;
                 fetched = self.fetch(round).await;
                 round = round.wrapping_add(1);
             }
@@ -134,7 +140,7 @@ impl<'a> UserSync<'a> {
     }
 
     async fn observe(&mut self, server: &mut Peer) -> Result<(), NodeQueryError> {
-        let now = Clock.unix();
+        let now = self.clock.at(Clock.unix());
         self.state.observe(server.user_rules().await?, now);
         if !self.state.changes().is_empty() && server.is_alone().await? {
             self.state.keep_local();
@@ -166,6 +172,23 @@ impl<'a> UserSync<'a> {
             tracing::info!("updated ACL users {names:?}");
         }
         Ok(())
+    }
+
+    /// Reads the clocks of some other nodes, if this round is due for it.
+    async fn read_clocks(&mut self, round: usize) {
+        if !round.is_multiple_of(READ_CLOCKS_EVERY) {
+            return;
+        }
+        // Every agent reads the same nodes, so that all find the same median.
+        let nodes = self.data_dir.nodes().unwrap_or_default();
+        let read = nodes.values().take(PEERS_MAX).map(async |node| {
+            let mut peer = self.connect(node).await?;
+            let before = Clock.unix();
+            let time = peer.time().await.ok()?;
+            ClusterClock::offset_ms(before, time, Clock.unix())
+        });
+        let offsets = join_all(read).await.into_iter().flatten().collect();
+        self.clock.update(offsets, nodes.len().min(PEERS_MAX));
     }
 
     /// The versions and rules of other nodes, if this round is due for them.
