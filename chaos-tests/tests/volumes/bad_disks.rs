@@ -1,7 +1,6 @@
 //! One of three volume servers keeps answering, while its disk hangs, is slow or refuses writes.
 
 use anyhow::Context as _;
-use quorate_api::clock::Clock;
 use quorate_chaos::seaweedfs::content;
 use quorate_testkit::FaultyDisk;
 use reqwest::Method;
@@ -19,7 +18,7 @@ fn uploads_avoid(fault: impl Fn(&FaultyDisk), code: &str) -> Result<(Site, u32, 
         let counted = site.store.status()?.volumes;
         Ok(counted.is_some_and(|[all, _]| all as usize == listed))
     })?;
-    let (server, begun) = (&site.store.servers[servers[0]], Clock.now());
+    let server = &site.store.servers[servers[0]];
     fault(&site.disks[servers[0]]);
     until("assignments without the bad disk", || {
         for _ in 0..20 {
@@ -30,12 +29,9 @@ fn uploads_avoid(fault: impl Fn(&FaultyDisk), code: &str) -> Result<(Site, u32, 
         }
         Ok(true)
     })?;
-    let fenced = Clock.now().since(begun);
     for object in 10..30 {
         site.s3(Method::PUT, &format!("data/{object}"), content(object, SMALL))?;
     }
-    let uploaded = Clock.now().since(begun);
-    println!("{code}: fenced after {fenced:?}, 20 uploads done after {uploaded:?}");
     site.store.await_finding(code)?;
     let findings = site.store.status()?.findings;
     let named = format!("(host host-of-v{}, `{}`)", servers[0], server.dir.display());
