@@ -9,6 +9,7 @@
 //! - [`binlog`] is the redacted binlog that an agent streams to a router, and [`login`] checks the passwords of a router's clients.
 //! - [`rest`] has the types of the operators' REST API, and [`client`] is its client.
 //! - [`clock`] is the only module that reads a clock.
+//! - [`log_queue`] keeps a stalled standard error from blocking a role.
 //!
 //! ```text
 //!   agent, router ──link───► supervisor         Hello / Welcome, then ToSupervisor | FromSupervisor
@@ -28,6 +29,7 @@ mod host_name;
 pub mod inference;
 pub mod link;
 pub mod log_limit;
+pub mod log_queue;
 pub mod login;
 pub mod open_port;
 pub mod page;

@@ -108,7 +108,9 @@ async fn ready(State(admin): State<Admin>) -> impl IntoResponse {
 async fn metrics(State(admin): State<Admin>) -> impl IntoResponse {
     (
         [(header::CONTENT_TYPE, "text/plain; version=0.0.4")],
-        admin.metrics.render() + &admin.inference.map(|route| route.render_metrics()).unwrap_or_default(),
+        admin.metrics.render()
+            + &admin.inference.map(|route| route.render_metrics()).unwrap_or_default()
+            + &quorate_api::log_queue::metrics(),
     )
 }
 

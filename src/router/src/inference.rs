@@ -104,7 +104,7 @@ pub async fn route_inference(
             .route("/readyz", get(|| async { "ready\n" }))
             .route(
                 "/metrics",
-                get(|| async move { metrics.render() + &route.render_metrics() }),
+                get(|| async move { metrics.render() + &route.render_metrics() + &quorate_api::log_queue::metrics() }),
             );
         resources.tasks.spawn(
             resources

@@ -5,6 +5,7 @@ use axum::http::StatusCode;
 use axum::routing::get;
 use metrics::{counter, describe_counter, describe_gauge, gauge, with_local_recorder};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
+use quorate_api::log_queue;
 use quorate_api::open_port::OpenPort;
 use quorate_api::tls::Tls;
 use quorate_model::DiskSpace;
@@ -80,7 +81,7 @@ pub(crate) async fn serve(
 ) {
     // The first recorder of a process calibrates a clock, which must not delay a failover.
     let metrics = move || async move {
-        let text = spawn_blocking(move || Scrape::render(collect)).await;
+        let text = spawn_blocking(move || Scrape::render(collect) + &log_queue::metrics()).await;
         text.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)
     };
     let app = Router::new()

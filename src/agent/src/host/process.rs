@@ -1,10 +1,12 @@
 //! A Redis or SeaweedFS server as a child process that never outlives its agent.
 
+use std::io::{PipeWriter, Write};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 use std::{fs, io};
 
 use quorate_api::clock::Clock;
+use quorate_api::log_queue::{self, LogQueue};
 use quorate_model::Moment;
 use rustix::process::{Pid, Signal, getpid, kill_process};
 use tokio::process::{Child, Command};
@@ -37,6 +39,8 @@ impl Process {
                 bound
             };
             child.args(arguments).envs(environment.iter().cloned());
+            child.stdout(relay(&log_queue::STDOUT, io::stdout())?);
+            child.stderr(relay(&log_queue::STDERR, io::stderr())?);
             child.stdin(Stdio::null()).kill_on_drop(true).spawn()
         };
         spawn().map(Self).map_err(|source| ServeError::Start {
@@ -69,6 +73,14 @@ impl Process {
         tracing::warn!("the server did not exit within {STOP_TIMEOUT:?} and is killed");
         self.kill().await
     }
+}
+
+/// A pipe that leads to `stream` through its queue. Redis and SeaweedFS stop serving while a write to their log blocks.
+fn relay(queue: &'static LogQueue, stream: impl Write + Send + 'static) -> io::Result<PipeWriter> {
+    let (reader, writer) = io::pipe()?;
+    queue.start(stream)?;
+    queue.relay(reader)?;
+    Ok(writer)
 }
 
 /// SIGTERM and SIGINT.

@@ -166,13 +166,10 @@ pub fn main(build: BuildInfo) -> ExitCode {
         }
     };
     let console = Console::new(cli.global.color, cli.global.json);
-    match dispatch(console, cli, build) {
-        Ok(exit) => exit.into(),
-        Err(error) => {
-            console.error(&error);
-            exit_of(&error).into()
-        }
-    }
+    let outcome = dispatch(console, cli, build);
+    let exit = outcome.as_ref().map_or_else(exit_of, |exit| *exit);
+    telemetry::finish(console, outcome.err());
+    exit.into()
 }
 
 fn parse(build: &BuildInfo) -> Result<Cli, clap::Error> {

@@ -1,6 +1,7 @@
 //! Sets up logging, as text or JSON, and the optional export of traces.
 
 mod otlp;
+mod stderr;
 mod targets;
 
 use std::io::{self, IsTerminal as _};
@@ -12,6 +13,8 @@ use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Layer as _};
+
+pub(crate) use stderr::finish;
 
 /// The format of log lines.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -79,10 +82,11 @@ pub(crate) fn start(options: &LogOptions) -> anyhow::Result<()> {
     // Traces do not depend on the log level.
     let level = if traces.is_some() { "info" } else { "off" };
     let filter = filter.add_directive(format!("{}={level}", otlp::TARGET).parse()?);
+    stderr::start().context("starting the log's thread")?;
     let log = tracing_subscriber::fmt::layer()
-        // Reporting a failed write to stderr on stderr would panic, and an agent takes its server with it.
+        // They would bypass the queue, and could block or panic.
         .log_internal_errors(false)
-        .with_writer(io::stderr);
+        .with_writer(|| stderr::Queued);
     let log = match options.log_format {
         LogFormat::Human => log
             .with_ansi(io::stderr().is_terminal())

@@ -23,6 +23,7 @@ mod redis;
 mod redis_tls;
 mod schemas;
 mod shown;
+mod stalled_log;
 mod support_bundle;
 mod user_input;
 

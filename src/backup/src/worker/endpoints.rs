@@ -7,6 +7,7 @@ use axum::Router;
 use axum::routing::get;
 use metrics::{describe_gauge, gauge, with_local_recorder};
 use metrics_exporter_prometheus::PrometheusBuilder;
+use quorate_api::log_queue;
 use quorate_api::open_port::OpenPort;
 use quorate_api::tls::Tls;
 use tokio::net::TcpListener;
@@ -45,5 +46,5 @@ fn render(tls: &Tls, linked: u64) -> String {
             own.validity.not_after,
         );
     }
-    recorder.handle().render()
+    recorder.handle().render() + &log_queue::metrics()
 }

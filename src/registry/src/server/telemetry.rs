@@ -106,7 +106,7 @@ impl Telemetry {
                 record_pools(status);
             }
         });
-        format!("{}{}", self.counters.handle().render(), gauges.handle().render())
+        self.counters.handle().render() + &gauges.handle().render() + &quorate_api::log_queue::metrics()
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
+use quorate_api::log_queue;
 use quorate_api::rest::ErrorCode;
 
 use super::api::Api;
@@ -53,5 +54,8 @@ pub(super) async fn metrics(State(api): State<Arc<Api>>) -> impl IntoResponse {
                 .collect(),
         )
     });
-    ([(CONTENT_TYPE, "text/plain; version=0.0.4")], text)
+    (
+        [(CONTENT_TYPE, "text/plain; version=0.0.4")],
+        text + &log_queue::metrics(),
+    )
 }
