@@ -4,6 +4,7 @@ mod claim;
 mod disk;
 mod raft;
 mod renew;
+mod watchdog;
 
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -119,12 +120,7 @@ fn run_once(
         };
         listen(links, link_context, &tasks, stop.clone()).map_err(Error::Thread)?;
         dial_peers((&config, &tls), process, &view_receiver, &controllers, &tasks, &stop);
-        tasks.spawn(reload_periodically(tls.clone(), stop.clone()));
-        let node = raft.node().clone();
-        let renewal = renew::renew(tls.clone(), certificates.clone(), tokens.clone(), node, stop.clone());
-        tasks.spawn(renewal);
-
-        tasks.spawn(disk::measure(config.data_dir.clone(), core.clone(), stop.clone()));
+        start_upkeep(&config, &environment, &tls, &certificates, &tokens, &core)?;
 
         let signer = serve_pods(&config, &controllers, raft.node(), &core, &tasks, &stop)?;
         let shared = (tokens, certificates, components);
@@ -156,6 +152,23 @@ fn run_once(
         info!(id = config.id, "supervisor ended");
         ended
     })
+}
+
+/// Starts what the supervisor does for itself: reloads and renewals, the disk probe and the watchdog.
+fn start_upkeep(
+    config: &Config,
+    environment: &Environment,
+    tls: &Arc<Tls>,
+    certificates: &Arc<Certificates>,
+    tokens: &Arc<TokenStore>,
+    core: &mpsc::Sender<Input>,
+) -> Result<(), Error> {
+    let (node, tasks, stop) = (environment.node.clone(), &environment.tasks, &environment.stop);
+    tasks.spawn(reload_periodically(tls.clone(), stop.clone()));
+    let renewal = renew::renew(tls.clone(), certificates.clone(), tokens.clone(), node, stop.clone());
+    tasks.spawn(renewal);
+    tasks.spawn(disk::measure(config.data_dir.clone(), core.clone(), stop.clone()));
+    watchdog::start(environment, tls, core).map_err(Error::Thread)
 }
 
 async fn shut_down(raft: raft::Raft, tasks: &TaskTracker, stop: &CancellationToken) {

@@ -21,3 +21,4 @@ mod records;
 mod rest;
 mod seaweedfs;
 mod unauthenticated;
+mod watchdog;
