@@ -191,6 +191,7 @@ async fn open(lab: &Lab, leader: &str, count: usize, arrivals: &Arc<Arrivals>) -
             },
             build: None,
             host: None,
+            nonce: None,
         };
         let (authority, address, leader) = (authority.clone(), address.clone(), leader.to_owned());
         dialling.spawn(async move { dial(&authority, &address, &leader, hello).await });

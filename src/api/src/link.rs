@@ -32,6 +32,10 @@ pub struct Hello {
     /// here, so that an invalid name does not prevent the link.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
+    /// A random number that is the same on all links of one process. It distinguishes a reconnection from a second process with the
+    /// same id. Earlier releases neither send nor read this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nonce: Option<u64>,
 }
 
 /// The identity of a peer that dials a supervisor.

@@ -1,9 +1,14 @@
 //! The facts that a process reports about itself when it links to a supervisor.
 
+use std::sync::LazyLock;
+
 use quorate_model::ClusterId;
 
 use crate::link::{Hello, PROTOCOL, Peer};
 use crate::{BuildInfo, HostName};
+
+/// See [`Hello::nonce`].
+static NONCE: LazyLock<u64> = LazyLock::new(rand::random);
 
 /// A process's build and host. Neither comes from its configuration file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +29,7 @@ impl ProcessInfo {
             peer,
             build: Some(self.build.clone()),
             host: self.host.as_ref().map(HostName::to_string),
+            nonce: Some(*NONCE),
         }
     }
 }

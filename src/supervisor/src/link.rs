@@ -38,20 +38,27 @@ pub(crate) struct LiveLink {
     pub(crate) outbox: Option<Outbox>,
     /// Whether the peer's certificate was due for renewal.
     renewal_due: bool,
+    /// Identifies the peer's process. Earlier releases send none.
+    nonce: Option<u64>,
     _stop: DropGuard,
 }
 
 impl LiveLink {
-    /// Whether the peer has reconnected to present its renewed certificate.
-    pub(crate) const fn renews(&self, old: &Self) -> bool {
-        old.renewal_due && !self.renewal_due
+    /// Whether the process that opened `old` has reconnected. Without a nonce, that is known only if it presents a renewed
+    /// certificate.
+    pub(crate) fn is_same_process(&self, old: &Self) -> bool {
+        match (self.nonce, old.nonce) {
+            (None, None) => old.renewal_due && !self.renewal_due,
+            (new, old) => new == old,
+        }
     }
 
-    fn new(id: u64, stop: CancellationToken, outbox: Option<Outbox>, renewal_due: bool) -> Self {
+    fn new(id: u64, stop: CancellationToken, outbox: Option<Outbox>, renewal_due: bool, nonce: Option<u64>) -> Self {
         Self {
             id,
             outbox,
             renewal_due,
+            nonce,
             _stop: stop.drop_guard(),
         }
     }

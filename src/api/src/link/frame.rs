@@ -132,6 +132,7 @@ mod tests {
             peer: Peer::Agent { node: "m1".into() },
             build: Some(crate::BuildInfo::new(Some("0123456789ab"))),
             host: Some("db1".to_owned()),
+            nonce: Some(u64::MAX),
         };
         let sent = hello.clone();
         let sender = async { send(&mut a, &sent).await.unwrap() };

@@ -201,6 +201,7 @@ mod tests {
             peer: Peer::Agent { node: "m1".into() },
             build: None,
             host: None,
+            nonce: None,
         };
         let mut name = PeerName {
             role: Role::Agent,

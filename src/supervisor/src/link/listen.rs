@@ -173,7 +173,7 @@ async fn run(
     );
     let stop = stop.child_token();
     let (outbox, sources) = session::queues(peer.role, id, &cluster, context);
-    let live = LiveLink::new(id, stop.clone(), outbox, due);
+    let live = LiveLink::new(id, stop.clone(), outbox, due, hello.nonce);
     if context
         .core
         .send(Input::Link(LinkEvent::Up {

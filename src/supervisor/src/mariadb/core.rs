@@ -324,7 +324,7 @@ impl Core {
             LinkEvent::Up { cluster, peer, live } => {
                 info!(%cluster, %peer, "link up");
                 let key = link_key(&cluster, &peer);
-                let replaces = self.live.get(&key).is_some_and(|old| !live.renews(old));
+                let replaces = self.live.get(&key).is_some_and(|old| !live.is_same_process(old));
                 self.live.insert(key, live);
                 if replaces {
                     let replaced = Event::ConnectionReplaced { peer: peer.to_string() };

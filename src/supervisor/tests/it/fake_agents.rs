@@ -320,11 +320,19 @@ pub(crate) async fn greet(
     cluster: &str,
     peer: Peer,
 ) -> Result<(TlsStream<TcpStream>, Welcome), std::io::Error> {
+    let hello = process(&tls.own().unwrap().holder.name).hello(cluster.into(), peer);
+    greet_with(tls, link, &hello).await
+}
+
+pub(crate) async fn greet_with(
+    tls: &Tls,
+    link: &str,
+    hello: &quorate_api::link::Hello,
+) -> Result<(TlsStream<TcpStream>, Welcome), std::io::Error> {
     let stream = TcpStream::connect(link).await?;
     let name = server_name(Role::Supervisor, None).unwrap();
     let mut stream = TlsConnector::from(tls.client()).connect(name, stream).await?;
-    let hello = process(&tls.own().unwrap().holder.name).hello(cluster.into(), peer);
-    send(&mut stream, &hello).await.map_err(std::io::Error::other)?;
+    send(&mut stream, hello).await.map_err(std::io::Error::other)?;
     let welcome = receive(&mut stream).await.map_err(std::io::Error::other)?;
     Ok((stream, welcome))
 }

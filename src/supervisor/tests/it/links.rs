@@ -1,19 +1,47 @@
 //! Who may have a link, and what a supervisor refuses to start with.
 
 use quorate_api::chain;
-use quorate_api::link::{FromSupervisor, Peer, RefusalCode, Welcome, receive};
+use quorate_api::link::{FromSupervisor, Hello, Peer, RefusalCode, Welcome, receive};
 use quorate_api::pki::Authority;
+use quorate_api::rest::StatusView;
 use quorate_api::tls::{Role, Tls};
 use quorate_model::NodeId;
 use tokio::io::AsyncReadExt;
 
-use crate::fake_agents::greet;
-use crate::group::{Group, missing, refused};
+use crate::fake_agents::{greet, greet_with};
+use crate::group::{Group, missing, process, refused};
 
 fn agent(node: &str) -> Peer {
     Peer::Agent {
         node: NodeId::from(node),
     }
+}
+
+/// After packet loss, a peer reconnects while its old connection is still open here.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_process_that_reconnects_is_not_reported_as_two() {
+    let mut group = Group::new(1);
+    group.start();
+    group.until("a leader", |_| true).await;
+    let (link, mut open) = (&group.links()[0], Vec::new());
+    for (node, nonces) in [("m1", [Some(1); 2]), ("m2", [Some(1), Some(2)]), ("m3", [None; 2])] {
+        let tls = group.issue(Role::Agent, node);
+        for nonce in nonces.repeat(3) {
+            let hello = Hello {
+                nonce,
+                ..process(node).hello("test".into(), agent(node))
+            };
+            open.push(greet_with(&tls, link, &hello).await.unwrap());
+        }
+    }
+    let is_twice = |status: &StatusView, node: &str| {
+        let mut alarms = status.clusters[0].alarms.iter();
+        alarms.any(|it| it.contains(&format!("two processes run as {node}.")))
+    };
+    let status = group.until("an alarm for an earlier release", |status| is_twice(status, "m3"));
+    let status = status.await;
+    assert!(is_twice(&status, "m2") && !is_twice(&status, "m1"));
+    group.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -7,8 +7,8 @@ use quorate_model::Moment;
 
 /// The window in which replacements are counted.
 const WINDOW: Duration = Duration::from_secs(30);
-/// The replacements that indicate a duplicate. A peer also replaces its own connection after an undetected network
-/// failure, but less often.
+/// The replacements that indicate a duplicate. A peer that restarts after an undetected network failure causes one too, as
+/// does each reconnection of an earlier release, which sends no nonce.
 const REPLACEMENTS_MIN: usize = 4;
 /// The most peers tracked; there are no more links than that.
 const PEERS_MAX: usize = 1024;

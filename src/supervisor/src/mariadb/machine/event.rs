@@ -41,7 +41,7 @@ pub enum Event {
     },
     /// A router closed its link, so it has shut down rather than been partitioned.
     RouterLeft(RouterId),
-    /// A new connection replaced one that was still open. If this repeats, two processes are using the same id.
+    /// A connection of another process replaced an open one. If this repeats, two processes are using the same id.
     ConnectionReplaced {
         /// The peer's full name, as in its certificate.
         peer: String,
