@@ -191,6 +191,7 @@ impl SeaweedfsController {
             self.frontends
                 .findings(&self.members.known_servers, self.policies.read_error().as_ref(), &view);
         view.findings.extend(frontends);
+        view.findings.extend(self.policies.refusal_finding(cx).map(Into::into));
         view.findings.extend(self.fencing.disks.findings());
         view.findings.extend(self.planner_state.inventory.finding(&view.listed));
         view.findings.extend(cx.record.state.broken.finding().map(Into::into));

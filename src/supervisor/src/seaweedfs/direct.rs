@@ -20,6 +20,7 @@ use quorate_seaweedfs::{Client, Error, Lock};
 use tokio::time::{sleep, timeout};
 
 use super::checks::{run_checks, search_broken};
+use super::policies::audit_update;
 use super::versions;
 
 /// Pings that a server must miss to count as hung: two seconds.
@@ -367,6 +368,7 @@ impl<F: Fn(String)> DirectClient<F> {
             &[edit.key().to_owned()].into(),
             RuleAdjustment::EditsOnly,
         );
+        audit_update(&after, &rules).map_err(DirectError::Rejected)?;
         Ok((
             predicted,
             FilerUpdate {

@@ -8,11 +8,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_model::Moment;
 use quorate_model::cluster::Note;
-use quorate_model::seaweedfs::{Change, FilerConfig, FilerUpdate, Policies, PolicyFile, Topology};
+use quorate_model::seaweedfs::{Change, FilerConfig, FilerUpdate, Policies, PolicyFile, RuleChanges, Topology};
+use quorate_model::{Finding, FindingCode, Moment, Severity};
 use quorate_planner::seaweedfs::{
-    FilerReadError, RuleAdjustment, audit_rules, describe_rules, effective_policies, rule_changes,
+    FilerReadError, Rejection, RuleAdjustment, audit_rules, describe_rules, effective_policies, rule_changes,
 };
 
 use super::effects::{Effects, Purpose, is_automatic, is_pending};
@@ -43,6 +43,8 @@ pub(super) struct PolicySync {
     master: (String, Moment),
     is_due: bool,
     in_flight: Option<InFlight>,
+    /// Why the audit refused the last update.
+    refusal: Option<Rejection>,
 }
 
 /// The commit and event that follow if the running update is applied.
@@ -87,6 +89,18 @@ impl PolicySync {
         persistent_failure.or_else(|| self.config()?.file_error.clone().map(FilerReadError::SettingsFile))
     }
 
+    /// The finding for an update that the audit refuses. Only the leader plans updates.
+    pub(super) fn refusal_finding(&self, cx: &Context<'_>) -> Option<Finding> {
+        let Rejection { why, hint } = self.refusal.clone().filter(|_| cx.leads)?;
+        let problem = format!("no policy is applied or imported: {why}");
+        Some(Finding::new(
+            FindingCode::RepairsRefused,
+            Severity::Warning,
+            problem,
+            hint,
+        ))
+    }
+
     pub(super) fn track_servers(&mut self, usable: &Topology, now: Moment, effects: &mut Effects) {
         // A running update that relies on a lost server would delay lowering the replication.
         if self.servers.iter().any(|server| !usable.servers.contains_key(server)) {
@@ -123,16 +137,24 @@ impl PolicySync {
             return;
         }
         self.is_due = false;
-        if !view.usable.servers.is_empty()
-            && let Some((update, in_flight)) = self.plan(cx, view)
-        {
+        let Some(config) = self.config().filter(|_| !view.usable.servers.is_empty()) else {
+            return;
+        };
+        let planned = self.plan(cx, view, config);
+        self.refusal = planned.as_ref().err().cloned();
+        if let Ok(Some((update, in_flight))) = planned {
             self.in_flight = Some(in_flight);
             effects.execute(Purpose::Configure, Action::Configure(Box::new(update)));
         }
     }
 
-    fn plan(&self, cx: &Context<'_>, view: &ClusterView) -> Option<(FilerUpdate, InFlight)> {
-        let (config, state, known) = (self.config()?, &cx.record.state, self.file(cx));
+    fn plan(
+        &self,
+        cx: &Context<'_>,
+        view: &ClusterView,
+        config: &FilerConfig,
+    ) -> Result<Option<(FilerUpdate, InFlight)>, Rejection> {
+        let (state, known) = (&cx.record.state, self.file(cx));
         let mut merged = config.file.as_ref().unwrap_or(known).clone();
         merged.default = merged.default.or(known.default);
         state.pending_edits.values().for_each(|(_, edit)| merged.apply(edit));
@@ -171,7 +193,7 @@ impl PolicySync {
             RuleAdjustment::AllowLowering
         };
         let rules = rule_changes(&view.usable, &policies, config, &edited, adjustment);
-        audit_rules(&policies, &rules).ok()?;
+        audit_update(&policies, &rules)?;
         let mut steps = summarize_steps(&describe_rules(&rules), STEPS_MAX);
         if config.file.is_none() && file.is_some() && state.pending_edits.is_empty() {
             steps.push("restore the missing storage-policy.json".to_owned());
@@ -183,17 +205,12 @@ impl PolicySync {
             file,
             rules,
         };
-        is_needed.then_some((
-            update,
-            InFlight {
-                commit,
-                report: ChangeReport {
-                    problem,
-                    steps,
-                    failed: None,
-                },
-            },
-        ))
+        let report = ChangeReport {
+            problem,
+            steps,
+            failed: None,
+        };
+        Ok(is_needed.then_some((update, InFlight { commit, report })))
     }
 
     pub(super) fn finish(&mut self, cx: &Context<'_>, outcome: Outcome, effects: &mut Effects) -> Option<ChangeReport> {
@@ -215,4 +232,18 @@ impl PolicySync {
         }
         (!report.steps.is_empty()).then_some(report)
     }
+}
+
+/// Audits the rule changes of the controller or of a direct edit.
+pub(super) fn audit_update(policies: &Policies, rules: &RuleChanges) -> Result<(), Rejection> {
+    rules.set.iter().try_for_each(|(key, rule)| {
+        let change = RuleChanges {
+            set: [(key.clone(), *rule)].into(),
+            ..RuleChanges::default()
+        };
+        audit_rules(policies, &change).map_err(|violation| Rejection {
+            why: format!("the audit refused the rule that {}: {violation}", describe_rules(&change).join("; ")),
+            hint: "correct or remove this policy with `quorate storage policy`; if it is valid, report a defect in Quorate".to_owned(),
+        })
+    })
 }

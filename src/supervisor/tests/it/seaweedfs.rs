@@ -167,6 +167,24 @@ fn committed_and_foreign_edits_are_merged_and_a_deleted_file_is_restored() {
 }
 
 #[test]
+fn a_policy_that_the_audit_refuses_is_reported_until_it_is_corrected() {
+    let mut it = automatic();
+    it.request(&Request::Policy(edit("models", 3)));
+    it.run(3);
+    let rules = it.cluster.filer.rules.clone();
+    let file = it.cluster.filer.file.as_mut().unwrap();
+    let policy = file.buckets.get_mut("models").unwrap();
+    // No replication has so many copies.
+    (policy.copies, policy.minimum) = (40, 40);
+    it.run(5);
+    assert!(it.finds("repairs.refused"));
+    assert_eq!(it.cluster.filer.rules, rules);
+    it.request(&Request::Policy(edit("models", 2)));
+    it.run(5);
+    assert!(!it.finds("repairs.refused"));
+}
+
+#[test]
 fn a_new_leader_lists_policies_before_it_has_read_a_filer() {
     let mut it = automatic();
     it.request(&Request::Policy(edit("models", 3)));
