@@ -116,6 +116,18 @@ impl Group {
         Ok(())
     }
 
+    /// Kills the router, and starts it again with these `NAME=value` in its environment.
+    pub(crate) fn restart_router(&mut self, environment: &[String]) -> Result<()> {
+        self.processes.truncate(SUPERVISORS.len());
+        let file = self.folder.join("r1.yaml");
+        let command = std::iter::once("env").chain(environment.iter().map(String::as_str));
+        let program = [self.binary.as_path(), "route".as_ref(), "--config".as_ref(), &file];
+        let command = command.map(Path::new).chain(program);
+        self.processes
+            .push(Process::start(command, &file.with_extension("log"))?);
+        Ok(())
+    }
+
     /// Kills one supervisor, calls `meanwhile` with its data directory, and starts it again.
     ///
     /// # Errors

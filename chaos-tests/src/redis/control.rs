@@ -43,6 +43,14 @@ impl Control {
         self.group.restart()
     }
 
+    /// Kills the router, and starts it again with these `NAME=value` in its environment.
+    ///
+    /// # Errors
+    /// If it cannot be started.
+    pub fn restart_router(&mut self, environment: &[String]) -> Result<()> {
+        self.group.restart_router(environment)
+    }
+
     /// Which supervisor leads, from 0, and how it sees the cluster.
     ///
     /// # Errors

@@ -18,6 +18,7 @@
 //!   fencing     masters that must accept no writes, and those that accept none
 //!   clients     which writes the router acknowledges meanwhile, and in which order
 //!   handovers   the clients' view when a live master is replaced
+//!   routes      the router cannot reach a master that the supervisors reach
 //!   reads       which node serves their reads
 //! ```
 //! By default, servers have no agent and Redis's node timeout is longer than any wait, so only the supervisors can repair.
@@ -37,6 +38,7 @@ mod policies;
 mod quorum;
 mod reads;
 mod recovery;
+mod routes;
 mod slots;
 mod starts;
 mod stops;

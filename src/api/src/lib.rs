@@ -21,6 +21,7 @@ pub mod binlog;
 mod build_info;
 mod chain;
 pub mod client;
+pub mod clients;
 pub mod clock;
 pub mod dials;
 pub mod enrolment;

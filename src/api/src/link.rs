@@ -148,6 +148,8 @@ pub enum ToSupervisor {
     Inference(crate::inference::Report),
     /// From a router, about its S3 listeners.
     S3(crate::s3::Report),
+    /// From a router, about the requests of its Redis and S3 clients.
+    Clients(crate::clients::Report),
 }
 
 /// The Redis and SeaweedFS clusters in one supervisor's configuration.

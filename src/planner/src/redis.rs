@@ -20,6 +20,7 @@ mod cluster_view;
 mod creation;
 mod diagnosis;
 mod disks;
+mod evacuation;
 mod examine;
 mod fence;
 mod following;
@@ -54,6 +55,7 @@ pub use audit::{Violation, audit};
 pub use capacity::migration_capacity;
 pub use creation::{await_creation, create};
 pub use disks::{has_room, is_nearly_full, room_for_rewrite};
+pub use evacuation::{Evacuations, RouterReach, Symptoms};
 pub use examine::{examine, examine_declared};
 pub use fence::may_write_alone;
 pub use gate::{

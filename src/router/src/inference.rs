@@ -149,6 +149,7 @@ async fn report(
         reports,
         inference: route.reports(),
         listing_faults: watch::channel(None).1,
+        outcomes: Arc::default(),
         metrics,
         dial_failures: Arc::default(),
         identity,

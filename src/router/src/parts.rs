@@ -23,6 +23,7 @@ use quorate_router_core::links::Links;
 use quorate_router_core::listener::{Listener, Port};
 use quorate_router_core::machine::EpochMachine;
 use quorate_router_core::metrics::Metrics;
+use quorate_router_core::outcomes::Outcomes;
 use quorate_router_core::route::{Route, RoutePublisher};
 use quorate_router_core::state_file::StateFile;
 use quorate_router_core::workers::WorkerPool;
@@ -95,6 +96,7 @@ pub(crate) struct Components {
     /// Why the servers' accounts cannot be read.
     login_fault: watch::Sender<Option<String>>,
     listing_faults: watch::Sender<Option<ListingFault>>,
+    outcomes: Arc<Outcomes>,
 }
 
 /// The initial state of the driver.
@@ -142,6 +144,7 @@ impl Components {
             accounts: OnceLock::new(),
             login_fault: watch::Sender::default(),
             listing_faults: watch::Sender::default(),
+            outcomes: Arc::default(),
             tasks: TaskTracker::new(),
             exclusive_tasks: TaskTracker::new(),
             exclusive_stop: stop.child_token(),
@@ -225,6 +228,7 @@ impl Components {
                 .as_ref()
                 .map_or_else(|| watch::channel(Vec::new()).1, |route| route.reports()),
             listing_faults: self.listing_faults.subscribe(),
+            outcomes: self.outcomes.clone(),
             dial_failures: self.router_identity.dial_failures.clone(),
             metrics: self.metrics.clone(),
             identity: self.identity.clone(),

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 
 use quorate_api::clock::Clock;
 use quorate_api::link::{Declarations, ToSupervisor};
@@ -14,6 +15,7 @@ use quorate_model::{Tier, backup};
 use tokio::sync::watch;
 
 use crate::backup::{BackupController, BackupDriver};
+use crate::clients::ClientReports;
 use crate::config::{Config, RedisConfig};
 use crate::metric;
 use crate::redis::{self, RedisController};
@@ -31,6 +33,7 @@ pub(crate) struct Engines {
     pub(crate) redis_votes: watch::Sender<Votes<Step>>,
     pub(crate) seaweedfs_votes: watch::Sender<Votes<FenceProposal>>,
     pub(crate) redis_maps: watch::Sender<PublishedMaps>,
+    pub(crate) clients: Arc<ClientReports>,
 }
 
 impl Engines {
@@ -42,7 +45,7 @@ impl Engines {
         };
         engines.declarations.voter = config.me();
         for (name, cluster) in &config.redis {
-            let (spec, controller, driver) = redis::build(name, cluster, config);
+            let (spec, controller, driver) = redis::build(name, cluster, config, engines.clients.clone());
             engines.declarations.redis.insert(name.clone(), Clone::clone(&spec));
             let runner = Runner::new(settings.clone(), name, spec, controller, Clock.now());
             let handle = spawn(runner, driver, engines.redis_votes.clone(), environment.clone())?;
@@ -107,6 +110,7 @@ impl Engines {
             ToSupervisor::RedisAgent(report) => self.redis.get(cluster)?.deliver(reported(peer, *report)),
             ToSupervisor::SeaweedfsAgent(report) => self.seaweedfs.get(cluster)?.deliver(reported(peer, *report)),
             ToSupervisor::Backup(report) => self.backup.as_ref()?.deliver(reported(peer, *report)),
+            ToSupervisor::Clients(report) => self.clients.receive(Clock.now(), cluster, report),
             ToSupervisor::Declarations(theirs) => {
                 let Declarations {
                     voter,

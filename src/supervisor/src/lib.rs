@@ -22,6 +22,7 @@ pub mod seaweedfs;
 
 mod backup;
 mod certificates;
+mod clients;
 mod components;
 mod engines;
 mod error;

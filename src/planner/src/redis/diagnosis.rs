@@ -1,5 +1,7 @@
 //! The result of a check: a problem and the response to it. `text` turns it into a `RedisFinding`.
 
+use std::time::Duration;
+
 use quorate_model::redis::{NodeId, SlotSet, Step};
 
 use super::ineligibility::NoCandidate;
@@ -47,6 +49,10 @@ pub(super) enum Awaited {
     MaintenanceEnd(NamedNode),
     /// A master in maintenance mode has a replica to hand over to.
     EligibleSuccessor,
+    /// An impaired master hands over.
+    Handover,
+    /// This time has passed since the last evacuation of either host.
+    MoveInterval(Duration),
 }
 
 /// The action that an operator should take.
@@ -70,6 +76,8 @@ pub(super) enum Remedy {
     FreeDisk {
         handover_percent: u64,
     },
+    CheckRouterNetwork,
+    CheckDisk,
     AlignMasterCredentials,
     AlignReplicaCredentials,
     AlignUsers,

@@ -16,6 +16,28 @@ pub(super) enum Problem {
     Replica(NamedNode, ReplicaProblem),
     Node(NodeProblem),
     Slot(SlotProblem),
+    Impaired {
+        node: NamedNode,
+        host: String,
+        impairment: Impairment,
+    },
+}
+
+/// A fault that routers or an agent report, and that a poll does not show.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Impairment {
+    /// `missing` of all `routers` cannot reach a master.
+    Unrouted {
+        slots: SlotSet,
+        missing: usize,
+        routers: usize,
+    },
+    DiskStalled {
+        directory: String,
+    },
+    DiskRefuses {
+        directory: String,
+    },
 }
 
 /// A poll from which no repair may be derived.
@@ -190,11 +212,25 @@ impl Problem {
             Self::Replica(_, problem) => problem.classify(),
             Self::Node(problem) => problem.classify(),
             Self::Slot(problem) => problem.classify(),
+            Self::Impaired { impairment, .. } => impairment.classify(),
         }
     }
 
     pub(super) fn is_critical(&self) -> bool {
         self.classify().1 == Severity::Critical
+    }
+}
+
+impl Impairment {
+    const fn classify(&self) -> (FindingCode, Severity) {
+        match self {
+            Self::Unrouted { missing, routers, .. } if *missing * 2 > *routers => {
+                (FindingCode::MasterUnrouted, Severity::Critical)
+            }
+            Self::Unrouted { .. } => (FindingCode::MasterUnrouted, Severity::Warning),
+            Self::DiskStalled { .. } => (FindingCode::DiskStalled, Severity::Warning),
+            Self::DiskRefuses { .. } => (FindingCode::DiskRefuses, Severity::Warning),
+        }
     }
 }
 

@@ -18,6 +18,7 @@ pub mod links;
 pub mod listener;
 pub mod machine;
 pub mod metrics;
+pub mod outcomes;
 pub mod route;
 pub(crate) mod session_metrics;
 pub mod socket;

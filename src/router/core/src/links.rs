@@ -10,6 +10,7 @@ use std::time::Duration;
 use quorate_api::ProcessInfo;
 use quorate_api::backoff::Backoff;
 use quorate_api::chain;
+use quorate_api::clients::{self, FAULT_INTERVAL, QUIET_INTERVAL};
 use quorate_api::clock::Clock;
 use quorate_api::dials::DialFailures;
 use quorate_api::inference::Report;
@@ -25,7 +26,7 @@ use thiserror::Error;
 use tokio::io::{ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::sync::CancellationToken;
@@ -34,6 +35,7 @@ use tokio_util::task::TaskTracker;
 use crate::Config;
 use crate::config::LiveConfig;
 use crate::metrics::Metrics;
+use crate::outcomes::Outcomes;
 use crate::socket;
 
 /// Timeout for connecting and the handshake.
@@ -59,6 +61,8 @@ pub struct Links {
     pub inference: watch::Receiver<Vec<InferencePod>>,
     /// Sent again for as long as an S3 listener cannot answer listings from the filers.
     pub listing_faults: watch::Receiver<Option<ListingFault>>,
+    /// What the Redis and S3 clients get.
+    pub outcomes: Arc<Outcomes>,
     /// The router's metrics.
     pub metrics: Arc<Metrics>,
     /// Records failed connection attempts.
@@ -83,6 +87,7 @@ struct Link {
     router: RouterId,
     inference: watch::Receiver<Vec<InferencePod>>,
     listing_faults: watch::Receiver<Option<ListingFault>>,
+    outcomes: Arc<Outcomes>,
     metrics: Arc<Metrics>,
     dial_failures: Arc<DialFailures>,
     identity: Arc<Tls>,
@@ -160,6 +165,7 @@ impl Links {
             router: config.router.clone(),
             inference: self.inference.clone(),
             listing_faults: self.listing_faults.clone(),
+            outcomes: self.outcomes.clone(),
             metrics: self.metrics.clone(),
             dial_failures: self.dial_failures.clone(),
             identity: self.identity.clone(),
@@ -215,7 +221,7 @@ impl Link {
             let (reader, writer) = tokio::io::split(&mut stream);
             tokio::select! {
                 ended = receive(reader, &self.hello.cluster, &self.tables, &self.redis_maps, &self.identity) => break ended,
-                ended = send(writer, &mut self.reports, &self.dial_failures, &self.router, &mut self.inference, &mut self.listing_faults) => break ended,
+                ended = send(writer, &mut self.reports, &self.dial_failures, &self.router, &mut self.inference, &mut self.listing_faults, &self.outcomes) => break ended,
                 error = revoked => break LinkFailure::Connect(error),
                 Ok(()) = self.renewed.changed() => {}
             }
@@ -299,8 +305,12 @@ async fn send(
     router: &RouterId,
     inference: &mut watch::Receiver<Vec<InferencePod>>,
     listing_faults: &mut watch::Receiver<Option<ListingFault>>,
+    outcomes: &Outcomes,
 ) -> LinkFailure {
     reports.mark_changed();
+    let mut outcome_checks = interval(FAULT_INTERVAL);
+    outcome_checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut quiet_until = Instant::now();
     loop {
         let frame = tokio::select! {
             biased;
@@ -317,6 +327,15 @@ async fn send(
             Ok(()) = listing_faults.changed() => {
                 let Some(listing_fault) = *listing_faults.borrow_and_update() else { continue };
                 ToSupervisor::S3(s3::Report { router: router.clone(), listing_fault })
+            }
+            _ = outcome_checks.tick() => {
+                let (clusters, now) = (outcomes.reports(Clock.now()), Instant::now());
+                let has_fault = clusters.iter().any(clients::ClusterReport::has_fault);
+                if clusters.is_empty() || (!has_fault && now < quiet_until) {
+                    continue;
+                }
+                quiet_until = if has_fault { now } else { now + QUIET_INTERVAL };
+                ToSupervisor::Clients(clients::Report { router: router.clone(), clusters })
             }
         };
         if let Err(error) = link::send(&mut to, &frame).await {

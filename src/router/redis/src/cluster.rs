@@ -15,6 +15,7 @@ use std::time::Duration;
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use quorate_redis::{NodeQueryError, PAUSE_MAX, Peer, Tls};
 use quorate_router_core::config::LiveRedisConfig;
+use quorate_router_core::outcomes::Recorder;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -64,11 +65,18 @@ pub(crate) struct Cluster {
     pub(crate) config: LiveRedisConfig,
     /// The tasks that poll replication offsets for `durability: replicated`, one for each master that is written to.
     pub(crate) replication_monitors: ReplicationMonitors,
+    /// Records faults for the supervisors.
+    pub(crate) outcomes: Arc<Recorder>,
     metrics: Arc<RedisMetrics>,
 }
 
 impl Cluster {
-    pub(crate) fn new(config: LiveRedisConfig, credentials: NodeCredentials, metrics: Arc<RedisMetrics>) -> Arc<Self> {
+    pub(crate) fn new(
+        config: LiveRedisConfig,
+        credentials: NodeCredentials,
+        metrics: Arc<RedisMetrics>,
+        outcomes: Arc<Recorder>,
+    ) -> Arc<Self> {
         Arc::new(Self {
             config,
             replication_monitors: ReplicationMonitors::default(),
@@ -83,6 +91,7 @@ impl Cluster {
             wanted: watch::Sender::new(1),
             done: watch::Sender::new(0),
             corroborated: AtomicU64::new(0),
+            outcomes,
             metrics,
         })
     }

@@ -13,6 +13,7 @@
 
 mod admission;
 mod outcome;
+mod reporting;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, Weak};
@@ -302,9 +303,11 @@ impl ConnectionPool {
             routed.destination = Destination::Slot(slot);
         }
         routed.mark_parked();
+        self.report_wait(&mut routed);
         let mut parked = locked(&self.parked);
         if parked.len() >= PARKED_MAX {
             drop(parked);
+            self.report_failure(&routed);
             return routed.refuse("CLUSTERDOWN too many commands wait for a master already; try again");
         }
         parked.push_back(routed);
@@ -323,6 +326,7 @@ impl ConnectionPool {
             // A request that waits for a replica is sent once more after its deadline, so that the client gets the
             // actual `NOREPLICAS` error.
             if now >= routed.deadline && routed.park_reason != ParkReason::NoReplica {
+                self.report_failure(&routed);
                 routed.expire();
             } else if let (Destination::Node(node), Recipient::Scan { shard, .. }) =
                 (&routed.destination, &routed.recipient)

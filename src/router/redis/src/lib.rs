@@ -50,6 +50,7 @@ use quorate_model::redis::PublishedMaps;
 use quorate_router_core::client_tls::ClientTls;
 use quorate_router_core::config::{LiveRedisConfig, RedisSide};
 use quorate_router_core::listener::ConnectionGuard;
+use quorate_router_core::outcomes::Recorder;
 use quorate_router_core::{Config, Error};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -113,10 +114,11 @@ impl Redis {
         files: Files,
         published: watch::Receiver<PublishedMaps>,
         metrics: Arc<RedisMetrics>,
+        outcomes: Arc<Recorder>,
         tasks: &TaskTracker,
         [stop, stopping, stopped]: [&CancellationToken; 3],
     ) -> Arc<Self> {
-        let cluster = Cluster::new(config, files.credentials, metrics.clone());
+        let cluster = Cluster::new(config, files.credentials, metrics.clone(), outcomes);
         let watcher = Watcher::new(cluster.clone(), published);
         let replicas = Arc::new(Replicas::default());
         tasks.spawn(replicas.clone().watch(cluster.clone(), stop.clone()));

@@ -104,9 +104,13 @@ impl Scripts {
 
 /// Whether an error that has the code of a redirection is a script's own. The script has run then, and must not run again.
 pub(crate) fn is_script_error(request: &Bytes, reply: &[u8]) -> bool {
+    !has_server_wording(reply) && is_script_call(request)
+}
+
+/// Whether a request runs a script or a function.
+pub(crate) fn is_script_call(request: &Bytes) -> bool {
     let calls = ["eval", "evalsha", "fcall", "eval_ro", "evalsha_ro", "fcall_ro"];
-    !has_server_wording(reply)
-        && Request::read(request).is_some_and(|request| calls.iter().any(|name| request.arg_is(0, name)))
+    Request::read(request).is_some_and(|request| calls.iter().any(|name| request.arg_is(0, name)))
 }
 
 #[cfg(test)]

@@ -44,6 +44,8 @@ pub(crate) struct RoutedRequest {
     pub(crate) default_ttl: Option<Box<DefaultTtl>>,
     /// It is parked, and its client's later requests wait for it.
     is_parked: bool,
+    /// When it was first parked; zero if never.
+    pub(crate) first_parked: Moment,
     /// Why it was parked last.
     pub(crate) park_reason: ParkReason,
     pub(crate) durability: DurabilityRule,
@@ -111,6 +113,7 @@ impl RoutedRequest {
             fallback: None,
             default_ttl: None,
             is_parked: false,
+            first_parked: Moment::ZERO,
             park_reason: ParkReason::NoMaster,
             durability: DurabilityRule::Off,
             replication_barrier: None,

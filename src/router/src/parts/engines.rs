@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quorate_api::rest::EngineView;
 use quorate_router_core::config::{LiveRedisConfig, S3Side};
 use quorate_router_core::connection_limit::ConnectionLimit;
 use quorate_router_inference::Protocol;
@@ -63,6 +64,7 @@ impl Components {
             files,
             self.redis_maps.subscribe(),
             metrics,
+            self.outcomes.recorder(EngineView::Redis, &section.load().nodes),
             &self.tasks,
             [&self.stop, &self.stopping, &self.stopped],
         );

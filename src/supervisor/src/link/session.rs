@@ -169,6 +169,7 @@ fn is_from(peer: &PeerName, frame: &ToSupervisor) -> bool {
         ToSupervisor::Router(report) => (Role::Router, report.router.as_str()),
         ToSupervisor::Inference(report) => (Role::Router, report.router.as_str()),
         ToSupervisor::S3(report) => (Role::Router, report.router.as_str()),
+        ToSupervisor::Clients(report) => (Role::Router, report.router.as_str()),
         ToSupervisor::Redis(vote) => (Role::Supervisor, vote.voter.as_str()),
         ToSupervisor::Seaweedfs(vote) => (Role::Supervisor, vote.voter.as_str()),
         ToSupervisor::RedisAgent(report) => (Role::Redis, report.node.as_str()),

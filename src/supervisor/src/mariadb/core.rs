@@ -386,6 +386,7 @@ impl Core {
             | ToSupervisor::Seaweedfs(_)
             | ToSupervisor::RedisAgent(_)
             | ToSupervisor::SeaweedfsAgent(_)
+            | ToSupervisor::Clients(_)
             | ToSupervisor::Backup(_) => {}
         }
     }

@@ -21,7 +21,9 @@ use quorate_model::cluster::{Note, RecordChange};
 use quorate_model::redis::{
     AgentOrder, AgentReport, Change, HealthReport, Map, Members, NodeId, Observations, Redis, Step, name_of,
 };
-use quorate_planner::redis::{PollHistory, assess, await_creation, find_node, switchover_target};
+use quorate_planner::redis::{
+    Evacuations, PollHistory, Symptoms, assess, await_creation, find_node, switchover_target,
+};
 
 use self::jobs::Jobs;
 use self::journal::{EventRecorder, may_add_routine_event, report_outage};
@@ -39,6 +41,8 @@ pub struct RedisController {
     /// Replicas that this supervisor has seen lagging and that the record lacks.
     unrecorded: BTreeSet<NodeId>,
     latest: Option<AssessedPoll>,
+    symptoms: Symptoms,
+    evacuations: Evacuations,
     repairs: Repairs,
     jobs: Jobs,
     /// Commits the map and the cluster's events.
@@ -130,6 +134,7 @@ impl Controller for RedisController {
                 observations,
                 generation,
             }) => self.observe(cx, observations, generation),
+            Input::Observed(DriverReport::Routers(routers)) => self.symptoms.routers = routers,
             Input::Observed(DriverReport::Migrated { done, left }) => self.jobs.progress(done, left),
             // The record is now kept in Raft. `local` is the one that this supervisor had in memory until then.
             Input::Replicated { local } => self.unrecorded.extend(local.state.lagging.iter().cloned()),
@@ -201,6 +206,7 @@ impl RedisController {
     fn observe(&mut self, cx: &Cx<'_>, mut observations: Observations, generation: u64) {
         self.polls
             .observe(&mut observations, &silent_agents(cx), cx.record.policy(), cx.now);
+        self.note_agents(cx);
         let health = self.assess(cx, &mut observations);
         let map = committed_map(cx);
         let members = (health.members.clone())
@@ -230,11 +236,29 @@ impl RedisController {
         self.configure_polling(cx);
     }
 
-    fn assess(&self, cx: &Cx<'_>, observations: &mut Observations) -> HealthReport {
+    /// Takes each node's host and disk probe from its agent. The probe of a silent agent is outdated.
+    fn note_agents(&mut self, cx: &Cx<'_>) {
+        let Symptoms { probes, hosts, .. } = &mut self.symptoms;
+        probes.clear();
+        hosts.clear();
+        for agent in cx.agents.values() {
+            let Some(node) = &agent.report.id else { continue };
+            if !agent.report.host.is_empty() {
+                hosts.insert(node.clone(), agent.report.host.clone());
+            }
+            let is_current = agent.connected && cx.now.since(agent.at) < SILENT_AFTER;
+            let probe = agent.report.host_probe.as_ref().filter(|_| is_current);
+            probes.extend(probe.map(|probe| (node.clone(), probe.clone())));
+        }
+    }
+
+    fn assess(&mut self, cx: &Cx<'_>, observations: &mut Observations) -> HealthReport {
         let mut eligibility = cx.record.eligibility();
         eligibility.lagging.extend(self.unrecorded.iter().cloned());
         self.polls.offsets.exclude(observations, &eligibility);
         let mut health = assess(cx.record, observations);
+        self.evacuations
+            .examine(cx.record, &mut health, observations, &self.symptoms, cx.now);
         await_creation(&mut health, observations, committed_map(cx).as_deref());
         health
     }

@@ -6,17 +6,18 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::future::pending;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::log_limit::LogLimit;
-use quorate_api::rest::RedisStatus;
+use quorate_api::rest::{EngineView, RedisStatus};
 use quorate_model::Moment;
 use quorate_model::cluster::JobId;
 use quorate_model::redis::{NodeId, Observation, Observations, PublishedMap, Spec, Step};
-use quorate_planner::redis::{is_at_address, reachable_views};
+use quorate_planner::redis::{RouterReach, is_at_address, reachable_views};
 use quorate_redis::{Account, Client, Tls};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
@@ -26,6 +27,7 @@ use super::job_host::JobHost;
 use super::operation::SupervisorContext;
 use super::probes::{Probes, Targets};
 use super::{Action, DriverReport, Outcome, Poll, RedisController, credentials, executor};
+use crate::clients::ClientReports;
 use crate::config::RedisConfig;
 use crate::runner::{Driver, Execution};
 use crate::{Config, metric};
@@ -48,10 +50,16 @@ pub(crate) struct RedisDriver {
     /// The job that is to stop.
     stopped: watch::Sender<Option<JobId>>,
     warnings: LogLimit<&'static str>,
+    routers: Arc<ClientReports>,
 }
 
 /// Builds the declaration, controller and driver of one cluster, for the event loop that runs them (`Runner`).
-pub(crate) fn build(name: &str, cluster: &RedisConfig, config: &Config) -> (Spec, RedisController, RedisDriver) {
+pub(crate) fn build(
+    name: &str,
+    cluster: &RedisConfig,
+    config: &Config,
+    routers: Arc<ClientReports>,
+) -> (Spec, RedisController, RedisDriver) {
     let driver = RedisDriver {
         name: name.to_owned(),
         config: cluster.clone(),
@@ -59,6 +67,7 @@ pub(crate) fn build(name: &str, cluster: &RedisConfig, config: &Config) -> (Spec
         client: watch::Sender::default(),
         stopped: watch::Sender::default(),
         warnings: LogLimit::new(WARN_EVERY),
+        routers,
     };
     (cluster.spec(), RedisController::default(), driver)
 }
@@ -161,14 +170,12 @@ impl RedisDriver {
             };
             probes.borrow().annotate(&mut polled);
             seeds = self.seeds(&client, &polled, poll.committed_map).await;
-            if observations
-                .send(DriverReport::Polled {
-                    observations: polled,
-                    generation: poll.generation,
-                })
-                .await
-                .is_err()
-            {
+            let routers = DriverReport::Routers(self.router_reach(&polled));
+            let polled = DriverReport::Polled {
+                observations: polled,
+                generation: poll.generation,
+            };
+            if observations.send(routers).await.is_err() || observations.send(polled).await.is_err() {
                 return pending().await;
             }
             tokio::select! {
@@ -176,6 +183,20 @@ impl RedisDriver {
                 () = client.connection_closed() => sleep(POLL_PAUSE_MIN).await,
             }
         }
+    }
+
+    fn router_reach(&self, polled: &Observations) -> Vec<RouterReach> {
+        let addresses = polled.keys().chain(&self.config.nodes).map(String::as_str).collect();
+        let reports = self.routers.during_fault(EngineView::Redis, Clock.now());
+        // A router with several listeners for this cluster counts once.
+        let mut counted = BTreeSet::new();
+        let own = reports.iter().filter(|it| it.is_about(&addresses));
+        own.filter(|it| counted.insert(it.router.clone()))
+            .map(|it| RouterReach {
+                unreachable: it.report.unreachable.clone(),
+                reachable: it.report.reachable.clone(),
+            })
+            .collect()
     }
 
     /// The seed addresses of the next poll. The committed addresses are the fallback when all configured nodes have

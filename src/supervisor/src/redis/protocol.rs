@@ -7,6 +7,7 @@ use quorate_model::cluster::JobId;
 use quorate_model::redis::{
     ConflictWinner, Eligibility, NodeId, Observations, PublishedMap, RedisFinding, Shard, Step, Task,
 };
+use quorate_planner::redis::RouterReach;
 
 use super::operation::{OperationError, Preview};
 
@@ -43,6 +44,8 @@ pub enum DriverReport {
         /// [`Poll::generation`] when the poll began.
         generation: u64,
     },
+    /// The connectivity of the cluster's routers, which applies to the next poll. Empty while none has a fault.
+    Routers(Vec<RouterReach>),
     /// The running job has migrated more slots.
     Migrated {
         /// The slots of this round that are done.

@@ -166,7 +166,7 @@ fn has_node(api: &Api, cluster: &ClusterRef, node: &str) -> bool {
         let directory = api.clusters.load();
         return directory.get(&cluster.id).is_some_and(|it| it.nodes.contains(node));
     }
-    EngineClusters::read(&api.engines, std::slice::from_ref(cluster)).has_node(node)
+    EngineClusters::read(&api.engines, &api.components, std::slice::from_ref(cluster)).has_node(node)
 }
 
 /// A Redis or SeaweedFS cluster that is in the replicated state, although this supervisor's configuration may lack it.

@@ -40,7 +40,7 @@ pub(super) async fn whoami(caller: Viewer) -> Json<CallerView> {
 #[utoipa::path(get, path = "/v1/status", tag = "read", security(("bearer" = [])), responses(
     (status = 200, body = StatusView), (status = 401, body = ErrorBody)))]
 pub(super) async fn status(caller: Viewer, State(api): State<Arc<Api>>) -> Answer<StatusView> {
-    let engines = EngineClusters::read(&api.engines, &api.visible(&caller));
+    let engines = EngineClusters::read(&api.engines, &api.components, &api.visible(&caller));
     let (group, is_restricted) = (api.group(), caller.is_restricted());
     let status =
         api.inspect_all(move |controllers, now| views::status(controllers, now, &group, |name| caller.may_see(name)));
@@ -122,11 +122,10 @@ pub(super) async fn explain(
         api.inspect_all(move |controllers, now| views::explain_supervisors(controllers.tier(), now, group))
             .await?
     };
-    let engines = EngineClusters::read(&api.engines, &clusters);
+    let engines = EngineClusters::read(&api.engines, &api.components, &clusters);
     view.reasons
         .extend(engines.summaries.iter().filter_map(views::paused_reason));
     (view.redis, view.seaweedfs) = (engines.redis, engines.seaweedfs);
-    view.redis.iter_mut().for_each(|it| api.components.annotate_redis(it));
     Ok(Json(view))
 }
 
@@ -145,7 +144,7 @@ pub(super) async fn doctor(
 ) -> Answer<DoctorView> {
     api.reject_if_follower()?;
     let clusters = api.scope(&caller, query.cluster.as_deref())?;
-    let engines = EngineClusters::read(&api.engines, &clusters);
+    let engines = EngineClusters::read(&api.engines, &api.components, &clusters);
     let group = api.group();
     let doctor = api.inspect_all(move |controllers, now| {
         let mut doctor = views::doctor(controllers, now, &group, &clusters);

@@ -15,6 +15,7 @@ use crate::group::Group;
 use crate::mariadb::machine::Machine;
 use crate::runner::Voter;
 
+mod clients;
 mod doctor;
 mod engines;
 mod events;

@@ -2,8 +2,12 @@
 
 use std::fmt::{self, Display, Formatter};
 
+use quorate_model::agent::HostProbe;
+
 use crate::redis::named_node::NamedNode;
-use crate::redis::problem::{Loss, MasterProblem, NodeProblem, PollProblem, Problem, ReplicaProblem, SlotProblem};
+use crate::redis::problem::{
+    Impairment, Loss, MasterProblem, NodeProblem, PollProblem, Problem, ReplicaProblem, SlotProblem,
+};
 
 impl Display for Problem {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -13,6 +17,29 @@ impl Display for Problem {
             Self::Replica(replica, problem) => of_replica(f, replica, problem),
             Self::Node(problem) => of_node(f, problem),
             Self::Slot(problem) => of_slot(f, problem),
+            Self::Impaired { node, host, impairment } => of_impaired(f, node, host, impairment),
+        }
+    }
+}
+
+fn of_impaired(f: &mut Formatter<'_>, node: &NamedNode, host: &str, impairment: &Impairment) -> fmt::Result {
+    match impairment {
+        Impairment::Unrouted {
+            slots,
+            missing,
+            routers,
+        } => write!(
+            f,
+            "{missing} of {routers} routers cannot reach master {node} on host {host}, which the supervisors reach: \
+             slots {slots} are unavailable to their clients"
+        ),
+        Impairment::DiskStalled { directory } => write!(
+            f,
+            "the disk of {node} on host {host} is stalled: a write to {directory} takes over {} s",
+            HostProbe::STALLED_AFTER.as_secs()
+        ),
+        Impairment::DiskRefuses { directory } => {
+            write!(f, "the disk of {node} on host {host} refuses writes to {directory}")
         }
     }
 }

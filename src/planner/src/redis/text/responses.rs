@@ -18,6 +18,15 @@ impl Display for Awaited {
             Self::AllShardsReplicated => "every master to have a replica in sync; then two replicas swap their masters",
             Self::MigrationEnd => "the command or supervisor that runs the migration",
             Self::EligibleSuccessor => "a replica that is in sync and not in maintenance; do not stop the master yet",
+            Self::Handover => "the handover to its replica, which follows within seconds if the fault lasts",
+            Self::MoveInterval(interval) => {
+                return write!(
+                    f,
+                    "{} minutes to pass since a master last left its host or its replica's; or run `quorate \
+                     redis switchover`",
+                    interval.as_secs() / 60
+                );
+            }
             Self::TargetOrSuccessor(target) => {
                 return write!(f, "{target} or its successor: some of the keys are there");
             }
@@ -56,6 +65,14 @@ impl Display for Remedy {
                 f,
                 "free disk space, or enlarge the volume. At {handover_percent} % a master fails over to a replica \
                  with free space"
+            ),
+            Self::CheckRouterNetwork => f.write_str(
+                "check the network and firewalls between those routers and the master. It hands over only to a \
+                 replica in sync, and only if most routers miss the master and reach that replica",
+            ),
+            Self::CheckDisk => f.write_str(
+                "check the disk and the host's kernel log. A master hands over only to a replica that is in sync and \
+                 has a fast disk",
             ),
             Self::AlignMasterCredentials => f.write_str(
                 "give it the password that the other servers have, or name an account that may run CLUSTER, INFO and \

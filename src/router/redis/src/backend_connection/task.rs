@@ -6,13 +6,16 @@
 //! arrived.
 
 use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use quorate_model::Moment;
+use quorate_router_core::outcomes::LONG_WAIT;
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use super::{BackendConnection, READONLY, Role};
 use crate::connection_pool::ConnectionPool;
@@ -20,6 +23,7 @@ use crate::connection_task::ConnectionTask;
 use crate::dial::{ConnectionLoss, MASTER_SILENCE_MAX, NodeConnection};
 use crate::recipient::Recipient;
 use crate::replies::{Reply, is_large};
+use crate::scripts::is_script_call;
 use crate::ticket::{Destination, Retry, RoutedRequest};
 use crate::wire::frame::is_error;
 
@@ -51,6 +55,7 @@ impl BackendConnection {
     pub(crate) async fn run(self: Arc<Self>, pool: Arc<ConnectionPool>) {
         let opened = tokio::select! {
             opened = self.open(&pool) => opened,
+            never = self.report_slow_login(&pool) => match never {},
             () = pool.cluster.until_replaced(&self.node), if self.purpose.role == Role::Master => Err(ConnectionLoss::Replaced),
         };
         let (why, task) = match opened {
@@ -89,6 +94,25 @@ impl BackendConnection {
         if !matches!(why, ConnectionLoss::Idle) {
             tracing::debug!(node = %self.node.id, address = self.node.address, %why, "a connection to a Redis master ended");
             pool.cluster.request_poll();
+        }
+    }
+
+    /// Reports the wait of the requests for which the connection is being opened.
+    async fn report_slow_login(&self, pool: &ConnectionPool) -> Infallible {
+        sleep(LONG_WAIT).await;
+        loop {
+            let address = Some(self.node.address.as_str());
+            pool.cluster.outcomes.waiting(address, pool.clock.now());
+            sleep(HEARTBEAT).await;
+        }
+    }
+
+    /// Reports that clients wait for a silent node, unless it is running the script of one of them.
+    fn report_silence(&self, task: &ConnectionTask, pool: &ConnectionPool, now: Moment) {
+        let mut requests = task.pending.iter().map(|(_, pending)| &pending.routed);
+        let oldest = requests.find(|routed| routed.recipient.replies().is_some());
+        if oldest.is_some_and(|routed| !is_script_call(&routed.request)) {
+            pool.cluster.outcomes.waiting(Some(&self.node.address), now);
         }
     }
 
@@ -303,6 +327,9 @@ impl BackendConnection {
             self.silent.store(now.since(since) > CONFIRM_AFTER, Ordering::Relaxed);
             if self.purpose.role == Role::Replica && now.since(since) > REPLICA_SILENCE {
                 return Some(ConnectionLoss::Gone("the replica does not respond".to_owned()));
+            }
+            if now.since(since) >= LONG_WAIT {
+                self.report_silence(task, pool, now);
             }
             if now.since(since) > MASTER_SILENCE_MAX {
                 return Some(ConnectionLoss::Silent);

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use quorate_model::redis::{NodeId, PublishedMaps};
+use quorate_api::clock::Clock;
+use quorate_model::redis::{NodeId, NodeLine, PublishedMaps};
 use quorate_redis::{NodeQueryError, Peer};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -142,6 +143,8 @@ impl Watcher {
             return is_corroborated;
         }
         self.all_silent = false;
+        let suspect_shards = reported.first().map(|it| self.suspect_shards(it));
+        self.cluster.awaited().extend(suspect_shards.into_iter().flatten());
         self.replace_map(&reported).await;
         self.cluster.commands.store(self.cluster.fetched_commands.load_full());
         is_corroborated
@@ -223,6 +226,7 @@ impl Watcher {
     /// Processes a finished query: keeps its connection, records its report and returns it.
     fn finish_query(&mut self, QueryResult { address, answer, .. }: QueryResult) -> Option<NodeReport> {
         self.busy.remove(&address);
+        self.record_probe(&address, &answer);
         let (known, reported) = answer
             .inspect_err(|error| tracing::debug!(address, %error, "a Redis node did not return the topology"))
             .ok()?;
@@ -234,6 +238,32 @@ impl Watcher {
             self.cluster.map.store(Arc::new(map));
         }
         Some(reported)
+    }
+
+    /// Records whether a node is reachable. An error reply, such as `BUSY`, shows that it is. Seeds that have left the
+    /// cluster are of no interest.
+    fn record_probe<T>(&self, address: &str, answer: &Result<T, NodeQueryError>) {
+        let map = self.cluster.map();
+        if map.masters().is_empty() || map.all_nodes().any(|node| node.address == address) {
+            let has_answered = answer.as_ref().err().is_none_or(|error| error.code().is_some());
+            self.cluster.outcomes.probed(address, has_answered, Clock.now());
+        }
+    }
+
+    /// The masters whose last poll failed, and their replicas. The supervisors need to know which of them are reachable.
+    fn suspect_shards(&self, reported: &NodeReport) -> Vec<String> {
+        let suspects = self.cluster.outcomes.suspects(Clock.now());
+        let is_suspect =
+            |line: &NodeLine| !line.slots.is_empty() && line.address.as_ref().is_some_and(|it| suspects.contains(it));
+        let lines = reported.nodes.values();
+        lines
+            .filter(|line| {
+                line.master()
+                    .map_or(Some(*line), |id| reported.nodes.get(id))
+                    .is_some_and(is_suspect)
+            })
+            .filter_map(|line| line.address.clone())
+            .collect()
     }
 
     /// The reports that arrive in time, and whether every query has ended, with a reply or an error.

@@ -33,6 +33,7 @@ impl ConnectionPool {
             self.wake_replication_monitor(address);
             if self.clock.now() >= routed.deadline {
                 self.metrics.unreplicated.increment(1);
+                self.report_failure(&routed);
                 routed.refuse(&self.cluster.replication_monitors.refusal(address));
                 return None;
             }

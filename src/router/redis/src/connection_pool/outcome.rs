@@ -190,13 +190,19 @@ impl ConnectionPool {
             self.set_ttls(&routed);
         }
         if matches!(why, ConnectionLoss::Silent) && routed.retry != Retry::Never {
+            self.report_failure(&routed);
             return routed.refuse(&format!("CLUSTERDOWN {why}; see `quorate status`"));
         }
         if sent && routed.retry == Retry::Never {
             self.metrics.uncertain.increment(1);
+            self.report_failure(&routed);
             return routed.fail_uncertain(format_args!(
                 "{why} before it answered; the command may or may not have been carried out"
             ));
+        }
+        // A cache request is not retried, but gets a miss.
+        if routed.fallback.is_some() && matches!(why, ConnectionLoss::Gone(_)) {
+            self.report_failure(&routed);
         }
         routed.extend_deadline(self.clock.now());
         self.park(routed);

@@ -104,6 +104,11 @@ impl ReplicationBarrier {
             .for_each(Withheld::release);
     }
 
+    /// How long the first withheld reply has waited.
+    pub(super) fn longest_wait(&self, now: Moment) -> Option<Duration> {
+        locked(&self.queue).replies.front().map(|it| now.since(it.since))
+    }
+
     /// Fails the replies that have waited for `wait`. Returns the time until the next one has.
     pub(super) fn expire(&self, now: Moment, wait: Duration) -> Duration {
         let late = self.take(|_, it| now.since(it.since) >= wait);

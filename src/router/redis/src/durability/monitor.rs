@@ -15,6 +15,7 @@ use quorate_model::Moment;
 use quorate_model::redis::{FailureFlag, NodeLine, NodeTable, Replication};
 use quorate_redis::NodeQueryError;
 use quorate_router_core::config::Durability;
+use quorate_router_core::outcomes::LONG_WAIT;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -25,6 +26,8 @@ use crate::cluster::Cluster;
 
 /// Between polls while no write waits.
 const IDLE: Duration = Duration::from_millis(500);
+/// The longest pause between checks for writes that have waited long.
+const WAIT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest pause between polls while writes wait, and the pause before a monitor is replaced.
 const RETRY: Duration = Duration::from_millis(25);
 /// Polls without progress that are repeated without a pause. A healthy replica is behind by less than the shortest
@@ -81,8 +84,13 @@ pub(crate) async fn run(cluster: Arc<Cluster>, barrier: Arc<ReplicationBarrier>,
     // Runs concurrently with the polls, because a silent node delays them.
     let expiring = async {
         loop {
-            let next = barrier.expire(Clock.now(), cluster.config.load().wait());
-            sleep(next.clamp(RETRY, IDLE)).await;
+            let (now, wait) = (Clock.now(), cluster.config.load().wait());
+            match barrier.longest_wait(now) {
+                Some(waited) if waited >= wait => cluster.outcomes.failed(Some(&barrier.address), now),
+                Some(waited) if waited >= LONG_WAIT => cluster.outcomes.waiting(Some(&barrier.address), now),
+                _ => {}
+            }
+            sleep(barrier.expire(now, wait).clamp(RETRY, WAIT_CHECK_INTERVAL)).await;
         }
     };
     tokio::select! {

@@ -2,7 +2,9 @@
 
 use arc_swap::ArcSwap;
 use quorate_api::clock::Clock;
+use quorate_api::rest::EngineView;
 use quorate_router_core::config::RedisSide;
+use quorate_router_core::outcomes::{LONG_WAIT, Recorder};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::task::TaskTracker;
@@ -28,7 +30,13 @@ async fn session(map: SlotMap) -> (Session, TcpStream) {
         },
     );
     let metrics = Arc::new(RedisMetrics::register());
-    let cluster = Cluster::new(Arc::new(ArcSwap::from_pointee(redis_config)), access, metrics.clone());
+    let outcomes = Arc::new(Recorder::new(EngineView::Redis, &[]));
+    let cluster = Cluster::new(
+        Arc::new(ArcSwap::from_pointee(redis_config)),
+        access,
+        metrics.clone(),
+        outcomes,
+    );
     cluster.assume(map);
     let pools = PoolRegistry::new(PoolContext {
         budget: MemoryBudget::new(metrics.buffered.clone()),
@@ -47,6 +55,7 @@ async fn session(map: SlotMap) -> (Session, TcpStream) {
 async fn an_unknown_command_is_not_sent_again_after_its_reply_is_lost() {
     let master = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (session, mut client) = session(example_at(master.local_addr().unwrap().to_string())).await;
+    let outcomes = session.pool.cluster.outcomes.clone();
     TaskTracker::new().spawn(session.run(CancellationToken::new(), CancellationToken::new()));
     client.write_all(b"MODULE.INCR k\r\n").await.unwrap();
     let (mut connection, _) = master.accept().await.unwrap();
@@ -61,6 +70,30 @@ async fn an_unknown_command_is_not_sent_again_after_its_reply_is_lost() {
         read = client.read_exact(&mut code) => read.unwrap(),
     };
     assert_eq!(&code, b"-UNCERTAIN ");
+    let report = outcomes.report(Clock.now());
+    assert!(report.has_failures && report.failing.contains(&master.local_addr().unwrap().to_string()));
+}
+
+#[tokio::test]
+async fn a_long_wait_is_reported_unless_the_master_is_running_a_script() {
+    let (mut waits, mut open) = (Vec::new(), Vec::new());
+    for command in ["EVAL s 0\r\n", "GET k\r\n"] {
+        let master = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (session, mut client) = session(example_at(master.local_addr().unwrap().to_string())).await;
+        waits.push(session.pool.cluster.outcomes.clone());
+        TaskTracker::new().spawn(session.run(CancellationToken::new(), CancellationToken::new()));
+        client.write_all(command.as_bytes()).await.unwrap();
+        open.push((client, master.accept().await.unwrap()));
+    }
+    let has_long_waits = |nth: usize| waits[nth].report(Clock.now()).has_long_waits;
+    let reported = async {
+        while !has_long_waits(1) {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(LONG_WAIT * 5, reported).await.unwrap();
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    assert!(!has_long_waits(0));
 }
 
 #[tokio::test]

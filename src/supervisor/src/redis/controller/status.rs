@@ -11,7 +11,7 @@ use quorate_model::redis::{
     AgentReport, HealthReport, Incident, Member, Members, NodeId, Observation, Policy, RedisFinding, Role, SLOTS,
     Shard, View, name_of,
 };
-use quorate_model::{FindingCode, Moment};
+use quorate_model::{FindingCode, Moment, Severity};
 use quorate_planner::redis::{WaitReason, reachable_views};
 
 use super::history::History;
@@ -40,7 +40,11 @@ impl Availability {
 }
 
 fn is_blocked(health: &HealthReport) -> bool {
-    health.served_slots < usize::from(SLOTS) || health.findings.iter().any(|it| it.code == FindingCode::MasterRefuses)
+    let blocks = |it: &RedisFinding| {
+        it.code == FindingCode::MasterRefuses
+            || (it.code == FindingCode::MasterUnrouted && it.severity == Severity::Critical)
+    };
+    health.served_slots < usize::from(SLOTS) || health.findings.iter().any(blocks)
 }
 
 pub(super) fn status(

@@ -1,6 +1,9 @@
 //! Status, summaries and findings of Redis and SeaweedFS clusters and of backups, from their controllers' latest
 //! snapshots.
 
+use std::collections::BTreeSet;
+
+use quorate_api::clock::Clock;
 use quorate_api::rest::{
     BackupStatus, ClusterSummary, EngineView, FindingView, Health, RedisStatus, SeaweedfsStatus, ServerView,
     SeverityView, TroubleView,
@@ -9,8 +12,9 @@ use quorate_model::FindingCode;
 use quorate_model::redis::SLOTS;
 
 use super::doctor::{finding, new_finding, of_maintenance};
-use super::pause;
+use super::{clients, pause};
 use crate::backup::BackupController;
+use crate::components::Components;
 use crate::engines::Engines;
 use crate::rest::cluster_ref::ClusterRef;
 use crate::runner::{Controller, Snapshot};
@@ -27,7 +31,7 @@ pub(in crate::rest) struct EngineClusters {
 }
 
 impl EngineClusters {
-    pub(in crate::rest) fn read(engines: &Engines, clusters: &[ClusterRef]) -> Self {
+    pub(in crate::rest) fn read(engines: &Engines, components: &Components, clusters: &[ClusterRef]) -> Self {
         let mut all = Self::default();
         let of = |engine| clusters.iter().filter(move |it| it.engine == engine);
         for cluster in of(EngineView::Redis) {
@@ -35,20 +39,24 @@ impl EngineClusters {
                 continue;
             };
             let snapshot = handle.snapshot();
-            let observed = snapshot.status.as_ref().map(|it| (it.into(), redis_findings(it)));
-            let members = snapshot.status.as_ref().map(|it| it.members.as_slice());
+            let status = snapshot.status.clone();
+            let status = status.map(|it| with_redis_clients(it, engines, components));
+            let observed = status.as_ref().map(|it| (it.into(), redis_findings(it)));
+            let members = status.as_ref().map(|it| it.members.as_slice());
             all.add(cluster, &snapshot, members.unwrap_or_default(), observed);
-            all.redis.extend(snapshot.status.clone());
+            all.redis.extend(status);
         }
         for cluster in of(EngineView::Seaweedfs) {
             let Some(handle) = engines.seaweedfs.get(&cluster.name) else {
                 continue;
             };
             let snapshot = handle.snapshot();
-            let observed = snapshot.status.as_ref().map(|it| (it.into(), seaweedfs_findings(it)));
-            let members = snapshot.status.as_ref().map(|it| it.members.as_slice());
+            let status = snapshot.status.clone();
+            let status = status.map(|it| with_s3_clients(it, engines, components));
+            let observed = status.as_ref().map(|it| (it.into(), seaweedfs_findings(it)));
+            let members = status.as_ref().map(|it| it.members.as_slice());
             all.add(cluster, &snapshot, members.unwrap_or_default(), observed);
-            all.seaweedfs.extend(snapshot.status.clone());
+            all.seaweedfs.extend(status);
         }
         if let Some((cluster, handle)) = of(EngineView::Backup).next().zip(engines.backup.as_ref()) {
             all.add_backup(cluster, &handle.snapshot());
@@ -130,6 +138,30 @@ impl EngineClusters {
     }
 }
 
+/// Adds the members' hosts, and the routers' reports of failing requests.
+fn with_redis_clients(mut status: RedisStatus, engines: &Engines, components: &Components) -> RedisStatus {
+    components.annotate_redis(&mut status);
+    let seeds = engines.redis_config.get(&status.name).into_iter();
+    let members = status.members.iter().map(|it| &it.address);
+    let addresses = seeds.flat_map(|it| &it.nodes).chain(members);
+    let addresses = addresses.map(String::as_str).collect();
+    let mut reports = engines.clients.during_fault(EngineView::Redis, Clock.now());
+    reports.retain(|it| it.is_about(&addresses));
+    clients::add_finding(&mut status.findings, &reports, &status.members, components);
+    status
+}
+
+/// Adds the routers' reports of failing requests. The supervisors do not know gateways that run without an agent, so
+/// the only cluster gets all reports.
+fn with_s3_clients(mut status: SeaweedfsStatus, engines: &Engines, components: &Components) -> SeaweedfsStatus {
+    let addresses: BTreeSet<&str> = status.members.iter().map(|it| it.address.as_str()).collect();
+    let mut reports = engines.clients.during_fault(EngineView::Seaweedfs, Clock.now());
+    let is_only = engines.seaweedfs.len() == 1;
+    reports.retain(|it| is_only || it.is_about(&addresses));
+    clients::add_finding(&mut status.findings, &reports, &status.members, components);
+    status
+}
+
 fn unobserved(cluster: &ClusterRef) -> (ClusterSummary, Vec<FindingView>) {
     let problem = "this supervisor has not completed its first poll";
     let mut summary = ClusterSummary::new(cluster.engine, &cluster.name, String::new());
@@ -173,7 +205,11 @@ fn seaweedfs_findings(cluster: &SeaweedfsStatus) -> Vec<FindingView> {
 }
 
 fn with_impact(problems: &[TroubleView], impact: &str) -> impl Iterator<Item = FindingView> {
-    problems
-        .iter()
-        .map(move |it| new_finding(it.code.clone(), it.severity, it.problem.clone(), impact, &it.repair))
+    problems.iter().map(move |it| {
+        let impact = match it.code {
+            FindingCode::ClientsFailing => "availability: some requests fail or are slow",
+            _ => impact,
+        };
+        new_finding(it.code.clone(), it.severity, it.problem.clone(), impact, &it.repair)
+    })
 }
