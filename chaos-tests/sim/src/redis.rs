@@ -11,6 +11,7 @@ mod agent;
 mod cluster;
 mod driver;
 mod faults;
+mod impairments;
 pub mod model;
 mod oracle;
 mod router;

@@ -124,6 +124,7 @@ impl Agent {
         self.next = tier.now + TICK;
         self.memory.ticks += 1;
         if self.memory.ticks % 8 == 1 {
+            self.report.host_probe = Some(servers.impairments.probe(&servers.model, self.node, servers.sabotage));
             tier.report(host(self.node), &self.report.node, &self.report);
         }
         match (self.phase, servers.model.process_state(self.node)) {

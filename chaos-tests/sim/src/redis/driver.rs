@@ -89,6 +89,9 @@ impl Driver {
             if let Some(generation) = due.map(|poll| poll.generation) {
                 let observations = servers.poll(tier, at);
                 *polled = tier.now + latency(&observations);
+                if let Some(routers) = servers.impairments.routers(&servers.model, servers.sabotage) {
+                    tier.observe(at, 0, DriverReport::Routers(routers));
+                }
                 tier.observe(
                     at,
                     latency(&observations),

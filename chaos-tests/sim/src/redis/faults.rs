@@ -96,6 +96,17 @@ impl World<Redis> {
             }
             Fault::Restore => cluster.restore_node(node),
         }
+    /// Sets how many of the three routers cannot reach a node.
+    pub fn break_routes(&mut self, node: usize, routers: usize) {
+        self.tier
+            .log(|| format!("FAULT {}: {routers} routers cannot reach it", id(node)));
+        self.cluster.servers.impairments.unrouted.insert(node, routers);
+    }
+
+    /// Makes a node's disk take seconds for a write.
+    pub fn stall_disk(&mut self, node: usize) {
+        self.tier.log(|| format!("FAULT {}: its disk stalls", id(node)));
+        self.cluster.servers.impairments.stalled_disks.insert(node);
     }
 
     /// Requests the migration of a single-slot piece to the master `to`.

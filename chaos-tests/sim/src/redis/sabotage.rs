@@ -19,6 +19,10 @@ pub enum Sabotage {
     StartGateSkipped,
     /// The router acknowledges a replicated write on the master's reply.
     AcknowledgesEarly,
+    /// Routers that reach every node send no report.
+    OnlyComplaintsCounted,
+    /// The agents of replicas always report a fast disk.
+    ReplicaDisksNotProbed,
 }
 
 impl Sabotage {
@@ -29,7 +33,12 @@ impl Sabotage {
             }
             Self::PauseIgnored => Defect::Omits(|tier| tier.redis_records.values_mut().for_each(|it| it.paused = None)),
             Self::LossBeforeCommit => Defect::AppliesEarly,
-            Self::BarsNotSet | Self::OrdersIgnored | Self::StartGateSkipped | Self::AcknowledgesEarly => return None,
+            Self::BarsNotSet
+            | Self::OrdersIgnored
+            | Self::StartGateSkipped
+            | Self::AcknowledgesEarly
+            | Self::OnlyComplaintsCounted
+            | Self::ReplicaDisksNotProbed => return None,
         })
     }
 }

@@ -2,7 +2,8 @@
 
 use quorate_model::redis::{Observation, Observations, Step};
 
-use super::model::{GOSSIP_MS, Model, id};
+use super::impairments::Impairments;
+use super::model::{GOSSIP_MS, Model, id, node};
 use super::oracle::{Actor, Oracle};
 use super::{Sabotage, Tier};
 use crate::kernel::clock::Micros;
@@ -13,6 +14,7 @@ pub(super) struct Servers {
     pub(super) model: Model,
     pub(super) oracle: Oracle,
     pub(super) sabotage: Option<Sabotage>,
+    pub(super) impairments: Impairments,
     gossip_at: Micros,
     /// When each replica holds its election.
     elections: Vec<Option<Micros>>,
@@ -33,6 +35,7 @@ impl Servers {
             model,
             oracle: Oracle::new(nodes),
             sabotage,
+            impairments: Impairments::default(),
             gossip_at: 0,
             elections: vec![None; nodes],
         }
@@ -107,6 +110,11 @@ impl Servers {
         step: &Step,
         planned: &Observations,
     ) -> bool {
+        if let (Actor::Supervisor, Step::HandOver { node: to, from }) = (actor, step)
+            && self.impairments.is_useless(node(from), node(to))
+        {
+            tier.fail("useful-handover", format!("it helps no client: {step}"));
+        }
         let result = self
             .model
             .execute(step, planned, |node| tier.network.connected(from, host(node)));

@@ -6,6 +6,7 @@ mod cases;
 mod mariadb;
 mod random;
 mod redis;
+mod redis_evacuation;
 mod redis_planner;
 mod script;
 mod seaweedfs;
