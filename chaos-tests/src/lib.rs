@@ -40,6 +40,7 @@ pub mod setup;
 pub mod signals;
 pub mod standalone;
 pub mod wait;
+pub mod wrong_clock;
 pub mod wire;
 pub mod workloads;
 

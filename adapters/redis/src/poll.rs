@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_model::redis::{NodeId, NodeLine, Observation, Observations, SLOTS, SlotSet, View};
+use quorate_model::redis::{Denial, NodeId, NodeLine, Observation, Observations, SLOTS, SlotSet, View};
 use redis::aio::MultiplexedConnection;
 use redis::{FromRedisValue, RedisError, RedisResult, cmd};
+use tokio::io::AsyncReadExt as _;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
@@ -16,6 +17,7 @@ use crate::node_connection::{migrator_names, non_empty_slots};
 use crate::parse::Info;
 use crate::stalled::{TrackedConnection, WatchedConnection};
 use crate::timeouts::REPLY_TIMEOUT;
+use crate::uncoded::is_at_max_clients;
 use crate::{Client, PollReplies, sample_nodes};
 
 /// The most addresses in one poll. The largest clusters have a thousand nodes.
@@ -31,6 +33,8 @@ const REUSED_TIMEOUT_MIN: Duration = Duration::from_millis(100);
 const REUSED_TIMEOUT_FACTOR: u32 = 4;
 /// The most consecutive polls while a node is unresponsive, about three seconds in total.
 const UNRESPONSIVE_POLLS_MAX: usize = 5;
+/// How long a server that has just closed a connection gets to state the reason on a new one.
+const GREETING_TIMEOUT: Duration = Duration::from_millis(250);
 
 impl Client {
     /// Polls every node that can be discovered from these addresses. Takes about a second if nodes are unresponsive.
@@ -143,8 +147,37 @@ impl Client {
         };
         match queried.await {
             Ok(observation) => observation,
-            Err(error) => classify_error(&error),
+            Err(error) => self.explain_failure(address, &error).await,
         }
+    }
+
+    /// The observation of a server that accepted a connection on which the poll then failed.
+    async fn explain_failure(&self, address: &str, error: &RedisError) -> Observation {
+        let observation = classify_error(error);
+        if self.is_encrypted() {
+            return match observation {
+                Observation::Denied { why, .. } if error.is_io_error() => Observation::Denied {
+                    why: format!("TLS fails: {why}"),
+                    cause: Denial::Tls,
+                },
+                other => other,
+            };
+        }
+        if observation == Observation::ConnectionRefused
+            && let Ok(Some(greeting)) = timeout(GREETING_TIMEOUT, self.greeting(address)).await
+            && is_at_max_clients(&greeting)
+        {
+            return connections_full();
+        }
+        observation
+    }
+
+    /// What a server sends unasked. At `maxclients` it sends an error and closes the connection, and a client that has
+    /// sent a command may see only the reset.
+    async fn greeting(&self, address: &str) -> Option<String> {
+        let (mut stream, mut buffer) = (self.dial(address).await.ok()?, [0; 128]);
+        let length = stream.read(&mut buffer).await.ok()?;
+        Some(String::from_utf8_lossy(buffer.get(..length)?).into_owned())
     }
 
     async fn query(
@@ -196,7 +229,12 @@ impl Client {
             Some(view) => view,
             None => match replies.full_view(&query::<String>(connection, "CLUSTER", &["NODES"]).await?, address) {
                 Ok(view) => view,
-                Err(error) => return Ok(Observation::Denied { why: error.to_string() }),
+                Err(error) => {
+                    return Ok(Observation::Denied {
+                        why: error.to_string(),
+                        cause: Denial::Access,
+                    });
+                }
             },
         };
         let has_open_slots = view
@@ -246,7 +284,18 @@ fn classify_error(error: &RedisError) -> Observation {
         Some("BUSY" | "LOADING" | "MASTERDOWN") => Observation::Busy { why },
         None if error.is_timeout() => Observation::Unresponsive,
         None if error.is_connection_refusal() || error.is_connection_dropped() => Observation::ConnectionRefused,
-        _ => Observation::Denied { why },
+        _ if is_at_max_clients(&why) => connections_full(),
+        _ => Observation::Denied {
+            why,
+            cause: Denial::Access,
+        },
+    }
+}
+
+fn connections_full() -> Observation {
+    Observation::Denied {
+        why: "it has reached `maxclients`".to_owned(),
+        cause: Denial::ConnectionsFull,
     }
 }
 

@@ -47,6 +47,11 @@ impl StepError {
     }
 }
 
+/// Whether a reply is the refusal of a connection at `maxclients`. In a cluster, its text continues differently.
+pub(crate) fn is_at_max_clients(reply: &str) -> bool {
+    reply.contains("max number of clients")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

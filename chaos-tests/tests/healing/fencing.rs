@@ -200,3 +200,20 @@ fn an_aof_that_could_not_be_written_is_rewritten() -> Result<()> {
     cluster.master_mut().start()?;
     until("all keys", || Ok(cluster.call(&count)? == "1000"))
 }
+
+/// Scenario: A Redis master is at `maxclients`. `doctor` names that limit, and the master is not replaced.
+#[test]
+fn a_master_at_maxclients_is_reported_as_full() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    cluster.master().call("CONFIG SET maxclients 1")?;
+    until("the finding", || {
+        let output = cluster.control.output_of("doctor")?;
+        ensure!(
+            output.contains("connections.full") && output.contains("`maxclients`"),
+            "{output}"
+        );
+        Ok(true)
+    })?;
+    ensure!(!cluster.replica().leads()?);
+    Ok(())
+}

@@ -3,6 +3,7 @@
 //! ```text
 //!   masters     a master dies, and the supervisors have faults too
 //!   candidates  which replica may take over
+//!   clocks      one server's clock is wrong
 //!   policies    store and cache, where data is lost
 //!   quorum      committed eligibility, pause, maintenance and jobs
 //!   starts      a master restarts with less data than it had
@@ -29,6 +30,7 @@ mod agents;
 mod candidates;
 mod capacity;
 mod clients;
+mod clocks;
 mod fencing;
 mod handovers;
 mod masters;

@@ -1,5 +1,7 @@
 //! The only place that reads clocks.
 
+use std::sync::LazyLock;
+
 use quorate_model::{Moment, UnixMillis};
 use rustix::time::{ClockId, clock_gettime};
 
@@ -19,8 +21,19 @@ impl Clock {
     #[must_use]
     pub fn unix(self) -> UnixMillis {
         let time = clock_gettime(ClockId::Realtime);
-        UnixMillis(scaled(time.tv_sec, 1000) + scaled(time.tv_nsec, 1) / 1_000_000)
+        let millis = scaled(time.tv_sec, 1000) + scaled(time.tv_nsec, 1) / 1_000_000;
+        UnixMillis(millis.saturating_add_signed(injected_offset_ms()))
     }
+}
+
+/// A wrong wall clock for tests, in debug builds only. A preloaded library cannot shift a clock that is read through
+/// the vDSO.
+fn injected_offset_ms() -> i64 {
+    static OFFSET: LazyLock<i64> = LazyLock::new(|| {
+        let offset = std::env::var("QUORATE_TEST_CLOCK_OFFSET_MS").ok();
+        offset.and_then(|ms| ms.parse().ok()).unwrap_or_default()
+    });
+    if cfg!(debug_assertions) { *OFFSET } else { 0 }
 }
 
 fn scaled(value: i64, scale: u64) -> u64 {

@@ -32,7 +32,7 @@ pub use map::{
     masters, name_of,
 };
 pub use node::{FailureFlag, NodeId, NodeLine, Role};
-pub use observation::{Observation, Observations, Replication, View};
+pub use observation::{Denial, Observation, Observations, Replication, View};
 pub use policy::Policy;
 pub use record::{Change, Grace, Redis, Spec, State};
 pub use repair_vote::{PendingRepairs, RepairVote};

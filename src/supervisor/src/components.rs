@@ -64,6 +64,17 @@ pub(crate) struct Registration {
 }
 
 impl Component {
+    pub(crate) fn id(&self) -> &str {
+        match self {
+            Self::Supervisor { id }
+            | Self::MariadbAgent { id, .. }
+            | Self::RedisAgent { id, .. }
+            | Self::SeaweedfsAgent { id, .. }
+            | Self::Router { id, .. }
+            | Self::BackupWorker { id } => id,
+        }
+    }
+
     fn of(hello: &Hello) -> Self {
         let cluster = hello.cluster.to_string();
         match hello.peer.clone() {
@@ -92,6 +103,11 @@ impl Components {
             own,
             peers: Mutex::default(),
         })
+    }
+
+    /// This supervisor.
+    pub(crate) const fn me(&self) -> &Component {
+        &self.me
     }
 
     /// Records an accepted hello. It replaces that of the peer's previous connection even if it has no host, because

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 
 use crate::backup::{BackupController, BackupDriver};
 use crate::clients::ClientReports;
+use crate::clocks::Clocks;
 use crate::config::{Config, RedisConfig};
 use crate::metric;
 use crate::redis::{self, RedisController};
@@ -34,6 +35,7 @@ pub(crate) struct Engines {
     pub(crate) seaweedfs_votes: watch::Sender<Votes<FenceProposal>>,
     pub(crate) redis_maps: watch::Sender<PublishedMaps>,
     pub(crate) clients: Arc<ClientReports>,
+    pub(crate) clocks: Arc<Clocks>,
 }
 
 impl Engines {
@@ -45,7 +47,8 @@ impl Engines {
         };
         engines.declarations.voter = config.me();
         for (name, cluster) in &config.redis {
-            let (spec, controller, driver) = redis::build(name, cluster, config, engines.clients.clone());
+            let (spec, controller, driver) =
+                redis::build(name, cluster, config, engines.clocks.clone(), engines.clients.clone());
             engines.declarations.redis.insert(name.clone(), Clone::clone(&spec));
             let runner = Runner::new(settings.clone(), name, spec, controller, Clock.now());
             let handle = spawn(runner, driver, engines.redis_votes.clone(), environment.clone())?;

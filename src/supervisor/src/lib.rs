@@ -23,6 +23,7 @@ pub mod seaweedfs;
 mod backup;
 mod certificates;
 mod clients;
+mod clocks;
 mod components;
 mod engines;
 mod error;

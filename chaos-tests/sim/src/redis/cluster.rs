@@ -60,15 +60,20 @@ pub fn run(seed: u64, sabotage: Option<Sabotage>, trace: bool) -> Outcome {
         node_timeout_ms: [2000, 5000, 15_000][rng.index(3)],
         sabotage,
     };
-    Redis::start(
+    let mut world = Redis::start(
         Options {
             seed,
             trace,
             rollback_window: false,
         },
         setup,
-    )
-    .run_random(seed)
+    );
+    for node in world.cluster.model().nodes() {
+        if rng.chance(150) {
+            world.shift_clock(node, [-3_600_250, -5000, 5000, 3_600_250][rng.index(4)]);
+        }
+    }
+    world.run_random(seed)
 }
 
 impl Redis {

@@ -96,6 +96,15 @@ impl World<Redis> {
             }
             Fault::Restore => cluster.restore_node(node),
         }
+    }
+
+    /// Sets how far a server's wall clock is ahead.
+    pub fn shift_clock(&mut self, node: usize, offset_ms: i64) {
+        self.tier
+            .log(|| format!("FAULT {}: its clock is {offset_ms} ms ahead", id(node)));
+        self.cluster.servers.model.servers[node].clock_offset_ms = offset_ms;
+    }
+
     /// Sets how many of the three routers cannot reach a node.
     pub fn break_routes(&mut self, node: usize, routers: usize) {
         self.tier

@@ -84,6 +84,8 @@ pub(super) struct Server {
     pub(super) hidden: u32,
     /// When it last ran.
     alive_ms: u64,
+    /// How far its wall clock is ahead.
+    pub(super) clock_offset_ms: i64,
 }
 
 /// All servers of a cluster.

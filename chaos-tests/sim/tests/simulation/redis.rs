@@ -102,6 +102,19 @@ fn no_empty_supervisor_promotes_a_stale_replica() {
 }
 
 #[test]
+fn no_wrong_clock_delays_a_failover() {
+    for (node, offset_ms) in [(1, 5000), (REPLICA, -5000), (REPLICA, 5000), (4, 86_400_000)] {
+        for fault in [Fault::Kill, Fault::FreezeMachine] {
+            let mut world = without_elections(None);
+            world.shift_clock(node, offset_ms);
+            world.run_for(2 * SECOND);
+            world.inject(MASTER, fault);
+            within(&mut world, 8, |world| owners(world) == [REPLICA]);
+        }
+    }
+}
+
+#[test]
 fn lag_that_only_followers_observe_is_committed() {
     let mut world = start(None);
     world

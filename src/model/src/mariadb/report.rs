@@ -9,7 +9,7 @@ use crate::legacy::{deserialize_exit, deserialize_stuck, serialize_exit, seriali
 use crate::mariadb::{
     Admission, ExitReason, Gtid, GtidSet, RebuildProgress, ReplicationError, ServerVersion, StuckReason,
 };
-use crate::{DiskSpace, Epoch, Finding, FindingCode, Incarnation, NodeId};
+use crate::{DiskSpace, Epoch, Finding, FindingCode, Incarnation, NodeId, UnixMillis};
 
 /// An agent's view of its node, sent periodically and on every change.
 ///
@@ -81,6 +81,9 @@ pub struct AgentReport {
     /// The size of quarantined data directories that the agent deletes when a rebuild needs the space.
     #[serde(default)]
     pub reclaimable_bytes: u64,
+    /// The host's wall clock when the report was sent; none from older agents.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock: Option<UnixMillis>,
     /// The nodes whose proxy port this agent has failed to reach for some seconds, with the address and the error.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unreachable: BTreeMap<NodeId, String>,

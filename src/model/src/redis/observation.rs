@@ -27,6 +27,9 @@ pub enum Observation {
     Denied {
         /// The server's error message.
         why: String,
+        /// The kind of rejection.
+        #[serde(default)]
+        cause: Denial,
     },
     /// The host or the connection is up, but no reply arrived: the server is frozen or overloaded.
     #[serde(rename = "silent")]
@@ -41,11 +44,24 @@ pub enum Observation {
     },
 }
 
+/// Why a running server rejects a client.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Denial {
+    /// It refuses the login or a command.
+    #[default]
+    Access,
+    /// The TLS handshake fails.
+    Tls,
+    /// It has reached `maxclients`.
+    ConnectionsFull,
+}
+
 impl fmt::Display for Observation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Reachable(view) => write!(f, "answers as {}", view.id),
-            Self::Busy { why } | Self::Denied { why } | Self::Unreachable { why } => f.write_str(why),
+            Self::Busy { why } | Self::Denied { why, .. } | Self::Unreachable { why } => f.write_str(why),
             Self::Unresponsive => f.write_str("accepts connections but does not respond"),
             Self::ConnectionRefused => f.write_str("connection refused"),
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::redis::{NodeId, SlotSet, Step};
+use quorate_model::redis::{Denial, NodeId, SlotSet, Step};
 
 use super::ineligibility::NoCandidate;
 use super::named_node::NamedNode;
@@ -81,6 +81,8 @@ pub(super) enum Remedy {
     AlignMasterCredentials,
     AlignReplicaCredentials,
     AlignUsers,
+    CheckCertificatesAndClocks,
+    RaiseMaxClients,
 
     CheckReplication,
     RestartOrAddReplica,
@@ -109,6 +111,17 @@ pub(super) enum Remedy {
     },
     ProvideMaster,
     RestartOrRemoveTarget(NodeId),
+}
+
+impl Remedy {
+    /// The remedy for a server that rejects this client. `credentials` is the one for a refused login.
+    pub(super) fn for_denial(cause: Denial, credentials: Self) -> Self {
+        match cause {
+            Denial::Access => credentials,
+            Denial::Tls => Self::CheckCertificatesAndClocks,
+            Denial::ConnectionsFull => Self::RaiseMaxClients,
+        }
+    }
 }
 
 /// The state of a lost shard's master.

@@ -90,10 +90,12 @@ fn unconfirmed_failure(cluster: &ClusterView<'_>, shard: &Shard) -> Diagnosis {
     let wait = Response::Wait(Awaited::ReplyOrConfirmedFailure);
     let (problem, response) = match cluster.observation(&shard.master) {
         Some(Observation::Busy { why }) => (MasterProblem::Busy { reply: why.clone() }, wait),
-        Some(Observation::Denied { why }) => (
-            MasterProblem::DeniesClient { error: why.clone() },
-            Response::Operator(Remedy::AlignMasterCredentials),
-        ),
+        Some(Observation::Denied { why, cause }) => {
+            let (error, cause) = (why.clone(), *cause);
+            let remedy = Remedy::for_denial(cause, Remedy::AlignMasterCredentials);
+            (MasterProblem::DeniesClient { error, cause }, Response::Operator(remedy))
+        }
+        Some(Observation::ConnectionRefused) => (MasterProblem::RefusesConnections, wait),
         _ => (MasterProblem::UnconfirmedFailure, wait),
     };
     Diagnosis::new(Problem::Master(cluster.named(&shard.master), problem), response)

@@ -2,7 +2,7 @@
 //!
 //! `FindingCode` names are fixed by the public interface. Each means the problem that `classify` maps to it.
 
-use quorate_model::redis::{NodeId, SlotSet};
+use quorate_model::redis::{Denial, NodeId, SlotSet};
 use quorate_model::{FindingCode, Severity};
 
 use super::ineligibility::NoCandidate;
@@ -71,6 +71,8 @@ pub(super) enum MasterProblem {
         reply: String,
     },
     UnconfirmedFailure,
+    /// It refuses connections or closes them without a reply, but the other nodes still reach it.
+    RefusesConnections,
     UnreachableOnBus,
     StillFlaggedAsFailed {
         by: usize,
@@ -81,6 +83,7 @@ pub(super) enum MasterProblem {
     },
     DeniesClient {
         error: String,
+        cause: Denial,
     },
     NoReplica {
         slots: SlotSet,
@@ -108,6 +111,7 @@ pub(super) enum ReplicaProblem {
     DeniesClient {
         master: NamedNode,
         error: String,
+        cause: Denial,
     },
     BarredButInSync,
     ElectableDuringMaintenance,
@@ -250,12 +254,14 @@ impl MasterProblem {
             Self::Dead { .. } => (FindingCode::MasterDead, Severity::Critical),
             Self::Lost { .. } | Self::LostUnderCachePolicy { .. } => (FindingCode::ShardLost, Severity::Critical),
             Self::StaleReplicaElectable => (FindingCode::ReplicaStale, Severity::Critical),
-            Self::Busy { .. } | Self::UnconfirmedFailure => (FindingCode::MasterQuiet, Severity::Warning),
+            Self::Busy { .. } | Self::UnconfirmedFailure | Self::RefusesConnections => {
+                (FindingCode::MasterQuiet, Severity::Warning)
+            }
             Self::UnreachableOnBus => (FindingCode::MasterIsolated, Severity::Critical),
             Self::StillFlaggedAsFailed { .. } => (FindingCode::MasterBack, Severity::Critical),
             Self::ReportsClusterDown => (FindingCode::MasterHesitates, Severity::Critical),
             Self::RefusesWrites { .. } => (FindingCode::MasterRefuses, Severity::Critical),
-            Self::DeniesClient { .. } => (FindingCode::NodeDenies, Severity::Critical),
+            Self::DeniesClient { cause, .. } => (denial_code(*cause), Severity::Critical),
             Self::NoReplica { .. } => (FindingCode::MasterAlone, Severity::Warning),
             Self::AllCopiesOnOneMachine { .. } => (FindingCode::ShardOneHost, Severity::Warning),
             Self::ServesDuringMaintenance { .. } => (FindingCode::MaintenancePending, Severity::Warning),
@@ -269,7 +275,7 @@ impl ReplicaProblem {
         match self {
             Self::OutdatedSource { .. } => (FindingCode::ReplicaAstray, Severity::Warning),
             Self::NotReplicating { .. } => (FindingCode::ReplicaCut, Severity::Warning),
-            Self::DeniesClient { .. } => (FindingCode::NodeDenies, Severity::Critical),
+            Self::DeniesClient { cause, .. } => (denial_code(*cause), Severity::Critical),
             Self::BarredButInSync => (FindingCode::ReplicaBarred, Severity::Notice),
             Self::ElectableDuringMaintenance => (FindingCode::MaintenancePending, Severity::Warning),
         }
@@ -304,5 +310,12 @@ impl SlotProblem {
             Self::StrandedKeys { .. } => (FindingCode::SlotStranded, Severity::Critical),
             Self::TargetDown { .. } => (FindingCode::SlotReceiverDown, Severity::Critical),
         }
+    }
+}
+
+const fn denial_code(cause: Denial) -> FindingCode {
+    match cause {
+        Denial::Access | Denial::Tls => FindingCode::NodeDenies,
+        Denial::ConnectionsFull => FindingCode::ConnectionsFull,
     }
 }

@@ -5,7 +5,7 @@
 //!
 //! A replica counts as stalled once it stops acknowledging its master's stream, even if the link is reported as up.
 
-use quorate_model::redis::{NodeId, Observation, Shard, Step, View};
+use quorate_model::redis::{Denial, NodeId, Observation, Shard, Step, View};
 
 use super::candidate::is_in_maintenance;
 use super::cluster_view::ClusterView;
@@ -22,10 +22,10 @@ pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mu
         }
     }
     let denial = |id| match cluster.observation(id) {
-        Some(Observation::Denied { why }) => Some((id, why.as_str())),
+        Some(Observation::Denied { why, cause }) => Some((id, why.as_str(), *cause)),
         _ => None,
     };
-    let denying: Vec<(&NodeId, &str)> = cluster.known_nodes().filter_map(denial).collect();
+    let denying: Vec<(&NodeId, &str, Denial)> = cluster.known_nodes().filter_map(denial).collect();
     for shard in shards.iter().filter(|shard| shard.reachable) {
         let access_denied = check_access_denied(cluster, &denying, shard);
         if access_denied.is_none() {
@@ -65,18 +65,25 @@ fn check_replication(cluster: &ClusterView<'_>, node: &NodeId, view: &View, mast
 
 /// The finding for a replica that rejects this client. Its state is unknown, and after a failover it would reject
 /// applications too.
-fn check_access_denied(cluster: &ClusterView<'_>, denying: &[(&NodeId, &str)], shard: &Shard) -> Option<Diagnosis> {
+fn check_access_denied(
+    cluster: &ClusterView<'_>,
+    denying: &[(&NodeId, &str, Denial)],
+    shard: &Shard,
+) -> Option<Diagnosis> {
     let follows = |id: &NodeId| {
         cluster
             .peer_reports(id)
             .any(|(_, line)| line.master() == Some(&shard.master))
     };
-    let (node, why) = denying.iter().find(|(id, _)| follows(id))?;
-    let (master, error) = (cluster.named(&shard.master), (*why).to_owned());
-    let problem = Problem::Replica(cluster.named(node), ReplicaProblem::DeniesClient { master, error });
+    let &(node, why, cause) = denying.iter().find(|(id, ..)| follows(id))?;
+    let (master, error) = (cluster.named(&shard.master), why.to_owned());
+    let problem = Problem::Replica(
+        cluster.named(node),
+        ReplicaProblem::DeniesClient { master, error, cause },
+    );
     Some(Diagnosis::new(
         problem,
-        Response::Operator(Remedy::AlignReplicaCredentials),
+        Response::Operator(Remedy::for_denial(cause, Remedy::AlignReplicaCredentials)),
     ))
 }
 

@@ -5,6 +5,7 @@
 mod acl;
 mod addresses;
 mod audit;
+mod clocks;
 mod evacuation;
 mod layout;
 mod loss;

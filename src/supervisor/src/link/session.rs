@@ -8,6 +8,7 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
+use quorate_api::clock::Clock;
 use quorate_api::link::{FromSupervisor, LinkError, ToSupervisor, encode, receive_known};
 use quorate_api::tls::{PeerName, Role};
 use quorate_model::mariadb::{LeaseGrant, Order};
@@ -128,7 +129,7 @@ async fn read(
     context: &LinkContext,
 ) -> End {
     loop {
-        let frame = match timeout(SILENCE_MAX, receive_known::<ToSupervisor>(&mut from)).await {
+        let mut frame = match timeout(SILENCE_MAX, receive_known::<ToSupervisor>(&mut from)).await {
             Ok(Ok(frame)) => frame,
             Ok(Err(error)) => return error.into(),
             Err(_) => {
@@ -144,6 +145,8 @@ async fn read(
                 why: "it reported under another identity".to_owned(),
             };
         }
+        let clocks = &context.rules.engines.clocks;
+        clocks.receive(cluster.as_str(), &peer.name, &mut frame, Clock.now());
         if let ToSupervisor::RedisAgent(report) = &frame {
             let node = report.id.clone();
             context.components.set_redis_node(cluster.as_str(), &peer.name, node);

@@ -28,6 +28,7 @@ use super::operation::SupervisorContext;
 use super::probes::{Probes, Targets};
 use super::{Action, DriverReport, Outcome, Poll, RedisController, credentials, executor};
 use crate::clients::ClientReports;
+use crate::clocks::Clocks;
 use crate::config::RedisConfig;
 use crate::runner::{Driver, Execution};
 use crate::{Config, metric};
@@ -51,6 +52,7 @@ pub(crate) struct RedisDriver {
     stopped: watch::Sender<Option<JobId>>,
     warnings: LogLimit<&'static str>,
     routers: Arc<ClientReports>,
+    clocks: Arc<Clocks>,
 }
 
 /// Builds the declaration, controller and driver of one cluster, for the event loop that runs them (`Runner`).
@@ -58,6 +60,7 @@ pub(crate) fn build(
     name: &str,
     cluster: &RedisConfig,
     config: &Config,
+    clocks: Arc<Clocks>,
     routers: Arc<ClientReports>,
 ) -> (Spec, RedisController, RedisDriver) {
     let driver = RedisDriver {
@@ -68,6 +71,7 @@ pub(crate) fn build(
         stopped: watch::Sender::default(),
         warnings: LogLimit::new(WARN_EVERY),
         routers,
+        clocks,
     };
     (cluster.spec(), RedisController::default(), driver)
 }
@@ -163,12 +167,14 @@ impl RedisDriver {
             let (client, poll) = (self.client.borrow().clone(), wanted.borrow().clone());
             targets.send_replace(poll.probed_shards.map(|shards| (client.clone(), shards)));
             round = round.wrapping_add(1);
+            let begun = Clock.now();
             let mut polled = if poll.all_views {
                 client.poll(&seeds).await
             } else {
                 client.sample(&seeds, round).await
             };
             probes.borrow().annotate(&mut polled);
+            self.clocks.record_poll(&polled, begun, Clock.now());
             seeds = self.seeds(&client, &polled, poll.committed_map).await;
             let routers = DriverReport::Routers(self.router_reach(&polled));
             let polled = DriverReport::Polled {

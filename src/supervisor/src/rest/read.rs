@@ -7,9 +7,10 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::http::header::ACCEPT;
 use axum::response::{IntoResponse, Response};
+use quorate_api::clock::Clock;
 use quorate_api::rest::{
     CallerView, ClusterQuery, DoctorView, EpochList, EpochView, ErrorBody, EventPage, EventQuery, ExplainView,
-    HistoryView, RaftView, RouteView, StatusView,
+    FindingView, HistoryView, RaftView, RouteView, StatusView,
 };
 
 use super::api::Api;
@@ -47,8 +48,17 @@ pub(super) async fn status(caller: Viewer, State(api): State<Arc<Api>>) -> Answe
     let (mut status, group) = status.await?;
     status.inference.take_if(|_| is_restricted);
     let mut status = views::with_overview(api.certificates.with_alarms(status), engines, &group);
+    if let Some(overview) = status.overview.as_mut().filter(|_| !is_restricted)
+        && let Some(notice) = clock_notices(&api).first()
+    {
+        overview.summary = format!("{}; {}", overview.summary, notice.problem);
+    }
     api.components.annotate(&mut status, &api.tier_id);
     Ok(Json(status))
+}
+
+fn clock_notices(api: &Api) -> Vec<FindingView> {
+    api.engines.clocks.findings(&api.components, Clock.now(), Clock.unix())
 }
 
 /// Lag, request rate and time without writes in the last five minutes, as this supervisor sampled them.
@@ -146,6 +156,7 @@ pub(super) async fn doctor(
     let clusters = api.scope(&caller, query.cluster.as_deref())?;
     let engines = EngineClusters::read(&api.engines, &api.components, &clusters);
     let group = api.group();
+    let clocks = clock_notices(&api);
     let doctor = api.inspect_all(move |controllers, now| {
         let mut doctor = views::doctor(controllers, now, &group, &clusters);
         views::add_undeclared(
@@ -165,6 +176,7 @@ pub(super) async fn doctor(
             visible.map(|(_, it)| views::finding(it)).chain(engines.findings),
         );
         if query.cluster.is_none() && !caller.is_restricted() {
+            views::extend(&mut doctor, clocks.into_iter());
             let tier = controllers.tier();
             let inference = tier.inference.status(now).into_iter().flat_map(|it| it.findings);
             views::extend(&mut doctor, inference.chain(tier.s3_routers.findings(now)));

@@ -59,7 +59,11 @@ impl Model {
             failing: self.failing(observer, node),
             handshake: false,
             pinged_unix_ms: 0,
-            pong_unix_ms: known.last_ping_ms,
+            pong_unix_ms: if myself {
+                0
+            } else {
+                known.last_ping_ms.saturating_add_signed(server.clock_offset_ms)
+            },
             config_epoch: known.epoch,
             connected: myself || self.process_state(node) != ProcessState::Down,
             slots,
@@ -114,7 +118,7 @@ impl Model {
             users: None,
             disk_percent: None,
             stranded_slots: SlotSet::default(),
-            at_unix_ms: self.now_ms,
+            at_unix_ms: self.now_ms.saturating_add_signed(server.clock_offset_ms),
         }
     }
 }

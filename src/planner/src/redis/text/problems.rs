@@ -71,13 +71,18 @@ fn of_master(f: &mut Formatter<'_>, master: &NamedNode, problem: &MasterProblem)
             f,
             "{master} is unreachable from here, but a majority has not marked it as failed"
         ),
+        MasterProblem::RefusesConnections => write!(
+            f,
+            "{master} refuses connections from here, but a majority has not marked it as failed; a server with TLS \
+             does that at `maxclients`"
+        ),
         MasterProblem::UnreachableOnBus => write!(f, "{master} is reachable from here, but not on the cluster bus"),
         MasterProblem::StillFlaggedAsFailed { by } => {
             write!(f, "{master} is back, but {by} other nodes still mark it as failed")
         }
         MasterProblem::ReportsClusterDown => write!(f, "{master} refuses clients: it reports the cluster as down"),
         MasterProblem::RefusesWrites { error } => write!(f, "{master} refuses writes: {error}"),
-        MasterProblem::DeniesClient { error } => write!(f, "{master} refuses this client: {error}"),
+        MasterProblem::DeniesClient { error, .. } => write!(f, "{master} refuses this client: {error}"),
         MasterProblem::NoReplica { slots } => write!(
             f,
             "{master} has no replica: its failure would make slots {slots} unavailable"
@@ -104,7 +109,7 @@ fn of_replica(f: &mut Formatter<'_>, replica: &NamedNode, problem: &ReplicaProbl
             f,
             "{replica} is not replicating from {master}: a failure of the master would lose its latest writes"
         ),
-        ReplicaProblem::DeniesClient { master, error } => write!(
+        ReplicaProblem::DeniesClient { master, error, .. } => write!(
             f,
             "{replica}, a replica of {master}, refuses this client: {error}. After a failover it would refuse \
              applications too"

@@ -82,6 +82,14 @@ impl Display for Remedy {
                 "give it the password that the other servers have (CONFIG SET requirepass and masterauth, and in its \
                  configuration file), or name an account that may run CLUSTER, INFO and PING: --user, --password-file",
             ),
+            Self::CheckCertificatesAndClocks => f.write_str(
+                "compare the clocks of its host and this one, since a wrong date makes valid certificates fail. Then \
+                 check both certificates' expiry, CA and names, and that the port uses TLS",
+            ),
+            Self::RaiseMaxClients => f.write_str(
+                "stop the application that holds its connections, or raise `maxclients` and the limit on open files. \
+                 Cluster bus connections count too",
+            ),
             Self::AlignUsers => f.write_str(
                 "repeat their `ACL SETUSER` or `ACL DELUSER` through a router, which reaches every server. Agents \
                  copy such changes within seconds, but not users from configuration files: make those equal on all \
