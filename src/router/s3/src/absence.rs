@@ -118,11 +118,17 @@ impl HedgedRequest<'_> {
         // Filers that were never reached may be misconfigured, and waiting for them would make every 404 fail.
         let filers = &self.gateways.filers;
         let waits_for_filers = filers.was_reached() || self.request_info.kind == Kind::HeadBucket;
-        while waits_for_filers && !filers.can_serve_gateways().await {
-            if Clock.now() > deadline {
-                return Outcome::Unavailable(None);
+        let store_returns = async {
+            while !filers.can_serve_gateways().await {
+                if Clock.now() > deadline {
+                    return false;
+                }
+                sleep(STORE_PAUSE).await;
             }
-            sleep(STORE_PAUSE).await;
+            true
+        };
+        if waits_for_filers && !Box::pin(self.gateways.faults().watch(store_returns)).await {
+            return Outcome::Unavailable(None);
         }
         self.run(previous_response.extensions.get::<Arc<Gateway>>()).await
     }

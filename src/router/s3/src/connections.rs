@@ -2,9 +2,12 @@
 //!
 //! A connection is used only on the thread that dialled it. Its task runs there, so a request from another thread would
 //! have to wake that one.
+//!
+//! A server is *lost* from a failed connection attempt or an overdue poll until its next response. Requests go to a lost
+//! server only if there is no other; its poll finds out when it is back.
 
 use std::io;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
@@ -23,6 +26,7 @@ use quorate_model::Moment;
 use rustls::ClientConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::runtime::{self, Handle};
+use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_util::sync::CancellationToken;
@@ -39,6 +43,8 @@ pub(super) const HEADERS_MAX: usize = 1024;
 const IDLE_CONNECTIONS_MAX: usize = 256;
 /// Timeout for a new connection. It allows for one lost packet, which costs a second.
 const DIAL_MAX: Duration = Duration::from_millis(1500);
+/// A poll is overdue after this time. It allows for one lost packet on an open connection.
+const POLL_OVERDUE: Duration = Duration::from_millis(500);
 
 /// Why a request got no response.
 #[derive(Debug, thiserror::Error)]
@@ -70,6 +76,7 @@ pub(super) struct Connections {
     idle: Mutex<Vec<(Moment, Connection)>>,
     /// The server is about to stop, or has not returned yet.
     is_draining: AtomicBool,
+    is_lost: watch::Sender<bool>,
     tasks: TaskTracker,
     stop: CancellationToken,
 }
@@ -94,6 +101,7 @@ impl Connections {
             tls,
             idle: Mutex::default(),
             is_draining: AtomicBool::new(false),
+            is_lost: watch::Sender::new(false),
             tasks: tasks.clone(),
             stop: stop.clone(),
         })
@@ -112,6 +120,30 @@ impl Connections {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         self.is_draining.store(is_draining, Ordering::Relaxed);
         idle.clear();
+    }
+
+    pub(super) fn is_lost(&self) -> bool {
+        *self.is_lost.borrow()
+    }
+
+    pub(super) fn set_lost(&self, is_lost: bool) {
+        if self.is_lost() != is_lost {
+            self.is_lost.send_replace(is_lost);
+        }
+    }
+
+    pub(super) async fn until_lost(&self) {
+        let _sender_is_alive = self.is_lost.subscribe().wait_for(|is_lost| *is_lost).await.is_ok();
+    }
+
+    /// Requests a path that a running server answers at once. The caller sets the timeout.
+    pub(super) async fn poll(self: &Arc<Self>, path: &'static str) -> Result<Response<PooledBody>, Failure> {
+        let mut response = pin!(self.send_empty(Method::GET, Uri::from_static(path)));
+        if let Ok(response) = timeout(POLL_OVERDUE, &mut response).await {
+            return response.inspect_err(|_| self.set_lost(true));
+        }
+        self.set_lost(true);
+        response.await
     }
 
     /// Sends a request of the router's own, without a body.
@@ -138,10 +170,16 @@ impl Connections {
                     }
                     (connection, true)
                 }
-                None => (self.dial().await.map_err(Failure::NotSent)?, false),
+                None => {
+                    let dialled = self.dial().await.inspect_err(|_| self.set_lost(true));
+                    (dialled.map_err(Failure::NotSent)?, false)
+                }
             };
             match connection.sender.try_send_request(request).await {
-                Ok(response) => return Ok(response.map(|body| PooledBody::new(body, self.clone(), connection))),
+                Ok(response) => {
+                    self.set_lost(false);
+                    return Ok(response.map(|body| PooledBody::new(body, self.clone(), connection)));
+                }
                 Err(mut failed) => match failed.take_message() {
                     Some(unsent) if is_reused => request = unsent,
                     Some(_) => return Err(Failure::NotSent(io::Error::other(failed.into_error()))),

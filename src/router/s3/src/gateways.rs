@@ -1,18 +1,20 @@
 //! Chooses the gateway for each attempt, and tracks the gateways' health, versions and clocks.
 //!
 //! Inputs: the results of requests, a poll of each gateway every second, and the drain notices. Rule: gateways are
-//! ranked by whether their version and clock are known (for writes), earlier attempts of this request, recent failures,
-//! and requests in flight. Invariant: uploads get a time condition (`If-Unmodified-Since`, which makes a late attempt
-//! fail) only if all known gateways enforce it and their clocks agree within `SPREAD_MAX`.
+//! ranked by whether their version and clock are known (for writes), whether they are [lost](super::connections),
+//! earlier attempts of this request, recent failures, and requests in flight. Invariant: uploads get a time condition
+//! (`If-Unmodified-Since`, which makes a late attempt fail) only if all known gateways enforce it.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use http::header::SERVER;
-use http::{HeaderMap, Method, Request, Response, Uri};
+use http::{HeaderMap, Request, Response};
 use quorate_api::clock::Clock;
 use quorate_model::{Moment, UnixMillis};
+use quorate_router_core::outcomes::Recorder;
+use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -21,8 +23,10 @@ use super::clock::ClockOffset;
 use super::connections::PooledBody;
 use super::connections::{Connections, Failure};
 use super::drain::Drain;
+use super::faults::Faults;
 use super::filers::{Filers, HEALTH_PATH};
 use super::late::ConditionalUploads;
+use super::latency::Latency;
 use super::payload::Payload;
 use super::stragglers::AbandonedUploads;
 
@@ -36,6 +40,8 @@ const READ_PENALTY_MAX: Duration = Duration::from_secs(2);
 const CLOCK_SAMPLE_LATENCY_MAX: Duration = Duration::from_millis(250);
 /// The interval between polls of a gateway.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval while the gateway is lost, or leaves requests unanswered.
+const SUSPECT_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The timeout of a poll.
 const POLL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Every version answers at this path, whatever the state of the store.
@@ -49,13 +55,8 @@ const NOT_FOUND_FIXED_IN: (u32, u32) = (4, 20);
 /// Before this version a gateway requests object locks only from its first filer, and waits for it without a timeout.
 const LOCK_FAILOVER_SINCE: (u32, u32) = (4, 44);
 
-/// The maximum usable clock spread. Beyond it, responses would wait too long for the slowest clock.
+/// Beyond this clock spread, responses would wait too long for the slowest clock, so conditions can only be backdated.
 const SPREAD_MAX: Duration = Duration::from_secs(3);
-/// The approximate number of requests in the moving average of the latency.
-const LATENCY_WINDOW: u64 = 16;
-/// The hedging delay as a multiple of the average latency, and its upper limit.
-const HEDGE_FACTOR: u32 = 4;
-const HEDGE_DELAY_MAX: Duration = Duration::from_secs(15);
 /// A draining gateway ranks as if a request had tried it this often, so it is used only when the others keep failing.
 const DRAINING_TRIES: usize = 4;
 
@@ -69,6 +70,8 @@ pub(super) struct Gateway {
     reads: Health,
     writes: Health,
     known: Mutex<Option<GatewayInfo>>,
+    /// Brings the next poll forward.
+    suspected: Notify,
 }
 
 /// A gateway's recent failures, for reads or for writes.
@@ -94,15 +97,6 @@ impl Health {
     }
 }
 
-/// Statistics of successful requests at all gateways.
-#[derive(Debug, Default)]
-struct Successes {
-    /// The time of the last success, in microseconds.
-    last: AtomicU64,
-    /// The moving average of the latency, in microseconds.
-    mean_latency: AtomicU64,
-}
-
 #[derive(Debug, Clone, Copy)]
 struct GatewayInfo {
     offset: ClockOffset,
@@ -125,13 +119,19 @@ pub(super) struct Gateways {
     pub(super) drain: Arc<Drain>,
     /// The filers behind the gateways.
     pub(super) filers: Arc<Filers>,
-    reads: Successes,
-    writes: Successes,
+    reads: Mutex<Latency>,
+    writes: Mutex<Latency>,
+    recorder: Arc<Recorder>,
 }
 
 impl Gateways {
     /// `are_paired`: each gateway takes its locks from the filer at the same position.
-    pub(super) fn new(all: Vec<Arc<Connections>>, filers: Filers, are_paired: bool) -> Arc<Self> {
+    pub(super) fn new(
+        all: Vec<Arc<Connections>>,
+        filers: Filers,
+        are_paired: bool,
+        recorder: Arc<Recorder>,
+    ) -> Arc<Self> {
         let all = all.into_iter().enumerate().map(|(nth, connections)| {
             Arc::new(Gateway {
                 connections,
@@ -140,6 +140,7 @@ impl Gateways {
                 reads: Health::default(),
                 writes: Health::default(),
                 known: Mutex::default(),
+                suspected: Notify::new(),
             })
         });
         Arc::new(Self {
@@ -149,8 +150,9 @@ impl Gateways {
             abandoned_uploads: AbandonedUploads::default(),
             drain: Arc::default(),
             filers: Arc::new(filers),
-            reads: Successes::default(),
-            writes: Successes::default(),
+            reads: Mutex::default(),
+            writes: Mutex::default(),
+            recorder,
         })
     }
 
@@ -177,39 +179,45 @@ impl Gateways {
         &self.all
     }
 
-    /// Records a successful request that started at `begun`.
+    pub(super) fn faults(&self) -> Faults<'_> {
+        Faults {
+            recorder: &self.recorder,
+            gateways: &self.all,
+        }
+    }
+
+    /// Records a successful attempt that started at `begun`.
     pub(super) fn succeeded(&self, writes: bool, begun: Moment) {
-        let (now, successes) = (Clock.now(), self.successes(writes));
-        successes.last.store(now.as_micros(), Ordering::Relaxed);
-        let took = u64::try_from(now.since(begun).as_micros()).unwrap_or(u64::MAX);
-        let mean_latency = successes.mean_latency.load(Ordering::Relaxed);
-        let mean_latency = (mean_latency - mean_latency / LATENCY_WINDOW).saturating_add(took / LATENCY_WINDOW);
-        successes.mean_latency.store(mean_latency, Ordering::Relaxed);
+        self.latency(writes).record(begun, Clock.now());
     }
 
-    /// The recent average latency of reads or writes.
-    pub(super) fn mean_latency(&self, writes: bool) -> Duration {
-        Duration::from_micros(self.successes(writes).mean_latency.load(Ordering::Relaxed))
-    }
-
-    /// The delay before hedging to another gateway. It grows with the average latency, so that a slow store does not
-    /// get every request twice.
+    /// The delay before hedging to another gateway.
     pub(super) fn hedge_delay(&self, writes: bool, min_delay: Duration) -> Duration {
-        self.mean_latency(writes)
-            .saturating_mul(HEDGE_FACTOR)
-            .clamp(min_delay, HEDGE_DELAY_MAX)
+        self.latency(writes).hedge_delay(min_delay)
     }
 
     /// Whether any read or write has succeeded since `then`.
     pub(super) fn succeeded_since(&self, writes: bool, then: Moment) -> bool {
-        self.successes(writes).last.load(Ordering::Relaxed) > then.as_micros()
+        self.latency(writes).has_success_since(then)
     }
 
-    const fn successes(&self, writes: bool) -> &Successes {
-        if writes { &self.writes } else { &self.reads }
+    fn latency(&self, writes: bool) -> MutexGuard<'_, Latency> {
+        let latency = if writes { &self.writes } else { &self.reads };
+        latency.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The gateway with the fewest requests in flight. One that is draining, already in `tried`, recently failed or
+    /// Waits until `gateway` is lost while another one can take its requests.
+    pub(super) async fn until_replaceable(&self, gateway: &Gateway) {
+        loop {
+            gateway.connections.until_lost().await;
+            if self.all.iter().any(|other| !other.is_lost() && other.is_known()) && gateway.is_lost() {
+                return;
+            }
+            sleep(SUSPECT_POLL_INTERVAL).await;
+        }
+    }
+
+    /// The gateway with the fewest requests in flight. One that is lost, draining, already in `tried`, recently failed or
     /// `avoided` ranks behind the others.
     pub(super) fn choose(
         &self,
@@ -226,9 +234,10 @@ impl Gateways {
             let penalised = gateway.health(writes).penalised.load(Ordering::Relaxed) > now;
             let is_avoided = avoided.is_some_and(|other| Arc::ptr_eq(other, gateway));
             // A gateway that has never responded may not enforce an upload's condition.
-            let is_unknown = writes && gateway.known().is_none();
+            let is_unknown = writes && !gateway.is_known();
             (
                 is_unknown,
+                gateway.is_lost(),
                 times + if gateway.is_draining() { DRAINING_TRIES } else { 0 },
                 penalised,
                 is_avoided,
@@ -264,19 +273,31 @@ impl Gateways {
         self.all.len()
     }
 
-    /// The combined clock offset, if all gateways enforce conditions and their clocks are close enough. A late write
-    /// can then be made to fail. A gateway that has never responded is not counted, and ranks last for writes.
-    pub(super) fn usable_clock_offset(&self) -> Option<ClockOffset> {
+    /// The combined clock offset, if all gateways enforce conditions. A late write can then be made to fail. A gateway
+    /// that has never responded is not counted, and ranks last for writes.
+    pub(super) fn clock_offset(&self) -> Option<ClockOffset> {
         let known = self.all.iter().filter_map(|gateway| gateway.known());
         let offsets = known.map(|known| known.is_at_least(ENFORCES_CONDITIONS_SINCE).then_some(known.offset));
-        let combined = offsets.reduce(|one, other| Some(one?.union(other?))).flatten();
-        combined.filter(|offset| offset.spread() <= SPREAD_MAX)
+        offsets.reduce(|one, other| Some(one?.union(other?))).flatten()
+    }
+
+    /// The same, if the clocks are also close enough to wait for the slowest.
+    pub(super) fn usable_clock_offset(&self) -> Option<ClockOffset> {
+        self.clock_offset().filter(|offset| offset.spread() <= SPREAD_MAX)
     }
 }
 
 impl Gateway {
     pub(super) fn address(&self) -> &str {
         self.connections.address()
+    }
+
+    pub(super) const fn connections(&self) -> &Arc<Connections> {
+        &self.connections
+    }
+
+    pub(super) fn is_lost(&self) -> bool {
+        self.connections.is_lost()
     }
 
     /// It cannot take locks without its first filer, so it is drained with that.
@@ -328,6 +349,7 @@ impl Gateway {
     pub(super) fn penalise(&self, writes: bool) {
         let max = if writes { WRITE_PENALTY_MAX } else { READ_PENALTY_MAX };
         self.health(writes).fail(max);
+        self.suspected.notify_one();
     }
 
     /// Whether a read or poll has recently failed at this gateway.
@@ -338,6 +360,11 @@ impl Gateway {
     /// Whether the gateway responds to a poll now.
     pub(super) async fn is_alive(&self) -> bool {
         responds(&self.connections, POLL_PATH).await
+    }
+
+    /// Whether its version and clock are known.
+    pub(super) fn is_known(&self) -> bool {
+        self.known().is_some()
     }
 
     fn known(&self) -> Option<GatewayInfo> {
@@ -367,24 +394,22 @@ impl Gateway {
                 Some(known) if known.is_at_least(ENFORCES_CONDITIONS_SINCE) => POLL_PATH,
                 _ => VERSION_PATH,
             };
-            match timeout(POLL_TIMEOUT, poll(&self.connections, path)).await {
+            match timeout(POLL_TIMEOUT, self.connections.poll(path)).await {
                 Ok(Ok(response)) => self.update_clock_and_version(response.headers(), sent),
                 _ => {
                     self.penalise(false);
                     self.penalise(true);
                 }
             }
-            sleep(POLL_INTERVAL).await;
+            sleep(SUSPECT_POLL_INTERVAL).await;
+            let rest = POLL_INTERVAL.saturating_sub(SUSPECT_POLL_INTERVAL);
+            let _suspected_or_due = timeout(rest, self.suspected.notified()).await;
         }
     }
 }
 
 async fn responds(connections: &Arc<Connections>, path: &'static str) -> bool {
-    matches!(timeout(POLL_TIMEOUT, poll(connections, path)).await, Ok(Ok(_)))
-}
-
-async fn poll(connections: &Arc<Connections>, path: &'static str) -> Result<Response<PooledBody>, Failure> {
-    connections.send_empty(Method::GET, Uri::from_static(path)).await
+    matches!(timeout(POLL_TIMEOUT, connections.poll(path)).await, Ok(Ok(_)))
 }
 
 /// From `Server: SeaweedFS 30GB 4.18`.

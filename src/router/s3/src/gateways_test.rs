@@ -1,10 +1,18 @@
 //! Which gateway is chosen.
 
+use quorate_api::rest::EngineView;
+
 use super::*;
 
 fn at(addresses: &[&str]) -> Arc<Gateways> {
     let to = |address: &&str| Connections::to(address, None, &TaskTracker::new(), &CancellationToken::new());
-    Gateways::new(addresses.iter().map(to).collect(), Filers::new(Vec::new()), false)
+    let recorder = Arc::new(Recorder::new(EngineView::Seaweedfs, &[]));
+    Gateways::new(
+        addresses.iter().map(to).collect(),
+        Filers::new(Vec::new()),
+        false,
+        recorder,
+    )
 }
 
 #[test]
@@ -23,6 +31,20 @@ fn a_failed_gateway_is_tried_last() {
         tried.push(gateways.choose(true, &tried, None).unwrap().clone());
     }
     assert_eq!(tried.last().unwrap().connections.address(), first.connections.address());
+}
+
+#[test]
+fn a_lost_gateway_gets_no_retry_while_another_remains() {
+    let gateways = at(&["a:1", "b:1"]);
+    gateways.all[0].connections.set_lost(true);
+    gateways.all[1].penalise(true);
+    let mut tried = Vec::new();
+    for _ in 0..6 {
+        tried.push(gateways.choose(true, &tried, None).unwrap().clone());
+    }
+    assert!(tried.iter().all(|it| it.address() == "b:1"));
+    gateways.all[1].connections.set_lost(true);
+    assert_eq!(gateways.choose(true, &tried, None).unwrap().address(), "a:1");
 }
 
 #[test]

@@ -31,7 +31,7 @@ struct Uploads {
 /// The `If-Unmodified-Since` of one attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Condition {
-    /// The second in which it was sent, by the fastest gateway's clock.
+    /// The second in which it was sent, by the fastest gateway's clock; `backdated` if the clocks are far apart.
     pub(super) sent: u64,
     /// An earlier second that the header names instead. It has passed at every gateway, so any later write makes the
     /// attempt fail.

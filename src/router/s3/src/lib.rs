@@ -28,11 +28,13 @@ mod drain;
 mod error_response;
 mod etag;
 mod existing_bucket;
+mod faults;
 mod filers;
 mod gateways;
 mod hazard;
 mod keys;
 mod late;
+mod latency;
 mod listing;
 pub mod metrics;
 mod parts;
@@ -48,6 +50,8 @@ mod settings;
 mod sink;
 mod sse;
 mod stragglers;
+#[cfg(test)]
+mod tests;
 mod upload;
 mod versioned_writes;
 
@@ -66,9 +70,11 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use quorate_api::clock::Clock;
 use quorate_api::log_limit::LogLimit;
+use quorate_api::rest::EngineView;
 use quorate_api::tls::Tls;
 use quorate_router_core::config::S3Side;
 use quorate_router_core::listener::ConnectionGuard;
+use quorate_router_core::outcomes::Outcomes;
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -123,6 +129,7 @@ impl S3 {
         identity: &Tls,
         cache: Option<Arc<Cache>>,
         metrics: Arc<S3Metrics>,
+        outcomes: &Outcomes,
         tasks: &TaskTracker,
         [stop, stopping, stopped]: [&CancellationToken; 3],
     ) -> Arc<Self> {
@@ -136,7 +143,19 @@ impl S3 {
             connections(&config.gateways, config.gateways_tls),
             filers,
             config.filers_paired,
+            outcomes.recorder(EngineView::Seaweedfs, &config.gateways),
         );
+        Self::in_front_of(gateways, config, cache, metrics, tasks, [stop, stopping, stopped])
+    }
+
+    fn in_front_of(
+        gateways: Arc<Gateways>,
+        config: &S3Side,
+        cache: Option<Arc<Cache>>,
+        metrics: Arc<S3Metrics>,
+        tasks: &TaskTracker,
+        [stop, stopping, stopped]: [&CancellationToken; 3],
+    ) -> Arc<Self> {
         gateways.watch(tasks, stop);
         if let Some(cache) = &cache {
             // Evicts unverified objects when a damaged volume copy of their bucket is repaired.
@@ -348,6 +367,9 @@ impl S3 {
         if upload.is_some_and(Upload::is_corrupt) {
             return bad_digest();
         }
+        if upload.is_some_and(Upload::is_broken) && !matches!(outcome, Outcome::Response(_)) {
+            return truncated();
+        }
         if let Outcome::Response(response) = &outcome {
             if request_info.kind == Kind::OtherWrite
                 && response.status().is_success()
@@ -376,11 +398,13 @@ impl S3 {
             Outcome::Response(response) => response,
             Outcome::Unavailable(last) => return self.failed(request_info, last),
             Outcome::NotRetryable => {
+                self.gateways.faults().failed();
                 self.metrics.failed.increment(1);
                 let text = "the gateway failed, and the upload cannot be sent again from here: it did not fit into s3.spool_mb, or onto the disk of s3.spool_dir";
                 return error(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", text);
             }
             Outcome::Unknown => {
+                self.gateways.faults().failed();
                 let text = "a gateway or filer was lost before it answered: whether the condition held, and the object was written, is unknown";
                 return error(StatusCode::INTERNAL_SERVER_ERROR, "InternalError", text);
             }
@@ -432,6 +456,9 @@ impl S3 {
         }
         match last {
             Some(response) => {
+                if !faults::may_fail_by_itself(request_info) {
+                    self.gateways.faults().failed();
+                }
                 let (head, body) = into_client_parts(response);
                 Response::from_parts(head, non_resumable_body(body.boxed_unsync(), None, self.wait))
             }
@@ -440,6 +467,7 @@ impl S3 {
     }
 
     fn unavailable(&self, request_info: &RequestInfo) -> Response<Payload> {
+        self.gateways.faults().failed();
         let text = format!(
             "no S3 gateway with a working filer has answered within {:?} (s3.wait_ms)",
             self.wait

@@ -7,12 +7,12 @@
 //! abandoned attempt must not undo a later acknowledged write; [`order`] has the mechanism and its limits.
 
 mod order;
+mod timing;
 
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::pending;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use http::header::{HeaderName, IF_UNMODIFIED_SINCE};
@@ -21,7 +21,6 @@ use quorate_api::clock::Clock;
 use quorate_model::Moment;
 use tokio::time::{sleep, timeout};
 
-use super::backoff;
 use super::clock::http_date;
 use super::completion::Completion;
 use super::connections::{Failure, PooledBody};
@@ -33,13 +32,6 @@ use super::payload::empty;
 use super::request::{Kind, RequestInfo};
 use super::upload::Upload;
 
-/// The minimum delay before an unanswered read is hedged.
-const READ_HEDGE_DELAY: Duration = Duration::from_millis(400);
-/// The minimum delay before an upload is hedged, counted from the end of its body.
-const WRITE_HEDGE_DELAY: Duration = Duration::from_secs(1);
-/// The minimum hedging delay for the first attempt of an upload whose condition is *backdated*: it names a second that
-/// has already passed. A gateway tries a dead volume server for 1.2 s.
-const BACKDATED_HEDGE_DELAY: Duration = Duration::from_millis(500);
 /// A read that fails this often while other reads succeed is given up, because the fault is specific to it.
 const ISOLATED_FAILURES_MAX: u32 = 4;
 /// How many 400 responses to an upload are retried. SeaweedFS also returns 400 when one of its own calls is cancelled,
@@ -92,6 +84,8 @@ struct Attempt {
 struct History<'a> {
     begun: Moment,
     tried: Vec<Arc<Gateway>>,
+    /// The positions in `tried` of the attempts that are still running.
+    running: Vec<usize>,
     avoided: Option<Arc<Gateway>>,
     open: OpenAttempts<'a>,
     failures: u32,
@@ -114,13 +108,21 @@ impl HedgedRequest<'_> {
     /// Runs the request to its outcome. `avoided` is tried first only if the other gateways have recently failed.
     pub(super) async fn run(self, avoided: Option<&Arc<Gateway>>) -> Outcome {
         self.wait_for_earlier_writes().await;
+        tokio::select! {
+            biased;
+            outcome = self.race(avoided) => outcome,
+            never = self.report_long_wait() => match never {},
+        }
+    }
+
+    async fn race(&self, avoided: Option<&Arc<Gateway>>) -> Outcome {
         let mut history = self.empty_history(avoided);
         let mut repeatable = true;
         let mut running = FuturesUnordered::new();
         running.extend(self.attempt(&mut history, 0));
         let mut timed_out = std::pin::pin!(self.time_limit());
         loop {
-            let pause = self.pause(&history, running.len()).filter(|_| repeatable);
+            let pause = self.pause(&history).filter(|_| repeatable);
             tokio::select! {
                 Some(attempt) = running.next() => {
                     if let Some(end) = self.evaluate_attempt(attempt, &mut history) {
@@ -182,6 +184,7 @@ impl HedgedRequest<'_> {
         History {
             begun: Clock.now(),
             tried: Vec::new(),
+            running: Vec::new(),
             avoided: avoided.cloned(),
             open: OpenAttempts::new(&self.gateways.conditional_uploads, self.request_info.head.uri.path()),
             failures: 0,
@@ -213,48 +216,9 @@ impl HedgedRequest<'_> {
         }
     }
 
-    /// The delay before the next attempt; `None` if none may start now.
-    fn pause(&self, history: &History<'_>, running: usize) -> Option<Duration> {
-        if running == 0 {
-            // Retry at once if only the router's own condition failed.
-            return Some(backoff::after_failures(history.failures) * u32::from(history.failures > 0));
-        }
-        if running >= backoff::CONCURRENT_ATTEMPTS_MAX {
-            return None;
-        }
-        let upload = || backoff::upload_hedge_delay(running, self.hedge_delay(WRITE_HEDGE_DELAY));
-        match self.request_info.kind {
-            Kind::Read | Kind::HeadBucket => Some(backoff::read_hedge_delay(
-                running,
-                self.hedge_delay(READ_HEDGE_DELAY),
-                self.wait,
-            )),
-            // Hedge only if the abandoned attempts cannot overwrite a later write.
-            Kind::Put if !history.open.all_have_conditions() => None,
-            Kind::Put if history.backdates && running == 1 => Some(self.hedge_delay(BACKDATED_HEDGE_DELAY)),
-            Kind::Put | Kind::Part => Some(upload()),
-            Kind::Copy | Kind::OtherWrite => None,
-        }
-    }
-
-    fn hedge_delay(&self, min_delay: Duration) -> Duration {
-        self.gateways.hedge_delay(self.upload.is_some(), min_delay)
-    }
-
-    /// Returns true when the next attempt is due, or false if the body cannot be sent again.
-    async fn retry_due(&self, pause: Option<Duration>) -> bool {
-        let Some(pause) = pause else { return pending().await };
-        if let Some(upload) = self.upload
-            && !upload.is_replayable().await
-        {
-            return false;
-        }
-        sleep(pause).await;
-        true
-    }
-
     fn note_retry(&self, history: &History<'_>, failed: bool) {
         self.metrics.retried.increment(1);
+        self.report_late_retry(history.begun);
         if !failed && let Some(unanswered) = history.tried.last() {
             unanswered.penalise(self.upload.is_some());
         }
@@ -267,21 +231,22 @@ impl HedgedRequest<'_> {
             .choose(self.upload.is_some(), &history.tried, history.avoided.as_ref())?
             .clone();
         let condition = self.condition(history);
-        let body = self.upload.map_or_else(empty, Upload::body);
+        let body = self
+            .upload
+            .map_or_else(empty, |upload| upload.body(gateway.connections()));
         let request = self
             .request_info
             .request(body, |headers| self.extra_headers(headers, condition));
         let nth = history.tried.len();
         history.tried.push(gateway.clone());
+        history.running.push(nth);
         history.open.add(nth, condition);
         let (writes, begun) = (self.upload.is_some(), Clock.now());
         let (completion, filers) = (Completion::of(self.request_info), self.gateways.filers.clone());
         let cannot_hedge = matches!(self.request_info.kind, Kind::Copy | Kind::OtherWrite)
             || history.condition_failures >= order::CONDITION_FAILURES_MAX;
         let was_sent = history.may_have_executed || history.last_error_response.is_some();
-        let reads = matches!(self.request_info.kind, Kind::Read | Kind::HeadBucket);
-        let limit =
-            backoff::read_abandon_after(running, self.hedge_delay(READ_HEDGE_DELAY), self.wait).filter(|_| reads);
+        let limit = self.abandon_after(running);
         tracing::debug!(
             path = self.request_info.head.uri.path(),
             nth,
@@ -321,6 +286,7 @@ impl HedgedRequest<'_> {
 
     /// Evaluates an attempt's result. Returns the outcome if it ends the request.
     fn evaluate_attempt(&self, attempt: Attempt, history: &mut History<'_>) -> Option<Outcome> {
+        history.running.retain(|nth| *nth != attempt.nth);
         let mut response = match attempt.result {
             Ok(response) => response,
             Err(failure) => {
@@ -361,11 +327,7 @@ impl HedgedRequest<'_> {
         history.rejected += u32::from(rejected);
         let is_suspect_response = rejected || (missing && history.tried.len() < self.gateways.count());
         if !is_gateway_failure(status) && !is_suspect_response {
-            // A read records only its successful attempt. Otherwise a hung server would make the store look slow, and
-            // later reads would get fewer attempts.
-            let writes = self.upload.is_some();
-            self.gateways
-                .succeeded(writes, if writes { history.begun } else { attempt.begun });
+            self.record_latency(attempt.begun);
             if (self.request_info.may_mean_not_found(status) || self.request_info.is_possibly_incomplete_listing())
                 && let Some(gateway) = history.tried.get(attempt.nth)
             {

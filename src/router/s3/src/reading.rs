@@ -89,7 +89,8 @@ impl ResumableDownload {
         };
         let frames = stream::unfold(Some(download), async |download| {
             let mut download = download?;
-            match download.next().await {
+            let gateways = download.context.gateways.clone();
+            match gateways.faults().watch(download.next()).await {
                 Some(Ok(chunk)) => Some((Ok(Frame::data(chunk)), Some(download))),
                 Some(Err(error)) => Some((Err(error), None)),
                 None => None,
@@ -139,7 +140,11 @@ impl ResumableDownload {
             // use up all attempts at once.
             sleep(after_failures(self.interruptions)).await;
             self.interruptions += 1;
-            if self.interruptions > INTERRUPTIONS_MAX || !self.resume().await {
+            if self.interruptions > INTERRUPTIONS_MAX {
+                self.context.gateways.faults().failed();
+                return Some(Err(broken));
+            }
+            if !self.resume().await {
                 return Some(Err(broken));
             }
         }
@@ -163,6 +168,7 @@ impl ResumableDownload {
             wait: self.context.wait,
         };
         let Outcome::Response(response) = hedged_request.run_and_recheck_not_found().await else {
+            self.context.gateways.faults().failed();
             return false;
         };
         let found = extent(response.headers(), response.status());

@@ -115,7 +115,8 @@ async fn send_to_all_gateways(gateways: &Gateways, request_info: &RequestInfo, u
 }
 
 async fn is_accepted(gateway: &Gateway, request_info: &RequestInfo, upload: Option<&Upload>) -> bool {
-    let request = request_info.request(upload.map_or_else(empty, Upload::body), |_| {});
+    let body = upload.map_or_else(empty, |upload| upload.body(gateway.connections()));
+    let request = request_info.request(body, |_| {});
     let response = timeout(PROPAGATION_TIMEOUT, gateway.send(true, request)).await;
     matches!(response, Ok(Ok(response)) if response.status().is_success())
 }

@@ -7,20 +7,24 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::pending;
 use futures_util::stream;
 use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Frame;
+use quorate_api::clock::Clock;
+use quorate_model::Moment;
 use tokio::sync::{mpsc, watch};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 use super::payload::{Payload, empty, full, of_file};
 use crate::checksum::Checksum;
+use crate::connections::Connections;
 use crate::peek::Peeked;
 
 /// Up to this length a body is kept in memory, in bytes.
@@ -31,6 +35,8 @@ const CHUNKS_MAX: usize = 4;
 const FILES_MAX: u64 = 256;
 /// A gateway that accepts no data for this long is abandoned, and the upload continues into its spool file.
 const STALL_MAX: Duration = Duration::from_secs(3);
+/// The same for a gateway that is lost.
+const LOST_STALL_MAX: Duration = Duration::from_secs(1);
 
 /// The directory, limits and usage of the spool.
 #[derive(Debug)]
@@ -57,6 +63,7 @@ enum Receiving {
     /// Receiving has ended. `is_replayable` is set if the whole body is spooled and can be sent again.
     Whole {
         is_replayable: bool,
+        at: Moment,
     },
     /// The client is gone.
     Broken,
@@ -84,6 +91,8 @@ pub(super) enum Upload {
 pub(super) struct Large {
     /// The live stream, which the first attempt takes.
     live: Mutex<Option<Chunks>>,
+    /// The gateway of that attempt.
+    destination: Arc<OnceLock<Arc<Connections>>>,
     receiving: watch::Receiver<Receiving>,
     file: Option<Arc<Spooled>>,
     tasks: TaskTracker,
@@ -128,7 +137,9 @@ impl Upload {
         let (to_gateway, live) = mpsc::channel(CHUNKS_MAX);
         let (progress, receiving) = watch::channel(Receiving::InProgress);
         let cancel = CancellationToken::new();
+        let destination = Arc::<OnceLock<_>>::default();
         let pump = Pump {
+            destination: destination.clone(),
             body,
             checksum,
             live: Some(to_gateway),
@@ -141,6 +152,7 @@ impl Upload {
             .spawn(cancel.clone().run_until_cancelled_owned(pump.run(spool.tasks.clone())));
         Ok(Self::Large(Large {
             live: Mutex::new(Some(live)),
+            destination,
             receiving,
             file,
             tasks: spool.tasks.clone(),
@@ -153,6 +165,20 @@ impl Upload {
         matches!(self, Self::Large(large) if *large.receiving.borrow() == Receiving::Corrupt)
     }
 
+    /// Whether the client has left before the end of a large body.
+    pub(super) fn is_broken(&self) -> bool {
+        matches!(self, Self::Large(large) if *large.receiving.borrow() == Receiving::Broken)
+    }
+
+    /// The later of `begun` and the end of the client's body; `None` while that is incomplete.
+    pub(super) fn complete_since(&self, begun: Moment) -> Option<Moment> {
+        let Self::Large(large) = self else { return Some(begun) };
+        match *large.receiving.borrow() {
+            Receiving::Whole { at, .. } => Some(at.max(begun)),
+            Receiving::InProgress | Receiving::Broken | Receiving::Corrupt => None,
+        }
+    }
+
     /// The whole body, if it is small.
     pub(super) const fn in_memory(&self) -> Option<&Bytes> {
         match self {
@@ -163,11 +189,12 @@ impl Upload {
 
     /// The body from its beginning. The first call may stream it from the client; later calls require that
     /// [`Upload::is_replayable`] returned true.
-    pub(super) fn body(&self) -> Payload {
+    pub(super) fn body(&self, destination: &Arc<Connections>) -> Payload {
         match self {
             Self::Small(bytes) if bytes.is_empty() => empty(),
             Self::Small(bytes) => full(bytes.clone()),
             Self::Large(large) => {
+                large.destination.get_or_init(|| destination.clone());
                 let live = large.live.lock().unwrap_or_else(PoisonError::into_inner).take();
                 match (live, &large.file) {
                     (None, Some(spooled)) => of_file(
@@ -187,7 +214,15 @@ impl Upload {
         let Self::Large(large) = self else { return true };
         let mut receiving = large.receiving.clone();
         let end = receiving.wait_for(|state| *state != Receiving::InProgress).await;
-        end.is_ok_and(|state| *state == Receiving::Whole { is_replayable: true })
+        end.is_ok_and(|state| {
+            matches!(
+                *state,
+                Receiving::Whole {
+                    is_replayable: true,
+                    ..
+                }
+            )
+        })
     }
 }
 
@@ -256,6 +291,7 @@ struct Pump {
     checksum: Option<Checksum>,
     body: Peeked,
     live: Option<mpsc::Sender<Option<Bytes>>>,
+    destination: Arc<OnceLock<Arc<Connections>>>,
     file: Option<Arc<Spooled>>,
     progress: watch::Sender<Receiving>,
     spool: Arc<Spool>,
@@ -313,14 +349,28 @@ impl Pump {
         };
         let is_replayable = spooled && written;
         self.spool.unspooled.increment(u64::from(!is_replayable));
-        self.progress.send_replace(Receiving::Whole { is_replayable });
+        let at = Clock.now();
+        self.progress.send_replace(Receiving::Whole { is_replayable, at });
     }
 
     /// Passes a chunk to the gateway. A stalled gateway is abandoned, and sooner if the body can be sent to another.
     async fn send_to_gateway(&mut self, chunk: Option<Bytes>, is_replayable: bool) {
         let Some(live) = &self.live else { return };
         let stall_timeout = if is_replayable { STALL_MAX } else { self.spool.wait };
-        if !matches!(timeout(stall_timeout, live.send(chunk)).await, Ok(Ok(()))) {
+        let destination = &self.destination;
+        let lost = async {
+            sleep(LOST_STALL_MAX).await;
+            match destination.get() {
+                Some(gateway) => gateway.until_lost().await,
+                None => pending().await,
+            }
+        };
+        let is_sent = tokio::select! {
+            biased;
+            sent = timeout(stall_timeout, live.send(chunk)) => matches!(sent, Ok(Ok(()))),
+            () = lost, if is_replayable => false,
+        };
+        if !is_sent {
             self.live = None;
         }
     }

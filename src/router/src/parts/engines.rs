@@ -97,6 +97,7 @@ impl Components {
             &self.identity,
             cache,
             metrics,
+            &self.outcomes,
             &self.tasks,
             [&self.stop, &self.stopping, &self.stopped],
         );

@@ -8,8 +8,10 @@
 //! is past that time. Invariant: any write after the response makes the abandoned attempt fail.
 //!
 //! A small upload names the previous second instead, unless its object was just written. That needs no wait, so it can
-//! be hedged sooner (docs/decisions/s3-retries.md). The condition is omitted if the client has its own, if the
-//! gateways' clocks are unusable, or after `CONDITION_FAILURES_MAX` failures of it; such an upload is not hedged.
+//! be hedged sooner (docs/decisions/s3-retries.md).
+//! It is also the only condition that is safe while the gateways' clocks are far apart. The condition is omitted if the
+//! client has its own, if neither kind is possible, or after `CONDITION_FAILURES_MAX` failures of it; such an upload is
+//! not hedged.
 
 use std::time::Duration;
 
@@ -64,7 +66,7 @@ impl HedgedRequest<'_> {
             && !self.request_info.has_condition()
             && self
                 .gateways
-                .usable_clock_offset()
+                .clock_offset()
                 .is_some_and(|clock_offset| is_first(clock_offset.latest_second(Clock.unix())))
             && self.upload.and_then(Upload::in_memory).is_some()
     }
@@ -77,11 +79,25 @@ impl HedgedRequest<'_> {
         {
             return None;
         }
-        let (clock_offset, now) = (self.gateways.usable_clock_offset()?, Clock.unix());
+        let now = Clock.unix();
+        let Some(clock_offset) = self.gateways.usable_clock_offset() else {
+            let elapsed = self.gateways.clock_offset()?.last_elapsed_second(now);
+            // The fastest clock may be years ahead, and the object's next write must not wait for that second.
+            return history.backdates.then_some(Condition {
+                sent: elapsed,
+                backdated: Some(elapsed),
+            });
+        };
         Some(Condition {
             sent: clock_offset.latest_second(now),
             backdated: history.backdates.then(|| clock_offset.last_elapsed_second(now)),
         })
+    }
+
+    /// Whether an upload may be hedged: the attempts that are then abandoned must be unable to overwrite a later write.
+    pub(super) fn may_hedge(&self, history: &History<'_>) -> bool {
+        history.open.all_have_conditions()
+            && (self.gateways.usable_clock_offset().is_some() || self.condition(history).is_some())
     }
 
     /// Waits until no abandoned attempt can undo the client's next write.

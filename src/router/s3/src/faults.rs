@@ -1,0 +1,95 @@
+//! Reports to the supervisors the requests that fail or wait because of the store.
+//!
+//! Rule: what a client causes does not count, such as a slow or broken body, a response with status 4xx, or a request
+//! that takes long by its nature. Only lost gateways are named: one that answers may be waiting for any server behind it.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::pending;
+use quorate_api::clock::Clock;
+use quorate_model::Moment;
+use quorate_router_core::outcomes::{LONG_WAIT, Recorder};
+use tokio::time::sleep;
+
+use super::gateways::Gateway;
+use super::race::HedgedRequest;
+use super::request::{Kind, RequestInfo};
+use super::sse;
+
+/// The interval between reports of a request that is still waiting.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Records the faults of one cluster.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Faults<'a> {
+    pub(super) recorder: &'a Recorder,
+    pub(super) gateways: &'a [Arc<Gateway>],
+}
+
+impl Faults<'_> {
+    /// A client gets an error because of the store.
+    pub(super) fn failed(self) {
+        self.record(Recorder::failed);
+    }
+
+    /// Runs `work`, which waits for the store, and reports it for as long as it is overdue.
+    pub(super) async fn watch<T>(self, work: impl Future<Output = T>) -> T {
+        tokio::select! {
+            biased;
+            result = work => result,
+            never = self.report_long_wait() => match never {},
+        }
+    }
+
+    async fn report_long_wait(self) -> Infallible {
+        sleep(LONG_WAIT).await;
+        loop {
+            self.record(Recorder::waiting);
+            sleep(REPORT_INTERVAL).await;
+        }
+    }
+
+    fn record(self, record: fn(&Recorder, Option<&str>, Moment)) {
+        let now = Clock.now();
+        record(self.recorder, None, now);
+        for gateway in self.gateways.iter().filter(|gateway| gateway.is_lost()) {
+            record(self.recorder, Some(gateway.address()), now);
+        }
+    }
+}
+
+impl HedgedRequest<'_> {
+    /// Reports the request for as long as it is overdue, counted from the end of its body.
+    pub(super) async fn report_long_wait(&self) -> Infallible {
+        if may_take_long(self.request_info) || sse::is_requested(self.request_info) {
+            return pending().await;
+        }
+        if let Some(upload) = self.upload {
+            upload.is_replayable().await;
+        }
+        self.gateways.faults().report_long_wait().await
+    }
+
+    /// Reports a request that [may take long](may_take_long), if it is overdue and must be retried.
+    pub(super) fn report_late_retry(&self, begun: Moment) {
+        let begun = self.upload.map_or(Some(begun), |upload| upload.complete_since(begun));
+        if may_take_long(self.request_info)
+            && !sse::is_requested(self.request_info)
+            && begun.is_some_and(|begun| Clock.now().since(begun) >= LONG_WAIT)
+        {
+            self.gateways.faults().record(Recorder::waiting);
+        }
+    }
+}
+
+/// Whether the client decides how long it takes, as with the size of a copy or the number of keys to delete.
+fn may_take_long(request_info: &RequestInfo) -> bool {
+    request_info.copies() || request_info.kind == Kind::OtherWrite
+}
+
+/// Whether a healthy store may answer this request with 500, as for unconfigured encryption or a directory's ACL.
+pub(super) fn may_fail_by_itself(request_info: &RequestInfo) -> bool {
+    sse::is_requested(request_info) || request_info.needs_no_volume()
+}
