@@ -25,6 +25,7 @@ mod proxies;
 mod rebuild;
 mod redis;
 mod releases;
+mod rewound;
 mod supervisors;
 mod upgrade;
 mod versions;

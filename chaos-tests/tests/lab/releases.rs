@@ -309,7 +309,7 @@ async fn storage_policies_survive_the_upgrade_to_format_3() {
     for id in ["m3", "c1", "v1"] {
         tier.restart(id, &current).await;
     }
-    new_cli.await_output(&["events"], "format 3", RECOVERY).unwrap();
+    new_cli.await_output(&["events"], "format 4", RECOVERY).unwrap();
     assert_eq!(policies(&new_cli), expected);
     new_cli
         .must(&[

@@ -121,7 +121,7 @@ async fn versions_meet_in_any_order_and_part_again() {
         tier.roll(part, Some(&next)).await;
     }
     let lab = &tier.alone.lab;
-    lab.await_output(&["events"], "write format 4 now", RECOVERY).unwrap();
+    lab.await_output(&["events"], "write format 5 now", RECOVERY).unwrap();
     tier.workload.wait_for(STEP, RECOVERY).await.unwrap();
 
     // It votes, applies no entry that it does not understand, and reports this. The others do not wait for it.

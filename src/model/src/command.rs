@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::backup::Backup;
 use crate::cluster::RecordChange;
-use crate::mariadb::{Admission, ClusterSpec, Evidence, Gtid, GtidSet};
+use crate::mariadb::{Admission, ClusterSpec, Evidence, Gtid, GtidSet, Watermark};
 use crate::redis::{MapUpdate, Redis};
 use crate::seaweedfs::Seaweedfs;
 use crate::{Cause, ClusterId, Epoch, Incarnation, NodeId, OperationId, RouterId, UnixMillis};
@@ -101,6 +101,11 @@ pub enum Change {
         on: bool,
         /// The observations that justify it.
         evidence: Vec<Evidence>,
+    },
+    /// Raises the watermarks of MariaDB nodes. It is frequent, so it records no event.
+    WatermarksRaised {
+        /// The new watermarks.
+        watermarks: BTreeMap<NodeId, Watermark>,
     },
     /// Starts replacing a node's data directory with a copy from another node. Repeating it for the same directory
     /// updates the source and options.

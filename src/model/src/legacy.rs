@@ -97,7 +97,7 @@ pub(crate) fn serialize_stuck<S: Serializer>(reason: &StuckReason, serializer: S
         StuckCode::LogDamaged => Some(LOG_DAMAGED),
         StuckCode::NotPromoted => Some(NOT_PROMOTED),
         StuckCode::SourceUnreachable => Some(SOURCE_UNREACHABLE),
-        StuckCode::AccessDenied | StuckCode::Other => None,
+        StuckCode::AccessDenied | StuckCode::Rewound | StuckCode::Other => None,
     };
     let missing = marker.filter(|_| stuck_code(&reason.text) != reason.code);
     let fields = StuckFields {

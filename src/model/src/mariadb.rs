@@ -21,6 +21,7 @@ pub(crate) mod spec;
 pub(crate) mod state;
 pub(crate) mod timeline;
 pub(crate) mod version;
+mod watermark;
 
 pub use admission::Admission;
 pub use config_drift::{UNIFORM_SETTINGS, UniformSetting, drift_findings};
@@ -47,3 +48,4 @@ pub use state::{
 };
 pub use timeline::{Term, Timeline};
 pub use version::{Series, ServerVersion};
+pub use watermark::{ObservedWatermarks, Watermark};

@@ -50,6 +50,7 @@ mod register;
 mod rejoin;
 mod remediation;
 mod revoke;
+mod rewound;
 mod routers;
 mod routes;
 mod safe;

@@ -59,6 +59,7 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
             | Change::Redis { .. }
             | Change::Seaweedfs { .. }
             | Change::Backup { .. }
+            | Change::WatermarksRaised { .. }
             | Change::Noted { .. } => {}
         }
     }

@@ -306,6 +306,15 @@ pub(crate) enum Fault {
     Split,
     /// Every node's server dies at once.
     KillServers,
+    /// One ack set member becomes the only replica that acknowledges.
+    IsolateMember,
+    /// That member's host fails, and usually the primary is partitioned too.
+    LoseMember {
+        primary: usize,
+        member: usize,
+    },
+    /// That member returns from an old snapshot.
+    RestoreSnapshot(usize),
     /// A partition ends: these directions are unblocked.
     EndPartition(Vec<(usize, usize)>),
 }

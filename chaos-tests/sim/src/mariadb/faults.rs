@@ -3,12 +3,14 @@
 //! ```text
 //!   processes   crashes, freezes and operator requests
 //!   network     partitions
+//!   snapshot    a member that returns with old data
 //!   repair      the end of freezes, and of all faults
 //! ```
 
 mod network;
 mod processes;
 mod repair;
+mod snapshot;
 
 use quorate_agent::machine::Event;
 use quorate_model::Change;
@@ -68,6 +70,11 @@ pub(crate) fn schedule(world: &mut World) {
         world.config.faults,
         world.config.fault_bias,
     );
+    // One seed in sixteen. These bits select no other fault.
+    if fault_bias >> 54 & 15 == 0 {
+        snapshot::schedule(world);
+        return;
+    }
     for _ in 0..faults {
         let mut at = warm_up + world.rng.below(fault_window);
         loop {
@@ -188,6 +195,9 @@ impl World {
                 }
                 self.crash_all_supervisors();
             }
+            Fault::IsolateMember => self.isolate_member(),
+            Fault::LoseMember { primary, member } => self.lose_member(*primary, *member),
+            Fault::RestoreSnapshot(member) => self.restore_snapshot(*member),
             _ => self.inject_other_fault(fault),
         }
     }

@@ -19,11 +19,13 @@ pub enum Sabotage {
     RouterKeepsOldConnections,
     /// Semi-sync is never enabled.
     NeverArmed,
+    /// Watermarks are only in the supervisors' memory.
+    WatermarksNotCommitted,
 }
 
 impl Sabotage {
     /// All planted bugs.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::AckGateOff,
         Self::PromiseNotPersisted,
         Self::ProxyIgnoresLease,
@@ -32,5 +34,6 @@ impl Sabotage {
         Self::RevokeSkipped,
         Self::RouterKeepsOldConnections,
         Self::NeverArmed,
+        Self::WatermarksNotCommitted,
     ];
 }

@@ -22,6 +22,10 @@ impl State {
     /// are harmless (I1, I16).
     pub fn apply(&mut self, index: u64, command: &Command) -> Reply {
         self.index = index;
+        if let Change::WatermarksRaised { watermarks } = &command.change {
+            let raised = self.raise_watermarks(watermarks);
+            return raised.map_or_else(|why| Reply::Refused { why }, |()| Reply::Applied { index });
+        }
         if let Some(first) = self.event_log.iter().rev().find(|entry| entry.key == command.key) {
             return Reply::Repeated { index: first.index };
         }
@@ -111,6 +115,7 @@ impl State {
             | Change::Redis { .. }
             | Change::Seaweedfs { .. }
             | Change::Backup { .. }
+            | Change::WatermarksRaised { .. }
             | Change::Noted { .. } => self.apply_admin_change(command),
         }
     }
@@ -166,7 +171,7 @@ impl State {
                 Ok((EventKind::Resumed, format!("resumed: {why}")))
             }
             Change::Noted { what, why } => Ok((EventKind::Noted, format!("{what}: {why}"))),
-            // `Tier` and `change` handle these.
+            // `Tier`, `apply` and `change` handle these.
             Change::Removed { .. }
             | Change::RedisMapped { .. }
             | Change::Redis { .. }
@@ -180,6 +185,7 @@ impl State {
             | Change::AckSetChanged { .. }
             | Change::Protection { .. }
             | Change::Maintenance { .. }
+            | Change::WatermarksRaised { .. }
             | Change::RebuildBegan { .. }
             | Change::RebuildCancelled { .. } => Err(Refusal::NoChange),
         }
@@ -287,6 +293,7 @@ impl State {
         self.phase = Phase::Elected;
         self.primary = Some(candidate.clone());
         self.required = required.clone();
+        self.watermarks.clear();
         self.ack_set = ack_set.clone();
         self.unprotected = ack_set.is_empty();
         Ok(())

@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::mariadb::{
-    AgentReport, ExitKind, GtidSet, LOCAL_DOMAIN, PersistentFault, Phase, Progress, RouterReport, ServerState,
-    StepError, StuckCode, StuckReason,
+    AgentReport, ExitKind, GtidSet, LOCAL_DOMAIN, ObservedWatermarks, PersistentFault, Phase, Progress, RouterReport,
+    ServerState, StepError, StuckCode, StuckReason,
 };
 use crate::{ClusterId, DiskSpace, Epoch, FindingCode, Moment, NodeId, RouterId, SupervisorId};
 
@@ -177,6 +177,9 @@ pub struct Observations {
     #[serde(default)]
     #[serde(rename = "unreachable")]
     pub unreachable_since: BTreeMap<NodeId, Moment>,
+    /// The highest durable position that each node has reported.
+    #[serde(default)]
+    pub watermarks: ObservedWatermarks,
 }
 
 /// Why an elected candidate failed to become ready.
@@ -251,12 +254,14 @@ impl Observations {
             apply_stalled_since: BTreeMap::new(),
             promotion_failures: BTreeMap::new(),
             deliberately_stopped: BTreeSet::new(),
+            watermarks: ObservedWatermarks::new(),
         }
     }
 
     /// Stores an agent's report and updates the derived timers.
     pub fn record_report(&mut self, at: Moment, mut report: AgentReport) {
         strip_local_domain(&mut report);
+        self.watermarks.record(at, &report);
         let node = report.node.clone();
         if report.is_stuck() {
             self.last_stuck_at.insert(node.clone(), at);

@@ -87,6 +87,8 @@ pub enum StuckCode {
     SourceUnreachable,
     /// The primary refuses the replication account. The planner derives this from the replication error.
     AccessDenied,
+    /// The node has less than its watermark. The planner derives this from its reports.
+    Rewound,
     /// Any other cause, or a code from a newer version.
     #[default]
     #[serde(other)]
@@ -103,6 +105,7 @@ impl StuckCode {
             Self::NotPromoted => "not_promoted",
             Self::SourceUnreachable => "source_unreachable",
             Self::AccessDenied => "access_denied",
+            Self::Rewound => "rewound",
             Self::Other => "other",
         }
     }

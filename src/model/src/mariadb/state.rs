@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use serde::{Deserialize, Serialize};
 
 use crate::mariadb::{
-    Admission, ClusterSpec, EmptyAckSet, EventKind, Evidence, EvidenceCode, GtidSet, Rebuild, Timeline,
+    Admission, ClusterSpec, EmptyAckSet, EventKind, Evidence, EvidenceCode, GtidSet, Rebuild, Timeline, Watermark,
 };
 use crate::{Cause, Epoch, Incarnation, NodeId, OperationId, UnixMillis, legacy};
 
@@ -48,6 +48,9 @@ pub struct State {
     pub protection_index: u64,
     /// The position that the primary of the current epoch must hold, as committed at its election.
     pub required: GtidSet,
+    /// The highest position that each node was seen to have since that election. Empty before log format 4.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub watermarks: BTreeMap<NodeId, Watermark>,
     /// The operation that began the present epoch.
     pub operation: Option<Operation>,
     /// The record of which server was allowed to write which sequence numbers.

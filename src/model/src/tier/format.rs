@@ -12,6 +12,7 @@
 //! | 1 | MariaDB clusters |
 //! | 2 | the topology of Redis Clusters |
 //! | 3 | the format itself in the tier; records of Redis and SeaweedFS clusters, and of backups; node maintenance; typed events |
+//! | 4 | watermarks of MariaDB nodes |
 
 /// The newest format that this build supports.
-pub const FORMAT: u32 = if cfg!(feature = "next") { 4 } else { 3 };
+pub const FORMAT: u32 = if cfg!(feature = "next") { 5 } else { 4 };

@@ -19,6 +19,7 @@ use join::{check_join, propose};
 
 use super::draft::Draft;
 use super::explain::{AckSetChange, Action, RemovalCause, Wait};
+use super::rewound::vouches;
 use super::stream::{is_only_acknowledger, is_receiving_events, is_streaming};
 use super::versions::outdated;
 use super::view::{ClusterView, server_facts};
@@ -263,7 +264,7 @@ fn fault<'a>(view: &ClusterView<'a>, node: &'a NodeId) -> Option<RemovalCause<'a
     if let Some(why) = outdated(view, node) {
         return Some(RemovalCause::Outdated(why));
     }
-    if !report.vouch && view.time_in_phase() > timeout {
+    if !vouches(view, report) && view.time_in_phase() > timeout {
         // There is no reason to wait longer: its received transactions are unavailable until they are salvaged.
         return Some(match &report.server {
             ServerState::Running { .. } => RemovalCause::CannotVouch,

@@ -22,7 +22,7 @@ pub(crate) use blocked::{Blocked, Blocker, MissingReplica};
 pub(crate) use election::{FormingWait, MissingProof, NotRecovered, SeedProblem, Unelectable, UnknownPosition};
 pub(crate) use evidence::{AbortCause, Election, EpochFact, Fact, SwitchoverCause};
 pub(crate) use forecast::{Caveat, Forecast, ForecastNote, Isolation, LogBehind, LogEnd, NoSuccessor};
-pub(crate) use node::{Divergence, NodeNote, Obstacle, Partition, Stall, VersionConflict};
+pub(crate) use node::{Divergence, NodeNote, Obstacle, Partition, Rewind, Stall, VersionConflict};
 pub(crate) use reason::Reason;
 pub(crate) use rebuild::{CancelCause, IneligibleSource, ProofDependency, RebuildCause, RebuildWait};
 pub(crate) use remedy::{

@@ -14,6 +14,7 @@ use super::proof::SafetyProof;
 use super::rank::rank;
 use super::reachability::{partition_between, router_connect_error};
 use super::readiness::{Readiness, apply_time, has_intact_data, obstacle, readiness};
+use super::rewound::rewound;
 use super::safe::safety_proofs;
 use super::stream::replication_setup_error;
 use super::view::{ClusterView, server_facts};
@@ -324,7 +325,7 @@ fn vouching_member<'a>(view: &ClusterView<'a>, member: &'a NodeId) -> Result<&'a
     if !report.vouch {
         return Err(NoSuccessor::MemberCannotVouch(member));
     }
-    Ok(facts)
+    rewound(view, report).map_or(Ok(facts), |rewind| Err(NoSuccessor::MemberRewound(rewind)))
 }
 
 /// The node that could become primary without a replica to acknowledge, when there is no working primary.

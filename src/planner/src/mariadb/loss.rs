@@ -1,11 +1,12 @@
 //! The precheck for declaring a node permanently lost. [`super::accepted_loss`] has the resulting election proof.
 
-use quorate_model::mariadb::{Observations, Phase, State};
+use quorate_model::mariadb::{GtidSet, Observations, Phase, State};
 use quorate_model::{Moment, NodeId};
 
 use super::explain::Refusal;
 use super::refused::Refused;
 use super::remediation::{has_cancellable_rebuild, is_lost, most_advanced};
+use super::rewound::watermark;
 use super::service;
 use super::view::{ClusterView, server_facts};
 
@@ -44,11 +45,12 @@ pub fn loss_precheck(state: &State, observed: &Observations, now: Moment, node: 
     }
     let next_primary = most_advanced(&view).ok_or(Refusal::NoReachableCandidate)?;
     let received = |node: &NodeId| view.report(node).and_then(server_facts).map(|facts| &facts.received);
-    let known_lost = received(next_primary).zip(received(node));
+    // A rewound node once had more than it reports.
+    let highest = view.report(node).and_then(|report| watermark(&view, report));
+    let had = received(node).into_iter().flat_map(GtidSet::iter);
+    let had: GtidSet = had.chain(highest.map(|watermark| watermark.gtid)).collect();
     Ok(Loss {
         next_primary: next_primary.clone(),
-        known_lost: known_lost.map_or(0, |(next_primary_received, lost_received)| {
-            next_primary_received.missing_count(lost_received)
-        }),
+        known_lost: received(next_primary).map_or(0, |received| received.missing_count(&had)),
     })
 }

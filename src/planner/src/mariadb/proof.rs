@@ -6,6 +6,7 @@ use quorate_model::mariadb::{Evidence, GtidSet, Progress, ServerState};
 
 use super::explain::{MissingProof, UnknownPosition};
 use super::proof_kind::ProofKind;
+use super::rewound::rewound;
 use super::view::{ClusterView, is_revoked_for, server_facts};
 
 /// A proof that a node that covers all `min_positions` may be elected.
@@ -53,6 +54,9 @@ pub(crate) fn member_position<'a>(
     }
     if !report.vouch {
         return Err(UnknownPosition::CannotVouch(member, silence));
+    }
+    if let Some(rewind) = rewound(view, report) {
+        return Err(UnknownPosition::Rewound(rewind));
     }
     server_facts(report)
         .map(|facts| &facts.received)

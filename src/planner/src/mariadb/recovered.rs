@@ -8,6 +8,7 @@ use quorate_model::NodeId;
 use quorate_model::mariadb::Evidence;
 
 use super::explain::{EpochFact, NotRecovered};
+use super::rewound::{rewound, vouches};
 use super::view::{ClusterView, server_facts};
 
 /// Returns the evidence that the last primary may reopen, or why it may not.
@@ -33,6 +34,9 @@ pub(crate) fn check_recovered<'a>(view: &ClusterView<'a>) -> Result<Vec<Evidence
     if !primary_facts.received.covers(&view.state.required) {
         return Err(NotRecovered::BelowRequired(primary, &view.state.required));
     }
+    if let Some(rewind) = rewound(view, report) {
+        return Err(NotRecovered::Rewound(rewind));
+    }
     let mut evidence = vec![Evidence::new(
         primary,
         EpochFact::RecoveredInPause(&primary_facts.received),
@@ -40,7 +44,7 @@ pub(crate) fn check_recovered<'a>(view: &ClusterView<'a>) -> Result<Vec<Evidence
     for (member, incarnation) in &view.state.ack_set {
         let member_facts = view
             .fresh_report(member)
-            .filter(|report| report.incarnation == *incarnation && report.vouch)
+            .filter(|report| report.incarnation == *incarnation && vouches(view, report))
             .and_then(server_facts)
             .ok_or(NotRecovered::MemberPositionUnknown { member, primary })?;
         if !primary_facts.received.covers(&member_facts.received) {

@@ -8,6 +8,7 @@ use quorate_model::NodeId;
 use quorate_model::mariadb::{AgentReport, GtidSet, PLANNER, Phase, Rebuild, RebuildStep, ServerFacts};
 
 use super::explain::{FreeSpace, Remedy, StartNode, WritesAtRisk};
+use super::rewound::{rewound, vouches};
 use super::view::{ClusterView, is_revoked_for, server_facts};
 
 /// The remedy for a failover that is blocked by missing nodes or full disks; none if it has another cause.
@@ -135,8 +136,9 @@ fn risk_without_acknowledged_loss<'a>(
     }
     // Crash recovery truncates no acknowledged commit (docs/decisions/mariadb-durability.md).
     let has_returned = |old: &&NodeId| {
-        let has_final_position =
-            |report: &AgentReport| view.is_registered(report) && is_revoked_for(report, view.epoch());
+        let has_final_position = |report: &AgentReport| {
+            view.is_registered(report) && is_revoked_for(report, view.epoch()) && rewound(view, report).is_none()
+        };
         view.state.phase == Phase::Revoking
             && view.fresh_report(old).is_some_and(has_final_position)
             && received(old).is_some_and(has_received)
@@ -208,7 +210,7 @@ fn is_lost_without_consent(view: &ClusterView<'_>, node: &NodeId) -> bool {
 pub(crate) fn is_lost(view: &ClusterView<'_>, node: &NodeId) -> bool {
     let vouching = view
         .fresh_report(node)
-        .filter(|report| report.vouch && view.is_registered(report));
+        .filter(|report| vouches(view, report) && view.is_registered(report));
     vouching.and_then(server_facts).is_none()
 }
 
@@ -218,13 +220,15 @@ pub(crate) fn loss_consent<'a>(view: &ClusterView<'a>, node: &NodeId) -> Option<
 }
 
 /// Whether a reporting ack set member can never vouch for the writes that it acknowledged: its directory was replaced,
-/// or it is revoked and cannot vouch.
+/// it is rewound, or it is revoked and cannot vouch.
 fn cannot_vouch(view: &ClusterView<'_>, node: &NodeId) -> bool {
     let (Some(acknowledged), Some(report)) = (view.state.ack_set.get(node), view.fresh_report(node)) else {
         return false;
     };
     let has_final_position = server_facts(report).is_some() && is_revoked_for(report, view.epoch());
-    *acknowledged != report.incarnation || (view.state.phase == Phase::Revoking && has_final_position && !report.vouch)
+    *acknowledged != report.incarnation
+        || (view.state.phase == Phase::Revoking && has_final_position && !report.vouch)
+        || rewound(view, report).is_some()
 }
 
 /// Whether a reporting node still has its old directory, and waits for a rebuild that an operator requested. The

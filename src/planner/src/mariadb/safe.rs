@@ -13,7 +13,7 @@
 //! - *seeded*: no node has more than the adopted data (first primary).
 //!
 //! A promise and a final position stay valid, so a member's report may be of any age. The candidate must still be alive,
-//! so its report must be fresh.
+//! so its report must be fresh. A position below a watermark proves nothing ([`super::rewound`]).
 
 use quorate_model::mariadb::{Evidence, Gtid, Phase, Progress, ServerFacts, ServerState};
 use quorate_model::{Cause, NodeId};
@@ -22,6 +22,7 @@ use super::accepted_loss::prove_with_accepted_loss;
 use super::explain::{EpochFact, MissingProof, Unelectable};
 use super::proof::{SafetyProof, SafetyProofs, member_position};
 use super::proof_kind::ProofKind;
+use super::rewound::{rewound_binlog, watermark};
 use super::seed;
 use super::view::{ClusterView, is_revoked_for, server_facts};
 
@@ -100,6 +101,8 @@ fn dead<'a>(view: &ClusterView<'a>, safety_proofs: &mut SafetyProofs<'a>) {
     // at restart, so no node may ever reach the first end.
     let binlog_ends = report.final_binlog.iter().chain(recovered);
     let binlog_ends = binlog_ends.filter(|binlog_end| is_fenced && binlog_end.covers(&view.state.required));
+    let rewind = binlog_ends.clone().find_map(|end| rewound_binlog(view, report, end));
+    let binlog_ends = binlog_ends.filter(|end| rewound_binlog(view, report, end).is_none());
     let before = safety_proofs.valid.len();
     safety_proofs.valid.extend(binlog_ends.map(|binlog_end| SafetyProof {
         kind: ProofKind::Dead,
@@ -107,7 +110,7 @@ fn dead<'a>(view: &ClusterView<'a>, safety_proofs: &mut SafetyProofs<'a>) {
         evidence: vec![Evidence::new(old, EpochFact::OldPrimaryDead(view.epoch(), binlog_end))],
     }));
     if safety_proofs.valid.len() == before {
-        let missing = MissingProof::OldPrimaryBinlogEnd(old);
+        let missing = rewind.map_or(MissingProof::OldPrimaryBinlogEnd(old), MissingProof::OldPrimaryRewound);
         safety_proofs.missing.push(missing);
     }
 }
@@ -122,8 +125,11 @@ fn frozen<'a>(view: &ClusterView<'a>, safety_proofs: &mut SafetyProofs<'a>) {
     let Some(report) = view.fresh_report(old).filter(|report| view.is_registered(report)) else {
         return;
     };
+    let is_complete = |position| watermark(view, report).is_none_or(|watermark| watermark.is_reached_by(position));
     match &report.progress {
-        Progress::Frozen { epoch, position } if *epoch == view.epoch() && report.promised >= *epoch => {
+        Progress::Frozen { epoch, position }
+            if *epoch == view.epoch() && report.promised >= *epoch && is_complete(position) =>
+        {
             safety_proofs.valid.push(SafetyProof {
                 kind: ProofKind::Frozen,
                 min_positions: vec![(old.clone(), position.clone())],

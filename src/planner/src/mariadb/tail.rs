@@ -12,6 +12,7 @@ use quorate_model::mariadb::{AgentReport, ExitKind, Gtid, GtidSet, HISTORY_DOMAI
 
 use super::proof::member_position;
 use super::proof_kind::ProofKind;
+use super::rewound::rewound;
 use super::safe::safety_proofs;
 use super::view::{ClusterView, server_facts};
 
@@ -76,7 +77,7 @@ fn is_fully_replicated(view: &ClusterView<'_>, node: &NodeId, end: &GtidSet) -> 
         })
 }
 
-/// Whether the ack set is empty, or every member without a final position has lost its data directory. This binlog is
+/// Whether the ack set is empty, or every member without a final position has lost data. This binlog is
 /// then the only copy of its tail, and no node can be elected without it. A member that is only silent does not count:
 /// it may return and be elected, and this server would have diverged.
 fn is_only_copy_of_tail(view: &ClusterView<'_>) -> bool {
@@ -84,7 +85,7 @@ fn is_only_copy_of_tail(view: &ClusterView<'_>) -> bool {
         let is_data_missing = |report: &AgentReport| matches!(&report.server, ServerState::Down { exit: Some(exit) } if exit.code == ExitKind::DataMissing);
         let is_replaced = |report: &AgentReport| view.state.ack_set.get(member) != Some(&report.incarnation);
         view.fresh_report(member)
-            .is_some_and(|report| is_replaced(report) || is_data_missing(report))
+            .is_some_and(|report| is_replaced(report) || is_data_missing(report) || rewound(view, report).is_some())
     };
     let mut missing = view
         .state

@@ -11,6 +11,7 @@ use quorate_model::{CodeGroup, Finding, FindingCode, NodeId};
 
 use super::diverged::diverged;
 use super::explain::NodeNote;
+use super::rewound::rewound;
 use super::stream::is_streaming;
 use super::versions::outdated;
 use super::view::{ClusterView, server_facts};
@@ -71,6 +72,9 @@ pub(crate) fn note<'a>(view: &ClusterView<'a>, node: &'a NodeId) -> NodeNote<'a>
 fn stuck_code(view: &ClusterView<'_>, node: &NodeId, report: &AgentReport) -> Option<StuckCode> {
     if view.stall(node).is_some() || blocks_election(view, report) {
         return None;
+    }
+    if matches!(condition(view, node, report).1, NodeNote::Rewound(_)) {
+        return Some(StuckCode::Rewound);
     }
     if unreachable_source(view, report).is_some() {
         return Some(StuckCode::SourceUnreachable);
@@ -144,7 +148,11 @@ fn condition<'a>(view: &ClusterView<'a>, node: &'a NodeId, report: &'a AgentRepo
     if let Some(why) = outdated(view, node) {
         return (NodeState::Joining, NodeNote::Outdated(why));
     }
-    replica_condition(view, node, report, facts)
+    // A fault that keeps the node from catching up is more useful to know.
+    match (replica_condition(view, node, report, facts), rewound(view, report)) {
+        ((state, _), Some(rewind)) if state != NodeState::Stuck => (NodeState::Stuck, NodeNote::Rewound(rewind)),
+        (condition, _) => condition,
+    }
 }
 
 /// Whether an ack set member's directory was replaced, while the election needs the old directory's position.

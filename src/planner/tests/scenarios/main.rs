@@ -38,6 +38,8 @@ mod reasons;
 mod rebuild;
 #[cfg(test)]
 mod rejoin;
+#[cfg(test)]
+mod rewound;
 mod routing;
 #[cfg(test)]
 mod scene;

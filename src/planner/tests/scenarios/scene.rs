@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_model::mariadb::{
-    Admission, AgentReport, ClusterSpec, GtidSet, IoThread, Link, NodeSpec, Observations, Plan, Policy, Progress,
-    ProxyState, RouterReport, ServerFacts, ServerState, State, Timestamped, VoterView,
+    Admission, AgentReport, ClusterSpec, GtidSet, IoThread, Link, NodeSpec, Observations, ObservedWatermarks, Plan,
+    Policy, Progress, ProxyState, RouterReport, ServerFacts, ServerState, State, Timestamped, VoterView,
 };
 use quorate_model::{
     Cause, Change, ClusterId, Command, Epoch, Moment, NodeId, OperationId, Reply, RouterId, SupervisorId, UnixMillis,
@@ -83,6 +83,8 @@ impl Scene {
         scene.commit(Change::RoutersAdmitted {
             routers: Admission::Named([RouterId::new("r1")].into()),
         });
+        // A test may give a replica a lower position, to mean that it lagged.
+        scene.observed.watermarks = ObservedWatermarks::new();
         scene.router("r1", 1);
         scene.advance(10_000);
         scene.refresh();

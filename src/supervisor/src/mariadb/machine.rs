@@ -27,6 +27,7 @@ mod propose;
 mod request;
 mod requests;
 mod routes;
+mod watermarks;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -90,6 +91,8 @@ pub struct Machine {
     plan_cache: Option<(Moment, Arc<Plan>)>,
     violations: Vec<Violation>,
     proposals: Proposals<Proposed>,
+    /// When this supervisor last proposed watermarks, or else started.
+    watermarks_proposed_at: Moment,
     queued_requests: VecDeque<OperatorRequest>,
     sent_orders: BTreeMap<NodeId, SentOrder>,
     /// The route table that was last sent to the routers.
@@ -144,6 +147,7 @@ impl Machine {
             plan: None,
             plan_cache: None,
             violations: Vec::new(),
+            watermarks_proposed_at: now,
             queued_requests: VecDeque::new(),
             sent_orders: BTreeMap::new(),
             published: None,

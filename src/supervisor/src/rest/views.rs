@@ -169,6 +169,7 @@ fn change(change: &Change) -> String {
         }
         Change::Protection { on: true, .. } => "let commits wait for an acknowledgement again".to_owned(),
         Change::Protection { on: false, .. } => "let commits go on without protection".to_owned(),
+        Change::WatermarksRaised { .. } => "record the positions of the nodes".to_owned(),
         Change::RebuildBegan { node, why, .. } => format!("rebuild {node}: {why}"),
         Change::RebuildCancelled { node, why } => format!("cancel the rebuild of {node}: {why}"),
         Change::FormatRaised { format } => format!("write format {format} of the log from now on"),

@@ -57,7 +57,7 @@ impl World {
     }
 
     /// Blocks these paths for `fault_duration`, in both directions or in one.
-    fn cut(&mut self, pairs: Vec<(usize, usize)>, span: Micros, one_way: bool) {
+    pub(super) fn cut(&mut self, pairs: Vec<(usize, usize)>, span: Micros, one_way: bool) {
         let inward = self.rng.chance(500);
         let mut cut = Vec::new();
         for (a, b) in pairs.into_iter().filter(|(a, b)| a != b) {

@@ -141,6 +141,12 @@ impl Disk {
         self.truncate(kept);
     }
 
+    /// Restores a snapshot that has the first `kept` transactions.
+    pub(crate) fn rewind(&mut self, kept: usize) {
+        self.relay.clear();
+        self.truncate(kept.min(self.committed));
+    }
+
     fn truncate(&mut self, kept: usize) {
         self.binlog.truncate(kept);
         self.committed = kept;

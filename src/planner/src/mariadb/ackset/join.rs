@@ -10,6 +10,7 @@ use quorate_model::{Change, Incarnation, NodeId};
 
 use crate::mariadb::draft::Draft;
 use crate::mariadb::explain::{AckSetChange, JoinWait, JoiningReplica, Reason};
+use crate::mariadb::rewound::vouches;
 use crate::mariadb::stream::{is_only_acknowledger, is_streaming};
 use crate::mariadb::versions::outdated;
 use crate::mariadb::view::{ClusterView, server_facts};
@@ -45,7 +46,7 @@ pub(crate) fn check_join<'a>(
     if !is_urgent && !is_stream_steady(view, node) {
         return Err(JoinWait::SteadyStream(primary));
     }
-    if !report.vouch {
+    if !vouches(view, report) {
         return Err(JoinWait::Vouching);
     }
     let Some(replica_facts) = server_facts(report).filter(|facts| view.errant_gtids(facts).is_empty()) else {

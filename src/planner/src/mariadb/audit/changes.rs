@@ -66,6 +66,7 @@ pub(super) fn check(input: &AuditInput<'_>, violations: &mut Violations) {
             | Change::Redis { .. }
             | Change::Seaweedfs { .. }
             | Change::Backup { .. }
+            | Change::WatermarksRaised { .. }
             | Change::Noted { .. } => reject_unauthorised_change(violations),
         }
     }

@@ -99,6 +99,16 @@ fn running_facts(report: &AgentReport) -> Option<&ServerFacts> {
     }
 }
 
+/// Whether `position` has the last transaction that the node's committed data directory is known to have stored.
+fn reaches_watermark(input: &AuditInput<'_>, node: &NodeId, position: &GtidSet) -> bool {
+    let state = input.state;
+    let registered = || state.nodes.get(node).map(|record| &record.incarnation);
+    let incarnation = state.ack_set.get(node).or_else(registered);
+    incarnation
+        .and_then(|incarnation| state.watermark(&input.observed.watermarks, node, incarnation))
+        .is_none_or(|watermark| watermark.is_reached_by(position))
+}
+
 fn is_revoked(input: &AuditInput<'_>, report: &AgentReport) -> bool {
     report.promised == input.state.epoch
         && report.progress
@@ -122,7 +132,8 @@ fn ack_set_revoked(
                 && report.vouch
                 && running_facts(report).is_some_and(|other_facts| {
                     let is_errant = !input.state.timeline.errant(&other_facts.received).is_empty();
-                    is_errant || facts.received.covers(&other_facts.received)
+                    reaches_watermark(input, node, &other_facts.received)
+                        && (is_errant || facts.received.covers(&other_facts.received))
                 })
         })
     });
@@ -150,6 +161,10 @@ fn old_primary_dead(input: &AuditInput<'_>, candidate_report: &AgentReport, fact
         .final_binlog
         .iter()
         .chain(recovered.map(|other_facts| &other_facts.received))
+        .filter(|end| {
+            let mut nodes = input.state.ack_set.keys().chain([&old.node]);
+            nodes.all(|node| reaches_watermark(input, node, end))
+        })
         .any(|end| facts.received.covers(end) && end.covers(&input.state.required));
     is_fenced && is_same_directory && covers_binlog_end && is_revoked(input, candidate_report)
 }
@@ -169,7 +184,7 @@ fn old_primary_frozen(input: &AuditInput<'_>, candidate: &NodeId, facts: &Server
             let report = report(input, old)?;
             match &report.progress {
                 Progress::Frozen { epoch, position } if *epoch == input.state.epoch && report.promised == *epoch => {
-                    Some(position)
+                    Some(position).filter(|position| reaches_watermark(input, old, position))
                 }
                 _ => None,
             }

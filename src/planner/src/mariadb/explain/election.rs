@@ -5,6 +5,8 @@ use std::time::Duration;
 use quorate_model::mariadb::{Gtid, GtidSet, ReplicationError};
 use quorate_model::{Epoch, NodeId};
 
+use super::node::Rewind;
+
 /// Why the cluster's adopted data cannot be identified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SeedProblem<'a> {
@@ -48,6 +50,7 @@ pub(crate) enum UnknownPosition<'a> {
         silence: Duration,
     },
     CannotVouch(&'a NodeId, Duration),
+    Rewound(Rewind<'a>),
     ServerDown(&'a NodeId, Duration),
     NeverReported(&'a NodeId),
     DirectoryLost(&'a NodeId),
@@ -64,6 +67,7 @@ pub(crate) enum MissingProof<'a> {
     AckSetWasEmpty,
     OldPrimaryReport(&'a NodeId),
     OldPrimaryBinlogEnd(&'a NodeId),
+    OldPrimaryRewound(Rewind<'a>),
     Freeze(&'a NodeId),
     NotPristine(&'a NodeId),
     DataNotAdopted(&'a NodeId),
@@ -110,6 +114,7 @@ pub(crate) enum NotRecovered<'a> {
     DirectoryReplaced(&'a NodeId),
     Errant(&'a NodeId, Gtid),
     BelowRequired(&'a NodeId, &'a GtidSet),
+    Rewound(Rewind<'a>),
     MemberPositionUnknown { member: &'a NodeId, primary: &'a NodeId },
     MemberAhead { member: &'a NodeId, primary: &'a NodeId },
 }

@@ -6,7 +6,7 @@ use quorate_model::mariadb::{GtidSet, ReplicationError};
 use quorate_model::{Epoch, Finding, NodeId, SupervisorId};
 
 use super::election::MissingProof;
-use super::node::{Obstacle, Partition, Stall};
+use super::node::{Obstacle, Partition, Rewind, Stall};
 
 /// Why the forecast names its successor, or none.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,6 +58,7 @@ pub(crate) enum NoSuccessor<'a> {
     MemberDown(&'a NodeId),
     MemberHangs(&'a NodeId, Stall<'a>),
     MemberCannotVouch(&'a NodeId),
+    MemberRewound(Rewind<'a>),
     NoSafetyProof(Epoch, Vec<MissingProof<'a>>),
     ElectedSilent(&'a NodeId, Epoch),
     NoneCanApply,

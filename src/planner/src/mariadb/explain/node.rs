@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::mariadb::{Gtid, RebuildProgress, ReplicationError, Series};
+use quorate_model::mariadb::{Gtid, GtidSet, RebuildProgress, ReplicationError, Series};
 use quorate_model::{Epoch, Finding, NodeId};
 
 /// Why a running server cannot work now.
@@ -36,6 +36,14 @@ pub(crate) enum Divergence<'a> {
     Errant(&'a NodeId, Gtid),
     LocalChange(&'a NodeId, &'a str),
     ApplierFailed(&'a NodeId, &'a ReplicationError),
+}
+
+/// A node whose position is below a watermark.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Rewind<'a> {
+    pub(crate) node: &'a NodeId,
+    pub(crate) position: &'a GtidSet,
+    pub(crate) watermark: &'a Gtid,
 }
 
 /// The condition that keeps a node from opening as soon as it is elected.
@@ -80,6 +88,7 @@ pub(crate) enum NodeNote<'a> {
     ServerStarting,
     Stalled(Stall<'a>),
     DirectoryReplaced,
+    Rewound(Rewind<'a>),
     Diverged(Divergence<'a>),
     Outdated(VersionConflict<'a>),
     AwaitsPrimary,

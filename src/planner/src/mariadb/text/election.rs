@@ -75,6 +75,7 @@ impl Display for UnknownPosition<'_> {
                 "{member}, which cannot confirm its received position (last report {} ago)",
                 ms(*silence)
             ),
+            Self::Rewound(rewind) => write!(f, "an operator: {rewind}"),
             Self::ServerDown(member, silence) => write!(
                 f,
                 "{member} is revoked, but its server does not run, so its position is not known (last report {} ago)",
@@ -100,6 +101,7 @@ impl Display for MissingProof<'_> {
             ),
             Self::OldPrimaryReport(old) => write!(f, "or the end of the binlog of {old}, which has not reported"),
             Self::OldPrimaryBinlogEnd(old) => write!(f, "or proof of the end of the binlog of {old}, the old primary"),
+            Self::OldPrimaryRewound(rewind) => write!(f, "or the whole binlog of the old primary: {rewind}"),
             Self::Freeze(old) => write!(f, "{old} to freeze its commits"),
             Self::NotPristine(node) => write!(f, "{node} has been written to: the first primary must be empty"),
             Self::DataNotAdopted(node) => write!(f, "an operator: {node} holds data that was not adopted"),
@@ -157,6 +159,7 @@ impl Display for NotRecovered<'_> {
             Self::DirectoryReplaced(primary) => write!(f, "{primary} has another data directory"),
             Self::Errant(primary, gtid) => write!(f, "{primary} holds {gtid}, an errant transaction"),
             Self::BelowRequired(primary, required) => write!(f, "{primary} lacks a part of the agreed {required}"),
+            Self::Rewound(rewind) => rewind.fmt(f),
             Self::MemberPositionUnknown { member, primary } => write!(
                 f,
                 "{member} may have received more than {primary} holds, and has not reported its position"

@@ -95,6 +95,7 @@ impl Display for NoSuccessor<'_> {
             Self::MemberDown(member) => write!(f, "{member} may hold acknowledged writes and its server does not run"),
             Self::MemberHangs(member, stall) => write!(f, "{member} may hold acknowledged writes, and {stall}"),
             Self::MemberCannotVouch(member) => write!(f, "{member} cannot confirm its received position"),
+            Self::MemberRewound(rewind) => write!(f, "acknowledged writes could be lost: {rewind}"),
             Self::NoSafetyProof(epoch, missing) => write!(
                 f,
                 "acknowledged writes could be lost: epoch {epoch} waits for {}",

@@ -6,7 +6,7 @@ use quorate_model::Bytes;
 use quorate_model::mariadb::{RebuildProgress, RebuildStep};
 
 use super::ms;
-use crate::mariadb::explain::{Divergence, NodeNote, Obstacle, Partition, Stall, VersionConflict};
+use crate::mariadb::explain::{Divergence, NodeNote, Obstacle, Partition, Rewind, Stall, VersionConflict};
 
 impl Display for Stall<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -41,6 +41,23 @@ impl Display for VersionConflict<'_> {
                  upgrade the older one"
             ),
         }
+    }
+}
+
+impl Display for Rewind<'_> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let Self {
+            node,
+            position,
+            watermark,
+        } = self;
+        write!(f, "{node} had {watermark} and now has ")?;
+        if position.is_empty() {
+            f.write_str("no transaction")?;
+        } else {
+            write!(f, "only {position}")?;
+        }
+        f.write_str(", as after a restore from an old snapshot")
     }
 }
 
@@ -120,6 +137,7 @@ impl Display for NodeNote<'_> {
             Self::DirectoryReplaced => {
                 f.write_str("its data directory was replaced: it no longer has the writes that it acknowledged")
             }
+            Self::Rewound(rewind) => rewind.fmt(f),
             Self::Diverged(divergence) => divergence.fmt(f),
             Self::Outdated(conflict) => conflict.fmt(f),
             Self::AwaitsPrimary => f.write_str("waits for a primary"),

@@ -1,7 +1,7 @@
 //! Executes the effects of the state machines, on the main event loop (`Core`).
 
 use quorate_api::tls::{PeerName, Role};
-use quorate_model::{ClusterId, Command, NodeId};
+use quorate_model::{Change, ClusterId, Command, NodeId};
 use quorate_planner::Violation;
 use tracing::{error, info};
 
@@ -61,7 +61,10 @@ impl Core {
     }
 
     fn propose(&self, command: Command) {
-        info!(key = %command.key, by = command.by, change = ?command.change, "proposal");
+        // Watermarks would add a line every ten seconds.
+        if !matches!(command.change, Change::WatermarksRaised { .. }) {
+            info!(key = %command.key, by = command.by, change = ?command.change, "proposal");
+        }
         let Some(term) = self.term else { return };
         let (node, input_sender) = (self.node.clone(), self.input_sender.clone());
         self.tasks.spawn(async move {

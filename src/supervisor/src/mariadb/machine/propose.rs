@@ -1,7 +1,7 @@
 //! Selects the next change to propose, and replies to its requester.
 //!
 //! One proposal is in flight at a time. The priority is: a new declaration, a step of an epoch, an operator's request,
-//! the expiry of a pause, and then the planner's other changes.
+//! the expiry of a pause, the planner's other changes, and then watermarks.
 
 use quorate_model::mariadb::{PLANNER, Plan};
 use quorate_model::{Change, Moment, OperationId, UnixMillis};
@@ -56,6 +56,9 @@ impl Machine {
         if let Some(change) = changes.first().filter(|change| self.is_due(change)) {
             self.propose(now, PLANNER, change.clone(), None, effects);
         } else if let Some(change) = self.readmission(&plan.orders) {
+            self.propose(now, PLANNER, change, None, effects);
+        } else if let Some(change) = self.due_watermarks(now, plan) {
+            self.watermarks_proposed_at = now;
             self.propose(now, PLANNER, change, None, effects);
         }
     }
@@ -130,7 +133,11 @@ impl Machine {
         let removed = self.is_proposing(|change| matches!(change, Change::Removed { .. }));
         let applied = if removed { u64::MAX } else { self.state.index };
         let mut journal = self.state.event_log.iter().rev().take(JOURNAL_SEARCH_DEPTH);
-        let find = |key: &OperationId| journal.find(|entry| entry.key == *key).map(|entry| entry.index);
+        let watermarks_at = self.has_proposed_watermarks().then_some(applied);
+        let find = |key: &OperationId| {
+            let entry = journal.find(|entry| entry.key == *key);
+            entry.map(|entry| entry.index).or(watermarks_at)
+        };
         if let Some((index, in_flight)) = self.proposals.finish_if_applied(applied, find) {
             let done = Done::Committed {
                 operation: in_flight.key,

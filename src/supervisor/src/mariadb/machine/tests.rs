@@ -6,3 +6,4 @@ mod orders;
 mod proposals;
 mod requests;
 mod rig;
+mod watermarks;

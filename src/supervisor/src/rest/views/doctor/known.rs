@@ -148,6 +148,10 @@ fn condition(
             FindingCode::NodeStuck,
             "the primary refuses the replicas' account: `quorate doctor` lists the missing privileges for that node, and the statement that fixes it",
         ),
+        NodeStateView::Stuck if stuck == Some(StuckCode::Rewound) => (
+            FindingCode::NodeRewound,
+            "it catches up by itself while there is a primary; otherwise see docs/runbooks/blocked-failover.md",
+        ),
         NodeStateView::Stuck if stuck == Some(StuckCode::NotPromoted) => (
             FindingCode::NodeStuck,
             "its server was restarted, and waits for the next epoch; `quorate explain` shows what that waits for",
