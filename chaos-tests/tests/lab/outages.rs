@@ -298,6 +298,24 @@ async fn a_primary_that_refuses_its_agents_polling_connection_is_replaced() {
     alone.lab.wait_healthy(RECOVERY).unwrap();
 }
 
+/// Regression: the agent killed the server only while one of its sessions answered.
+///
+/// Scenario: The primary has no file descriptor left, and its agent loses all its connections.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_primary_that_locks_out_its_agent_is_replaced() {
+    let alone = Alone::up(&[]);
+    let before = alone.lab.wait_healthy(RECOVERY).unwrap();
+    let primary = before.primary.as_deref().unwrap();
+    let mut admin = alone.bypass_proxy(primary).await;
+    nemesis::take_file_descriptors(&alone.lab, primary).unwrap();
+    admin.query_drop("KILL USER quorate_agent").await.unwrap();
+    alone
+        .lab
+        .wait("another primary", RECOVERY, open_again(&before))
+        .unwrap();
+    write(&alone, "CREATE DATABASE IF NOT EXISTS app").await;
+}
+
 /// Scenario: An administrator lowers `max_connections` on the primary below its current number of connections.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_limit_that_blocks_all_connections_is_lifted() {

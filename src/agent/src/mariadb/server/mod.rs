@@ -81,6 +81,7 @@ pub(crate) struct StateSnapshot {
     role: AtomicU8,
     lag: Mutex<Option<Lag>>,
     responded_at: Mutex<Option<Moment>>,
+    commit_probe_is_locked_out: AtomicBool,
     commits_blocked: AtomicBool,
     failover_awaits_applier: AtomicBool,
     may_be_waiting_for_space: AtomicBool,
@@ -189,6 +190,15 @@ impl StateSnapshot {
 
     fn idempotent_mode(&self) -> bool {
         self.idempotent_mode.load(Ordering::Acquire)
+    }
+
+    /// Sets whether the last commit probe failed without an answer from the server. One that hangs has not failed.
+    fn set_commit_probe_locked_out(&self, is_locked_out: bool) {
+        self.commit_probe_is_locked_out.store(is_locked_out, Ordering::Relaxed);
+    }
+
+    fn is_commit_probe_locked_out(&self) -> bool {
+        self.commit_probe_is_locked_out.load(Ordering::Relaxed)
     }
 
     fn record_response(&self) {

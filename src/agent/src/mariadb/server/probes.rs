@@ -57,7 +57,12 @@ async fn nudge(context: Arc<ServerContext>, probe: Probe, target: Target) {
 
 async fn finish(context: &ServerContext, writer: &mut WriteProbe, probe: Probe) -> bool {
     loop {
-        match writer.beat(Clock.unix().0, POLL_TIMEOUT).await {
+        let result = writer.beat(Clock.unix().0, POLL_TIMEOUT).await;
+        if matches!(probe, Probe::Commit { .. }) && !matches!(result, ProbeResult::Hanging) {
+            let is_locked_out = matches!(&result, ProbeResult::Failed(error) if error.server_code().is_none());
+            context.snapshot.set_commit_probe_locked_out(is_locked_out);
+        }
+        match result {
             ProbeResult::Written => {
                 context.snapshot.record_response();
                 return true;
