@@ -241,7 +241,6 @@ finding_codes! {
     SupervisorOlder = "supervisor.older",
     SupervisorOutdated = "supervisor.outdated",
     SupervisorRewound = "supervisor.rewound",
-    SupervisorStalled = "supervisor.stalled",
     SupervisorUndeclared = "supervisor.undeclared",
     SupervisorsNoQuorum = "supervisors.no_quorum",
     TableEmptied = "table.emptied",
