@@ -8,6 +8,7 @@ use std::process::{Child, Command};
 use std::thread;
 use std::time::Duration;
 
+use quorate_api::clock::Clock;
 use rustix::fs::{Mode, OFlags};
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -22,11 +23,15 @@ fn fill(path: &str) {
 }
 
 fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
-    let attempt = |_| {
+    // A blocked process makes each attempt slow, so they are not counted.
+    let deadline = Clock.now().after(Duration::from_secs(60));
+    loop {
+        if let Some(found) = found() {
+            return found;
+        }
+        assert!(Clock.now() < deadline, "no {what}");
         thread::sleep(Duration::from_millis(100));
-        found()
-    };
-    (0..300).find_map(attempt).unwrap_or_else(|| panic!("no {what}"))
+    }
 }
 
 /// A process that is stopped until this is dropped.
@@ -57,8 +62,9 @@ fn a_failover_needs_no_reader_of_any_log() {
     }
 
     signal(&inventory, "mariadb", before["primary"].as_str().unwrap(), "-KILL");
-    lab.wait("a failover", |it| {
-        it["phase"] == "open" && it["epoch"].as_u64() > before["epoch"].as_u64()
+    until("failover", || {
+        let now = &lab.status()["clusters"][0];
+        (now["phase"] == "open" && now["epoch"].as_u64() > before["epoch"].as_u64()).then_some(())
     });
 }
 
