@@ -40,8 +40,8 @@ pub mod setup;
 pub mod signals;
 pub mod standalone;
 pub mod wait;
-pub mod wrong_clock;
 pub mod wire;
 pub mod workloads;
+pub mod wrong_clock;
 
 pub use process::free_port;
