@@ -372,7 +372,7 @@ fn a_second_cluster_does_not_take_the_place_of_the_first() {
     let dir = home.path();
     assert!(is_current(dir, &write(dir, &[]).unwrap()));
     fs::write(dir.join(FILE), "clusters: {second: {}}").unwrap();
-    assert!(!is_current(dir, &load::values(dir).unwrap()));
+    assert!(!is_current(dir, &load::read_existing(dir).unwrap()));
     assert!(
         write(dir, &[])
             .unwrap_err()
