@@ -4,6 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable as _;
 use quorate_chaos::lab::ClusterStatus;
 use quorate_chaos::nemesis;
 
@@ -13,6 +15,10 @@ use super::rebuild::under_load;
 fn copy(from: &Path, to: &Path) {
     let status = Command::new("cp").arg("-a").arg(from).arg(to).status().unwrap();
     assert!(status.success(), "copying {}", from.display());
+}
+
+fn sequence_number(gtid: &str) -> u64 {
+    gtid.rsplit('-').next().unwrap().parse().unwrap()
 }
 
 /// Scenario: The primary and the only ack set member are lost, and the member returns from an old snapshot.
@@ -32,6 +38,16 @@ async fn a_member_from_an_old_snapshot_is_promoted_only_with_accepted_loss() {
     copy(&home, &snapshot);
     nemesis::thaw(lab, member).unwrap();
     workload.wait_for(200, RECOVERY).await.unwrap();
+    // These writes can take less time than one report, and only what a supervisor has seen is protected.
+    let mut session = Conn::new(alone.options()).await.unwrap();
+    let written: Option<String> = session.query_first("SELECT @@gtid_current_pos").await.unwrap();
+    let written = sequence_number(&written.unwrap());
+    drop(session);
+    let has_reported = |status: &ClusterStatus| {
+        let mut nodes = status.nodes.iter();
+        nodes.any(|node| node.id == *member && sequence_number(&node.gtid) >= written)
+    };
+    lab.wait("the member to report them", RECOVERY, has_reported).unwrap();
 
     nemesis::freeze(lab, member).unwrap();
     nemesis::freeze(lab, primary).unwrap();
