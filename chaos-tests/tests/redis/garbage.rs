@@ -29,6 +29,8 @@ fn malformed(_: &World) -> Result<()> {
     let masters = Masters::start(1, &[])?;
     let router = Router::start(&binary()?, &masters.addresses, |_| {})?;
     let (mut master, mut other) = (masters.open(0)?, router.open()?);
+    // The router opens a shared connection only for a command.
+    other.must("SET counted 0", "OK")?;
     let shared = master.shared_connections()?;
     for (nth, request) in damaged().enumerate() {
         let mut client = TcpStream::connect(&router.store)?;
