@@ -73,6 +73,26 @@ pub struct HostProbe {
     pub write_ms: u64,
     /// The host's wall clock when the report was sent.
     pub clock: UnixMillis,
+    /// The recent connection attempts to each other host of the cluster.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub links: Vec<LinkProbe>,
+}
+
+/// An agent's recent attempts to connect to one other host.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LinkProbe {
+    /// The host part of the other host's server addresses.
+    pub peer: String,
+    /// The number of attempts.
+    pub sent: u8,
+    /// How many of them were not answered in time. A refused connection is an answer.
+    pub lost: u8,
+}
+
+impl LinkProbe {
+    /// An attempt is counted for this long.
+    pub const WINDOW: Duration = Duration::from_secs(4);
 }
 
 impl HostProbe {

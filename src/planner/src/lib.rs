@@ -10,6 +10,7 @@
 //! Start with [`mariadb`]. [`redis`] and [`seaweedfs`] diagnose a cluster and propose repairs.
 
 pub mod backup;
+pub mod links;
 pub mod mariadb;
 pub mod redis;
 pub mod seaweedfs;

@@ -57,7 +57,7 @@ impl Prober {
                 directory: directory.display().to_string(),
                 fault: writes.fault,
                 write_ms: u64::try_from(writes.latency.max(pending).as_millis()).unwrap_or(u64::MAX),
-                clock,
+                ..HostProbe::default()
             }
         };
         let results = self.directories.iter().map(result);
