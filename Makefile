@@ -27,6 +27,7 @@ ARGS ?=
 ROUNDS ?= 20
 SEED ?=
 ONLY ?=
+FAULTS ?=
 SUITES ?=
 FROM ?=
 SAMPLE ?=
@@ -40,6 +41,9 @@ RELEASE ?= 5cbeefc5
 RELEASE_TESTS = releases::upgrade_and_rollback $(if $(filter 419b4bb8,$(RELEASE)),releases::storage_policies,_of_a_release_) \
 	$(if $(filter 419b4bb8 a4689aa4,$(RELEASE)),,_of_0_3_or_later_)
 SELECT = $(if $(ONLY),--only $(ONLY)) $(if $(TEST),--test $(TEST)) $(if $(SEED),--seed $(SEED)) $(if $(FRESH),--fresh) $(ARGS)
+CHAOS = $(CARGO) run --locked --release --package quorate-chaos --bin chaos -- --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED))
+# FAULTS selects the rounds on hosts, and ONLY or ARGS those on a lab. Without them, both run.
+ON_HOSTS = $(or $(FAULTS),$(if $(ONLY)$(ARGS),,all))
 IGNORED_LAB_TESTS = QUORATE_LAB_RAFT_PROFILE=tolerant $(CARGO) test --locked --workspace --no-fail-fast --test lab --test backup --test platform -- --ignored
 
 .PHONY: help setup demo demo-platform check debian13 test test-upgrade test-valkey test-seaweedfs test-kubernetes soak audit bundle verify bench bench-router bench-redis bench-s3 bench-inference bench-backup bench-sizes chaos compat compat-redis fuzz fix clean
@@ -153,11 +157,11 @@ bench-sizes: ## Time rebuild, backup, restore, resync, repair and push at two si
 	@python3 -B chaos-tests/sizes/bench.py --binary "$(CARGO_TARGET_DIR)/release/quorate" \
 		--json "$(CARGO_TARGET_DIR)/bench/sizes.json" $(if $(ONLY),--only $(ONLY)) $(ARGS)
 
-chaos: setup ## Break a lab in random ways and look whether it heals and loses nothing (ROUNDS=200 SEED=7 ONLY=crash,freeze ARGS=--power-cuts)
-	@$(if $(findstring --power-cuts,$(ARGS)),scripts/setup.sh --dev)
+chaos: setup ## Inject random faults into a lab, then grey faults into a site on hosts, which needs root (ROUNDS=200 SEED=7 FAULTS=hung-disk ONLY=crash,freeze ARGS=--power-cuts)
+	@$(if $(ON_HOSTS)$(findstring --power-cuts,$(ARGS)),scripts/setup.sh --dev)
 	@$(CARGO) build --locked --release --package quorate
-	@$(CARGO) run --locked --release --package quorate-chaos --bin chaos -- \
-		--rounds $(ROUNDS) $(if $(SEED),--seed $(SEED)) $(if $(ONLY),--only $(ONLY)) $(ARGS)
+	@$(if $(FAULTS),,$(CHAOS) $(if $(ONLY),--only $(ONLY)) $(ARGS))
+	@$(if $(ON_HOSTS),$(CHAOS) --hosts $(if $(filter-out all,$(FAULTS)),--faults $(FAULTS)) $(ARGS))
 
 compat: ## Run a choice of MariaDB's own regression tests directly and through the router; what differs needs a reason (ONLY=select,vcol.delayed FROM=select SAMPLE=400 SEED=7)
 	@scripts/setup.sh --compat

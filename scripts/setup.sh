@@ -137,6 +137,9 @@ missing_packages() { # missing_packages [--dev|--bench|--compat]
     have xfs_io || printf 'xfsprogs\n'
     have mkfs.btrfs || printf 'btrfs-progs\n'
     have mkfs.ext4 || printf 'e2fsprogs\n'
+    # For faults of hosts.
+    have nft || printf 'nftables\n'
+    have pkill || printf 'procps\n'
     have strace || printf 'strace\n'
     have curl || printf 'curl\n'
     # Backups must be readable with the stock tools.

@@ -17,6 +17,8 @@
 //!   s3            an S3 client
 //!   clients       client libraries of other languages
 //!   power         power cuts that lose the page cache
+//!   hosts         grey faults on hosts with their own addresses and disks
+//!   keys          the clients of those two
 //!   bench         benchmarks: gaps, overheads, idle costs
 //! ```
 
@@ -29,6 +31,8 @@ pub mod clients;
 pub mod compat;
 pub mod differ;
 pub mod group;
+pub mod hosts;
+mod keys;
 pub mod lab;
 pub mod nemesis;
 pub mod power;

@@ -4,7 +4,6 @@
 //! hosts. Odd seeds cut one, which stays off until all writes have resumed. The tier must recover unaided, with every acknowledged write.
 
 mod activity;
-mod clients;
 mod ledger;
 mod site;
 
@@ -18,8 +17,8 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::bench::progress;
+use crate::keys::{self, Access, Engine};
 use activity::{Activity, Models};
-use clients::Engine;
 use ledger::Ledger;
 use site::Site;
 
@@ -50,12 +49,12 @@ pub fn run(binary: &Path, options: &Options, stop: &AtomicBool) -> Result<()> {
 }
 
 fn rounds(site: &Site, options: &Options, stop: &AtomicBool) -> Result<()> {
-    let info = site.lab.info()?;
+    let access = Access::of(&site.lab.info()?)?;
     site.wait_healthy(options.heal)?;
-    clients::prepare(&info)?;
+    keys::prepare(&access)?;
     let (mut all, mut models) = (Vec::new(), Models::default());
     for seed in options.seeds.clone().take_while(|_| !stop.load(Ordering::Relaxed)) {
-        let ledgers = Engine::ALL.map(|engine| Ledger::new(engine, &info, seed));
+        let ledgers = Engine::ALL.map(|engine| Ledger::new(engine, &access, seed));
         round(site, seed, &ledgers, &mut models, options.heal)
             .with_context(|| format!("in the round with seed {seed}"))?;
         all.extend(ledgers);

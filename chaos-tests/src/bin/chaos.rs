@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
@@ -9,6 +10,7 @@ use clap::{Parser, ValueEnum as _};
 use quorate_api::clock::Clock;
 use quorate_chaos::bench::{Figure, Program, Report, Unit, backup_speed, interrupted, progress};
 use quorate_chaos::chaos::{self, Kind, LATER, Options, Tally, Target};
+use quorate_chaos::hosts;
 use quorate_chaos::lab::binary;
 
 /// Injects random faults into a lab of real servers under write load, and checks that it recovers without losing data.
@@ -32,6 +34,12 @@ struct Arguments {
     /// Instead of other faults, cut the power of one host or of all, with the loss of unsynced data. Needs root.
     #[arg(long, conflicts_with_all = ["against", "bench_backup", "targets", "only", "without"])]
     power_cuts: bool,
+    /// Instead of a lab, install a site on hosts with their own addresses and disks, and inject grey faults. Needs root.
+    #[arg(long, conflicts_with_all = ["power_cuts", "against", "bench_backup", "targets", "only", "without"])]
+    hosts: bool,
+    /// Only these faults of hosts, separated by commas.
+    #[arg(long, value_enum, value_delimiter = ',', requires = "hosts")]
+    faults: Vec<hosts::Fault>,
     /// Seed of the first round; the next has the next number [default: of the time of day]
     #[arg(long)]
     seed: Option<u64>,
@@ -82,6 +90,12 @@ fn main() -> Result<ExitCode> {
         chaos::serve(&binary()?, lab)?;
         return Ok(ExitCode::SUCCESS);
     }
+    if arguments.hosts {
+        hosts::enter_namespaces()?;
+        return arguments.program.run("hosts.json", async |binary, report| {
+            on_hosts(&arguments, binary, report)
+        });
+    }
     if arguments.power_cuts {
         quorate_testkit::enter_mount_namespace()?;
         let first = arguments.seed();
@@ -117,6 +131,32 @@ fn main() -> Result<ExitCode> {
 /// The harness blocks on runtimes of its own.
 fn outside_runtime<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     std::thread::scope(|scope| scope.spawn(work).join()).map_err(|_| anyhow!("the harness panicked"))?
+}
+
+/// Fills the report; whether every round passed.
+fn on_hosts(arguments: &Arguments, binary: &Path, report: &mut Report) -> Result<bool> {
+    let selected = Some(arguments.faults.clone()).filter(|faults| !faults.is_empty());
+    let options = hosts::Options {
+        faults: selected.unwrap_or_else(hosts::Fault::defaults),
+        heal: Duration::from_secs(arguments.heal),
+        evidence: arguments.output()?.join("hosts"),
+    };
+    let (first, stop) = (arguments.seed(), interrupted("finishing this round …")?);
+    let mut rounds = Vec::new();
+    for seed in (first..first + arguments.rounds.unwrap_or(20)).take_while(|_| !stop.load(Ordering::Relaxed)) {
+        let round = outside_runtime(|| hosts::run(binary, seed, &options))?;
+        progress(&round.to_string());
+        report.rounds.push(serde_json::to_value(&round)?);
+        rounds.push(round);
+    }
+    let failed = rounds.iter().filter(|it| !it.failures.is_empty()).count();
+    progress(&format!(
+        "{} rounds, {failed} failed, {} recoveries over 30 s; timelines and logs: {}",
+        rounds.len(),
+        rounds.iter().flat_map(hosts::Round::slow_recoveries).count(),
+        options.evidence.display()
+    ));
+    Ok(failed == 0)
 }
 
 /// Fills the report; whether nothing was lost and no node needs an operator.

@@ -7,8 +7,8 @@ use anyhow::{Context as _, Result, ensure};
 use quorate_api::rest::StatusView;
 use reqwest::Method;
 
-use super::clients::{Blocking, bucket, content};
 use crate::bench::progress;
+use crate::keys::{Access, Blocking, content};
 use crate::lab::Lab;
 
 /// Of a model's weights, and of the object in a bucket that is repaired.
@@ -59,7 +59,11 @@ impl Activity {
         if self != Self::Repair {
             return Ok(());
         }
-        Blocking::new()?.run(bucket(&lab.info()?, &repaired(seed))?.put("large", content(seed, LARGE_BYTES)))
+        Blocking::new()?.run(
+            Access::of(&lab.info()?)?
+                .bucket(&repaired(seed))?
+                .put("large", content(seed, LARGE_BYTES)),
+        )
     }
 
     pub(super) fn run(self, lab: &Lab, seed: u64, models: &mut Models) -> Result<()> {
@@ -102,7 +106,7 @@ impl Activity {
         if self == Self::Backup {
             lab.must(&["backup", "verify"])?;
         } else if self == Self::Repair {
-            let (blocking, client) = (Blocking::new()?, bucket(&lab.info()?, &repaired(seed))?);
+            let (blocking, client) = (Blocking::new()?, Access::of(&lab.info()?)?.bucket(&repaired(seed))?);
             ensure!(
                 blocking.run(client.get("large"))? == content(seed, LARGE_BYTES),
                 "the repaired object differs"

@@ -10,8 +10,7 @@ use quorate_api::clock::Clock;
 use quorate_model::Moment;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::clients::{Client, Engine};
-use crate::lab::Info;
+use crate::keys::{Access, Client, Engine};
 
 const WRITERS: usize = 2;
 const PACE: Duration = Duration::from_millis(40);
@@ -20,7 +19,7 @@ const STREAK: usize = 20;
 
 pub(super) struct Ledger {
     pub(super) engine: Engine,
-    info: Info,
+    access: Access,
     seed: u64,
     state: Mutex<State>,
 }
@@ -38,10 +37,10 @@ struct State {
 }
 
 impl Ledger {
-    pub(super) fn new(engine: Engine, info: &Info, seed: u64) -> Self {
+    pub(super) fn new(engine: Engine, access: &Access, seed: u64) -> Self {
         Self {
             engine,
-            info: info.clone(),
+            access: access.clone(),
             seed,
             state: Mutex::default(),
         }
@@ -74,7 +73,7 @@ impl Ledger {
         if stop.is_cancelled() {
             return Ok(());
         }
-        let mut client = Client::connect(self.engine, &self.info)?;
+        let mut client = Client::connect(self.engine, &self.access)?;
         while !stop.is_cancelled() {
             *next_key += 1;
             let key = format!("{}/{writer}/{next_key}", self.seed);
@@ -98,7 +97,7 @@ impl Ledger {
     }
 
     pub(super) fn verify(&self) -> Result<()> {
-        let (engine, mut client) = (self.engine, Client::connect(self.engine, &self.info)?);
+        let (engine, mut client) = (self.engine, Client::connect(self.engine, &self.access)?);
         for (key, (acknowledged, attempted)) in &self.state().keys {
             let found = client
                 .read(key)

@@ -84,7 +84,12 @@ fn serve(state: &Mutex<State>, request: Request) -> Result<(), Errno> {
 impl FaultyDisk {
     /// Mounts a new disk at the new directory `mount`. Call [`enter_mount_namespace`](crate::enter_mount_namespace) first.
     pub fn create(mount: &Path) -> Result<Self> {
-        let (mount, content) = format(mount, FileSystem::Ext4, IMAGE_BYTES)?;
+        Self::of_size(mount, IMAGE_BYTES)
+    }
+
+    /// As [`create`](Self::create), with a size other than 1 GiB.
+    pub fn of_size(mount: &Path, bytes: u64) -> Result<Self> {
+        let (mount, content) = format(mount, FileSystem::Ext4, bytes)?;
         let (image, state) = (mount.with_extension("fuse"), Arc::<Mutex<State>>::default());
         let (content, shared) = (File::options().read(true).write(true).open(content)?, state.clone());
         let served = FuseFile::mount(&image, content, move |request| serve(&shared, request))?;

@@ -1,8 +1,8 @@
 #!/bin/bash
 # host_loss.sh QUORATE WORK APPLICATION...: installs three data hosts and an application host with default settings, and loses
 # the host of the MariaDB primary under load. APPLICATION is the command that runs python/run.py.
-# shellcheck source=machines.sh
-. "$(dirname "$0")/machines.sh"
+# shellcheck source=../../../hosts/machines.sh
+. "$(dirname "$0")/../../../hosts/machines.sh"
 readonly HOSTS=(db1 db2 db3 app1) APPLICATION=("${@:3}")
 
 # It gets only the host's network, because the host's /tmp and /var/lib could hide its files.

@@ -1,7 +1,7 @@
 #!/bin/bash
 # hosts.sh QUORATE WORK mariadb|all: follows docs/install.md on three hosts, with `all` up to the restore of a lost tier.
-# shellcheck source=machines.sh
-. "$(dirname "$0")/machines.sh"
+# shellcheck source=../../../hosts/machines.sh
+. "$(dirname "$0")/../../../hosts/machines.sh"
 readonly HOSTS=(db1 db2 db3) SCOPE=$3
 
 sql() { MYSQL_PWD=$(<passwords/mariadb/app) on db3 mariadb --no-defaults -h 127.0.0.1 -P "$SQL_PORT" -u app -Ne "$1"; }

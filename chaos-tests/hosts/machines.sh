@@ -1,10 +1,11 @@
 # shellcheck shell=bash
-# Hosts as namespaces on one switch, for the scenarios in this folder. Their first two arguments are the program and an empty
-# directory, which becomes the operator's working directory. init.rs starts them in new namespaces.
+# Hosts as namespaces on one switch. A script that sources this file runs in new namespaces. Its first two arguments are the
+# program and an empty directory, which becomes the operator's working directory. If it sets LOCAL_HOST, it shares that host's
+# network.
 set -Eeuo pipefail
 [ $$ = 1 ] || { echo "$0 must be the first process of new PID, mount and network namespaces" >&2; exit 2; }
 readonly WAIT_S=120
-declare -rA ADDRESSES=([db1]=10.0.0.1 [db2]=10.0.0.2 [db3]=10.0.0.3 [app1]=10.0.0.4)
+declare -rA ADDRESSES=([db1]=10.0.0.1 [db2]=10.0.0.2 [db3]=10.0.0.3 [app1]=10.0.0.4 [spare]=10.0.0.5)
 PATH=/usr/bin:/usr/sbin:$PATH:$HOME/.local/bin
 unset "${!QUORATE_@}"
 declare -A pids parents
@@ -21,7 +22,7 @@ trap 'failed "$LINENO ${BASH_LINENO[*]}"' ERR
 mount -t tmpfs tmpfs /run
 mkdir /run/bin /run/work /run/disks
 touch /run/bin/quorate
-install "$(dirname "$0")/systemctl.sh" /run/bin/systemctl
+install "$(dirname "${BASH_SOURCE[0]}")/systemctl.sh" /run/bin/systemctl
 if weed=$(command -v weed); then install "$weed" /run/bin/weed; fi
 mount -t overlay -o lowerdir=/run/bin:/usr/bin overlay /usr/bin
 mount --bind "$1" /usr/bin/quorate
@@ -31,7 +32,7 @@ chmod 755 .
 mkdir log tier
 # Without its own address, a bridge takes that of a port, and changes it when that host is lost.
 ip link add switch address 02:00:00:00:00:fe type bridge
-ip address add 10.0.0.254/24 dev switch
+ip address add "${ADDRESSES[${LOCAL_HOST:-none}]:-10.0.0.254}/24" dev switch
 ip link set switch up
 
 on() { nsenter --target "${pids[$1]}" --net --mount --uts --pid "${@:2}"; }
@@ -56,15 +57,20 @@ new_disk() { # new_disk HOST: its /etc and /var/lib, without Quorate
 }
 
 boot() { # boot HOST: from its disk, with the units that are enabled there
-  unshare --net --uts --pid --fork --kill-child --mount-proc sleep infinity 2>>"log/$1" &
+  local network=(--net)
+  [ "$1" != "${LOCAL_HOST:-}" ] || network=()
+  unshare "${network[@]}" --uts --pid --fork --kill-child --mount-proc sleep infinity 2>>"log/$1" &
   local parent=$! pid='' address=${ADDRESSES[$1]}
   until pid=$(xargs <"/proc/$parent/task/$parent/children") && grep -qsx sleep "/proc/$pid/comm"; do sleep 0.05; done
   pids[$1]=$pid parents[$1]=$parent
-  ip link add "port$pid" master switch up type veth peer name eth0 address "02:00:00:00:00:0${address##*.}" netns "$pid"
+  if [ ${#network[@]} != 0 ]; then
+    ip link add "port$pid" master switch up type veth peer name eth0 address "02:00:00:00:00:0${address##*.}" netns "$pid"
+    on "$1" sh -ec "ip address add $address/24 dev eth0; ip link set eth0 up"
+  fi
   # The hostname differs from the name in hosts.yaml, so that a server which reports it is noticed.
   on "$1" sh -ec "
     hostname $1-machine
-    ip link set lo up; ip address add $address/24 dev eth0; ip link set eth0 up
+    ip link set lo up
     mount -t tmpfs tmpfs /tmp
     mount --bind /run/disks/$1/lib /var/lib
     mount --bind /run/disks/$1/etc /etc
@@ -79,9 +85,12 @@ new_hosts() { # new_hosts HOST...: boots them with empty disks
   done
 }
 
+unplug() { ip link set "port${pids[$1]}" nomaster; }
+plug_in() { ip link set "port${pids[$1]}" master switch; }
+
 power_off() { # power_off HOST: its disk stays
   # The link goes first, so that no peer receives a FIN or RST. A PID namespace ends with its first process.
-  ip link set "port${pids[$1]}" nomaster
+  unplug "$1"
   kill -KILL "${pids[$1]}"
   wait "${parents[$1]}" 2>/dev/null || true
 }
