@@ -44,6 +44,19 @@ fn power_cuts_during_operations_lose_nothing() {
     chaos(&["--power-cuts", "--rounds", "7"]);
 }
 
+/// Scenario: On a generated site, a host's disk hangs, a host loses packets, or a link between two hosts breaks. The status
+/// reports each outage with its host. Once it is healthy again, the site survives the loss of a host with every acknowledged write.
+#[test]
+fn grey_faults_of_hosts_are_reported_and_survived() {
+    chaos(&[
+        "--hosts",
+        "--rounds",
+        "3",
+        "--faults",
+        "hung-disk,packet-loss,broken-link",
+    ]);
+}
+
 fn chaos(arguments: &[&str]) {
     chaos_from(
         &std::env::var("QUORATE_SEED").unwrap_or_else(|_| "41".to_owned()),
