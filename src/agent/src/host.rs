@@ -5,6 +5,7 @@ pub(crate) mod endpoints;
 pub(crate) mod error;
 pub(crate) mod health;
 pub(crate) mod init;
+pub(crate) mod links;
 pub(crate) mod node;
 pub(crate) mod options;
 pub(crate) mod orders;

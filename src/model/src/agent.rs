@@ -93,11 +93,26 @@ pub struct LinkProbe {
 impl LinkProbe {
     /// An attempt is counted for this long.
     pub const WINDOW: Duration = Duration::from_secs(4);
+
+    /// The host part of `host:port`, as in [`peer`](Self::peer).
+    #[must_use]
+    pub fn host_of(address: &str) -> &str {
+        address.rsplit_once(':').map_or(address, |(host, _)| host)
+    }
 }
 
 impl HostProbe {
     /// A disk that takes this long for the probe's write is stalled.
     pub const STALLED_AFTER: Duration = Duration::from_secs(2);
+
+    /// A probe that has only these links.
+    #[must_use]
+    pub fn of_links(links: &[LinkProbe]) -> Self {
+        Self {
+            links: links.to_vec(),
+            ..Self::default()
+        }
+    }
 
     /// [`write_ms`](Self::write_ms) as a duration.
     #[must_use]

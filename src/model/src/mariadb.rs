@@ -29,7 +29,7 @@ pub use event_kind::EventKind;
 pub use evidence::Evidence;
 pub use evidence_code::EvidenceCode;
 pub use gtid::{Gtid, GtidSet, HISTORY_DOMAIN, LOCAL_DOMAIN, ParseGtidError};
-pub use observations::{FailoverBlocker, Link, Observations, PromotionFailure, Timestamped, VoterView};
+pub use observations::{FailoverBlocker, Link, NetworkFault, Observations, PromotionFailure, Timestamped, VoterView};
 pub use order::{LeaseGrant, Order, Task};
 pub use persistent_fault::{FaultKind, PersistentFault};
 pub use plan::{Blocked, Forecast, HeldBack, NodeAssessment, NodeRole, NodeState, Plan, Reason};

@@ -37,6 +37,7 @@ mod loss;
 mod maintenance;
 mod needs;
 mod open;
+mod packet_loss;
 mod plan;
 mod proof;
 mod proof_kind;

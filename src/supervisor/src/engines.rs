@@ -19,6 +19,7 @@ use crate::clients::ClientReports;
 use crate::clocks::Clocks;
 use crate::config::{Config, RedisConfig};
 use crate::metric;
+use crate::network::Network;
 use crate::redis::{self, RedisController};
 use crate::runner::{Controller, Environment, Event, Handle, Runner, Settings, Votes, spawn};
 use crate::seaweedfs::{self, SeaweedfsController};
@@ -36,6 +37,7 @@ pub(crate) struct Engines {
     pub(crate) redis_maps: watch::Sender<PublishedMaps>,
     pub(crate) clients: Arc<ClientReports>,
     pub(crate) clocks: Arc<Clocks>,
+    pub(crate) network: Network,
 }
 
 impl Engines {

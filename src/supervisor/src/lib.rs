@@ -32,6 +32,7 @@ mod inference;
 mod kubernetes;
 mod link;
 mod metric;
+mod network;
 mod run;
 mod stragglers;
 mod tier;

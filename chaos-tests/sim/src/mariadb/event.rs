@@ -315,6 +315,8 @@ pub(crate) enum Fault {
     },
     /// That member returns from an old snapshot.
     RestoreSnapshot(usize),
+    /// The primary's host loses packets, or all hosts do.
+    LosePackets,
     /// A partition ends: these directions are unblocked.
     EndPartition(Vec<(usize, usize)>),
 }

@@ -3,11 +3,13 @@
 //! ```text
 //!   processes   crashes, freezes and operator requests
 //!   network     partitions
+//!   packet_loss loss on one host or all, in the agents' link probes
 //!   snapshot    a member that returns with old data
 //!   repair      the end of freezes, and of all faults
 //! ```
 
 mod network;
+mod packet_loss;
 mod processes;
 mod repair;
 mod snapshot;
@@ -15,6 +17,7 @@ mod snapshot;
 use quorate_agent::machine::Event;
 use quorate_model::Change;
 
+pub(super) use self::packet_loss::PacketLoss;
 pub(super) use self::processes::maintenance;
 use super::event::{Fault, SimEvent};
 use super::world::World;
@@ -70,9 +73,13 @@ pub(crate) fn schedule(world: &mut World) {
         world.config.faults,
         world.config.fault_bias,
     );
-    // One seed in sixteen. These bits select no other fault.
+    // One seed in sixteen each. These bits select no other fault.
     if fault_bias >> 54 & 15 == 0 {
         snapshot::schedule(world);
+        return;
+    }
+    if fault_bias >> 50 & 15 == 0 {
+        packet_loss::schedule(world);
         return;
     }
     for _ in 0..faults {
@@ -195,6 +202,7 @@ impl World {
                 }
                 self.crash_all_supervisors();
             }
+            Fault::LosePackets => self.lose_packets(),
             Fault::IsolateMember => self.isolate_member(),
             Fault::LoseMember { primary, member } => self.lose_member(*primary, *member),
             Fault::RestoreSnapshot(member) => self.restore_snapshot(*member),

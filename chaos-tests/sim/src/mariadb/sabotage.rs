@@ -21,11 +21,15 @@ pub enum Sabotage {
     NeverArmed,
     /// Watermarks are only in the supervisors' memory.
     WatermarksNotCommitted,
+    /// Link probes wait for retransmissions, and so miss packet loss.
+    ProbesRetransmit,
+    /// Only the links that carry replication are probed, so loss everywhere is blamed on the primary.
+    OnlyReplicationProbed,
 }
 
 impl Sabotage {
     /// All planted bugs.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 11] = [
         Self::AckGateOff,
         Self::PromiseNotPersisted,
         Self::ProxyIgnoresLease,
@@ -35,5 +39,7 @@ impl Sabotage {
         Self::RouterKeepsOldConnections,
         Self::NeverArmed,
         Self::WatermarksNotCommitted,
+        Self::ProbesRetransmit,
+        Self::OnlyReplicationProbed,
     ];
 }

@@ -5,6 +5,7 @@ use quorate_model::{ClusterId, NodeId, RouterId, SupervisorId};
 
 use super::config::Config;
 use super::event::SimEvent;
+use super::faults::PacketLoss;
 use super::hosts::{Client, Node, RouterHost, SupervisorHost};
 use super::ledger::{Oracle, Raft};
 use super::links::{Dialler, Link};
@@ -36,6 +37,8 @@ pub(crate) struct World {
     pub(crate) raft: Raft,
     pub(crate) network: Network,
     pub(crate) links: Vec<Link>,
+    /// None if the agents do not probe their links.
+    pub(crate) packet_loss: Option<PacketLoss>,
     /// For each host, whether its agent, supervisor or router is frozen.
     pub(crate) paused: Vec<bool>,
     /// Counts each host's freezes, so that the end of an earlier one does not thaw the current one.
@@ -93,6 +96,7 @@ impl World {
             raft: Raft::default(),
             network,
             links,
+            packet_loss: None,
             paused: vec![false; hosts],
             pauses: vec![0; hosts],
             backlog: vec![Vec::new(); hosts],

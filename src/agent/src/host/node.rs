@@ -26,6 +26,7 @@ use tokio_util::task::TaskTracker;
 
 use super::endpoints::{self, Scrape};
 use super::error::ServeError;
+use super::links::LinkProber;
 use super::options::{LinkOptions, NodeOptions};
 use super::orders::{Order, Orders};
 use super::probe::Prober;
@@ -71,6 +72,7 @@ struct Supervision<O> {
     state_dir: PathBuf,
     orders: Orders<O>,
     prober: Prober,
+    link_prober: LinkProber,
     linked: Arc<AtomicU64>,
 }
 
@@ -94,6 +96,7 @@ impl<R: Report> Node<R> {
                 state_dir: state_dir.to_owned(),
                 orders: Orders::load(state_dir, &link.tier, &link.cluster),
                 prober: Prober::start(probed).map_err(ServeError::DiskProbe)?,
+                link_prober: LinkProber::default(),
                 linked: Arc::default(),
             });
         }
@@ -108,6 +111,13 @@ impl<R: Report> Node<R> {
     /// Whether the status has any reader. If not, the server need not be probed.
     pub(crate) const fn is_monitored(&self) -> bool {
         self.supervision.is_some() || self.options.metrics_listen.is_some()
+    }
+
+    /// Sets the addresses whose hosts the link probe connects to. `own` is this server's address, as it is reported.
+    pub(crate) fn probe_links(&self, own: &str, addresses: impl IntoIterator<Item = String>) {
+        if let Some(supervision) = &self.supervision {
+            supervision.link_prober.set_targets(own, addresses);
+        }
     }
 
     /// None for a standalone agent.
@@ -216,6 +226,7 @@ impl<R: Report> Node<R> {
         tokio::select! {
             outcome = work => outcome,
             never = self.report(supervision, &frames) => match never {},
+            never = Box::pin(supervision.link_prober.run()) => match never {},
             never = supervision.receive(inbox) => match never {},
             never = supervision.orders.file.keep_saved() => match never {},
         }
@@ -230,7 +241,7 @@ impl<R: Report> Node<R> {
         let mut status = self.status.subscribe();
         loop {
             let (state, report) = status.borrow_and_update().clone();
-            match encode(&report.into_frame(state, supervision.saved_index(), supervision.prober.result())) {
+            match encode(&report.into_frame(state, supervision.saved_index(), supervision.host_probe(state))) {
                 Ok(frame) => drop(frames.send_replace(Some(Arc::new(frame)))),
                 Err(error) => tracing::error!(%error, "cannot encode the report"),
             }
@@ -276,6 +287,16 @@ impl<R: Report> Node<R> {
 impl<O: Order> Supervision<O> {
     fn saved_index(&self) -> Option<u64> {
         self.orders.file.saved().borrow().order.as_ref().map(O::index)
+    }
+
+    /// The backlog of a hung server fills, and its kernel then drops the peers' probes. Without links of its own, this
+    /// host is not judged.
+    fn host_probe(&self, server: ProcessState) -> HostProbe {
+        let mut probe = self.prober.result();
+        if !matches!(server, ProcessState::Frozen | ProcessState::Unresponsive) {
+            probe.links = self.link_prober.results();
+        }
+        probe
     }
 
     async fn receive(&self, mut inbox: mpsc::Receiver<O>) -> Infallible {

@@ -15,6 +15,8 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::links::LinkProber;
+
 /// Interval between rounds of checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Timeout of one connection attempt, including DNS resolution.
@@ -26,12 +28,17 @@ pub(crate) struct Peers {
     /// `host:port` of each node's proxy port, as last sent by a supervisor.
     pub(crate) addresses: watch::Sender<BTreeMap<NodeId, String>>,
     pub(crate) dial_failures: DialFailures,
+    pub(crate) link_prober: LinkProber,
 }
 
 impl Peers {
     /// Runs checks until `stop` is cancelled.
     pub(crate) async fn run(self: Arc<Self>, stop: CancellationToken) {
-        while stop.run_until_cancelled(self.round()).await.is_some() {}
+        let rounds = async { while stop.run_until_cancelled(self.round()).await.is_some() {} };
+        tokio::select! {
+            () = rounds => {}
+            never = Box::pin(self.link_prober.run()) => match never {},
+        }
     }
 
     async fn round(&self) {

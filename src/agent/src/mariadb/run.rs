@@ -333,7 +333,8 @@ fn translate(frame: FromSupervisor, dial_context: &DialContext, peers: &Peers) -
         FromSupervisor::Lease(grant) => return Some(Event::Lease(grant)),
         FromSupervisor::Certificate(pem) => dial_context.tls.install_renewal(&pem),
         FromSupervisor::ProxyAddresses(mut addresses) => {
-            addresses.remove(&dial_context.node);
+            let own = addresses.remove(&dial_context.node).unwrap_or_default();
+            peers.link_prober.set_targets(&own, addresses.values().cloned());
             quorate_dns::prefetch(addresses.values());
             peers.addresses.send_replace(addresses);
         }

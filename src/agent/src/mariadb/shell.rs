@@ -166,6 +166,7 @@ impl EffectExecutor {
 
     fn report(&mut self, mut report: AgentReport) {
         report.unreachable = self.peers.dial_failures.unreachable(Clock.now());
+        report.links = self.peers.link_prober.results();
         report.clock = Some(Clock.unix());
         self.gate.set_stuck(report.is_stuck());
         report.findings.extend(self.gate.refused_router_finding());

@@ -10,8 +10,8 @@ use quorate_api::files::disk_space;
 use quorate_api::link::{FromSupervisor, Peer, ToSupervisor};
 use quorate_api::tls::Role;
 use quorate_model::UnixMillis;
-use quorate_model::agent::{AutomationBlocker, HostProbe, ProcessState};
-use quorate_model::redis::{AgentOrder, AgentReport, Observation};
+use quorate_model::agent::{AutomationBlocker, HostProbe, LinkProbe, ProcessState};
+use quorate_model::redis::{AgentOrder, AgentReport, NodeLine, Observation};
 use quorate_planner::redis::room_for_rewrite;
 use quorate_redis::SyncStatus;
 use tokio::time::sleep;
@@ -82,21 +82,29 @@ async fn awaits_sync(agent: &Agent, status: &SyncStatus) -> bool {
     )
 }
 
-/// Tracks the node's identity and disk, also while its server does not run.
+/// Tracks the node's identity, peers and disk, also while its server does not run.
 pub(super) async fn measure(agent: &Agent) -> Infallible {
     while agent.node.is_monitored() {
-        let (cluster, disk) = blocking_io(&agent.data_dir, |data_dir| {
-            (data_dir.membership(), disk_space(data_dir.dir()).ok())
+        let (nodes, disk) = blocking_io(&agent.data_dir, |data_dir| {
+            (data_dir.nodes().unwrap_or_default(), disk_space(data_dir.dir()).ok())
         })
         .await;
-        let (id, address) = cluster.map(|(own, _)| (own.id, own.address)).unzip();
+        let own = nodes.values().find(|it| it.myself);
+        let (id, address) = own.map(|it| (it.id.clone(), it.address.clone())).unzip();
         let address = address.flatten().unwrap_or_else(|| agent.data_dir.address.clone());
+        agent.node.probe_links(&address, nodes.values().filter_map(bus_address));
         agent
             .node
             .update(|report| (report.id, report.address, report.disk) = (id, address, disk));
         sleep(MEASURE_EVERY).await;
     }
     pending().await
+}
+
+/// The link probe uses the cluster bus, because with TLS Redis logs a warning for a bare connect to its client port.
+fn bus_address(node: &NodeLine) -> Option<String> {
+    let host = LinkProbe::host_of(node.address.as_ref().filter(|_| !node.myself)?);
+    Some(format!("{host}:{}", node.bus_port))
 }
 
 impl Order for AgentOrder {

@@ -180,6 +180,22 @@ pub struct Observations {
     /// The highest durable position that each node has reported.
     #[serde(default)]
     pub watermarks: ObservedWatermarks,
+    /// The nodes whose hosts have a confirmed network fault.
+    #[serde(default)]
+    pub network_faults: BTreeMap<NodeId, NetworkFault>,
+    /// When this supervisor learned of the latest switchover.
+    #[serde(default)]
+    pub last_switchover_at: Option<Moment>,
+}
+
+/// A host's part in packet loss or a broken link.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NetworkFault {
+    /// It loses packets to its peers, which reach each other.
+    OwnHost,
+    /// It is at one end of a faulty link, and no single host is the culprit.
+    Shared,
 }
 
 /// Why an elected candidate failed to become ready.
@@ -255,6 +271,8 @@ impl Observations {
             promotion_failures: BTreeMap::new(),
             deliberately_stopped: BTreeSet::new(),
             watermarks: ObservedWatermarks::new(),
+            network_faults: BTreeMap::new(),
+            last_switchover_at: None,
         }
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::agent::LinkProbe;
 use crate::legacy::{deserialize_exit, deserialize_stuck, serialize_exit, serialize_stuck};
 use crate::mariadb::{
     Admission, ExitReason, Gtid, GtidSet, RebuildProgress, ReplicationError, ServerVersion, StuckReason,
@@ -87,6 +88,9 @@ pub struct AgentReport {
     /// The nodes whose proxy port this agent has failed to reach for some seconds, with the address and the error.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unreachable: BTreeMap<NodeId, String>,
+    /// The recent connection attempts to each other host of the cluster; none from older agents.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub links: Vec<LinkProbe>,
     /// The rebuild that is running or waiting on this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<RebuildProgress>,

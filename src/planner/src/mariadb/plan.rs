@@ -14,8 +14,8 @@ use super::explain::{Action, Reason, Wait};
 use super::switchover::{self, Stage};
 use super::view::ClusterView;
 use super::{
-    ackset, begin, candidate, elect, forecast, forming, handover, maintenance, open, rebuild, register, rejoin, revoke,
-    routers, routes, service, suspect, tail, verdict,
+    ackset, begin, candidate, elect, forecast, forming, handover, maintenance, open, packet_loss, rebuild, register,
+    rejoin, revoke, routers, routes, service, suspect, tail, verdict,
 };
 
 /// Returns the changes, orders and routes that are due now, with their reasons. It is pure (I20).
@@ -131,6 +131,7 @@ fn decide(view: &ClusterView<'_>, draft: &mut Draft) {
                     handover::to_older_version(view, draft);
                     handover::to_reachable(view, draft);
                     maintenance::switch_away(view, draft);
+                    packet_loss::switch_away(view, draft);
                 }
             }
             maintain_replicas(view, draft);

@@ -25,6 +25,8 @@ mod maintenance;
 #[cfg(test)]
 mod opening;
 #[cfg(test)]
+mod packet_loss;
+#[cfg(test)]
 mod pause;
 #[cfg(test)]
 mod power_loss;

@@ -147,6 +147,12 @@ async fn read(
         }
         let clocks = &context.rules.engines.clocks;
         clocks.receive(cluster.as_str(), &peer.name, &mut frame, Clock.now());
+        let proxy_address = || {
+            let directory = context.rules.clusters.load();
+            directory.get(cluster)?.proxies.get(&peer.name.as_str().into()).cloned()
+        };
+        let network = &context.rules.engines.network;
+        network.receive((cluster.as_str(), &peer.name), &frame, proxy_address, Clock.now());
         if let ToSupervisor::RedisAgent(report) = &frame {
             let node = report.id.clone();
             context.components.set_redis_node(cluster.as_str(), &peer.name, node);

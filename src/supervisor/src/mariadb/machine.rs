@@ -20,6 +20,7 @@ mod duplicate_ids;
 mod event;
 mod heartbeat_stats;
 mod lease;
+mod network;
 mod observe;
 mod orders;
 mod preview;
@@ -36,6 +37,7 @@ use std::time::Duration;
 use quorate_model::mariadb::{ClusterSpec, Observations, Plan, Policy, State, Timestamped, VoterView};
 use quorate_model::{Moment, NodeId, RouterId, SupervisorId, UnixMillis};
 use quorate_planner::Violation;
+use quorate_planner::links::LinkDetector;
 
 use crate::runner::{self, Authority, Health, Proposals, Voter};
 
@@ -98,6 +100,7 @@ pub struct Machine {
     /// The route table that was last sent to the routers.
     published: Option<Published>,
     duplicate_ids: DuplicateIdDetector,
+    link_detector: LinkDetector,
     /// Routers that have closed their link since their last report.
     departed_routers: BTreeSet<RouterId>,
     /// When any router last reported. This outlasts the individual reports, which expire.
@@ -152,6 +155,7 @@ impl Machine {
             sent_orders: BTreeMap::new(),
             published: None,
             duplicate_ids: DuplicateIdDetector::default(),
+            link_detector: LinkDetector::default(),
             departed_routers: BTreeSet::new(),
             last_router_report: None,
             health: Health {
@@ -275,6 +279,7 @@ impl Machine {
 
     fn tick(&mut self, now: Moment, unix: UnixMillis, effects: &mut Vec<Effect>) {
         self.proposals.tick(now, unix);
+        self.detect_network_faults(now);
         self.send_view_if_due(now, effects);
         self.decide(now, effects);
     }

@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Response};
 use quorate_api::clock::Clock;
 use quorate_api::rest::{
     CallerView, ClusterQuery, DoctorView, EpochList, EpochView, ErrorBody, EventPage, EventQuery, ExplainView,
-    FindingView, HistoryView, RaftView, RouteView, StatusView,
+    FindingView, Health, HistoryView, RaftView, RouteView, StatusView,
 };
 
 use super::api::Api;
@@ -21,6 +21,9 @@ use super::extract::{Path, Query};
 use super::keys::ClusterAccess as _;
 use super::views::{self, EngineClusters};
 use super::watch;
+
+/// The number of network faults in the summary of `status`. `doctor` lists all.
+const NETWORK_CAUSES_MAX: usize = 3;
 
 type Answer<T> = Result<Json<T>, ApiError>;
 
@@ -48,13 +51,20 @@ pub(super) async fn status(caller: Viewer, State(api): State<Arc<Api>>) -> Answe
     let (mut status, group) = status.await?;
     status.inference.take_if(|_| is_restricted);
     let mut status = views::with_overview(api.certificates.with_alarms(status), engines, &group);
-    if let Some(overview) = status.overview.as_mut().filter(|_| !is_restricted)
-        && let Some(notice) = clock_notices(&api).first()
-    {
-        overview.summary = format!("{}; {}", overview.summary, notice.problem);
+    if let Some(overview) = status.overview.as_mut().filter(|_| !is_restricted) {
+        for warning in network_warnings(&api).iter().take(NETWORK_CAUSES_MAX) {
+            overview.add_cause(Health::Degraded, &warning.problem);
+        }
+        if let Some(notice) = clock_notices(&api).first() {
+            overview.summary = format!("{}; {}", overview.summary, notice.problem);
+        }
     }
     api.components.annotate(&mut status, &api.tier_id);
     Ok(Json(status))
+}
+
+fn network_warnings(api: &Api) -> Vec<FindingView> {
+    api.engines.network.findings(&api.components, Clock.now())
 }
 
 fn clock_notices(api: &Api) -> Vec<FindingView> {
@@ -156,7 +166,7 @@ pub(super) async fn doctor(
     let clusters = api.scope(&caller, query.cluster.as_deref())?;
     let engines = EngineClusters::read(&api.engines, &api.components, &clusters);
     let group = api.group();
-    let clocks = clock_notices(&api);
+    let of_hosts = [network_warnings(&api), clock_notices(&api)].concat();
     let doctor = api.inspect_all(move |controllers, now| {
         let mut doctor = views::doctor(controllers, now, &group, &clusters);
         views::add_undeclared(
@@ -176,7 +186,7 @@ pub(super) async fn doctor(
             visible.map(|(_, it)| views::finding(it)).chain(engines.findings),
         );
         if query.cluster.is_none() && !caller.is_restricted() {
-            views::extend(&mut doctor, clocks.into_iter());
+            views::extend(&mut doctor, of_hosts.into_iter());
             let tier = controllers.tier();
             let inference = tier.inference.status(now).into_iter().flat_map(|it| it.findings);
             views::extend(&mut doctor, inference.chain(tier.s3_routers.findings(now)));

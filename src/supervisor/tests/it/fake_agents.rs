@@ -126,6 +126,7 @@ fn pristine(node: &str, server_id: u32) -> AgentReport {
         version: None,
         data_bytes: 0,
         reclaimable_bytes: 0,
+        links: Vec::new(),
         clock: None,
         unreachable: [].into(),
         rebuild: None,

@@ -52,6 +52,7 @@ impl Node {
             version: None,
             data_bytes: 0,
             reclaimable_bytes: 0,
+            links: Vec::new(),
             clock: None,
             unreachable: [].into(),
             rebuild: self.copy.as_ref().map(|(operation, source, parts)| RebuildProgress {

@@ -99,6 +99,7 @@ impl Machine {
             uniform_settings: self.shared_settings.clone(),
             data_bytes: self.data_bytes,
             reclaimable_bytes: self.reclaimable_bytes,
+            links: Vec::new(),
             clock: None,
             // The effect executor fills this in; the state machine does not use it.
             unreachable: [].into(),

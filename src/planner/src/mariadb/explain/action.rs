@@ -38,6 +38,7 @@ pub(crate) enum Action<'a> {
     HandoverOnStop(&'a NodeId),
     HandoverDespiteSilentRouter(&'a NodeId),
     HandoverToReachable(&'a NodeId),
+    SwitchoverFromLossyHost(&'a NodeId),
     SwitchoverForMaintenance(&'a NodeId),
     ElectionInMaintenance(&'a NodeId),
     RebuildOfSilentNode(&'a NodeId),

@@ -82,6 +82,7 @@ pub(crate) enum EpochFact<'a> {
         primary: &'a NodeId,
     },
     PrimaryUnreachable(&'a NodeId, &'a str),
+    PrimaryLosesPackets(&'a NodeId),
     SwitchoverAborted {
         why: AbortCause<'a>,
         epoch: Epoch,
@@ -117,4 +118,5 @@ pub(crate) enum SwitchoverCause<'a> {
     OlderVersion(&'a NodeId),
     Unreachable(&'a NodeId),
     Maintenance(&'a NodeId),
+    PacketLoss(&'a NodeId),
 }

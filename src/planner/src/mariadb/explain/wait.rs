@@ -72,6 +72,8 @@ pub(crate) enum Wait<'a> {
     SilentRouter(&'a RouterId, Duration),
     ReachableReplica,
     TransientFaultGrace,
+    SwitchoverInterval,
+    ReplicaWithoutLoss,
     MaintenanceSuccessor(Refusal<'a>),
     PromotionRetryDelay,
     OtherPositions,

@@ -46,6 +46,7 @@ impl Display for Action<'_> {
             Self::HandoverToReachable(primary) => {
                 write!(f, "handover, since {}", SwitchoverCause::Unreachable(primary))
             }
+            Self::SwitchoverFromLossyHost(primary) => write!(f, "switchover from {primary}, whose host loses packets"),
             Self::SwitchoverForMaintenance(primary) => write!(f, "switchover from {primary}, which is in maintenance"),
             Self::ElectionInMaintenance(best) => write!(f, "election of {best}, which is in maintenance"),
             Self::RebuildOfSilentNode(node) => write!(f, "rebuild of {node}"),

@@ -104,6 +104,9 @@ impl Display for EpochFact<'_> {
             Self::PrimaryUnreachable(primary, error) => {
                 write!(f, "{} ({error})", SwitchoverCause::Unreachable(primary))
             }
+            Self::PrimaryLosesPackets(primary) => {
+                write!(f, "the host of {primary} loses packets to peers that reach each other")
+            }
             Self::SwitchoverAborted { why, epoch, bound } => write!(
                 f,
                 "switchover aborted ({why}): it remains primary under epoch {epoch} with everything up to {bound}"
@@ -146,6 +149,7 @@ impl Display for SwitchoverCause<'_> {
             Self::PlannedStop(primary) => write!(f, "planned stop of {primary}"),
             Self::OlderVersion(target) => write!(f, "the server of {target} is older"),
             Self::Unreachable(primary) => write!(f, "no router can connect to {primary}"),
+            Self::PacketLoss(primary) => write!(f, "the host of {primary} loses packets"),
             Self::Maintenance(primary) => write!(f, "maintenance of {primary}"),
         }
     }

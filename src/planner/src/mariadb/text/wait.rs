@@ -107,6 +107,8 @@ impl Display for Wait<'_> {
                 ms(*grace_period)
             ),
             Self::ReachableReplica => f.write_str("a replica that the routers reach"),
+            Self::SwitchoverInterval => f.write_str("five minutes since the last switchover"),
+            Self::ReplicaWithoutLoss => f.write_str("a replica whose host loses no packets"),
             Self::TransientFaultGrace => f.write_str("the grace period for transient faults"),
             Self::MaintenanceSuccessor(refusal) => write!(f, "a successor: {refusal}; {}", hint(refusal)),
             Self::PromotionRetryDelay => f.write_str("the retry delay after a failed promotion"),

@@ -57,6 +57,7 @@ fn report(name: &str, epoch: u64, progress: Progress, position: &str) -> AgentRe
         version: None,
         data_bytes: 0,
         reclaimable_bytes: 0,
+        links: Vec::new(),
         clock: None,
         unreachable: [].into(),
         rebuild: None,

@@ -35,6 +35,11 @@ impl Machine {
             self.observed.promotion_failures.clear();
         }
         self.policy_changed(now, &before);
+        // The age of a switchover in the first state is unknown on this clock, so it counts as recent.
+        let mut latest = self.state.history.iter().rev().take_while(|it| it.epoch > before.epoch);
+        if latest.any(|it| matches!(it.cause, Cause::Switchover { .. })) {
+            self.observed.last_switchover_at = Some(now);
+        }
         // Epochs in the first state loaded after a start are old, and do not count against the flap budget.
         if before.index > 0 {
             let new_epochs = self.state.history.iter().filter(|record| record.epoch > before.epoch);

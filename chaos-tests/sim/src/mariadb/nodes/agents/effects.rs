@@ -48,7 +48,10 @@ impl World {
             }
             Effect::ProxyPolicy(proxy) => self.set_proxy(at, proxy),
             Effect::Relay(target) => self.set_relay(at, target),
-            Effect::Report(report) => self.send_report(at, &report),
+            Effect::Report(mut report) => {
+                report.links = self.link_probes(at);
+                self.send_report(at, &report);
+            }
             Effect::RequestFailsafe { epoch, seq, release } => self.request_failsafe(at, epoch, seq, release),
             Effect::ReplyFailsafe { to, epoch, seq, ttl } => {
                 if let Some(to) = self.node_of(&to) {

@@ -269,6 +269,7 @@ impl Rig {
             version: None,
             data_bytes: 0,
             reclaimable_bytes: 0,
+            links: Vec::new(),
             clock: None,
             unreachable: [].into(),
             rebuild: None,
