@@ -5,7 +5,7 @@
 
 use std::net::IpAddr;
 
-use quorate_model::redis::{ConflictWinner, NodeId, Observations, Step};
+use quorate_model::redis::{ConflictWinner, NodeId, NodeLine, Observations, Step};
 use redis::cmd;
 use tokio::time::sleep;
 
@@ -36,6 +36,9 @@ impl Client {
             }
             Step::Reassign { node, from, slots } => self.reassign(node, from, slots, observations).await,
             Step::WithdrawClaim { node, owner, slots } => self.withdraw(node, owner, slots, observations).await,
+            Step::HandOver { node, from } if find(from, observations).is_err() => {
+                self.request_handover(node, from, observations).await
+            }
             Step::HandOver { node, from } => self.hand_over(node, from, observations).await,
             Step::SetBarred { node, barred } => self.bar(node, *barred, observations).await,
             Step::Meet { on, node, address } => self.meet(on, node, address, observations).await,
@@ -126,6 +129,31 @@ impl Client {
             Box::pin(self.finish_promotion(&mut replica, promotion, observations))
         )
         .0
+    }
+
+    /// Starts Redis's own manual failover, for a master that answers its replica but not this client. The replica
+    /// takes over only if the master has paused writes and sent it all of them.
+    async fn request_handover(
+        &self,
+        node: &NodeId,
+        from: &NodeId,
+        observations: &Observations,
+    ) -> Result<(), StepError> {
+        let mut replica = self.connection(node, observations, STEP_TIMEOUT).await?;
+        if replica.nodes().await?.get(node).and_then(NodeLine::master) != Some(from) {
+            return Err(StepError::Changed(format!("{node} no longer replicates from {from}")));
+        }
+        replica.cluster(&["FAILOVER"]).await?;
+        // Redis gives up after five seconds.
+        for _ in 0..2 * POLLS_MAX {
+            if Info::of(&replica.replication().await?).text("role") == Some("master") {
+                return Ok(());
+            }
+            sleep(POLL_EVERY).await;
+        }
+        Err(StepError::Changed(format!(
+            "{from} did not hand over to {node} in time"
+        )))
     }
 
     async fn bar(&self, node: &NodeId, barred: bool, observations: &Observations) -> Result<(), StepError> {

@@ -45,8 +45,10 @@ mod recovery;
 mod refusal;
 mod replicas;
 mod stalls;
+mod symptoms;
 mod text;
 mod users;
+mod witnesses;
 
 pub use acl::{AclState, UserChanges, UserRules};
 pub use addresses::relocated;
@@ -55,7 +57,7 @@ pub use audit::{Violation, audit};
 pub use capacity::migration_capacity;
 pub use creation::{await_creation, create};
 pub use disks::{has_room, is_nearly_full, room_for_rewrite};
-pub use evacuation::{Evacuations, RouterReach, Symptoms};
+pub use evacuation::Evacuations;
 pub use examine::{examine, examine_declared};
 pub use fence::may_write_alone;
 pub use gate::{
@@ -78,3 +80,5 @@ pub use quorate_model::redis::Grace;
 pub use recovery::{AofExtent, RestartGrace, has_stalled_replica, replicas_of};
 pub use refusal::{Refusal, SuccessorIneligibility};
 pub use stalls::Stalls;
+pub use symptoms::{RouterReach, Symptoms};
+pub use witnesses::observe_links;

@@ -77,9 +77,10 @@ fn grace_period(report: &HealthReport, grace: Grace, finding: &RedisFinding) -> 
         FindingCode::ShardLost => LOST_SHARD_GRACE,
         FindingCode::ShardOneHost => MISPLACED_REPLICA_GRACE,
         // A replica uses an outdated address of its master, which has no second copy until it learns the new one. Or a
-        // node in maintenance mode still serves or can be elected. A bad disk has a step only after a delay of its own.
+        // node in maintenance mode still serves or can be elected. A bad disk or link has a delay of its own.
         FindingCode::ReplicaAstray
         | FindingCode::MaintenancePending
+        | FindingCode::MasterLink
         | FindingCode::DiskStalled
         | FindingCode::DiskRefuses => OUTAGE_GRACE,
         _ if finding.severity == Severity::Critical => OUTAGE_GRACE,

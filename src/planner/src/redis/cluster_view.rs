@@ -19,6 +19,8 @@ use super::named_node::NamedNode;
 const NO_PONG_MIN_MS: u64 = 3000;
 /// The shorter limit that applies once a ping is outstanding, because the silence is then not due to a lack of pings.
 const UNANSWERED_MIN_MS: u64 = 1000;
+/// A pong that is this much younger than an unanswered ping was sent after it. The ages come from different replies.
+const LATER_PONG_MIN_MS: u64 = 1000;
 /// Replicas acknowledge every second, and the count is in whole seconds.
 const UNACKNOWLEDGED_MAX_S: u64 = 4;
 
@@ -209,11 +211,13 @@ impl<'a> ClusterView<'a> {
         seconds.copied().unwrap_or(0)
     }
 
+    /// A ping does not count if the node has answered another since: only the link to that sender is broken.
     fn has_unanswered_ping(&self, node: &NodeId) -> bool {
         let mut pings = self.peer_reports(node).filter(|(_, line)| line.pinged_unix_ms > 0);
         pings.any(|(reporter, line)| {
             let now = self.views.get(reporter).map_or(0, |view| view.at_unix_ms);
-            now.saturating_sub(line.pinged_unix_ms) > UNANSWERED_MIN_MS
+            let age = now.saturating_sub(line.pinged_unix_ms);
+            age > UNANSWERED_MIN_MS && self.has_no_pong_for(node, age.saturating_sub(LATER_PONG_MIN_MS))
         })
     }
 

@@ -6,8 +6,6 @@
 //!
 //! A `quorate redis fix` job permits failovers despite a pause.
 
-use std::collections::BTreeSet;
-
 use quorate_model::cluster::Record;
 use quorate_model::redis::{
     Exclusion, HealthReport, NodeId, Observations, PendingRepairs, Policy, Redis, RedisFinding, RepairVote, Step, View,
@@ -16,6 +14,7 @@ use quorate_model::{FindingCode, Moment};
 
 use super::agreement::{due_at, has_enough_votes};
 use super::candidate::STALE_MAX_MS;
+use super::cluster_view::ClusterView;
 use super::diagnosis::{Awaited, Response};
 use super::examine::examine_declared;
 use super::maintenance::respect_maintenance;
@@ -111,7 +110,7 @@ pub fn urgent_bars(record: &Record<Redis>, observations: &Observations) -> Vec<N
     if !record.spec.automatic || record.spec.policy != Policy::Store || record.state.lagging.is_empty() {
         return Vec::new();
     }
-    let reachable: BTreeSet<&NodeId> = reachable_views(observations).map(|view| &view.id).collect();
+    let cluster = ClusterView::new(observations);
     let is_at_risk = |view: &&View| {
         let replication = &view.replication;
         match view
@@ -119,7 +118,11 @@ pub fn urgent_bars(record: &Record<Redis>, observations: &Observations) -> Vec<N
             .filter(|_| record.state.lagging.contains(&view.id) && !replication.barred && !replication.syncing)
         {
             None => false,
-            Some(master) if reachable.contains(master) => !replication.link_up && replication.down_ms.is_some(),
+            // A link that drops all packets is reported as up, and the masters on the replica's side may be a majority.
+            Some(master) if cluster.views.contains_key(master) => {
+                (!replication.link_up && replication.down_ms.is_some())
+                    || cluster.unacknowledged_s(view) * 1000 >= STALE_MAX_MS
+            }
             Some(_) => replication.excluded == Some(Exclusion::Lagging) || replication.behind_ms > Some(STALE_MAX_MS),
         }
     };

@@ -38,6 +38,12 @@ pub(super) enum Impairment {
     DiskRefuses {
         directory: String,
     },
+    /// A master's host loses packets to several others.
+    PacketLoss,
+    /// The link between a master's host and that of `replica` is broken.
+    BrokenLink {
+        replica: NamedNode,
+    },
 }
 
 /// A poll from which no repair may be derived.
@@ -234,6 +240,7 @@ impl Impairment {
             Self::Unrouted { .. } => (FindingCode::MasterUnrouted, Severity::Warning),
             Self::DiskStalled { .. } => (FindingCode::DiskStalled, Severity::Warning),
             Self::DiskRefuses { .. } => (FindingCode::DiskRefuses, Severity::Warning),
+            Self::PacketLoss | Self::BrokenLink { .. } => (FindingCode::MasterLink, Severity::Warning),
         }
     }
 }

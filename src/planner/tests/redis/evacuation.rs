@@ -1,13 +1,18 @@
-//! Handovers away from a master that routers cannot reach or whose disk is bad, and the cases that allow none.
+//! Handovers away from a master that routers cannot reach or whose disk or link is bad, and the cases that allow none.
 
 use std::time::Duration;
 
-use quorate_model::agent::{HostProbe, ProbeFault};
+use quorate_model::agent::{HostProbe, LinkProbe, ProbeFault};
 use quorate_model::cluster::Record;
 use quorate_model::mariadb::Pause;
-use quorate_model::redis::{Grace, HealthReport, Observation, PendingRepairs, Policy, Redis, Role, Spec, Step};
+use quorate_model::redis::{
+    AgentReport, Grace, HealthReport, Observation, PendingRepairs, Policy, Redis, Role, Spec, Step,
+};
 use quorate_model::{Moment, Severity, UnixMillis};
-use quorate_planner::redis::{Evacuations, Offsets, RouterReach, Symptoms, assess, audit, plan};
+use quorate_planner::links::{LinkDetector, LinkFault};
+use quorate_planner::redis::{
+    Evacuations, Offsets, RouterReach, Symptoms, assess, audit, observe_links, plan, urgent_bars,
+};
 
 use crate::scene::{Scene, address, id};
 
@@ -255,5 +260,135 @@ fn no_disk_handover_without_a_clearly_better_replica() {
         it.disk(1, 5000, None);
         case(&mut it);
         assert_eq!(it.handovers(60), [], "case {nth}");
+    }
+}
+
+fn ip(nth: usize) -> String {
+    format!("10.0.0.{nth}")
+}
+
+fn unreachable() -> Observation {
+    Observation::Unreachable { why: String::new() }
+}
+
+/// Master 1 has the replicas 4 and 5, and cannot reach 4.
+fn with_broken_link() -> Supervisor {
+    let mut it = Supervisor::new();
+    it.scene.follows(5, 1);
+    it.symptoms.links = vec![LinkFault::Pair(ip(1), ip(4))];
+    it
+}
+
+#[test]
+fn a_master_on_a_lossy_host_hands_over_although_it_misses_polls() {
+    let mut it = Supervisor::new();
+    it.symptoms.links = vec![LinkFault::Host(ip(1))];
+    for _ in 0..5 {
+        let answer = it.scene.observations.insert(address(1), Observation::Unresponsive);
+        assert_eq!(it.handovers(1), []);
+        it.scene.observations.extend(answer.map(|it| (address(1), it)));
+        assert_eq!(it.handovers(1), []);
+    }
+    assert_eq!(it.handovers(2), [(1, 4)]);
+    assert_eq!(it.findings(), [("master.link".to_owned(), Severity::Warning)]);
+}
+
+#[test]
+fn supervisors_at_both_ends_of_a_broken_link_choose_the_replica_that_reaches_all() {
+    for hidden in [None, Some(1), Some(4)] {
+        let mut it = with_broken_link();
+        it.scene
+            .observations
+            .extend(hidden.map(|nth| (address(nth), unreachable())));
+        assert_eq!(it.handovers(13), [(1, 5)], "{hidden:?}");
+    }
+}
+
+#[test]
+fn a_link_fault_without_a_better_replica_moves_nothing() {
+    let cases: [fn(&mut Supervisor); 8] = [
+        |it| it.scene.follows(5, 2),
+        |it| it.symptoms.links = vec![LinkFault::Host(ip(4))],
+        |it| it.symptoms.links = vec![LinkFault::Pair(ip(1), ip(2))],
+        |it| it.symptoms.links = vec![LinkFault::Widespread((1..=6).map(ip).collect())],
+        |it| it.symptoms.links.push(LinkFault::Host(ip(5))),
+        |it| it.disk(5, 5000, None),
+        |it| it.scene.kill(4),
+        |it| it.record.spec.automatic = false,
+    ];
+    for (nth, case) in cases.into_iter().enumerate() {
+        let mut it = with_broken_link();
+        case(&mut it);
+        assert_eq!(it.handovers(60), [], "case {nth}");
+    }
+}
+
+#[test]
+fn a_master_that_is_cut_off_from_its_only_replica_gets_a_spare_one() {
+    for (has_spare, expected) in [(true, Some(5)), (false, None)] {
+        let mut it = Supervisor::new();
+        it.symptoms.links = vec![LinkFault::Pair(ip(1), ip(4))];
+        if has_spare {
+            it.scene.follows(6, 2);
+        }
+        assert_eq!(it.handovers(12), []);
+        let findings = it.poll().findings;
+        let finding = findings.iter().find(|it| it.code.as_str() == "master.link");
+        let expected = expected.map(|nth| {
+            vec![Step::Replicate {
+                node: id(nth),
+                master: id(1),
+            }]
+        });
+        assert_eq!(finding.map(|it| it.steps().to_vec()), expected);
+    }
+}
+
+#[test]
+fn a_silent_host_is_one_end_of_a_broken_link_only_if_a_third_host_reaches_it() {
+    for (lost_by_third, expected) in [(0, vec![LinkFault::Pair(ip(1), ip(2))]), (8, vec![])] {
+        let report = |nth, links: [(usize, u8); 2]| AgentReport {
+            address: address(nth),
+            host_probe: Some(HostProbe {
+                links: Vec::from(links.map(|(peer, lost)| LinkProbe {
+                    peer: ip(peer),
+                    sent: 8,
+                    lost,
+                })),
+                ..HostProbe::default()
+            }),
+            ..AgentReport::default()
+        };
+        let reports = [report(1, [(2, 8), (3, 0)]), report(3, [(1, 0), (2, lost_by_third)])];
+        let mut detector = LinkDetector::default();
+        for second in 0..20 {
+            let now = Moment::ZERO.after(Duration::from_secs(second));
+            observe_links(&mut detector, reports.iter().map(|it| (it, now)), now);
+        }
+        assert_eq!(detector.faults(), expected);
+    }
+}
+
+#[test]
+fn a_master_behind_one_broken_link_is_not_dead() {
+    let mut it = Supervisor::new();
+    it.scene.observations.insert(address(1), unreachable());
+    it.scene.others_report(1, |line| line.pong_unix_ms -= 1500);
+    it.scene.view(4, |view| {
+        let line = view.nodes.get_mut(&id(1)).unwrap();
+        (line.pong_unix_ms, line.pinged_unix_ms) = (view.at_unix_ms - 9000, view.at_unix_ms - 8000);
+    });
+    assert_eq!(it.findings(), [("master.quiet".to_owned(), Severity::Warning)]);
+}
+
+#[test]
+fn a_lagging_replica_behind_a_broken_link_is_barred_before_the_link_times_out() {
+    for (unacknowledged_s, expected) in [(1, vec![]), (3, vec![id(4)])] {
+        let mut it = Supervisor::new();
+        it.record.state.lagging.insert(id(4));
+        it.scene.view(1, |view| {
+            view.replication.unacknowledged_s = [(address(4), unacknowledged_s)].into();
+        });
+        assert_eq!(urgent_bars(&it.record, &it.scene.observations), expected);
     }
 }

@@ -21,8 +21,9 @@ use quorate_model::cluster::{Note, RecordChange};
 use quorate_model::redis::{
     AgentOrder, AgentReport, Change, HealthReport, Map, Members, NodeId, Observations, Redis, Step, name_of,
 };
+use quorate_planner::links::LinkDetector;
 use quorate_planner::redis::{
-    Evacuations, PollHistory, Symptoms, assess, await_creation, find_node, switchover_target,
+    Evacuations, PollHistory, Symptoms, assess, await_creation, find_node, observe_links, switchover_target,
 };
 
 use self::jobs::Jobs;
@@ -42,6 +43,7 @@ pub struct RedisController {
     unrecorded: BTreeSet<NodeId>,
     latest: Option<AssessedPoll>,
     symptoms: Symptoms,
+    links: LinkDetector,
     evacuations: Evacuations,
     repairs: Repairs,
     jobs: Jobs,
@@ -236,8 +238,11 @@ impl RedisController {
         self.configure_polling(cx);
     }
 
-    /// Takes each node's host and disk probe from its agent. The probe of a silent agent is outdated.
+    /// Takes each node's host and probe from its agent. The disk probe of a silent agent is outdated.
     fn note_agents(&mut self, cx: &Cx<'_>) {
+        let reports = cx.agents.values().map(|agent| (&agent.report, agent.at));
+        observe_links(&mut self.links, reports, cx.now);
+        self.symptoms.links = self.links.faults();
         let Symptoms { probes, hosts, .. } = &mut self.symptoms;
         probes.clear();
         hosts.clear();

@@ -41,6 +41,12 @@ fn of_impaired(f: &mut Formatter<'_>, node: &NamedNode, host: &str, impairment: 
         Impairment::DiskRefuses { directory } => {
             write!(f, "the disk of {node} on host {host} refuses writes to {directory}")
         }
+        Impairment::PacketLoss => write!(f, "master {node} is on host {host}, which loses packets"),
+        Impairment::BrokenLink { replica } => write!(
+            f,
+            "the link from master {node} on host {host} to its replica {replica} loses packets: `replicated` writes \
+             wait for that replica"
+        ),
     }
 }
 

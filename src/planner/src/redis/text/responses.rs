@@ -18,7 +18,7 @@ impl Display for Awaited {
             Self::AllShardsReplicated => "every master to have a replica in sync; then two replicas swap their masters",
             Self::MigrationEnd => "the command or supervisor that runs the migration",
             Self::EligibleSuccessor => "a replica that is in sync and not in maintenance; do not stop the master yet",
-            Self::Handover => "the handover to its replica, which follows within seconds if the fault lasts",
+            Self::Handover => "the move to a better host, which follows within seconds if the fault lasts",
             Self::MoveInterval(interval) => {
                 return write!(
                     f,
