@@ -25,6 +25,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::cluster_clock::ClusterClock;
+use super::integrity::blocking_io;
 use crate::host::error::ServeError;
 
 const FILE: &str = "quorate-users.json";
@@ -117,7 +118,10 @@ impl<'a> UserSync<'a> {
         let mut fetched = Vec::new();
         loop {
             self.observe(server).await?;
-            let is_alone = round == 0 && self.data_dir.nodes().is_some_and(|nodes| nodes.len() == 1);
+            let is_alone = round == 0
+                && blocking_io(self.data_dir, DataDir::nodes)
+                    .await
+                    .is_some_and(|nodes| nodes.len() == 1);
             for (versions, listed) in fetched.drain(..) {
                 self.state.merge(&versions, &listed);
             }
@@ -180,7 +184,7 @@ impl<'a> UserSync<'a> {
             return;
         }
         // Every agent reads the same nodes, so that all find the same median.
-        let nodes = self.data_dir.nodes().unwrap_or_default();
+        let nodes = blocking_io(self.data_dir, DataDir::nodes).await.unwrap_or_default();
         let read = nodes.values().take(PEERS_MAX).map(async |node| {
             let mut peer = self.connect(node).await?;
             let before = Clock.unix();
