@@ -8,17 +8,21 @@
 //! ```
 
 mod agent;
+mod clocks;
 mod cluster;
 mod driver;
+mod episodes;
 mod faults;
 mod impairments;
 pub mod model;
+mod moves;
 mod oracle;
 mod router;
 mod sabotage;
 mod servers;
 
 pub use cluster::{Redis, Setup, run};
+pub use episodes::Episode;
 pub use faults::Fault;
 pub use sabotage::Sabotage;
 

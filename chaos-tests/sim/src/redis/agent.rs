@@ -125,6 +125,9 @@ impl Agent {
         self.memory.ticks += 1;
         if self.memory.ticks % 8 == 1 {
             self.report.host_probe = Some(servers.impairments.probe(&servers.model, self.node, servers.sabotage));
+            if servers.sabotage == Some(Sabotage::HostNamedByRole) {
+                self.report.host = format!("{}-{}", self.node, servers.model.is_running_master(self.node));
+            }
             tier.report(host(self.node), &self.report.node, &self.report);
         }
         match (self.phase, servers.model.process_state(self.node)) {

@@ -7,10 +7,10 @@ use quorate_supervisor::redis::RedisController;
 
 use super::agent::Agent;
 use super::driver::Driver;
-use super::model::{Model, PIECES, ProcessState, id};
+use super::model::{Model, PIECES, ProcessState, SHARDS, id};
 use super::router::Router;
 use super::servers::Servers;
-use super::{Sabotage, Tier};
+use super::{Episode, Sabotage, Tier};
 use crate::Outcome;
 use crate::kernel::Rng;
 use crate::tier::{Cluster, Options, SECOND, World};
@@ -54,8 +54,13 @@ pub struct Redis {
 #[must_use]
 pub fn run(seed: u64, sabotage: Option<Sabotage>, trace: bool) -> Outcome {
     let mut rng = Rng::new(!seed);
+    let episode = rng.chance(250).then(|| Episode::ALL[rng.index(Episode::ALL.len())]);
     let setup = Setup {
-        replicas: if rng.chance(250) { 2 } else { 1 },
+        replicas: if rng.chance(250) || episode == Some(Episode::BrokenLink) {
+            2
+        } else {
+            1
+        },
         policy: if rng.chance(200) { Policy::Cache } else { Policy::Store },
         node_timeout_ms: [2000, 5000, 15_000][rng.index(3)],
         sabotage,
@@ -72,6 +77,9 @@ pub fn run(seed: u64, sabotage: Option<Sabotage>, trace: bool) -> Outcome {
         if rng.chance(150) {
             world.shift_clock(node, [-3_600_250, -5000, 5000, 3_600_250][rng.index(4)]);
         }
+    }
+    if let Some(episode) = episode {
+        world.run_episode(episode, rng.index(SHARDS));
     }
     world.run_random(seed)
 }
@@ -135,6 +143,9 @@ impl Cluster for Redis {
     }
 
     fn disturb(world: &mut World<Self>) {
+        if !world.cluster.is_exposed && world.tier.rng.chance(120) {
+            world.random_impairment();
+        }
         world.random_fault();
     }
 

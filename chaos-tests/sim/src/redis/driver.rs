@@ -5,10 +5,10 @@ use quorate_planner::redis::{Offsets, switchover_target};
 use quorate_supervisor::redis::operation::{ErrorKind, OperationError};
 use quorate_supervisor::redis::{Action, DriverReport, Failure, Outcome, RedisController, Repaired};
 
-use super::Tier;
 use super::model::{Model, node, piece};
 use super::oracle::Actor;
 use super::servers::{Servers, latency};
+use super::{Tier, clocks};
 use crate::kernel::clock::Micros;
 use crate::tier::{Execution, MS, Progress, SECOND, Started, VOTERS};
 
@@ -87,7 +87,11 @@ impl Driver {
                 .poll(at)
                 .filter(|poll| u128::from(tier.now.saturating_sub(*polled)) >= poll.interval().as_micros());
             if let Some(generation) = due.map(|poll| poll.generation) {
-                let observations = servers.poll(tier, at);
+                let mut observations = servers.poll(tier, at);
+                servers
+                    .impairments
+                    .disturb_poll(&servers.model, &mut tier.rng, &mut observations);
+                let observations = clocks::check_poll(tier, &servers.model, servers.sabotage, observations);
                 *polled = tier.now + latency(&observations);
                 if let Some(routers) = servers.impairments.routers(&servers.model, servers.sabotage) {
                     tier.observe(at, 0, DriverReport::Routers(routers));
@@ -213,6 +217,7 @@ impl Running {
                         format!("started before its approval was committed: {step}"),
                     );
                 }
+                servers.moves.check_step(tier, &finding.code, step);
                 result.done.push(step.clone());
                 continue;
             } else {

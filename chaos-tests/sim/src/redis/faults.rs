@@ -5,8 +5,8 @@ use quorate_supervisor::redis::Request;
 use quorate_supervisor::redis::operation::Preview;
 use quorate_supervisor::runner::Operation;
 
-use super::Redis;
 use super::model::{PIECES, ProcessState, SHARDS, first_slot, id};
+use super::{Episode, Redis};
 use crate::tier::{CLIENT, Cluster, SECOND, VOTERS, World, host};
 
 /// A fault of one node.
@@ -56,6 +56,7 @@ impl Redis {
     pub(super) fn restore_node(&mut self, node: usize) {
         self.servers.model.thaw(node);
         self.servers.model.cut(node, false);
+        self.servers.impairments.end(node);
         self.agents[node].restore();
     }
 }
@@ -145,6 +146,24 @@ impl World<Redis> {
             preview: Ok(preview),
             dry_run: false,
         }))
+    }
+
+    /// Impairs any node, and waits for so long that the next fault comes before, during or after a move.
+    pub(super) fn random_impairment(&mut self) {
+        let (model, rng) = (self.cluster.model(), &mut self.tier.rng);
+        let replica = rng.index(model.nodes().len());
+        let master = model.servers[replica].master.unwrap_or(replica);
+        let (episode, span) = (
+            Episode::ALL[rng.index(Episode::ALL.len())],
+            rng.range(8 * SECOND, 15 * SECOND),
+        );
+        let (node, peer) = if rng.chance(750) {
+            (master, replica)
+        } else {
+            (replica, master)
+        };
+        self.impair(episode, node, peer);
+        self.run_for(span);
     }
 
     pub(super) fn random_fault(&mut self) {

@@ -115,7 +115,11 @@ pub fn node(id: &NodeId) -> usize {
 }
 
 pub(super) fn address(node: usize) -> String {
-    format!("10.0.0.{node}:6379")
+    format!("{}:6379", ip(node))
+}
+
+pub(super) fn ip(node: usize) -> String {
+    format!("10.0.0.{node}")
 }
 
 /// The piece that contains a slot.
@@ -203,7 +207,12 @@ impl Model {
     pub(super) fn connected(&self, one: usize, other: usize) -> bool {
         self.process_state(one) == ProcessState::Up
             && self.process_state(other) == ProcessState::Up
-            && self.servers[one].hidden >> other & 1 == 0
+            && !self.is_cut_off(one, other)
+    }
+
+    /// Whether a partition separates the hosts of two nodes.
+    pub(super) fn is_cut_off(&self, one: usize, other: usize) -> bool {
+        self.servers[one].hidden >> other & 1 == 1
     }
 
     /// A replica notices that its link has closed. A frozen or unreachable master does not close it.
@@ -300,6 +309,12 @@ impl Model {
             .filter_map(|write| self.written_ms.get(write))
             .map(|at| theirs.alive_ms.saturating_sub(*at))
             .max()
+    }
+
+    /// The number of writes to a piece that were acknowledged as replicated.
+    #[must_use]
+    pub fn confirmed_writes(&self, piece: usize) -> usize {
+        self.confirmed[piece].len()
     }
 
     /// A confirmed write to a piece that none of `nodes` has.

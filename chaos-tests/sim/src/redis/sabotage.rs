@@ -23,6 +23,14 @@ pub enum Sabotage {
     OnlyComplaintsCounted,
     /// The agents of replicas always report a fast disk.
     ReplicaDisksNotProbed,
+    /// The link probes miss packet loss at a replica's host.
+    ReplicaLossNotProbed,
+    /// The link probes miss a link that drops every packet.
+    BrokenLinksNotProbed,
+    /// A host's name changes with its server's role, so the limit on moves does not recognise it.
+    HostNamedByRole,
+    /// A poll has the supervisor's time, which is then compared with the pong times of each node.
+    ClocksCompared,
 }
 
 impl Sabotage {
@@ -38,7 +46,11 @@ impl Sabotage {
             | Self::StartGateSkipped
             | Self::AcknowledgesEarly
             | Self::OnlyComplaintsCounted
-            | Self::ReplicaDisksNotProbed => return None,
+            | Self::ReplicaDisksNotProbed
+            | Self::ReplicaLossNotProbed
+            | Self::BrokenLinksNotProbed
+            | Self::HostNamedByRole
+            | Self::ClocksCompared => return None,
         })
     }
 }

@@ -3,7 +3,8 @@
 use quorate_model::redis::{Observation, Observations, Step};
 
 use super::impairments::Impairments;
-use super::model::{GOSSIP_MS, Model, id, node};
+use super::model::{GOSSIP_MS, Model, id};
+use super::moves::MoveOracle;
 use super::oracle::{Actor, Oracle};
 use super::{Sabotage, Tier};
 use crate::kernel::clock::Micros;
@@ -13,6 +14,7 @@ use crate::tier::{MS, SECOND, host};
 pub(super) struct Servers {
     pub(super) model: Model,
     pub(super) oracle: Oracle,
+    pub(super) moves: MoveOracle,
     pub(super) sabotage: Option<Sabotage>,
     pub(super) impairments: Impairments,
     gossip_at: Micros,
@@ -34,6 +36,7 @@ impl Servers {
         Self {
             model,
             oracle: Oracle::new(nodes),
+            moves: MoveOracle::new(nodes),
             sabotage,
             impairments: Impairments::default(),
             gossip_at: 0,
@@ -69,6 +72,7 @@ impl Servers {
             self.hold_election(tier, node);
         }
         self.oracle.watch(tier, &self.model);
+        self.moves.watch(tier.now, &self.model, &self.impairments);
     }
 
     /// Runs a replica's election after a delay of 0.5 to 1 s, plus 1 s for each unbarred sibling with a higher offset.
@@ -110,11 +114,6 @@ impl Servers {
         step: &Step,
         planned: &Observations,
     ) -> bool {
-        if let (Actor::Supervisor, Step::HandOver { node: to, from }) = (actor, step)
-            && self.impairments.is_useless(node(from), node(to))
-        {
-            tier.fail("useful-handover", format!("it helps no client: {step}"));
-        }
         let result = self
             .model
             .execute(step, planned, |node| tier.network.connected(from, host(node)));

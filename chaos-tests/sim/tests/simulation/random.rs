@@ -32,7 +32,10 @@ fn first_seed(invariant: &str, run: impl Fn(u64) -> Outcome) -> Option<u64> {
 
 #[test]
 fn finds_every_planted_redis_bug() {
-    for (sabotage, invariant, _) in crate::redis::PLANTED {
+    let failovers = crate::redis::PLANTED.map(|(sabotage, invariant, _)| (sabotage, invariant));
+    let moves = crate::redis_evacuation::PLANTED.map(|(sabotage, invariant, _)| (sabotage, invariant));
+    let clocks = [(redis::Sabotage::ClocksCompared, "clock-free")];
+    for (sabotage, invariant) in failovers.into_iter().chain(moves).chain(clocks) {
         let seed = first_seed(invariant, |seed| redis::run(seed, Some(sabotage), false));
         println!("{sabotage:?}: {seed:?}");
         assert!(seed.is_some(), "{sabotage:?} was not found");

@@ -1,18 +1,27 @@
-//! Redis masters that routers cannot reach, or whose disk stalls. Node 3 begins as the replica of node 0.
+//! Redis masters that are alive but serve badly. Node 3 begins as the replica of node 0.
 
-use quorate_sim::redis::{Redis, Sabotage, Setup};
+use quorate_sim::redis::{Episode, Redis, Sabotage, Setup};
 use quorate_sim::tier::{SECOND, World};
 
-use crate::script::{OPTIONS, breaks, check, transfer, within};
+use crate::script::{OPTIONS, breaks, check, recovers, transfer, within};
 
 type Run = World<Redis>;
-type Fault = fn(&mut Run);
 
 const MASTER: usize = 0;
 const REPLICA: usize = 3;
 
-fn start(sabotage: Option<Sabotage>) -> Run {
+/// Each bug, the invariant that it breaks, and the episode that shows it.
+pub(crate) const PLANTED: [(Sabotage, &str, Episode); 5] = [
+    (Sabotage::OnlyComplaintsCounted, "useful-handover", Episode::OneRouter),
+    (Sabotage::ReplicaDisksNotProbed, "useful-handover", Episode::AllSlow),
+    (Sabotage::ReplicaLossNotProbed, "useful-handover", Episode::LossyShard),
+    (Sabotage::BrokenLinksNotProbed, "evacuation", Episode::BrokenLink),
+    (Sabotage::HostNamedByRole, "move-interval", Episode::Flapping),
+];
+
+fn start(replicas: usize, sabotage: Option<Sabotage>) -> Run {
     let setup = Setup {
+        replicas,
         sabotage,
         ..Setup::default()
     };
@@ -25,7 +34,7 @@ fn is_master(world: &Run, node: usize) -> bool {
 
 #[test]
 fn a_new_leader_does_not_move_a_master_back() {
-    let mut world = start(None);
+    let mut world = start(1, None);
     world.break_routes(MASTER, 2);
     within(&mut world, 15, |world| is_master(world, REPLICA));
     world.break_routes(MASTER, 0);
@@ -35,30 +44,32 @@ fn a_new_leader_does_not_move_a_master_back() {
     check(&world, is_master(&world, REPLICA));
 }
 
-#[test]
-fn a_master_with_a_stalled_disk_hands_over() {
-    let mut world = start(None);
-    world.stall_disk(MASTER);
-    within(&mut world, 15, |world| is_master(world, REPLICA));
+fn run(episode: Episode, sabotage: Option<Sabotage>) -> Run {
+    let mut world = start(if episode == Episode::BrokenLink { 2 } else { 1 }, sabotage);
+    world.run_episode(episode, MASTER);
+    world
 }
 
 #[test]
-fn one_of_three_routers_or_two_slow_disks_move_nothing() {
-    let faults: [(Sabotage, Fault); 2] = [
-        (Sabotage::OnlyComplaintsCounted, |world| world.break_routes(MASTER, 1)),
-        (Sabotage::ReplicaDisksNotProbed, |world| {
-            world.stall_disk(MASTER);
-            world.stall_disk(REPLICA);
-        }),
-    ];
-    for (sabotage, fault) in faults {
-        let [sound, sabotaged] = [None, Some(sabotage)].map(|sabotage| {
-            let mut world = start(sabotage);
-            fault(&mut world);
-            world.run_for(20 * SECOND);
-            world
-        });
-        check(&sound, is_master(&sound, MASTER));
-        breaks(&sabotaged, "useful-handover");
+fn a_master_moves_only_if_a_replica_is_better() {
+    for episode in Episode::ALL {
+        let mut world = run(episode, None);
+        check(&world, is_master(&world, MASTER) != episode.needs_move());
+        recovers(&mut world);
+    }
+}
+
+#[test]
+fn replicated_writes_resume_while_a_link_is_broken() {
+    let mut world = run(Episode::BrokenLink, None);
+    let confirmed = |world: &Run| world.cluster.model().confirmed_writes(0);
+    let before = confirmed(&world);
+    within(&mut world, 5, |world| confirmed(world) > before);
+}
+
+#[test]
+fn each_planted_bug_breaks_its_invariant() {
+    for (sabotage, invariant, episode) in PLANTED {
+        breaks(&run(episode, Some(sabotage)), invariant);
     }
 }

@@ -1,7 +1,7 @@
 //! The effect of each repair step, with the checks that `quorate-redis` makes at the servers.
 
 use quorate_model::redis::{ConflictWinner, NodeTable, Observations, SlotSet, Step, inherit};
-use quorate_planner::redis::replicas_of;
+use quorate_planner::redis::{reachable_views, replicas_of};
 
 use super::{Model, PIECES, ProcessState, first_slot, id, node as index, piece};
 
@@ -27,6 +27,9 @@ impl Model {
             | Step::Claim { node, .. }
             | Step::Forget { on: node, .. }
             | Step::Meet { on: node, .. } => (index(node), index(node)),
+            Step::HandOver { node, from } if reachable_views(planned).all(|view| view.id != *from) => {
+                return Some(answering.contains(&index(node)) && self.fail_over_manually(index(node), index(from)));
+            }
             Step::HandOver { node: to, from }
             | Step::ReopenMigration { from, to, .. }
             | Step::FinishMigration { from, to, .. }
@@ -63,6 +66,15 @@ impl Model {
             _ => return Some(false),
         }
         Some(true)
+    }
+
+    /// Redis's own manual failover, which the replica arranges with its master.
+    fn fail_over_manually(&mut self, node: usize, from: usize) -> bool {
+        let has_all = self.servers[node].master == Some(from) && self.replicate(node);
+        if has_all {
+            self.take_over(node, from);
+        }
+        has_all
     }
 
     /// Whether, since the poll, the master has not returned, no sibling was promoted, and the candidate was not barred
