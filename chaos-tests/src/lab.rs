@@ -163,6 +163,14 @@ impl Lab {
         self.dns.as_ref().context("this lab has no DNS server")
     }
 
+    /// Starts a lab with the default options again, after `lab down`.
+    ///
+    /// # Errors
+    /// If the lab does not come up.
+    pub fn up_again(&mut self) -> Result<()> {
+        self.start(&[], &[])
+    }
+
     fn move_to_own_disks(&mut self, arguments: &[&str]) -> Result<()> {
         let info = self.info()?;
         let nodes = info.mariadb.iter().map(|node| &node.id);

@@ -1,4 +1,4 @@
-//! Disks that are full. Each node has a small file system of its own, which takes the right to mount one.
+//! Disks that are full or hang. A node has a small file system of its own, which takes the right to mount one.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,6 +7,7 @@ use quorate_api::clock::Clock;
 use quorate_chaos::lab::{ClusterStatus, Lab, fill, free};
 use quorate_chaos::nemesis;
 use quorate_chaos::wait::until;
+use quorate_testkit::{FaultyDisk, enter_mount_namespace};
 
 use super::acks::session;
 use super::{Alone, RECOVERY};
@@ -25,6 +26,38 @@ fn applied(status: &ClusterStatus, node: &str) -> u64 {
     let node = status.nodes.iter().find(|other| other.id == node).unwrap();
     let sequence = node.gtid.rsplit('-').next().unwrap();
     sequence.parse().unwrap_or_default()
+}
+
+/// Scenario: The disk of the primary hangs under load. A replica takes over, no write is lost, and the node rejoins after
+/// its disk recovers.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_primary_with_a_hung_disk_is_replaced_and_loses_nothing() {
+    enter_mount_namespace().unwrap();
+    let mut alone = Alone::up(&[]);
+    let node = alone.primary();
+    alone.lab.must(&["lab", "down"]).unwrap();
+    let mut disk = FaultyDisk::of_size(&alone.lab.dir().join("faulty"), 2 << 30).unwrap();
+    disk.hold(&home(&alone.lab, &node)).unwrap();
+    alone.lab.up_again().unwrap();
+    let lab = &alone.lab;
+    if lab.wait_healthy(RECOVERY).unwrap().primary.as_ref() != Some(&node) {
+        lab.must(&["switchover", "--to", &node]).unwrap();
+    }
+    let workload = alone.load().await;
+    assert_eq!(alone.primary(), node);
+
+    disk.hang();
+    let is_replaced = |status: &ClusterStatus| status.phase == "open" && status.primary.as_ref() != Some(&node);
+    lab.wait("another primary", RECOVERY, is_replaced).unwrap();
+    alone.goes_on_without_loss(workload).await;
+    assert!(
+        !lab.run(&["status"]).unwrap().status.success(),
+        "healthy with a hung disk"
+    );
+    disk.heal();
+    lab.wait_healthy(RECOVERY).unwrap();
+    // The disk cannot be unmounted while the node uses it.
+    lab.must(&["lab", "down"]).unwrap();
 }
 
 /// Scenario: The disk of a replica is full, then the primary's, then every other one as well.
