@@ -1,5 +1,6 @@
 //! The status that a SeaweedFS agent reports to supervisors, health probes and Prometheus.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::future::pending;
 use std::net::IpAddr;
@@ -13,8 +14,10 @@ use quorate_api::tls::Role;
 use quorate_dns::Freshness;
 use quorate_model::UnixMillis;
 use quorate_model::agent::{AutomationBlocker, HostProbe, ProcessState};
-use quorate_model::seaweedfs::{AgentOrder, AgentReport, DataDisk, ServerRole};
+use quorate_model::seaweedfs::{AgentOrder, AgentReport, DataDisk, Member, ServerRole};
+use quorate_seaweedfs::{grpc_address, masters_from_args, peers_from_args};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
@@ -79,6 +82,24 @@ pub(super) async fn is_responsive(address: String) -> bool {
         Some(stream.read_u8().await)
     };
     matches!(timeout(PROBE_TIMEOUT, probe).await, Ok(Some(_)))
+}
+
+/// Directs the link probe at the gRPC ports of the masters and of the `listed` members.
+pub(super) async fn track_peers(
+    node: &Node<AgentReport>,
+    command: &[String],
+    listed: &watch::Sender<BTreeSet<Member>>,
+) -> Infallible {
+    let masters = [masters_from_args(command), peers_from_args(command)].concat();
+    while node.is_monitored() {
+        sleep(POLL_EVERY).await;
+        let (own, members) = (node.status().address, listed.borrow());
+        if !own.is_empty() {
+            let addresses = masters.iter().chain(members.iter().map(|it| &it.address));
+            node.probe_links(&own, addresses.filter_map(|it| grpc_address(it).ok()));
+        }
+    }
+    pending().await
 }
 
 /// Tracks the free space of the data directories.
