@@ -77,6 +77,8 @@ pub(super) struct Connections {
     /// The server is about to stop, or has not returned yet.
     is_draining: AtomicBool,
     is_lost: watch::Sender<bool>,
+    /// The server answered its latest poll with an error, as a filer does that cannot reach its store.
+    fails_polls: AtomicBool,
     tasks: TaskTracker,
     stop: CancellationToken,
 }
@@ -102,6 +104,7 @@ impl Connections {
             idle: Mutex::default(),
             is_draining: AtomicBool::new(false),
             is_lost: watch::Sender::new(false),
+            fails_polls: AtomicBool::new(false),
             tasks: tasks.clone(),
             stop: stop.clone(),
         })
@@ -130,6 +133,15 @@ impl Connections {
         if self.is_lost() != is_lost {
             self.is_lost.send_replace(is_lost);
         }
+    }
+
+    /// Whether it is lost, or has answered its latest poll with an error.
+    pub(super) fn is_unhealthy(&self) -> bool {
+        self.is_lost() || self.fails_polls.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_fails_polls(&self, fails: bool) {
+        self.fails_polls.store(fails, Ordering::Relaxed);
     }
 
     pub(super) async fn until_lost(&self) {

@@ -99,12 +99,14 @@ impl Filers {
         }
     }
 
-    /// Notes whenever a filer begins or ceases to answer.
+    /// Notes whenever a filer begins or ceases to answer, and whether it reaches its store.
     pub(super) async fn watch_presence(self: Arc<Self>, filer: Arc<Connections>) {
         let mut was_present = true;
         loop {
             let answer = timeout(PRESENCE_TIMEOUT, filer.poll(HEALTH_PATH)).await;
-            let is_present = answer.is_ok_and(|response| response.is_ok());
+            let status = answer.ok().and_then(Result::ok).map(|response| response.status());
+            filer.set_fails_polls(status.is_none_or(|status| status.is_server_error()));
+            let is_present = status.is_some();
             if is_present != was_present {
                 let until = Clock.now().after(SETTLING).as_micros();
                 self.unsettled_until.fetch_max(until, Ordering::Relaxed);
@@ -182,7 +184,7 @@ impl Filers {
     /// The [`entry`] at a path, from the first filer that answers.
     pub(super) async fn lookup(&self, path: &str) -> Option<Value> {
         let mut filers = Vec::from_iter(&self.all);
-        filers.sort_by_cached_key(|filer| filer.is_lost());
+        filers.sort_by_cached_key(|filer| filer.is_unhealthy());
         for filer in filers {
             if let Ok(Some(found)) = timeout(LOOKUP_TIMEOUT, entry(filer, path)).await {
                 return Some(found);
@@ -235,7 +237,7 @@ impl Filers {
         loop {
             let count = self.all.len();
             let in_turn = (next..next + count).filter_map(|nth| Some((nth % count, self.all.get(nth % count)?)));
-            if let Some((index, filer)) = in_turn.min_by_key(|(_, filer)| (filer.is_lost(), filer.is_draining())) {
+            if let Some((index, filer)) = in_turn.min_by_key(|(_, filer)| (filer.is_unhealthy(), filer.is_draining())) {
                 let answer = timeout(hedge_delay * ABANDON_AFTER_DELAYS, request(filer));
                 attempts.push(async move { Some((index, answer.await.ok()??)) });
                 next = index + 1;

@@ -2,8 +2,9 @@
 //!
 //! Inputs: the results of requests, a poll of each gateway every second, and the drain notices. Rule: gateways are
 //! ranked by whether their version and clock are known (for writes), whether they are [lost](super::connections),
-//! earlier attempts of this request, recent failures, and requests in flight. Invariant: uploads get a time condition
-//! (`If-Unmodified-Since`, which makes a late attempt fail) only if all known gateways enforce it.
+//! earlier attempts of this request, their first filer's health, recent failures, and requests in flight. Invariant:
+//! uploads get a time condition (`If-Unmodified-Since`, which makes a late attempt fail) only if all known gateways
+//! enforce it.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -217,8 +218,8 @@ impl Gateways {
         }
     }
 
-    /// The gateway with the fewest requests in flight. One that is lost, draining, already in `tried`, recently failed or
-    /// `avoided` ranks behind the others.
+    /// The gateway with the fewest requests in flight. One that is lost, draining, already in `tried`, without a healthy
+    /// first filer, recently failed or `avoided` ranks behind the others.
     pub(super) fn choose(
         &self,
         writes: bool,
@@ -239,6 +240,7 @@ impl Gateways {
                 is_unknown,
                 gateway.is_lost(),
                 times + if gateway.is_draining() { DRAINING_TRIES } else { 0 },
+                gateway.first_filer.as_ref().is_some_and(|filer| filer.is_unhealthy()),
                 penalised,
                 is_avoided,
                 gateway.in_flight.load(Ordering::Relaxed),

@@ -48,6 +48,19 @@ fn a_lost_gateway_gets_no_retry_while_another_remains() {
 }
 
 #[test]
+fn a_gateway_whose_filer_has_no_store_is_used_only_for_retries_unless_all_are_alike() {
+    let to = |address| Connections::to(address, None, &TaskTracker::new(), &CancellationToken::new());
+    let recorder = Arc::new(Recorder::new(EngineView::Seaweedfs, &[]));
+    let filers = Filers::new(vec![to("a:2"), to("b:2")]);
+    let gateways = Gateways::new(vec![to("a:1"), to("b:1")], filers, true, recorder);
+    let next = |tried: &[Arc<Gateway>]| gateways.choose(true, tried, None).unwrap().address();
+    gateways.filers.all[0].set_fails_polls(true);
+    assert_eq!([next(&[]), next(&[]), next(&gateways.all[1..])], ["b:1", "b:1", "a:1"]);
+    gateways.filers.all[1].set_fails_polls(true);
+    assert_ne!(next(&[]), next(&[]));
+}
+
+#[test]
 fn a_confirmation_comes_from_another_gateway_unless_that_fails() {
     let gateways = at(&["a:1", "b:1"]);
     let second = || gateways.choose(false, &[], gateways.all.first()).unwrap().address();
