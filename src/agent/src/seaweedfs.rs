@@ -15,6 +15,7 @@ mod directory_watch;
 mod drain;
 mod durability;
 pub mod filer_config;
+mod filer_fence;
 pub mod filer_schema;
 mod fsync;
 mod gateway;

@@ -33,7 +33,8 @@ pub use placement::{Placement, ServerLocation};
 pub use policies::{DefaultPolicy, Policies, PolicyEdit, PolicyFile};
 pub use policy::{COPIES_MAX, FailureDomain, Policy};
 pub use record::{
-    Change, Goal, InventoryDelta, KnownAgent, KnownServer, KnownServers, Removal, Seaweedfs, Spec, State, Task,
+    Change, Goal, HostFences, InventoryDelta, KnownAgent, KnownServer, KnownServers, Removal, Seaweedfs, Spec, State,
+    Task,
 };
 pub use repair::{Allocation, FenceProposal, GrowRequest, HealthReport, Step, StorageFinding};
 pub use repair_slots::RepairLimiter;

@@ -127,6 +127,7 @@ impl Cluster for Seaweedfs {
         tier.log(|| "all servers are restored".to_owned());
         for machine in &mut self.servers.machines {
             (machine.is_frozen, machine.is_agent_frozen, machine.has_slow_disk) = (false, false, false);
+            (machine.loses_packets, machine.has_broken_link) = (false, false);
             machine.start_at = Some(tier.now + tier.rng.below(SECOND));
         }
     }

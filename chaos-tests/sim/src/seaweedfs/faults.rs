@@ -24,6 +24,10 @@ pub enum Fault {
     FreezeMachine,
     /// Its disk takes seconds for each write, while it keeps answering.
     SlowDisk,
+    /// Its host loses a quarter of the packets to and from the other volume servers.
+    PacketLoss,
+    /// The link to the next volume server drops every packet.
+    BrokenLink,
 }
 
 impl World<Seaweedfs> {
@@ -38,6 +42,14 @@ impl World<Seaweedfs> {
             Fault::LoseDisk => server.copies.clear(),
             Fault::SlowDisk => {
                 servers.machines[at].has_slow_disk = true;
+                return;
+            }
+            Fault::PacketLoss => {
+                servers.machines[at].loses_packets = true;
+                return;
+            }
+            Fault::BrokenLink => {
+                servers.machines[at].has_broken_link = true;
                 return;
             }
             Fault::Freeze | Fault::FreezeMachine => {
@@ -99,8 +111,9 @@ impl World<Seaweedfs> {
         match tier.rng.below(if is_healthy { 18 } else { 14 }) {
             0 => self.inject(at, Fault::Freeze),
             1 => {
-                self.inject(at, Fault::SlowDisk);
-                self.run_for(2 * span);
+                let fault = [Fault::SlowDisk, Fault::PacketLoss, Fault::BrokenLink][tier.rng.index(3)];
+                self.inject(at, fault);
+                self.run_for(3 * span);
             }
             2 => self.inject(at, Fault::FreezeMachine),
             3 => tier.isolate(&[host(at)], 2 * span),

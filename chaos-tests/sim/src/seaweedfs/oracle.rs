@@ -1,5 +1,5 @@
-//! Checks the SeaweedFS invariants `lost-object`, `write-fence`, `lost-volume`, `slow-disk`, `commit-first`, `pause`
-//! and `maintenance` of docs/protocol.md.
+//! Checks the SeaweedFS invariants `lost-object`, `write-fence`, `lost-volume`, `slow-disk`, `bad-link`,
+//! `commit-first`, `pause` and `maintenance` of docs/protocol.md.
 //!
 //! The checks keep their own history of the servers. A supervisor that starts empty must therefore respect everything
 //! that its predecessor knew.
@@ -22,6 +22,8 @@ const PROPAGATION: Micros = 3 * SECOND / 2;
 const REACTION: Micros = 3 * SECOND;
 /// The time for a leader to fence a slow disk.
 const DISK_REACTION: Micros = 6 * SECOND;
+/// The same for a network fault. A supervisor that has just started first waits for the probes to settle.
+const LINK_REACTION: Micros = 11 * SECOND;
 /// Volume servers cache the locations of a volume for this long.
 const FENCE: Micros = 600 * SECOND;
 
@@ -32,6 +34,16 @@ struct Node {
     /// Runs while its restarts are forbidden, and one leader reaches its agent.
     hold_delivered: Stopwatch,
     knows_halt: bool,
+}
+
+/// A fault of a server that keeps answering.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum GreyFault {
+    SlowDisk(usize),
+    PacketLoss(usize),
+    BrokenLink(usize),
+    /// A brief partition looks like packet loss.
+    Partition,
 }
 
 #[derive(Debug, Default)]
@@ -46,9 +58,9 @@ pub(super) struct Oracle {
     recorded: BTreeSet<VolumeId>,
     unfenced: Stopwatch,
     unreported: Stopwatch,
-    /// The servers whose disks have ever been slow.
-    slow_disks: BTreeSet<usize>,
-    slow_disk_written: Stopwatch,
+    /// All that there have ever been.
+    grey_faults: BTreeSet<GreyFault>,
+    outlier_written: Stopwatch,
     check_at: Micros,
 }
 
@@ -65,6 +77,16 @@ impl Oracle {
             node.hold_delivered
                 .run_in(now, is_listening.then(|| tier.term_at(host(at))).flatten());
             node.knows_halt = is_held && (node.knows_halt || node.hold_delivered.elapsed() > PROPAGATION);
+            let is_partitioned = !tier
+                .network
+                .connected(host(at), host((at + 1) % servers.machines.len()));
+            let faults = [
+                machine.has_slow_disk.then_some(GreyFault::SlowDisk(at)),
+                machine.loses_packets.then_some(GreyFault::PacketLoss(at)),
+                machine.has_broken_link.then_some(GreyFault::BrokenLink(at)),
+                is_partitioned.then_some(GreyFault::Partition),
+            ];
+            self.grey_faults.extend(faults.into_iter().flatten());
             node.serving.run_if(
                 now,
                 machine.last_heartbeat.is_some() && servers.answers(tier, CLIENT, at),
@@ -79,30 +101,37 @@ impl Oracle {
         if now >= self.check_at {
             self.check_at = now + SECOND;
             self.check_volumes(tier, servers);
-            self.check_slow_disk(tier, servers);
+            self.check_outlier(tier, servers);
         }
     }
 
-    /// The only slow disk must get no writes, if all servers serve and the others can hold a volume.
-    fn check_slow_disk(&mut self, tier: &mut Tier, servers: &Servers) {
+    /// The only slow disk or bad link must get no writes, if all servers serve and the others can hold a volume.
+    fn check_outlier(&mut self, tier: &mut Tier, servers: &Servers) {
         let (machines, topology) = (&servers.machines, &servers.master.topology);
-        self.slow_disks
-            .extend((0..machines.len()).filter(|at| machines[*at].has_slow_disk));
         let term = tier.term_at(CLIENT);
         let is_heard = |at: usize| self.nodes[at].serving.elapsed() > 0 && tier.term_at(host(at)) == term;
-        let can_act = self.halted.elapsed() == 0 && self.slow_disks.len() == 1 && (0..machines.len()).all(is_heard);
+        let can_act = self.halted.elapsed() == 0 && self.grey_faults.len() == 1 && (0..machines.len()).all(is_heard);
         let is_written = |id: &VolumeId| {
+            let holders = Vec::from_iter(topology.copies(*id).map(|(at, _, _)| server(at)));
+            let suffers =
+                |a: &usize| machines[*a].has_slow_disk || holders.iter().any(|b| servers.loss(tier, *a, *b) > 0);
             topology.takes_writes(*id)
                 && !servers.master.marks.contains(id)
-                && topology.copies(*id).count() < machines.len()
-                && topology
-                    .copies(*id)
-                    .any(|(at, _, _)| machines[server(at)].has_slow_disk)
+                && holders.len() < machines.len()
+                && holders.iter().any(suffers)
         };
         let written = topology.volumes().into_iter().find(|id| can_act && is_written(id));
-        self.slow_disk_written.run_in(tier.now, written.and(term));
-        if let Some(id) = written.filter(|_| self.slow_disk_written.elapsed() > DISK_REACTION) {
-            tier.fail("slow-disk", format!("volume {id} takes writes on the only slow disk"));
+        self.outlier_written.run_in(tier.now, written.and(term));
+        let (invariant, reaction) = match self.grey_faults.first() {
+            Some(GreyFault::SlowDisk(_)) => ("slow-disk", DISK_REACTION),
+            Some(GreyFault::PacketLoss(_) | GreyFault::BrokenLink(_)) => ("bad-link", LINK_REACTION),
+            Some(GreyFault::Partition) | None => return,
+        };
+        if let Some(id) = written.filter(|_| self.outlier_written.elapsed() > reaction) {
+            tier.fail(
+                invariant,
+                format!("volume {id} takes writes despite {:?}", self.grey_faults),
+            );
         }
     }
 

@@ -19,6 +19,8 @@ pub enum Sabotage {
     OrdersIgnored,
     /// Agents do not sync the write of their disk probe, so it is always fast.
     ProbeNotSynced,
+    /// Agents wait for the retransmission of a lost connection attempt, and count it as answered.
+    LossNotCounted,
 }
 
 impl Sabotage {
@@ -39,7 +41,7 @@ impl Sabotage {
             }
             Self::RemovalBeforeCommit => Defect::AppliesEarly,
             Self::CancelIgnored => Defect::IgnoresCancel,
-            Self::OrdersIgnored | Self::ProbeNotSynced => return None,
+            Self::OrdersIgnored | Self::ProbeNotSynced | Self::LossNotCounted => return None,
         })
     }
 }

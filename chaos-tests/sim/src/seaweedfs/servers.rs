@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_agent::seaweedfs::decision::{Trigger, may_restart};
-use quorate_model::agent::HostProbe;
+use quorate_model::agent::{HostProbe, LinkProbe};
 use quorate_model::seaweedfs::{AgentOrder, AgentReport, FilerConfig, Placement, ServerRole, Topology, VolumeId};
 
 use super::model::{Model, address, server};
@@ -37,10 +37,14 @@ pub struct Master {
 
 /// The machine of a volume server, with its agent.
 #[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the faults are independent")]
 pub(super) struct Machine {
     pub(super) is_frozen: bool,
     pub(super) is_agent_frozen: bool,
     pub(super) has_slow_disk: bool,
+    pub(super) loses_packets: bool,
+    /// Its link to the next machine drops every packet.
+    pub(super) has_broken_link: bool,
     /// When the master last received its heartbeat; `None` while it is not listed.
     pub(super) last_heartbeat: Option<Micros>,
     pub(super) start_at: Option<Micros>,
@@ -95,6 +99,28 @@ impl Servers {
             && tier.network.connected(from, host(server))
     }
 
+    /// The share of packets that is lost between the hosts of two volume servers, in thousandths.
+    pub(super) fn loss(&self, tier: &Tier, a: usize, b: usize) -> u64 {
+        let is_broken = |from: usize, to| self.machines[from].has_broken_link && (from + 1) % self.machines.len() == to;
+        if is_broken(a, b) || is_broken(b, a) || !tier.network.connected(host(a), host(b)) {
+            1000
+        } else if a != b && (self.machines[a].loses_packets || self.machines[b].loses_packets) {
+            250
+        } else {
+            0
+        }
+    }
+
+    fn link_probes(&self, tier: &Tier, at: usize) -> Vec<LinkProbe> {
+        let is_counted = self.sabotage != Some(Sabotage::LossNotCounted);
+        let probe = |peer| LinkProbe {
+            peer: address(peer),
+            sent: 20,
+            lost: u8::try_from(self.loss(tier, at, peer) / 50).unwrap_or(u8::MAX) * u8::from(is_counted),
+        };
+        (0..self.machines.len()).filter(|peer| *peer != at).map(probe).collect()
+    }
+
     pub(super) fn kill(&mut self, tier: &mut Tier, server: usize, start_at: Option<Micros>) {
         self.model.servers[server].is_up = false;
         let order = self.machines[server].order.clone();
@@ -140,6 +166,7 @@ impl Servers {
     }
 
     fn run_agent(&mut self, tier: &mut Tier, at: usize) {
+        let links = self.link_probes(tier, at);
         let (machine, name) = (&mut self.machines[at], address(at));
         if machine.start_at.take_if(|start| *start <= tier.now).is_some() {
             self.model.servers[at].start();
@@ -154,6 +181,7 @@ impl Servers {
                 host_probe: Some(HostProbe {
                     write_ms: if is_slow { 5000 } else { 5 },
                     clock: tier.unix(),
+                    links,
                     ..HostProbe::default()
                 }),
                 node: name.clone(),
@@ -204,7 +232,10 @@ impl Servers {
             return;
         };
         let holders = topology.copies(id).map(|(at, _, _)| server(at));
-        let reached = Vec::from_iter(holders.filter(|at| self.answers(tier, CLIENT, *at)));
+        let mut reached = Vec::from_iter(holders.filter(|at| self.answers(tier, CLIENT, *at)));
+        if let Some(&first) = reached.first() {
+            reached.retain(|at| self.loss(tier, first, *at) < 1000);
+        }
         if placement.copies() < 2 {
             tier.fail("minimum-copies", format!("an upload to `{bucket}` gets a single copy"));
         }

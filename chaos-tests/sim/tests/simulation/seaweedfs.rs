@@ -4,7 +4,7 @@ use quorate_model::cluster::JobState;
 use quorate_model::seaweedfs::{FailureDomain, Goal, Policy, PolicyFile};
 use quorate_sim::seaweedfs::model::address;
 use quorate_sim::seaweedfs::{Fault, Sabotage, Seaweedfs, Setup};
-use quorate_sim::tier::{Cluster, Options, SECOND, VOTERS, World};
+use quorate_sim::tier::{Cluster, Options, SECOND, VOTERS, World, host};
 use quorate_supervisor::runner::Operation;
 
 use crate::script::{OPTIONS, accepted, breaks, check, events, recovers, transfer, within};
@@ -15,7 +15,7 @@ type Script = fn(Option<Sabotage>) -> Run;
 const VOLUME: u32 = 4;
 
 /// Each bug, the invariant that it breaks, and a script that passes without it.
-pub(crate) const PLANTED: [(Sabotage, &str, Script); 7] = [
+pub(crate) const PLANTED: [(Sabotage, &str, Script); 8] = [
     (Sabotage::InventoryInMemory, "lost-volume", lose_volume_then_supervisor),
     (
         Sabotage::FencesInMemory,
@@ -27,6 +27,7 @@ pub(crate) const PLANTED: [(Sabotage, &str, Script); 7] = [
     (Sabotage::PauseIgnored, "pause", fail_during_pause),
     (Sabotage::OrdersIgnored, "pause", fail_during_pause),
     (Sabotage::ProbeNotSynced, "slow-disk", slow_down_one_disk),
+    (Sabotage::LossNotCounted, "bad-link", break_one_link),
 ];
 
 fn start(sabotage: Option<Sabotage>) -> Run {
@@ -275,18 +276,75 @@ fn a_slow_disk_is_fenced_and_its_copies_are_replaced() {
     recovers(&mut world);
 }
 
+fn break_one_link(sabotage: Option<Sabotage>) -> Run {
+    let mut world = start(sabotage);
+    world.inject(0, Fault::BrokenLink);
+    world.run_for(20 * SECOND);
+    world
+}
+
+fn fenced_hosts(world: &Run) -> Vec<String> {
+    Vec::from_iter(world.tier.record().state.host_fences.hosts.clone())
+}
+
 #[test]
-fn nothing_moves_if_all_disks_are_slow_or_during_a_pause() {
-    for (slow, is_paused) in [(4, false), (1, true)] {
-        let mut world = start(None);
-        if is_paused {
-            let request = world.tier.submit(Operation::Pause { duration: None });
-            accepted(&mut world, request);
+fn one_end_of_a_broken_link_is_fenced_by_every_leader() {
+    let mut world = break_one_link(None);
+    for at in 0..VOTERS {
+        world.replace_supervisor(at);
+        world.run_for(15 * SECOND);
+        check(&world, fenced_hosts(&world) == [address(1)]);
+    }
+    let before = world.cluster.acknowledged();
+    within(&mut world, 4, |world| world.cluster.acknowledged() > before + 15);
+    recovers(&mut world);
+    within(&mut world, 300, |world| fenced_hosts(world).is_empty());
+}
+
+#[test]
+fn a_lossy_host_is_fenced_and_its_copies_are_replaced() {
+    let mut world = start(None);
+    world.inject(0, Fault::PacketLoss);
+    world.run_for(20 * SECOND);
+    check(
+        &world,
+        fenced_hosts(&world) == [address(0)] && holders(&world).len() == 3,
+    );
+    recovers(&mut world);
+}
+
+#[test]
+fn a_dead_host_is_no_network_fault() {
+    let mut world = start(None);
+    world.run_for(10 * SECOND);
+    world.tier.isolate(&[host(0)], 30 * SECOND);
+    let is_fenced = world.run_until(60 * SECOND, |world| !fenced_hosts(world).is_empty());
+    check(&world, !is_fenced);
+}
+
+#[test]
+fn the_last_copy_on_a_fenced_server_is_replicated() {
+    let mut world = start(None);
+    world.inject(0, Fault::SlowDisk);
+    world.run_for(3 * SECOND + SECOND / 2);
+    world.inject(1, Fault::LoseDisk);
+    within(&mut world, 25, |world| holders(world).len() == 3);
+}
+
+#[test]
+fn nothing_moves_if_all_servers_have_the_fault_or_during_a_pause() {
+    for fault in [Fault::SlowDisk, Fault::PacketLoss, Fault::BrokenLink] {
+        for (faulty, is_paused) in [(4, false), (1, true)] {
+            let mut world = start(None);
+            if is_paused {
+                let request = world.tier.submit(Operation::Pause { duration: None });
+                accepted(&mut world, request);
+            }
+            (0..faulty).for_each(|at| world.inject(at, fault));
+            world.run_for(30 * SECOND);
+            let is_untouched = world.cluster.servers.master.marks.is_empty() && holders(&world) == [0, 1];
+            check(&world, is_untouched && fenced_hosts(&world).is_empty());
         }
-        (0..slow).for_each(|at| world.inject(at, Fault::SlowDisk));
-        world.run_for(30 * SECOND);
-        let is_untouched = world.cluster.servers.master.marks.is_empty() && holders(&world) == [0, 1];
-        check(&world, is_untouched);
     }
 }
 

@@ -18,6 +18,8 @@ pub enum Trigger {
     Suspended,
     /// A gateway is stuck on a lost filer.
     StuckGateway,
+    /// The supervisors have fenced the host of a filer, which then stays stopped.
+    HostFenced,
 }
 
 /// Decides on a restart, given the order's [`restart_blocker`](quorate_model::seaweedfs::AgentOrder::restart_blocker).

@@ -22,7 +22,7 @@ use super::durability::{self, Durability};
 use super::relay::{Relay, reverse_proxy};
 use super::restarts::{self, WatchedFiles};
 use super::store_proxy::StoreProxy;
-use super::{drain, gateway, kept, leftovers, masters, members, status, subdirectory, timeouts, unmounted};
+use super::{drain, filer_fence, gateway, kept, leftovers, masters, members, status, subdirectory, timeouts, unmounted};
 use crate::host::error::ServeError;
 use crate::host::node::Node;
 use crate::host::options::NodeOptions;
@@ -127,6 +127,7 @@ async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Res
         never = Box::pin(members.run(&listed, Blocker::new(&block))) => match never {},
         never = durability.run(node) => match never {},
         never = status::measure(node, &options.command) => match never {},
+        never = Box::pin(status::track_peers(node, &options.command, &listed)) => match never {},
         Some(never) = async { Some(Box::pin(store?.serve(peer_timeout)).await) } => match never {},
         Some(never) = async { Some(relay?.serve(peer_timeout, &blocklist).await) } => match never {},
         Err(error) = try_join_all(reverse_proxies) => Err(ServeError::MasterProxy(error)),
@@ -201,6 +202,13 @@ async fn supervise(
                 warn!(?lost, "the S3 gateway is stuck on a lost filer: the server is restarted, so that it uses its own filer");
                 node.set_state(ProcessState::Stopping);
                 server.stop().await?;
+            }
+            () = filer_fence::wait_until_fenced(node, gateway) => {
+                let status = drain_and_stop(&mut server).await?;
+                tokio::select! {
+                    () = filer_fence::wait_until_unfenced(node, gateway) => {}
+                    () = signals.received() => break Ok(status),
+                }
             }
             () = restarts::wait_until_frozen(node, pid) => {
                 warn!("the server is frozen: it is killed and restarted");

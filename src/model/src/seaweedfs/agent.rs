@@ -33,8 +33,19 @@ pub struct AgentReport {
     /// The state of its host's disk and clock. Agents of earlier releases send none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host_probe: Option<HostProbe>,
+    /// Whether the filer of `weed filer -s3` has failed its latest read of the metadata store.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub store_fails: bool,
     /// The index of the order that the agent has on disk.
     pub order_index: Option<u64>,
+}
+
+impl AgentReport {
+    /// Whether the process is `weed filer -s3`, the only kind that a [fence](super::HostFences) stops.
+    #[must_use]
+    pub fn is_filer_with_gateway(&self) -> bool {
+        self.roles.iter().eq(&[ServerRole::Filer, ServerRole::Gateway])
+    }
 }
 
 /// A service of `weed`.
@@ -82,6 +93,9 @@ pub struct AgentOrder {
     pub paused: Option<Pause>,
     /// Nodes in maintenance mode, by name or address.
     pub maintenance: BTreeMap<String, Pause>,
+    /// [`HostFences::stopped_filers`](super::HostFences::stopped_filers). Agents of earlier releases ignore it.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub stopped_filers: BTreeSet<String>,
 }
 
 impl AgentOrder {

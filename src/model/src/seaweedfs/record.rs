@@ -65,6 +65,27 @@ pub struct State {
     pub approved_removals: BTreeSet<Removal>,
     /// Volume servers that are kept empty.
     pub drained: BTreeSet<String>,
+    /// The fences for network faults.
+    #[serde(skip_serializing_if = "HostFences::is_empty")]
+    pub host_fences: HostFences,
+}
+
+/// The leader's response to packet loss or a broken link. Either end of a link would do, so its choice is committed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HostFences {
+    /// The fenced hosts, by the host part of their servers' addresses.
+    pub hosts: BTreeSet<String>,
+    /// `host:port` of the filers on these hosts that their agents keep stopped.
+    pub stopped_filers: BTreeSet<String>,
+}
+
+impl HostFences {
+    /// Whether no host is fenced.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.hosts.is_empty() && self.stopped_filers.is_empty()
+    }
 }
 
 /// The servers of a cluster by address, including those that the masters no longer list.
@@ -176,6 +197,8 @@ pub enum Change {
     Incidents(BTreeSet<FindingCode>),
     /// Replaces [`State::approved_removals`].
     Approved(BTreeSet<Removal>),
+    /// Replaces [`State::host_fences`].
+    HostFences(HostFences),
     /// Starts or stops keeping a volume server empty.
     Drained {
         /// Its address.
@@ -254,6 +277,7 @@ impl Engine for Seaweedfs {
             Change::KnownServers(known_servers) => state.known_servers = Shared::new(known_servers.clone()),
             Change::Incidents(codes) => state.incidents.clone_from(codes),
             Change::Approved(removals) => state.approved_removals.clone_from(removals),
+            Change::HostFences(fences) => state.host_fences.clone_from(fences),
             Change::Drained { server, on } => toggle(&mut state.drained, server, *on),
         }
         Ok(())

@@ -1,10 +1,10 @@
 //! An independent check of plans against the safety rules. It shares no logic with the planner.
 //!
-//! Inputs: the planner's inputs, including the running steps, and the planned steps or `filer.conf` changes. Rule: each
-//! is checked against every [`Violation`]; running steps only count towards disk space. Invariant: no accepted step
-//! overwrites an intact copy, removes the last intact one, or quarantines a copy that the replication requires.
+//! Inputs: the planner's inputs, including the running steps, and the planned steps, fences or `filer.conf` changes.
+//! Rule: each is checked against every [`Violation`]; running steps only count towards disk space. Invariant: no
+//! accepted step overwrites an intact copy, removes the last intact one, or quarantines a copy that the replication requires.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::seaweedfs::{Damage, Policies, PolicyEdit, RuleChanges, Step, Topology, Volume, VolumeId};
 
@@ -31,6 +31,8 @@ pub enum Violation {
     LastIntactCopy,
     /// New data would get fewer copies than its policy's minimum.
     BelowMinimum,
+    /// More than half of the volume servers would get no writes.
+    MajorityFenced,
 }
 
 fn require(condition: bool, otherwise: Violation) -> Result<(), Violation> {
@@ -134,6 +136,34 @@ fn check_copies(input: &PlanInput<'_>, step: &Step) -> Result<(), Violation> {
         topology.copies(id).map(|(server_addr, _, _)| server_addr).eq(holders),
         Violation::StaleTopology,
     )
+}
+
+/// Checks the volumes that are fenced for a bad disk or network, each given with the server to avoid.
+///
+/// # Errors
+/// Most servers would be avoided, or a bucket would be left with fewer servers than its minimum number of copies.
+pub fn audit_fence(
+    topology: &Topology,
+    policies: &Policies,
+    volumes: &BTreeMap<VolumeId, String>,
+) -> Result<(), Violation> {
+    let all = topology.servers.len();
+    let avoided: BTreeSet<&String> = volumes.values().collect();
+    require(avoided.len() <= all / 2, Violation::MajorityFenced)?;
+    let mut by_bucket: BTreeMap<&String, (usize, BTreeSet<&String>)> = BTreeMap::new();
+    for (id, server) in volumes {
+        let copy = copy_at(topology, *id, server)?;
+        let policy = policies.get(&copy.collection);
+        let (needed, avoided) = by_bucket.entry(&copy.collection).or_default();
+        *needed = policy
+            .map_or_else(|| copy.placement.copies(), |it| it.minimum)
+            .max(*needed);
+        avoided.insert(server);
+    }
+    let has_enough = by_bucket
+        .values()
+        .all(|(needed, avoided)| needed + avoided.len() <= all);
+    require(has_enough, Violation::BelowMinimum)
 }
 
 /// Checks changes of `filer.conf`.

@@ -3,8 +3,8 @@
 //! Inputs: this supervisor's pings, the masters' pings, the other supervisors' votes, free disk space and the topology.
 //!
 //! Rule: a server is fenced once this supervisor has missed it twice, and most masters and enough other supervisors
-//! miss it too. The fence ends when it answers. Full servers, those with a bad disk and volumes whose copies have
-//! just moved are fenced as well.
+//! miss it too. The fence ends when it answers. Full servers, [outliers](super::OutlierFences) and volumes whose
+//! copies have just moved are fenced as well.
 //!
 //! Invariant: this supervisor's own pings are never enough to fence a server or to count it as lost.
 
@@ -18,7 +18,7 @@ use quorate_model::{Moment, RepairVote, UnixMillis};
 
 use super::coverage::allocations;
 use super::locations::StaleLocations;
-use super::withheld::{is_minority, volumes_to_fence};
+use super::withheld::{is_minority, volumes_to_avoid, volumes_to_fence};
 
 /// A server that hangs for longer counts as lost.
 const LOST_AFTER: Duration = Duration::from_millis(1500);
@@ -44,8 +44,10 @@ pub struct HangDetector {
     fenced: BTreeSet<String>,
     /// Servers below their minimum free space.
     exhausted: BTreeSet<String>,
-    /// Servers that are fenced for a stalled or failing disk.
-    bad_disks: BTreeSet<String>,
+    /// Servers that are fenced for a bad disk or network.
+    outliers: BTreeSet<String>,
+    /// Former outliers that uploads still avoid.
+    on_probation: BTreeSet<String>,
     /// Volumes for which servers may still have cached the former locations of the copies.
     stale: StaleLocations,
     /// When a server was last seen to hang.
@@ -180,15 +182,19 @@ impl HangDetector {
         self.exhausted = exhausted;
     }
 
-    /// Records the servers that the [`DiskDetector`](super::DiskDetector) has fenced, and returns whether they have changed.
-    pub fn set_bad_disks(&mut self, servers: BTreeSet<String>) -> bool {
-        std::mem::replace(&mut self.bad_disks, servers) != self.bad_disks
+    /// Records the servers of the [`OutlierFences`](super::OutlierFences), and returns whether they have changed.
+    pub fn set_outliers(&mut self, fenced: BTreeSet<String>, on_probation: BTreeSet<String>) -> bool {
+        let has_changed = self.outliers != fenced || self.on_probation != on_probation;
+        (self.outliers, self.on_probation) = (fenced, on_probation);
+        has_changed
     }
 
-    /// The hung servers, and those with a bad disk unless they would be the majority together.
+    /// The hung servers, the outliers and the servers on probation, as far as they are a minority together.
     fn out_of_service(&self, topology: &Topology) -> BTreeSet<String> {
-        Some(&self.fenced | &self.bad_disks)
-            .filter(|all| is_minority(topology, all))
+        let with_outliers = &self.fenced | &self.outliers;
+        [&with_outliers | &self.on_probation, with_outliers]
+            .into_iter()
+            .find(|all| is_minority(topology, all))
             .unwrap_or_else(|| self.fenced.clone())
     }
 
@@ -203,12 +209,22 @@ impl HangDetector {
     /// The volumes to which the masters must currently assign no writes; see [`volumes_to_fence`].
     #[must_use]
     pub fn volumes_to_fence(&self, topology: &Topology, now: Moment) -> BTreeMap<VolumeId, String> {
-        let (unusable, moved) = (&self.fenced | &self.exhausted, self.stale.volumes(now));
-        let mut volumes = volumes_to_fence(topology, &unusable, &moved);
-        // A bad disk must not cancel the other fences, if too few servers would be left.
-        if !self.bad_disks.is_empty() {
-            volumes.extend(volumes_to_fence(topology, &(&unusable | &self.bad_disks), &moved));
-        }
+        volumes_to_fence(topology, &(&self.fenced | &self.exhausted), &self.stale.volumes(now))
+    }
+
+    /// The further volumes to fence for outliers. They are separate, so that an outlier cannot cancel the other fences if
+    /// too few servers would be left.
+    #[must_use]
+    pub fn volumes_to_avoid(&self, topology: &Topology, policies: &Policies) -> BTreeMap<VolumeId, String> {
+        let unusable = &self.fenced | &self.exhausted;
+        let mut volumes = volumes_to_avoid(
+            topology,
+            policies,
+            &self.on_probation,
+            &(&unusable | &self.outliers),
+            true,
+        );
+        volumes.extend(volumes_to_avoid(topology, policies, &self.outliers, &unusable, false));
         volumes
     }
 
@@ -230,7 +246,7 @@ impl HangDetector {
         let out_of_service = self.out_of_service(topology);
         let fenced = out_of_service.iter().filter_map(|server| topology.servers.get(server));
         let reserved = fenced.map(|server| server.volumes.len() as u64).sum();
-        let (lost, mut responsive) = (&self.lost(now) | &self.bad_disks, topology.clone());
+        let (lost, mut responsive) = (&self.lost(now) | &self.outliers, topology.clone());
         responsive.servers.retain(|server, _| !lost.contains(server));
         let unusable = (&(&out_of_service | &self.exhausted), &self.stale.volumes(now));
         let mut due = allocations(&responsive, policies, unusable, reserved);

@@ -1,5 +1,6 @@
 //! The text of SeaweedFS findings, refusals and forecasts. Nothing here decides anything.
 
+mod fences;
 mod policies;
 mod requests;
 mod servers;
@@ -7,6 +8,7 @@ mod services;
 mod steps;
 mod volumes;
 
+pub(super) use fences::fenced_hosts_finding;
 pub use policies::describe_rules;
 pub(super) use requests::{DEFAULT_NAME, warning};
 

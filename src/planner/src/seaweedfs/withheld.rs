@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::seaweedfs::{Topology, VolumeId};
+use quorate_model::seaweedfs::{Policies, Topology, VolumeId};
 
 use super::policy::can_place_volume;
 
@@ -26,6 +26,35 @@ pub fn volumes_to_fence(
     let mut volumes_to_fence = fence_where_writable(topology, silent, &BTreeSet::new());
     volumes_to_fence.extend(fence_where_writable(topology, silent, repaired));
     volumes_to_fence
+}
+
+/// The volumes to fence for servers that still answer, each with one of these `outliers`. `unusable` servers take no
+/// writes either. A bucket keeps the outliers if the other servers are too few for its minimum number of copies. With
+/// `keeps_replication`, so does every volume whose own replication needs them.
+pub(super) fn volumes_to_avoid(
+    topology: &Topology,
+    policies: &Policies,
+    outliers: &BTreeSet<String>,
+    unusable: &BTreeSet<String>,
+    keeps_replication: bool,
+) -> BTreeMap<VolumeId, String> {
+    if outliers.is_empty() {
+        return BTreeMap::new();
+    }
+    let excluded = outliers | unusable;
+    let remaining = topology.servers.keys().filter(|it| !excluded.contains(*it)).count();
+    let mut can_place = BTreeMap::new();
+    let avoid = |id: VolumeId| {
+        let (server, _, copy) = topology.copies(id).find(|(at, _, _)| outliers.contains(*at))?;
+        let policy = policies.get(&copy.collection);
+        let minimum = policy.map_or_else(|| copy.placement.copies(), |it| it.minimum);
+        let is_placeable = *can_place
+            .entry(copy.placement)
+            .or_insert_with(|| can_place_volume(topology, copy.placement, |it| !excluded.contains(it)));
+        (remaining >= minimum && (is_placeable || !keeps_replication)).then(|| (id, server.clone()))
+    };
+    let candidates = fence_where_writable(topology, &excluded, &BTreeSet::new());
+    candidates.into_keys().filter_map(avoid).collect()
 }
 
 /// Whether at most half of the servers are silent. If more are, the supervisors' own network is the likelier cause.

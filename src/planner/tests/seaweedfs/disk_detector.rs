@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use quorate_model::FindingCode;
 use quorate_model::agent::{HostProbe, ProbeFault};
-use quorate_model::seaweedfs::AgentReport;
-use quorate_planner::seaweedfs::{DiskDetector, HangDetector};
+use quorate_model::seaweedfs::{AgentReport, HostFences};
+use quorate_planner::seaweedfs::{HangDetector, OutlierFences, OutlierInput};
 
 use super::*;
 
@@ -14,7 +14,7 @@ const SLOW: u64 = 5000;
 
 /// Servers `1` to `3`, whose agents report once a second.
 struct Cluster {
-    detector: DiskDetector,
+    detector: OutlierFences,
     topology: Topology,
     now: Moment,
     /// The number of times that a server was fenced.
@@ -38,7 +38,7 @@ fn report(server: usize, write_ms: u64, fault: Option<ProbeFault>) -> AgentRepor
 impl Cluster {
     fn new() -> Self {
         Self {
-            detector: DiskDetector::default(),
+            detector: OutlierFences::default(),
             topology: servers(&[1, 2, 3], 5),
             now: Moment::ZERO,
             moves: 0,
@@ -49,8 +49,20 @@ impl Cluster {
         for _ in 0..seconds {
             self.now = self.now.after(Duration::from_secs(1));
             let reports = Vec::from_iter(reports.iter().map(|it| (it, self.now)));
-            self.moves += self.detector.observe(&self.topology, &reports, self.now).len();
+            self.observe(&reports);
         }
+    }
+
+    fn observe(&mut self, reports: &[(&AgentReport, Moment)]) {
+        let input = OutlierInput {
+            topology: &self.topology,
+            reports,
+            committed: &HostFences::default(),
+            leads: true,
+            is_automatic: true,
+            now: self.now,
+        };
+        self.moves += self.detector.observe(&input).len();
     }
 
     fn run(&mut self, seconds: u32, write_ms: [u64; 3]) {
@@ -129,8 +141,10 @@ fn one_report_is_not_confirmed_by_growing_old() {
     for tenth in 0..100 {
         let now = Moment::ZERO.after(Duration::from_millis(100 * tenth));
         let arrived = [(&reports[0], Moment::ZERO), (&reports[1], now), (&reports[2], now)];
-        assert!(it.detector.observe(&it.topology, &arrived, now).is_empty());
+        it.now = now;
+        it.observe(&arrived);
     }
+    assert_eq!(it.moves, 0);
 }
 
 #[test]
@@ -154,13 +168,13 @@ fn a_second_disk_of_three_is_not_fenced() {
 
 #[test]
 fn a_flapping_disk_stays_fenced() {
-    for (good_seconds, moves) in [(20, 1), (40, 2), (280, 2)] {
+    for good_seconds in [20, 40, 280] {
         let mut it = Cluster::new();
         for _ in 0..20 {
             it.run(5, [SLOW, FAST, FAST]);
             it.run(good_seconds, [FAST; 3]);
         }
-        assert_eq!((it.moves, it.fenced().len()), (moves, 1), "{good_seconds}");
+        assert_eq!((it.moves, it.fenced().len()), (1, 1), "{good_seconds}");
         it.run(300, [FAST; 3]);
         assert!(it.fenced().is_empty());
     }
@@ -172,9 +186,12 @@ fn a_bad_disk_does_not_cancel_the_fence_of_a_full_one() {
     put(&mut topology, 1, 10, &["1", "2"]);
     put(&mut topology, 2, 10, &["2", "3"]);
     let mut detector = HangDetector::default();
-    let fenced =
-        |detector: &HangDetector| Vec::from_iter(detector.volumes_to_fence(&topology, Moment::ZERO).into_keys());
-    detector.set_bad_disks(["1".to_owned()].into());
+    let fenced = |detector: &HangDetector| {
+        let mut volumes = detector.volumes_to_fence(&topology, Moment::ZERO);
+        volumes.extend(detector.volumes_to_avoid(&topology, &Policies::new()));
+        Vec::from_iter(volumes.into_keys())
+    };
+    detector.set_outliers(["1".to_owned()].into(), [].into());
     assert_eq!(fenced(&detector), [1]);
     detector.set_exhausted(["3".to_owned()].into());
     assert_eq!(fenced(&detector), [2]);

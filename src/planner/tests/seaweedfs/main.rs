@@ -8,6 +8,7 @@ mod disk_detector;
 mod hang_detector;
 mod irregular;
 mod lost;
+mod outliers;
 mod scrub;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -109,10 +109,9 @@ impl SeaweedfsController {
             } => {
                 self.fencing
                     .record_pings(cx, missed, &missed_by_masters, &mut self.effects);
-                for server in self.fencing.record_probes(cx) {
+                for outlier in self.fencing.record_probes(cx, &mut self.effects) {
                     self.needs_early_survey = true;
-                    let problem = format!("the disk of volume server {server} is much worse than the others");
-                    self.events.fenced(cx, problem, &mut self.effects);
+                    self.events.fenced(cx, outlier.to_string(), &mut self.effects);
                 }
             }
             Observation::Topology(started, topology) => self.fencing.observe(cx, started, &topology),
@@ -192,7 +191,7 @@ impl SeaweedfsController {
                 .findings(&self.members.known_servers, self.policies.read_error().as_ref(), &view);
         view.findings.extend(frontends);
         view.findings.extend(self.policies.refusal_finding(cx).map(Into::into));
-        view.findings.extend(self.fencing.disks.findings());
+        view.findings.extend(self.fencing.findings());
         view.findings.extend(self.planner_state.inventory.finding(&view.listed));
         view.findings.extend(cx.record.state.broken.finding().map(Into::into));
         self.repairs.on_new_plan(&view);
@@ -353,7 +352,9 @@ impl SeaweedfsController {
                 .map(|(address, known)| (address.clone(), known.grpc))
                 .collect(),
             gateways: self.frontends.known_gateways(known_servers),
-            hung_servers: self.fencing.abort_targets(cx.now),
+            hung_servers: self
+                .fencing
+                .abort_targets(self.view.as_ref().map(|it| &*it.usable), cx.now),
             refresh: self.poll.refresh + u64::from(std::mem::take(&mut self.needs_early_survey)),
         };
         if poll != self.poll {
@@ -368,6 +369,7 @@ impl SeaweedfsController {
             manual: cx.record.spec.manual,
             paused: cx.record.paused.clone(),
             maintenance: cx.record.maintenance.clone(),
+            stopped_filers: cx.record.state.host_fences.stopped_filers.clone(),
         };
         // Agents sync each new order to disk, so the index moves only with the content.
         self.order.take_if(|last| {

@@ -1,5 +1,5 @@
-//! Keeps writes away from volume servers that hang or whose disk is full or bad, and from volumes whose copies have moved
-//! (docs/decisions/seaweedfs-hangs.md).
+//! Keeps writes away from volume servers that hang, are full, or have a bad disk or network, and from volumes whose
+//! copies have moved (docs/decisions/seaweedfs-hangs.md).
 //!
 //! Inputs: pings, votes (the servers that other supervisors find hung), topologies, disk space, host probes
 //! and the committed fences. Rule: every second the leader sets the masters' read-only marks that the failure detector requires, and
@@ -14,11 +14,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_model::Moment;
-use quorate_model::seaweedfs::{Disk, Policies, Step, Topology, VolumeId};
-use quorate_planner::seaweedfs::{DiskDetector, HangDetector, out_of_space, volumes_to_unfence};
+use quorate_model::seaweedfs::{Change, Disk, Policies, Step, StorageFinding, Topology, VolumeId};
+use quorate_model::{Finding, FindingCode, Moment, Severity};
+use quorate_planner::seaweedfs::{
+    HangDetector, Outlier, OutlierFences, OutlierInput, Violation, audit_fence, out_of_space, volumes_to_unfence,
+};
 
-use super::effects::{Effects, Purpose, is_automatic};
+use super::effects::{Effects, Purpose, is_automatic, is_pending};
 use super::{Action, Context, RepairError};
 use crate::runner::Effect;
 
@@ -32,7 +34,9 @@ const PINGS_MIN: u8 = 2;
 #[derive(Debug, Default)]
 pub(super) struct Fencing {
     pub(super) detector: HangDetector,
-    pub(super) disks: DiskDetector,
+    pub(super) outliers: OutlierFences,
+    /// Why the audit has refused the latest fence of outliers.
+    refusal: Option<Violation>,
     topology: Arc<Topology>,
     observed: Moment,
     pings: u8,
@@ -46,7 +50,7 @@ pub(super) struct Fencing {
 
 impl Fencing {
     pub(super) fn reset(&mut self) {
-        (self.is_restored, self.marked) = (false, None);
+        (self.is_restored, self.marked, self.refusal) = (false, None, None);
         self.unfencing.clear();
     }
 
@@ -86,19 +90,43 @@ impl Fencing {
         self.detector.set_exhausted(out_of_space(disks));
     }
 
-    /// Records the agents' host probes, and returns the servers that are newly fenced for their disks.
-    pub(super) fn record_probes(&mut self, cx: &Context<'_>) -> Vec<String> {
-        let reports = Vec::from_iter(cx.agents.values().map(|agent| (&agent.report, agent.at)));
-        let fenced = self.disks.observe(&self.topology, &reports, cx.now);
-        if self.detector.set_bad_disks(self.disks.fenced(&self.topology)) {
+    /// Records the agents' host probes, commits the fences of hosts, and returns the subjects of new fences.
+    pub(super) fn record_probes(&mut self, cx: &Context<'_>, effects: &mut Effects) -> Vec<Outlier> {
+        let (topology, committed) = (&*self.topology, &cx.record.state.host_fences);
+        let added = self.outliers.observe(&OutlierInput {
+            topology,
+            reports: &Vec::from_iter(cx.agents.values().map(|agent| (&agent.report, agent.at))),
+            committed,
+            leads: cx.term.is_some(),
+            is_automatic: is_automatic(cx),
+            now: cx.now,
+        });
+        let fences = self.outliers.host_fences();
+        if cx.leads && fences != *committed && !is_pending(cx, |it| matches!(it, Change::HostFences(_))) {
+            effects.propose(Change::HostFences(fences), None);
+        }
+        let (fenced, on_probation) = (self.outliers.fenced(topology), self.outliers.on_probation(topology));
+        if self.detector.set_outliers(fenced, on_probation) {
             self.expedite();
         }
-        fenced
+        added
     }
 
-    /// The servers whose running repairs are aborted.
-    pub(super) fn abort_targets(&self, now: Moment) -> BTreeSet<String> {
-        &self.detector.abort_targets(now) | &self.disks.fenced(&self.topology)
+    /// The servers whose running repairs are aborted. An outlier that is still `usable` has a volume's last copy.
+    pub(super) fn abort_targets(&self, usable: Option<&Topology>, now: Moment) -> BTreeSet<String> {
+        let mut outliers = self.outliers.fenced(&self.topology);
+        outliers.retain(|server| usable.is_none_or(|it| !it.servers.contains_key(server)));
+        &self.detector.abort_targets(now) | &outliers
+    }
+
+    pub(super) fn findings(&self) -> Vec<StorageFinding> {
+        let mut findings = self.outliers.findings();
+        if let Some(violation) = self.refusal {
+            let problem = format!("the audit refused a fence: {violation}");
+            let remedy = "this is a defect in Quorate; report it with the output of `quorate doctor`".to_owned();
+            findings.push(Finding::new(FindingCode::RepairsRefused, Severity::Warning, problem, remedy).into());
+        }
+        findings
     }
 
     /// Fences a volume as soon as its new copy is listed, so that the fence is committed no later than the location.
@@ -133,7 +161,7 @@ impl Fencing {
             return;
         }
         self.due = cx.now.after(REPEAT_EVERY);
-        self.mark(cx, effects);
+        self.mark(cx, policies, effects);
         let may_allocate =
             is_automatic(cx) && cx.now.since(self.observed) < FRESH_FOR && !effects.is_running(Purpose::Allocate);
         if let Some(policies) = policies.filter(|_| may_allocate) {
@@ -147,7 +175,7 @@ impl Fencing {
         }
     }
 
-    fn mark(&mut self, cx: &Context<'_>, effects: &mut Effects) {
+    fn mark(&mut self, cx: &Context<'_>, policies: Option<&Policies>, effects: &mut Effects) {
         let topology = &self.topology;
         // The previous leader may have marked any volume. Full ones take no writes either way.
         let may_be_marked = |id: &VolumeId| {
@@ -158,6 +186,13 @@ impl Fencing {
             .marked
             .get_or_insert_with(|| topology.volumes().into_iter().filter(may_be_marked).collect());
         let mut to_fence = self.detector.volumes_to_fence(topology, cx.now);
+        if let Some(policies) = policies {
+            let avoided = self.detector.volumes_to_avoid(topology, policies);
+            self.refusal = audit_fence(topology, policies, &avoided).err();
+            if self.refusal.is_none() {
+                to_fence.extend(avoided);
+            }
+        }
         // Without automation no server is fenced. Volumes that a repair has moved still are, and marks are still cleared.
         if !is_automatic(cx) {
             to_fence.retain(|id, _| marked.contains(id) || cx.record.state.fences.contains_key(id));

@@ -188,6 +188,7 @@ impl Inventory {
         }
         let is_healthy = !view.is_partial
             && usable.servers.len() == view.listed.servers.len()
+            && view.outliers.is_empty()
             && plan.due.is_empty()
             && plan.waiting.is_empty();
         // The masters would also choose servers that are out of service.

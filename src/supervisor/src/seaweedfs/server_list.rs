@@ -44,7 +44,11 @@ pub(super) fn list(
         if let Some(view) = view
             && let Some(listed) = view.listed.servers.get(address)
         {
-            let usable = view.usable.servers.get(address);
+            let usable = view
+                .usable
+                .servers
+                .get(address)
+                .filter(|_| !view.outliers.contains(address));
             let draining = if view.restrictions.draining.contains(address) {
                 ", draining"
             } else {

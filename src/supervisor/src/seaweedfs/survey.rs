@@ -11,8 +11,8 @@ use quorate_model::cluster::Shared;
 use quorate_model::seaweedfs::{Disk, Policies, PolicyFile, StorageFinding, Topology};
 use quorate_model::{Finding, FindingCode, Moment, Severity};
 use quorate_planner::seaweedfs::{
-    Plan, PlanInput, PlannerState, Restrictions, ScrubState, audit, hung_servers_finding, mark_full_disks, plan,
-    unregistered_finding,
+    Plan, PlanInput, PlannerState, Restrictions, ScrubState, audit, hung_servers_finding, keep_only_last_copies,
+    mark_full_disks, plan, unregistered_finding,
 };
 
 use super::fencing::Fencing;
@@ -27,8 +27,10 @@ pub(super) struct ClusterView {
     pub(super) started: Moment,
     /// The topology as the leading master reports it.
     pub(super) listed: Arc<Topology>,
-    /// The topology without servers that hang or have a bad disk, and with damage and full disks marked.
+    /// The topology without hung servers, with only the last copies on `outliers`, and with damage and full disks marked.
     pub(super) usable: Arc<Topology>,
+    /// The servers that are fenced for a bad disk or network.
+    pub(super) outliers: BTreeSet<String>,
     pub(super) policies: Policies,
     committed_policies: Shared<PolicyFile>,
     pub(super) restrictions: Restrictions,
@@ -51,17 +53,17 @@ impl ClusterView {
         disk_space: &BTreeMap<String, Disk>,
         scrub: &mut ScrubState,
     ) -> Self {
-        let (hung, bad_disks) = (fencing.detector.lost(cx.now), fencing.disks.fenced(&survey.topology));
+        let (hung, outliers) = (fencing.detector.lost(cx.now), fencing.outliers.fenced(&survey.topology));
         let mut usable = Topology::clone(&survey.topology);
         scrub.mark_damage(&mut usable);
-        usable
-            .servers
-            .retain(|server, _| !hung.contains(server) && !bad_disks.contains(server));
+        usable.servers.retain(|server, _| !hung.contains(server));
+        keep_only_last_copies(&mut usable, &outliers);
         let full = mark_full_disks(&mut usable, disk_space);
         Self {
             started: survey.started,
             listed: survey.topology.clone(),
             usable: Arc::new(usable),
+            outliers,
             committed_policies: cx.record.state.policies.clone(),
             restrictions: active_jobs::restrictions(cx),
             findings: hung_servers_finding(&hung).into_iter().chain(full).collect(),

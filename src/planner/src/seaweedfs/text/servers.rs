@@ -97,7 +97,7 @@ fn remedy(found: &ServerProblem<'_>) -> String {
         ServerProblem::BadDisks { .. } => {
             "see the kernel's log and what else writes to the disk; repair or replace it. \
              A volume server that is much worse than the others is fenced, and counts as lost, until its disk has \
-             worked for 30 s, or for five minutes after a relapse"
+             worked for 30 s, or for five minutes after a relapse within five minutes"
                 .to_owned()
         }
         ServerProblem::Hung(_) => {

@@ -34,6 +34,7 @@ impl fmt::Display for Violation {
             Self::TooFewCopies => "too few copies would remain",
             Self::LastIntactCopy => "the only intact copy could be removed",
             Self::BelowMinimum => "new data would get fewer copies than the policy's minimum",
+            Self::MajorityFenced => "more than half of the volume servers would be fenced",
         })
     }
 }

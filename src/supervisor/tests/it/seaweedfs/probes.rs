@@ -53,7 +53,9 @@ fn a_disk_that_recovers_within_the_grace_period_is_unfenced_without_a_copy() {
     let mut it = with_grace(60);
     report(&mut it, 5, &ONE_SLOW);
     report(&mut it, 35, &ALL_FAST);
-    assert!(!it.finds("disk.stalled") && it.cluster.fenced.is_empty());
+    assert!(!it.finds("disk.stalled") && it.cluster.fenced.contains(&1));
+    report(&mut it, 270, &ALL_FAST);
+    assert!(it.cluster.fenced.is_empty());
     assert_eq!(it.cluster.steps, []);
 }
 
