@@ -98,11 +98,13 @@ fn run_once(
         let _stopping = stop.clone().drop_guard();
 
         let (confirmed, leadership) = watch::channel(Leadership::default());
+        let (watchdog, loops) = mpsc::channel(watchdog::REGISTRATIONS_MAX);
         let environment = Environment {
             node: raft.node().clone(),
             leadership,
             tasks: tasks.clone(),
             stop: stop.clone(),
+            watchdog,
         };
         let controllers = start_clusters(&config, &environment)?;
         let (core, inputs) = mpsc::channel(INPUTS_MAX);
@@ -120,7 +122,8 @@ fn run_once(
         };
         listen(links, link_context, &tasks, stop.clone()).map_err(Error::Thread)?;
         dial_peers((&config, &tls), process, &view_receiver, &controllers, &tasks, &stop);
-        start_upkeep(&config, &environment, &tls, &certificates, &tokens, &core)?;
+        start_upkeep(&config, &environment, &tls, &certificates, &tokens, &core);
+        watchdog::start(&environment, &tls, &core, loops).map_err(Error::Thread)?;
 
         let signer = serve_pods(&config, &controllers, raft.node(), &core, &tasks, &stop)?;
         let shared = (tokens, certificates, components);
@@ -154,7 +157,7 @@ fn run_once(
     })
 }
 
-/// Starts what the supervisor does for itself: reloads and renewals, the disk probe and the watchdog.
+/// Starts what the supervisor does for itself: reloads, renewals and the disk probe.
 fn start_upkeep(
     config: &Config,
     environment: &Environment,
@@ -162,13 +165,12 @@ fn start_upkeep(
     certificates: &Arc<Certificates>,
     tokens: &Arc<TokenStore>,
     core: &mpsc::Sender<Input>,
-) -> Result<(), Error> {
+) {
     let (node, tasks, stop) = (environment.node.clone(), &environment.tasks, &environment.stop);
     tasks.spawn(reload_periodically(tls.clone(), stop.clone()));
     let renewal = renew::renew(tls.clone(), certificates.clone(), tokens.clone(), node, stop.clone());
     tasks.spawn(renewal);
     tasks.spawn(disk::measure(config.data_dir.clone(), core.clone(), stop.clone()));
-    watchdog::start(environment, tls, core).map_err(Error::Thread)
 }
 
 async fn shut_down(raft: raft::Raft, tasks: &TaskTracker, stop: &CancellationToken) {

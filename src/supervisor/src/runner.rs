@@ -28,6 +28,7 @@ mod shell;
 #[cfg(test)]
 mod tests;
 mod voter;
+mod watched;
 
 pub use authority::Settings;
 pub use cluster::Runner;
@@ -47,3 +48,4 @@ pub(crate) use proposals::{Completion, NewCommand, Proposals, deadline};
 pub(crate) use raft::{commit, leads};
 pub(crate) use shell::{Environment, Leadership, Votes, spawn};
 pub(crate) use voter::{Health, SILENT_AFTER, Voter};
+pub(crate) use watched::WatchedLoop;

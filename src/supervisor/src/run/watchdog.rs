@@ -1,18 +1,19 @@
-//! Hands over the leadership when the main event loop (`Core`) stalls.
+//! Hands over the leadership when the main event loop (`Core`) or a cluster's loop stalls.
 //!
 //! Raft has its own thread, so its heartbeats would keep a leader in office that no longer decides anything. The
-//! watchdog, on a third thread, sends the leader's loop a request every second. Rule: see [`StallDetector`] for when
+//! watchdog, on another thread, checks each of the leader's loops every second. Rule: see [`StallDetector`] for when
 //! the leadership is handed over, and [`successor`] for to whom. A pause does not apply, as it does not to elections.
 
 mod detector;
 mod successor;
 
-use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
 
+use futures_util::future::BoxFuture;
+use futures_util::{StreamExt as _, stream};
 use quorate_api::clock::Clock;
 use quorate_api::tls::Tls;
 use quorate_raft::{Node, Role};
@@ -20,34 +21,40 @@ use rustix::param::clock_ticks_per_second;
 use tokio::runtime::Builder;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
+use tokio_stream::wrappers::ReceiverStream;
 use tracing::{error, warn};
 
 use crate::mariadb::core::Input;
-use crate::runner::Environment;
+use crate::runner::{Environment, WatchedLoop};
 use detector::{SAMPLE_INTERVAL, StallDetector, ThreadSample};
+
+/// Cluster threads that can wait for the watchdog to take up their loop.
+pub(super) const REGISTRATIONS_MAX: usize = 16;
 
 struct Watchdog {
     node: Node,
     tls: Arc<Tls>,
-    core: mpsc::Sender<Input>,
-    /// The `stat` file of the loop's thread. Without `/proc`, a thread that waits for a CPU counts as blocked.
-    stat: Option<File>,
-    detector: StallDetector,
 }
 
-/// Starts the watchdog's thread. Call it on the thread of the main event loop.
-pub(super) fn start(environment: &Environment, tls: &Arc<Tls>, core: &mpsc::Sender<Input>) -> io::Result<()> {
+/// Starts the watchdog's thread, for the main event loop and for `loops`. Call it on the thread of the former.
+pub(super) fn start(
+    environment: &Environment,
+    tls: &Arc<Tls>,
+    core: &mpsc::Sender<Input>,
+    loops: mpsc::Receiver<WatchedLoop>,
+) -> io::Result<()> {
     let watchdog = Watchdog {
         node: environment.node.clone(),
         tls: tls.clone(),
-        core: core.clone(),
-        stat: File::open("/proc/thread-self/stat").ok(),
-        detector: StallDetector::default(),
     };
+    let core = core.clone();
+    let main = WatchedLoop::new("main", move || Box::pin(ping(core.clone())));
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let (stop, tracked) = (environment.stop.clone(), environment.tasks.token());
     let body = move || {
-        runtime.block_on(stop.run_until_cancelled(Box::pin(watchdog.run())));
+        let loops = stream::iter([main]).chain(ReceiverStream::new(loops));
+        let watching = loops.for_each_concurrent(None, |watched| watchdog.watch(watched));
+        runtime.block_on(stop.run_until_cancelled(Box::pin(watching)));
         drop(tracked);
     };
     thread::Builder::new().name("watchdog".to_owned()).spawn(body)?;
@@ -55,17 +62,18 @@ pub(super) fn start(environment: &Environment, tls: &Arc<Tls>, core: &mpsc::Send
 }
 
 impl Watchdog {
-    async fn run(mut self) {
+    async fn watch(&self, watched: WatchedLoop) {
+        let mut detector = StallDetector::default();
         loop {
             sleep(SAMPLE_INTERVAL).await;
             if !self.leads() {
                 continue;
             }
-            self.detector.begin(self.sample());
-            let mut answer = Box::pin(ping(self.core.clone()));
-            while timeout(SAMPLE_INTERVAL, &mut answer).await.is_err() {
-                if self.detector.is_handover_due(Clock.now(), self.sample()) && self.leads() {
-                    self.hand_over().await;
+            detector.begin(sample(&watched));
+            let mut answer = (watched.ping)();
+            while is_stalled(&watched, &mut detector, &mut answer).await {
+                if self.leads() {
+                    self.hand_over(watched.name, &mut detector).await;
                 }
             }
         }
@@ -75,29 +83,39 @@ impl Watchdog {
         self.node.leadership().borrow().role == Role::Leader
     }
 
-    fn sample(&self) -> ThreadSample {
-        let mut text = [0; 1024];
-        let length = self.stat.as_ref().and_then(|file| file.read_at(&mut text, 0).ok());
-        parse_stat(&String::from_utf8_lossy(&text[..length.unwrap_or_default()])).unwrap_or_default()
-    }
-
-    async fn hand_over(&mut self) {
-        let stalled = self.detector.stalled();
+    async fn hand_over(&self, name: &str, detector: &mut StallDetector) {
+        let stalled = detector.stalled();
         let Some((id, to)) = successor::find(&self.node, &self.tls).await else {
             return error!(
                 ?stalled,
-                "the main loop is stalled, and no other supervisor can take over"
+                "the {name} loop is stalled, and no other supervisor can take over"
             );
         };
-        error!(?stalled, to, "the main loop is stalled: handing over the leadership");
+        error!(?stalled, to, "the {name} loop is stalled: handing over the leadership");
         match self.node.transfer_leadership(id).await {
-            Ok(()) => self.detector.handed_over(Clock.now()),
+            Ok(()) => detector.handed_over(Clock.now()),
             Err(error) => warn!(%error, "the leadership was not handed over; trying again"),
         }
     }
 }
 
-/// Returns when the loop has handled a request, or has ended.
+/// Waits until the loop answers, or a handover is due. Returns whether it is.
+async fn is_stalled(watched: &WatchedLoop, detector: &mut StallDetector, answer: &mut BoxFuture<'static, ()>) -> bool {
+    while timeout(SAMPLE_INTERVAL, &mut *answer).await.is_err() {
+        if detector.is_handover_due(Clock.now(), sample(watched)) {
+            return true;
+        }
+    }
+    false
+}
+
+fn sample(watched: &WatchedLoop) -> ThreadSample {
+    let mut text = [0; 1024];
+    let length = watched.stat.as_ref().and_then(|file| file.read_at(&mut text, 0).ok());
+    parse_stat(&String::from_utf8_lossy(&text[..length.unwrap_or_default()])).unwrap_or_default()
+}
+
+/// Returns when the main loop has handled a request, or has ended.
 async fn ping(core: mpsc::Sender<Input>) {
     let (answer, answered) = oneshot::channel::<()>();
     if core.send(Input::Inspect(Box::new(|_, _| drop(answer)))).await.is_ok() {
@@ -119,7 +137,29 @@ fn parse_stat(text: &str) -> Option<ThreadSample> {
 
 #[cfg(test)]
 mod tests {
+    use tokio::sync::watch;
+
     use super::*;
+
+    #[tokio::test]
+    async fn a_cluster_thread_is_stalled_while_it_is_blocked_and_publishes_nothing() {
+        let (publisher, output) = watch::channel(0);
+        let ((register, registered), (wake, woken)) = (oneshot::channel(), oneshot::channel::<()>());
+        publisher.send_replace(1);
+        let cluster = thread::spawn(move || {
+            register.send(WatchedLoop::publishing("redis", output)).unwrap();
+            woken.blocking_recv().unwrap();
+            publisher.send_replace(2);
+            publisher
+        });
+        let (watched, mut detector) = (registered.await.unwrap(), StallDetector::default());
+        detector.begin(sample(&watched));
+        let mut answer = (watched.ping)();
+        assert!(is_stalled(&watched, &mut detector, &mut answer).await);
+        wake.send(()).unwrap();
+        let _publisher = cluster.join().unwrap();
+        assert!(!is_stalled(&watched, &mut detector, &mut answer).await);
+    }
 
     #[test]
     fn the_state_and_cpu_time_of_a_thread_are_read() {

@@ -24,7 +24,7 @@ use super::handle::Responder;
 use super::raft::{commit, leads};
 use super::{
     ActionId, Controller, Driver, Event, Execution, Handle, Output, ProposalOutcome, RequestId, Runner, Snapshot,
-    Submission,
+    Submission, WatchedLoop,
 };
 
 const TICK: Duration = Duration::from_millis(50);
@@ -55,6 +55,8 @@ pub(crate) struct Environment {
     pub(crate) leadership: watch::Receiver<Leadership>,
     pub(crate) tasks: TaskTracker,
     pub(crate) stop: CancellationToken,
+    /// Registers a loop with the watchdog.
+    pub(crate) watchdog: mpsc::Sender<WatchedLoop>,
 }
 
 /// The receiving ends of the thread's queues.
@@ -142,6 +144,9 @@ pub(crate) fn spawn<C: Controller>(
 impl<C: Controller, D: Driver<C>> IoLoop<'_, C, D> {
     async fn run(mut self, mut inbox: Inbox<C>) {
         let (driver, stop) = (self.driver, self.environment.stop.clone());
+        let watched = WatchedLoop::publishing(C::Engine::KIND.as_str(), self.outbox.snapshots.subscribe());
+        // This fails only if the supervisor is stopping.
+        let _stopping = self.environment.watchdog.send(watched).await;
         // As a set of one, the observer is polled only when it was woken itself.
         let observer = driver.observe(self.outbox.poll.subscribe(), self.outbox.observations.clone());
         let mut observer = FuturesUnordered::from_iter([observer.boxed_local()]);

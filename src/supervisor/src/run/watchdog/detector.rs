@@ -1,4 +1,4 @@
-//! Decides when a main event loop that does not answer counts as stalled.
+//! Decides when an event loop that does not answer counts as stalled.
 
 use std::time::Duration;
 
