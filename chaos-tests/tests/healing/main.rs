@@ -20,6 +20,7 @@
 //!   clients     which writes the router acknowledges meanwhile, and in which order
 //!   handovers   the clients' view when a live master is replaced
 //!   routes      the router cannot reach a master that the supervisors reach
+//!   bad_disks   a master's disk is slow or hangs
 //!   reads       which node serves their reads
 //! ```
 //! By default, servers have no agent and Redis's node timeout is longer than any wait, so only the supervisors can repair.
@@ -27,6 +28,7 @@
 
 mod addresses;
 mod agents;
+mod bad_disks;
 mod candidates;
 mod capacity;
 mod clients;
