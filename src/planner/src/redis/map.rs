@@ -32,10 +32,11 @@ fn member(cluster: &ClusterView<'_>, id: &NodeId) -> Option<(NodeId, Member)> {
     Some((id.clone(), member))
 }
 
-/// The line with the highest config epoch that other nodes report for an unreachable node.
+/// The line with the highest config epoch that other nodes report for an unreachable node. In a tie it is a replica:
+/// a promotion raises the epoch but a demotion need not, and only a replica's lag is recorded.
 fn newest<'a>(cluster: &ClusterView<'a>, id: &NodeId) -> Option<&'a NodeLine> {
     let lines = cluster.peer_reports(id).map(|(_, line)| line);
-    lines.max_by_key(|line| line.config_epoch)
+    lines.max_by_key(|line| (line.config_epoch, line.master().is_some()))
 }
 
 /// Whether the map's node `id` is still at its address. A server of another cluster may have received that address
