@@ -42,7 +42,10 @@ repair_network() {
 
 # Disks
 
-mount_disk() { mount --bind "/run/work/$2" "$(disk "$1")"; } # mount_disk HOST DIRECTORY: before the host boots
+mount_disk() { # mount_disk HOST DIRECTORY: before the host boots
+  mountpoint "$2"
+  mount --bind "$2" "$(disk "$1")"
+}
 
 copy_disk() { cp -a --sparse=always "$(disk "$1")" "/run/disks/$1/copy"; }
 

@@ -26,7 +26,7 @@ install "$(dirname "${BASH_SOURCE[0]}")/systemctl.sh" /run/bin/systemctl
 if weed=$(command -v weed); then install "$weed" /run/bin/weed; fi
 mount -t overlay -o lowerdir=/run/bin:/usr/bin overlay /usr/bin
 mount --bind "$1" /usr/bin/quorate
-mount --bind "$2" /run/work
+mount --rbind "$2" /run/work
 cd /run/work || exit
 chmod 755 .
 mkdir log tier

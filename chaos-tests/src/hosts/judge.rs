@@ -34,6 +34,12 @@ pub(super) struct Poll {
     pub(super) causes: String,
 }
 
+impl Poll {
+    pub(super) fn blames(&self, names: &[String]) -> bool {
+        !self.is_healthy && names.iter().any(|name| self.causes.contains(name))
+    }
+}
+
 /// How the status misreported an outage.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Misreport {
@@ -69,9 +75,9 @@ pub(super) fn misreport(outage: &Range<Moment>, polls: &[Poll], names: &[String]
     }
     let is_named = polls
         .iter()
-        .filter(|poll| !poll.is_healthy && poll.answered > outage.start)
+        .filter(|poll| poll.answered > outage.start)
         .filter(|poll| poll.requested.since(outage.end) < NAMED_WITHIN)
-        .any(|poll| names.iter().any(|name| poll.causes.contains(name)));
+        .any(|poll| poll.blames(names));
     (!is_named).then_some(Misreport::WrongHost)
 }
 

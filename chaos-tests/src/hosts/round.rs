@@ -121,14 +121,19 @@ impl Round {
     }
 
     fn disturb(
-        &self,
+        &mut self,
         site: &mut Site,
         (load, watch): (&Load, &Watch),
         heal: Duration,
         course: &mut Course,
     ) -> Result<()> {
         course.steps.push((Clock.now(), "fault"));
-        course.blamed = strike::inject(site, &self.draw, watch, heal)?;
+        course.blamed = strike::inject(site, &self.draw, load, heal)?;
+        if strike::must_be_reported(self.draw.fault) && !watch.has_named(&names(&course.blamed)) {
+            let hosts = course.blamed.join(" or ");
+            self.failures
+                .push(format!("the status did not name {hosts} at the end of the fault"));
+        }
         // The operator repairs only what the status reports.
         if !watch.is_healthy() {
             course.steps.push((Clock.now(), "repair"));
@@ -146,6 +151,7 @@ impl Round {
         for outage in outages(&writer.attempts()) {
             let length = outage.end.since(outage.start);
             let is_after_cut = course.cut_at.is_some_and(|cut| outage.end > cut);
+            let is_before_fault = begun.is_none_or(|fault| outage.end < fault);
             let (longest, hosts) = if is_after_cut {
                 (&mut self.after_cut, vec![self.draw.cut.to_owned()])
             } else {
@@ -153,13 +159,10 @@ impl Round {
             };
             let longest = longest.entry(engine.clone()).or_default();
             *longest = length.max(*longest);
-            let names = Vec::from_iter(
-                hosts
-                    .iter()
-                    .flat_map(|host| [host.clone(), host.replace("db", "10.0.0.")]),
-            );
-            let said = match misreport(&outage, &watch.polls(), &names) {
+            let said = match misreport(&outage, &watch.polls(), &names(&hosts)) {
                 None => continue,
+                // A new site's first uploads wait for volumes, and no host is to blame.
+                Some(Misreport::WrongHost) if is_before_fault => continue,
                 Some(Misreport::Healthy(after)) => format!("was healthy after {after:.1?}"),
                 Some(Misreport::WrongHost) => format!("did not name {}", hosts.join(" or ")),
             };
@@ -185,6 +188,15 @@ impl Round {
         }
         Ok(())
     }
+}
+
+/// The hosts' names and addresses.
+fn names(hosts: &[String]) -> Vec<String> {
+    Vec::from_iter(
+        hosts
+            .iter()
+            .flat_map(|host| [host.clone(), host.replace("db", "10.0.0.")]),
+    )
 }
 
 /// The steps, the outages and the changes of the status, in seconds since the fault.

@@ -8,14 +8,16 @@ use anyhow::{Context as _, Result, ensure};
 use quorate_api::rest::{EventPage, MemberRole, StatusView};
 
 use super::draw::{DATA_HOSTS, Draw, Fault};
+use super::load::Load;
 use super::site::{FAULTY_DISK, Site};
-use super::watch::Watch;
 use crate::wrong_clock;
 
 /// How long a fault lasts. The planners have this long to move work off it.
 const FAULT_LASTS: Duration = Duration::from_secs(30);
 /// The time after a crash in which the status shows it.
 const CRASH_SHOWS: Duration = Duration::from_secs(8);
+/// The time that the servers of a host get to stop and start.
+const RESTART_LASTS: Duration = Duration::from_secs(20);
 const FLUSH_DELAY: Duration = Duration::from_secs(5);
 const CLOCK_ERROR_MS: i64 = 5000;
 const SNAPSHOT_AGE: Duration = Duration::from_secs(8);
@@ -25,6 +27,15 @@ const OVERLOAD_FACTOR: usize = 4;
 
 pub(super) const fn needs_faulty_disk(fault: Fault) -> bool {
     matches!(fault, Fault::HungDisk | Fault::SlowDisk | Fault::ReadOnlyDisk)
+}
+
+/// Whether the fault is still there when [`inject`] returns, so that the status must show it even if no client suffers.
+pub(super) const fn must_be_reported(fault: Fault) -> bool {
+    needs_faulty_disk(fault)
+        || matches!(
+            fault,
+            Fault::PacketLoss | Fault::BrokenLink | Fault::RouterLink | Fault::Freeze
+        )
 }
 
 /// Does what must precede the first boot.
@@ -53,7 +64,7 @@ pub(super) fn prepare(site: &mut Site, draw: &Draw) -> Result<()> {
 }
 
 /// Injects the fault and lets it last. Returns the hosts that are to blame for an outage.
-pub(super) fn inject(site: &mut Site, draw: &Draw, watch: &Watch, heal: Duration) -> Result<Vec<String>> {
+pub(super) fn inject(site: &mut Site, draw: &Draw, load: &Load, heal: Duration) -> Result<Vec<String>> {
     let Draw {
         host, other, variant, ..
     } = *draw;
@@ -78,7 +89,7 @@ pub(super) fn inject(site: &mut Site, draw: &Draw, watch: &Watch, heal: Duration
         }
         Fault::StalledLog => (blamed, lasts) = (stall_log(site)?, CRASH_SHOWS),
         Fault::OldSnapshot => return rewind(site, host).map(|()| blamed),
-        Fault::NewSupervisor => return replace_supervisor(site, host, watch, heal),
+        Fault::NewSupervisor => return replace_supervisor(site, host, load, heal),
         Fault::Crash => {
             let engines = ["mariadb", "redis", "seaweedfs"];
             engines
@@ -148,15 +159,17 @@ fn rewind(site: &mut Site, host: &str) -> Result<()> {
 }
 
 /// Follows "Replace a machine" in the manual, for the supervisor only. Every host is restarted, so any may be blamed.
-fn replace_supervisor(site: &mut Site, old: &str, watch: &Watch, heal: Duration) -> Result<Vec<String>> {
+fn replace_supervisor(site: &mut Site, old: &str, load: &Load, heal: Duration) -> Result<Vec<String>> {
     site.run(&format!("move_supervisor {old}"))?;
     for host in DATA_HOSTS.iter().filter(|host| **host != old) {
         site.run(&format!("restart_supervisor {host}"))?;
         sleep(CRASH_SHOWS);
     }
     for host in DATA_HOSTS {
-        watch.await_healthy(heal)?;
         site.run(&format!("restart_agents {host}"))?;
+        // The status stays degraded until all agents know the new supervisor.
+        sleep(RESTART_LASTS);
+        load.await_writes(heal)?;
     }
     site.run("restart_agents app1")?;
     Ok(DATA_HOSTS.map(str::to_owned).into())

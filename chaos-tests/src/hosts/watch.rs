@@ -72,6 +72,11 @@ impl Watch {
             == SETTLED
     }
 
+    /// Whether one of the latest answers is not healthy, and has one of these names among its causes.
+    pub(super) fn has_named(&self, names: &[String]) -> bool {
+        self.polls().iter().rev().take(SETTLED).any(|poll| poll.blames(names))
+    }
+
     /// Waits until the status has settled as healthy, in polls that follow this call.
     pub(super) fn await_healthy(&self, limit: Duration) -> Result<()> {
         let (begun, earlier) = (Clock.now(), self.polls().len());
