@@ -205,6 +205,12 @@ impl Shared {
             }
             self.monitor.metrics.fleet.monitor_failed(failure.cause);
             let node = &watch.endpoint.node;
+            if failure.is_unresponsive && matches!(failure.cause, MonitorFailure::Query) {
+                // If the next dial fails too, clients have waited since this query was sent.
+                let sent = self.monitor.clock.now().before(REPLY_TIMEOUT);
+                let why = format!("{}: {}", watch.endpoint.door, failure.why);
+                self.monitor.router_identity.dial_failures.record(node, Some(why), sent);
+            }
             if let Some(server) = self.server(node) {
                 // The server process may have been replaced, so its known position is no longer valid.
                 self.monitor.fleet.invalidate(&server);
