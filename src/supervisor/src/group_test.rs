@@ -40,6 +40,7 @@ fn receive_view_with_disk(machine: &mut Machine, now: Moment, voter: &str, disk:
         never_reported: BTreeMap::new(),
         disk,
         routers: None,
+        recent_routers: 0,
         disk_hangs: false,
         failover_blocker: None,
         has_quorum: false,

@@ -22,7 +22,9 @@ use super::durability::{self, Durability};
 use super::relay::{Relay, reverse_proxy};
 use super::restarts::{self, WatchedFiles};
 use super::store_proxy::StoreProxy;
-use super::{drain, filer_fence, gateway, kept, leftovers, masters, members, status, subdirectory, timeouts, unmounted};
+use super::{
+    drain, filer_fence, gateway, kept, leftovers, masters, members, status, subdirectory, timeouts, unmounted,
+};
 use crate::host::error::ServeError;
 use crate::host::node::Node;
 use crate::host::options::NodeOptions;

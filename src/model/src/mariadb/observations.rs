@@ -49,6 +49,9 @@ pub struct VoterView {
     /// The number of routers that report to it; none from older builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routers: Option<usize>,
+    /// How many of them have just reported; zero from older builds.
+    #[serde(default)]
+    pub recent_routers: usize,
     /// The space on the disk that holds its log; none until measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk: Option<DiskSpace>,

@@ -143,6 +143,7 @@ pub(crate) trait Voter {
             disconnected: Vec::new(),
             never_reported: BTreeMap::new(),
             routers: None,
+            recent_routers: 0,
             disk: health.disk,
             disk_hangs: health.disk_hangs,
             undecodable_from: health.outdated.clone(),

@@ -132,6 +132,7 @@ impl World {
                 never_reported: BTreeMap::new(),
                 disk: None,
                 routers: None,
+                recent_routers: 0,
                 disk_hangs: false,
                 failover_blocker: None,
                 has_quorum: false,

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_model::mariadb::{Progress, RouterReport, Timestamped, VoterView};
-use quorate_model::{FindingCode, Moment, NodeId, SupervisorId};
+use quorate_model::{FindingCode, Moment, NodeId, RouterId, SupervisorId};
 
 use super::Machine;
 use crate::runner::{SILENT_AFTER, Voter as _};
@@ -21,6 +21,10 @@ const CONNECTED_WITHIN: Duration = Duration::from_secs(1);
 const CONNECTED_HERE_WITHIN: Duration = Duration::from_secs(2);
 /// A restarted agent has connected to every supervisor within this time.
 const PARTITIONED_AFTER: Duration = Duration::from_secs(5);
+/// A router has just reported if it did within this time.
+const ROUTER_RECENT_WITHIN: Duration = Duration::from_millis(1500);
+/// A router is missed after this time, which exceeds its longest interval. By then no peer counts a dead one as recent.
+const ROUTER_MISSED_AFTER: Duration = Duration::from_millis(3500);
 /// Router counts that differ by at most one in this many are treated as equal.
 const ROUTERS_MARGIN: usize = 16;
 
@@ -172,6 +176,24 @@ impl Machine {
     pub(super) fn connected_routers(&self, now: Moment, within: Duration) -> usize {
         let received = self.observed.routers.values();
         received.filter(|entry| now.since(entry.at) <= within).count()
+    }
+
+    /// How many routers have just reported here.
+    pub(super) fn recent_routers(&self, now: Moment) -> usize {
+        self.connected_routers(now, ROUTER_RECENT_WITHIN)
+    }
+
+    /// The routers that have stopped reporting here, but not to a peer. This supervisor does not know what their clients
+    /// get. Peers send only a count, so the routers that fell silent last are taken.
+    pub(crate) fn missed_routers(&self, now: Moment) -> Vec<&RouterId> {
+        let views = self.observed.voters.values();
+        let fresh_views = views.filter(|view| now.since(view.at) < CONNECTED_WITHIN);
+        let at_peer = fresh_views.map(|view| view.value.recent_routers).max().unwrap_or(0);
+        let missed = at_peer.saturating_sub(self.connected_routers(now, ROUTER_MISSED_AFTER));
+        let routers = self.observed.routers.iter();
+        let mut silent = Vec::from_iter(routers.filter(|(_, entry)| now.since(entry.at) > ROUTER_MISSED_AFTER));
+        silent.sort_by_key(|(_, entry)| now.since(entry.at));
+        silent.into_iter().take(missed).map(|(router, _)| router).collect()
     }
 
     /// Compares the number of routers that report here and to `voter`. Only the leader sends route tables, so a router

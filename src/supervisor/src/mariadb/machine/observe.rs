@@ -238,6 +238,7 @@ impl Machine {
                 .collect(),
             never_reported,
             routers: Some(self.connected_routers(now, RouterReport::AGE_MAX)),
+            recent_routers: self.recent_routers(now),
             spec_digest: self.settings.spec_digest.clone(),
             ..self.own_view(now)
         }));

@@ -358,7 +358,7 @@ fn alarms(machine: &Machine, now: Moment, group: &Group) -> Vec<String> {
         .collect()
 }
 
-/// Describes each supervisor that gets no reports from agents that another supervisor reaches.
+/// Describes each supervisor that gets no reports from agents or routers that another supervisor reaches.
 pub(super) fn partitions(machine: &Machine, now: Moment) -> Vec<String> {
     let partitions = machine.partitions(now);
     let by_supervisor = partitions.chunk_by(|one, other| one.0 == other.0).map(|partitions| {
@@ -369,7 +369,18 @@ pub(super) fn partitions(machine: &Machine, now: Moment) -> Vec<String> {
             nodes.join(", ")
         )
     });
-    by_supervisor.collect()
+    let missed = machine.missed_routers(now);
+    let routers = missed.split_first().map(|(router, others)| {
+        let more = match others.len() {
+            0 => String::new(),
+            more => format!(" and {more} more"),
+        };
+        format!(
+            "supervisor {} gets no reports from router {router}{more}, while another supervisor does",
+            machine.settings().me
+        )
+    });
+    by_supervisor.chain(routers).collect()
 }
 
 /// The alarm for when acknowledged writes exist on one machine only, or an operator has temporarily allowed that.

@@ -234,6 +234,32 @@ fn routers_with_a_full_disk_are_named_while_they_report_it() {
 }
 
 #[test]
+fn a_router_is_missed_only_while_it_reports_to_a_peer() {
+    let mut rig = Rig::leading();
+    rig.feed(Event::RouterReport(quorate_model::mariadb::RouterReport {
+        router: "r1".into(),
+        confirmed: rig.state.epoch,
+        index: 0,
+        connections: 0,
+        held_connections: 0,
+        unreachable: [].into(),
+        disk_fault: None,
+        login_fault: None,
+        reachable_alternatives: None,
+    }));
+    let mut missed_after = |seconds, at_peer| {
+        rig.wait(Duration::from_secs(seconds));
+        rig.view("s2", Duration::ZERO);
+        let view = rig.machine.observed.voters.get_mut(&"s2".into()).unwrap();
+        view.value.recent_routers = at_peer;
+        Vec::from_iter(rig.machine.missed_routers(rig.now).into_iter().map(ToString::to_string))
+    };
+    assert!(missed_after(3, 1).is_empty(), "it may report every three seconds");
+    assert_eq!(missed_after(1, 1), ["r1"]);
+    assert!(missed_after(0, 0).is_empty(), "it has ended");
+}
+
+#[test]
 fn the_routers_of_a_supervisor_that_is_gone_do_not_count() {
     let (mut rig, s2) = (Rig::leading(), "s2".into());
     rig.view("s2", Duration::ZERO);

@@ -39,6 +39,7 @@ fn a_declaration_counts_once_most_supervisors_have_it() {
             never_reported: [].into(),
             disk: None,
             routers: None,
+            recent_routers: 0,
             disk_hangs: false,
             failover_blocker: None,
             has_quorum: false,

@@ -196,6 +196,7 @@ impl Rig {
             never_reported: BTreeMap::new(),
             disk: None,
             routers: None,
+            recent_routers: 0,
             disk_hangs: false,
             failover_blocker: None,
             has_quorum: false,
