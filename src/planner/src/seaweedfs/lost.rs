@@ -11,6 +11,7 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{LastSeen, StorageFinding, Topology, VolumeId, VolumeMap};
 
+use super::coverage::EMPTY_VOLUME_BYTES;
 use super::problems::{VolumeProblem, finding_without_steps};
 use super::shards::is_erasure_coded;
 
@@ -147,6 +148,11 @@ impl VolumeInventory {
             return;
         }
         let holders: BTreeSet<String> = holders().cloned().collect();
+        // The masters create the copies one by one, and delete them again if one fails. No write reaches them meanwhile.
+        let is_empty = topology.copies(id).all(|(_, _, copy)| copy.size <= EMPTY_VOLUME_BYTES);
+        if last.is_none() && is_empty && holders.len() < volume.placement.copies() {
+            return;
+        }
         let is_partly_deleted = last.is_some_and(|last| {
             let mut former = last.holders.difference(&holders);
             (last.is_partly_deleted && last.holders == holders) || former.any(|it| topology.servers.contains_key(it))

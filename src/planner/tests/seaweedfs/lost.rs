@@ -89,6 +89,28 @@ fn an_empty_disk_and_a_dead_server_in_one_observation_are_a_loss() {
     assert!(memory.maybe_deleted().contains("b"));
 }
 
+#[test]
+fn a_volume_whose_creation_failed_is_no_loss() {
+    for (holders, size, is_lost) in [(&["1"][..], 8, false), (&["1"], 1000, true), (&["1", "2"], 8, true)] {
+        let (mut memory, mut topology) = (VolumeInventory::default(), servers(&[1, 2, 3], 5));
+        put(&mut topology, 1, 10, holders);
+        for holder in holders {
+            topology
+                .servers
+                .get_mut(*holder)
+                .unwrap()
+                .volumes
+                .get_mut(&1)
+                .unwrap()
+                .size = size;
+        }
+        memory.record(&topology, Moment::from_micros(1));
+        topology.servers.retain(|server, _| server == "3");
+        let reported = memory.record(&topology, Moment::from_micros(2));
+        assert_eq!(reported.is_some(), is_lost, "{holders:?} {size}");
+    }
+}
+
 /// SeaweedFS 4.18 deletes a copy after a read error, just as it does on request.
 #[test]
 fn a_volume_that_vanishes_from_running_servers_is_lost_only_if_an_entry_refers_to_it() {
