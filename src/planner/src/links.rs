@@ -1,7 +1,9 @@
 //! Finds packet loss and broken links between hosts in the agents' [link probes](LinkProbe).
 //!
-//! A link is judged only while both of its hosts report, because a host that is down loses every packet too. The
-//! faulty links form a graph, and the shape of each connected component identifies the culprit.
+//! A link is judged only while both of its hosts are present, because a host that is down loses every packet too. A host
+//! is present while it reports, or while another reaches it without loss: a supervisor at one end of a broken link gets no
+//! reports from the other end. The faulty links form a graph, and the shape of each connected component identifies the
+//! culprit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,11 +11,13 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::agent::{HostProbe, LinkProbe};
 
-/// A host without a report this recent is absent.
+/// Older reports and answers do not show that a host is present.
 const FRESH_FOR: Duration = Duration::from_secs(3);
 /// After an absent host returns, its peers' probes still count the attempts from its absence for this long.
 const SETTLED_AFTER: Duration = LinkProbe::WINDOW.saturating_add(Duration::from_secs(2));
-/// Both hosts must report this long after the loss was first seen.
+/// This many answers without a loss show that a host is up.
+const ANSWERS_MIN: u8 = 2;
+/// Both hosts must be present this long after the loss was first seen.
 const CONFIRMED_AFTER: Duration = Duration::from_secs(2);
 /// A fault ends after this long without loss.
 const CLEARED_AFTER: Duration = Duration::from_secs(3);
@@ -43,7 +47,7 @@ pub struct LinkDetector {
 /// Two hosts, sorted.
 type Link = [String; 2];
 
-/// The arrival of the first and the latest of a host's uninterrupted reports.
+/// The first and the latest evidence of a host's uninterrupted presence.
 #[derive(Debug, Clone, Copy)]
 struct Presence {
     since: Moment,
@@ -121,7 +125,11 @@ impl LinkDetector {
     }
 
     fn track_hosts(&mut self, reports: &[(&str, &HostProbe, Moment)], now: Moment) {
-        for &(host, _, at) in reports {
+        let answered = reports.iter().flat_map(|&(_, probe, at)| {
+            let clean = probe.links.iter().filter(|it| it.lost == 0 && it.sent >= ANSWERS_MIN);
+            clean.map(move |it| (it.peer.as_str(), at))
+        });
+        for (host, at) in reports.iter().map(|&(host, _, at)| (host, at)).chain(answered) {
             let returned = Presence { since: at, latest: at };
             let presence = self.hosts.entry(host.to_owned()).or_insert(returned);
             if at.since(presence.latest) > FRESH_FOR {
@@ -152,16 +160,16 @@ impl LinkDetector {
     /// The links of one host turn lossy moments apart. They are confirmed together, or the first would pass for a `Pair`.
     fn confirm(&mut self) {
         let due = self
-            .links_where(|link, loss| !loss.is_confirmed && self.both_report(link, loss.since.after(CONFIRMED_AFTER)));
+            .links_where(|link, loss| !loss.is_confirmed && self.both_present(link, loss.since.after(CONFIRMED_AFTER)));
         let confirmed = self
-            .links_where(|link, loss| due.iter().any(|it| share_host(it, link)) && self.both_report(link, loss.since));
+            .links_where(|link, loss| due.iter().any(|it| share_host(it, link)) && self.both_present(link, loss.since));
         for (link, loss) in &mut self.lossy {
             loss.is_confirmed |= confirmed.contains(link);
         }
     }
 
-    /// Whether both hosts have settled, and have reported at or after `from`.
-    fn both_report(&self, link: &Link, from: Moment) -> bool {
+    /// Whether both hosts have settled, and were present at or after `from`.
+    fn both_present(&self, link: &Link, from: Moment) -> bool {
         let reports = |it: &Presence| it.latest >= from && it.latest.since(it.since) >= SETTLED_AFTER;
         link.iter().all(|host| self.hosts.get(host).is_some_and(reports))
     }

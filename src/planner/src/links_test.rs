@@ -178,3 +178,23 @@ fn a_fault_separates_only_the_hosts_whose_traffic_it_loses() {
     assert!(pair("a", "b").separates("b", "a") && !pair("a", "b").separates("a", "c"));
     assert!(pair("a", "b").affects("b") && !host("a").affects("b"));
 }
+
+#[test]
+fn a_silent_host_is_one_end_of_a_broken_link_only_if_a_third_host_reaches_it() {
+    for (lost_by_third, expected) in [(0, vec![LinkFault::Pair("a".into(), "b".into())]), (8, vec![])] {
+        let probe = |links: [(&str, u8); 2]| {
+            HostProbe::of_links(&links.map(|(peer, lost)| LinkProbe {
+                peer: peer.to_owned(),
+                sent: 8,
+                lost,
+            }))
+        };
+        let (of_a, of_c) = (probe([("b", 8), ("c", 0)]), probe([("a", 0), ("b", lost_by_third)]));
+        let mut detector = LinkDetector::default();
+        for second in 0..20 {
+            let now = Moment::ZERO.after(Duration::from_secs(second));
+            detector.observe(&[("a", &of_a, now), ("c", &of_c, now)], now);
+        }
+        assert_eq!(detector.faults(), expected);
+    }
+}

@@ -48,7 +48,6 @@ mod stalls;
 mod symptoms;
 mod text;
 mod users;
-mod witnesses;
 
 pub use acl::{AclState, UserChanges, UserRules};
 pub use addresses::relocated;
@@ -81,4 +80,3 @@ pub use recovery::{AofExtent, RestartGrace, has_stalled_replica, replicas_of};
 pub use refusal::{Refusal, SuccessorIneligibility};
 pub use stalls::Stalls;
 pub use symptoms::{RouterReach, Symptoms};
-pub use witnesses::observe_links;

@@ -19,8 +19,6 @@ use crate::components::{Component, Components};
 const OBSERVE_EVERY: Duration = Duration::from_millis(250);
 /// Agents report every second. One that has not for this long is silent.
 const SILENT_AFTER: Duration = Duration::from_secs(2);
-/// This many answers without a loss show that a host is up.
-const ANSWERS_MIN: u8 = 2;
 /// The number of hosts that a finding names.
 const NAMED_MAX: usize = 5;
 
@@ -118,32 +116,18 @@ impl Network {
 }
 
 impl Cluster {
-    /// This supervisor may be at one end of a broken link, and miss the other end's reports. A silent host therefore
-    /// counts as present, without probes of its own, while it answers some reporting host.
     fn observe(&mut self, now: Moment) {
         if now.since(self.observed_at) < OBSERVE_EVERY {
             return;
         }
         self.observed_at = now;
         let is_reporting = |it: &Probed| now.since(it.at) < SILENT_AFTER;
-        // The hosts that reporting agents probe, and when one last found each to be up.
-        let mut probed = BTreeMap::<String, Option<Moment>>::new();
-        for agent in self.agents.values().filter(|it| is_reporting(it)) {
-            for link in &agent.probe.links {
-                let answered = probed.entry(link.peer.clone()).or_default();
-                *answered = (*answered).max((link.lost == 0 && link.sent >= ANSWERS_MIN).then_some(agent.at));
-            }
-        }
+        let reporting = self.agents.values().filter(|it| is_reporting(it));
+        let probed = BTreeSet::from_iter(reporting.flat_map(|it| &it.probe.links).map(|it| it.peer.clone()));
+        // A silent agent is kept for the name of its host.
         self.agents
-            .retain(|_, it| is_reporting(it) || probed.contains_key(&it.host));
-        let no_attempts = HostProbe::of_links(&[LinkProbe::default()]);
-        let reports = Vec::from_iter(self.agents.values().map(|agent| {
-            let is_unheard = !is_reporting(agent) && !agent.probe.links.is_empty();
-            match probed.get(&agent.host) {
-                Some(Some(answered)) if is_unheard => (agent.host.as_str(), &no_attempts, *answered),
-                _ => (agent.host.as_str(), &agent.probe, agent.at),
-            }
-        }));
+            .retain(|_, it| is_reporting(it) || probed.contains(&it.host));
+        let reports = Vec::from_iter(self.agents.values().map(|it| (it.host.as_str(), &it.probe, it.at)));
         self.detector.observe(&reports, now);
     }
 

@@ -7,12 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::agent::HostProbe;
+use quorate_model::agent::{HostProbe, LinkProbe};
 use quorate_model::redis::{HealthReport, NodeId, Observation, Shard, Step};
 
 use super::cluster_view::ClusterView;
 use super::problem::Impairment;
-use super::witnesses::host_of;
 use crate::links::LinkFault;
 
 /// A disk counts as fast if the probe's write takes less than this.
@@ -207,7 +206,7 @@ fn may_answer_replica(cluster: &ClusterView<'_>, master: &NodeId) -> bool {
 
 /// A node's host as the link probes name it.
 fn link_host<'a>(cluster: &ClusterView<'a>, node: &NodeId) -> Option<&'a str> {
-    host_of(cluster.address(node)?)
+    Some(LinkProbe::host_of(cluster.address(node)?))
 }
 
 fn disk_impairment(probe: &HostProbe) -> Option<Impairment> {

@@ -2,17 +2,13 @@
 
 use std::time::Duration;
 
-use quorate_model::agent::{HostProbe, LinkProbe, ProbeFault};
+use quorate_model::agent::{HostProbe, ProbeFault};
 use quorate_model::cluster::Record;
 use quorate_model::mariadb::Pause;
-use quorate_model::redis::{
-    AgentReport, Grace, HealthReport, Observation, PendingRepairs, Policy, Redis, Role, Spec, Step,
-};
+use quorate_model::redis::{Grace, HealthReport, Observation, PendingRepairs, Policy, Redis, Role, Spec, Step};
 use quorate_model::{Moment, Severity, UnixMillis};
-use quorate_planner::links::{LinkDetector, LinkFault};
-use quorate_planner::redis::{
-    Evacuations, Offsets, RouterReach, Symptoms, assess, audit, observe_links, plan, urgent_bars,
-};
+use quorate_planner::links::LinkFault;
+use quorate_planner::redis::{Evacuations, Offsets, RouterReach, Symptoms, assess, audit, plan, urgent_bars};
 
 use crate::scene::{Scene, address, id};
 
@@ -341,31 +337,6 @@ fn a_master_that_is_cut_off_from_its_only_replica_gets_a_spare_one() {
             }]
         });
         assert_eq!(finding.map(|it| it.steps().to_vec()), expected);
-    }
-}
-
-#[test]
-fn a_silent_host_is_one_end_of_a_broken_link_only_if_a_third_host_reaches_it() {
-    for (lost_by_third, expected) in [(0, vec![LinkFault::Pair(ip(1), ip(2))]), (8, vec![])] {
-        let report = |nth, links: [(usize, u8); 2]| AgentReport {
-            address: address(nth),
-            host_probe: Some(HostProbe {
-                links: Vec::from(links.map(|(peer, lost)| LinkProbe {
-                    peer: ip(peer),
-                    sent: 8,
-                    lost,
-                })),
-                ..HostProbe::default()
-            }),
-            ..AgentReport::default()
-        };
-        let reports = [report(1, [(2, 8), (3, 0)]), report(3, [(1, 0), (2, lost_by_third)])];
-        let mut detector = LinkDetector::default();
-        for second in 0..20 {
-            let now = Moment::ZERO.after(Duration::from_secs(second));
-            observe_links(&mut detector, reports.iter().map(|it| (it, now)), now);
-        }
-        assert_eq!(detector.faults(), expected);
     }
 }
 

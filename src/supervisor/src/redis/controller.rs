@@ -17,13 +17,14 @@ use std::sync::Arc;
 
 use quorate_api::rest::RedisStatus;
 use quorate_model::Moment;
+use quorate_model::agent::LinkProbe;
 use quorate_model::cluster::{Note, RecordChange};
 use quorate_model::redis::{
     AgentOrder, AgentReport, Change, HealthReport, Map, Members, NodeId, Observations, Redis, Step, name_of,
 };
 use quorate_planner::links::LinkDetector;
 use quorate_planner::redis::{
-    Evacuations, PollHistory, Symptoms, assess, await_creation, find_node, observe_links, switchover_target,
+    Evacuations, PollHistory, Symptoms, assess, await_creation, find_node, switchover_target,
 };
 
 use self::jobs::Jobs;
@@ -240,8 +241,15 @@ impl RedisController {
 
     /// Takes each node's host and probe from its agent. The disk probe of a silent agent is outdated.
     fn note_agents(&mut self, cx: &Cx<'_>) {
-        let reports = cx.agents.values().map(|agent| (&agent.report, agent.at));
-        observe_links(&mut self.links, reports, cx.now);
+        let addressed = cx.agents.values().filter(|it| !it.report.address.is_empty());
+        let probes = addressed.filter_map(|it| {
+            Some((
+                LinkProbe::host_of(&it.report.address),
+                it.report.host_probe.as_ref()?,
+                it.at,
+            ))
+        });
+        self.links.observe(&Vec::from_iter(probes), cx.now);
         self.symptoms.links = self.links.faults();
         let Symptoms { probes, hosts, .. } = &mut self.symptoms;
         probes.clear();
