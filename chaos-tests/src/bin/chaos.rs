@@ -49,8 +49,8 @@ struct Arguments {
     /// Without these kinds.
     #[arg(long, value_enum, value_delimiter = ',')]
     without: Vec<Kind>,
-    /// Longest that the tier may take to be whole again, in seconds.
-    #[arg(long, default_value_t = 120)]
+    /// Longest that the tier may take to be whole again, in seconds. The fence of a flapping host lasts five minutes.
+    #[arg(long, default_value_t = 120, default_value_if("hosts", "true", "420"))]
     heal: u64,
     /// Be the second program, on the lab in this folder.
     #[arg(long, hide = true)]

@@ -14,14 +14,19 @@ use quorate_model::agent::{LinkProbe, ProcessState};
 use quorate_model::seaweedfs::AgentReport;
 
 use super::last_copies::holds_last_copy;
-use super::outliers::OutlierInput;
+use super::outliers::{FLAPPING_WINDOW, OutlierInput};
 
 /// A stopped filer is started once it has been needed for this long. Meanwhile the other one may only be restarting.
 const NEEDED_AFTER: Duration = Duration::from_secs(20);
 
-/// The stopped filers by address, each with the last time at which it was not needed.
+/// The current and recent stops, by the filer's address.
 #[derive(Debug, Clone, Default)]
-pub(super) struct FilerStops(BTreeMap<String, Moment>);
+pub(super) struct FilerStops {
+    /// The stopped filers, each with the last time at which it was not needed.
+    stopped: BTreeMap<String, Moment>,
+    /// When each stop began. A filer is stopped at most once in [`FLAPPING_WINDOW`].
+    began: BTreeMap<String, Moment>,
+}
 
 /// The state of a host's filer, from the least to the most useful. Fencing a failing one is even a gain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,11 +52,20 @@ impl FilerState {
 
 impl FilerStops {
     pub(super) fn addresses(&self) -> BTreeSet<String> {
-        self.0.keys().cloned().collect()
+        self.stopped.keys().cloned().collect()
     }
 
     pub(super) fn adopt(&mut self, committed: &BTreeSet<String>, now: Moment) {
-        self.0 = committed.iter().map(|address| (address.clone(), now)).collect();
+        self.stopped = committed.iter().map(|address| (address.clone(), now)).collect();
+        self.record_stops(now);
+    }
+
+    fn record_stops(&mut self, now: Moment) {
+        self.began
+            .retain(|address, at| self.stopped.contains_key(address) || now.since(*at) < FLAPPING_WINDOW);
+        for address in self.stopped.keys() {
+            self.began.entry(address.clone()).or_insert(now);
+        }
     }
 
     /// Stops the filers on the `faulty` hosts, and starts those that are needed or not on a `fenced` host.
@@ -61,18 +75,21 @@ impl FilerStops {
             let is_local = |server: &str| LinkProbe::host_of(server) == LinkProbe::host_of(address);
             filers(input).any(is_substitute) && !holds_last_copy(input.topology, is_local)
         };
-        let due = filers(input).map(|it| &it.address);
+        let due = filers(input)
+            .map(|it| &it.address)
+            .filter(|it| !self.began.contains_key(*it));
         let due = due.filter(|it| input.is_automatic && faulty.contains(LinkProbe::host_of(it)));
-        let stopped: BTreeSet<String> = due.chain(self.0.keys()).cloned().collect();
-        self.0.extend(
+        let stopped: BTreeSet<String> = due.chain(self.stopped.keys()).cloned().collect();
+        self.stopped.extend(
             stopped
                 .into_iter()
                 .filter(|it| is_dispensable(it))
                 .map(|it| (it, input.now)),
         );
-        self.0.retain(|address, dispensable_at| {
+        self.stopped.retain(|address, dispensable_at| {
             fenced.contains(LinkProbe::host_of(address)) && input.now.since(*dispensable_at) < NEEDED_AFTER
         });
+        self.record_stops(input.now);
     }
 }
 

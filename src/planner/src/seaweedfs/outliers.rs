@@ -25,7 +25,7 @@ use crate::links::{LinkDetector, LinkFault};
 /// A fence is active until its fault has been absent for this long.
 const RECOVERED_AFTER: Duration = Duration::from_secs(30);
 /// A fence lasts at least this long. After a relapse, the fault must be absent for as long.
-const FLAPPING_WINDOW: Duration = Duration::from_mins(5);
+pub(super) const FLAPPING_WINDOW: Duration = Duration::from_mins(5);
 
 /// The subject of a fence.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -133,9 +133,7 @@ impl OutlierFences {
         if input.leads {
             let active = hosts_where(&self.fences, |it| it.is_active);
             let faulty = hosts_where(&self.fences, |it| it.is_active && it.last_fault_at == input.now);
-            // The filer of a host on probation can replace that of a host with a fault.
-            let fenced = hosts_where(&self.fences, |it| it.is_active || active.is_empty());
-            self.filers.update(&faulty, &fenced, input);
+            self.filers.update(&faulty, &active, input);
         }
         outliers
     }

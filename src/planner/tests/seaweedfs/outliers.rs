@@ -140,10 +140,16 @@ fn a_new_leader_keeps_the_committed_end() {
 #[test]
 fn a_flapping_link_causes_one_move() {
     let mut site = Site::new();
-    for _ in 0..20 {
+    for flap in 0..20 {
         site.run(5, &["12"]);
+        // The filer returns after the first fault, and is stopped again only five minutes after its first stop.
+        let is_stopped = !(1..5).contains(&flap);
+        assert_eq!(site.committed.stopped_filers.len(), usize::from(is_stopped), "{flap}");
         site.run(60, &[]);
-        assert_eq!((site.committed.stopped_filers.len(), site.moves), (1, 1));
+        assert_eq!(
+            (site.committed.stopped_filers.len(), site.moves),
+            (usize::from(flap >= 5), 1)
+        );
     }
 }
 

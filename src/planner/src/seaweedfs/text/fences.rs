@@ -25,8 +25,8 @@ pub(in crate::seaweedfs) fn fenced_hosts_finding(
     let filers = stopped_filers.iter().map(|filer| format!("filer {filer} is stopped"));
     let measures = Vec::from_iter(hosts.chain(filers));
     let problem = format!("because of packet loss or a broken link, {}", measures.join(" and "));
-    let remedy = "repair the network. The volume server counts again after 30 s without loss, and the filer starts \
-        five minutes after the fence began; after a relapse, both need five minutes without loss";
+    let remedy = "repair the network. The volume server and the filer return after 30 s without loss, or after five \
+        minutes following a relapse";
     let finding = Finding::new(FindingCode::NetworkLoss, Severity::Warning, problem, remedy.to_owned());
     (!measures.is_empty()).then(|| finding.into())
 }
