@@ -15,7 +15,7 @@ use std::{fs, io};
 use quorate_model::UnixMillis;
 use quorate_model::redis::{NodeId, NodeLine, NodeTable};
 
-use crate::parse::{parse_nodes_conf, rewrite_addresses, rewrite_as_replica};
+use crate::parse::{announced_address, parse_nodes_conf, rewrite_addresses, rewrite_as_replica};
 
 pub use aof::AofEnd;
 pub use checkpoint::{Checkpoint, Checkpoints};
@@ -155,7 +155,14 @@ impl DataDir {
         Some((own, others.filter_map(|line| line.address).collect()))
     }
 
-    /// All nodes in its `nodes.conf`.
+    /// The address at which other nodes reach the server, once it knows that.
+    #[must_use]
+    pub fn announced_address(&self) -> Option<String> {
+        let text = fs::read_to_string(self.dir.join(&self.nodes_conf)).ok()?;
+        announced_address(&text, self.encrypted)
+    }
+
+    /// All nodes in its `nodes.conf`. Its own has the local address.
     #[must_use]
     pub fn nodes(&self) -> Option<NodeTable> {
         let text = fs::read_to_string(self.dir.join(&self.nodes_conf)).ok()?;

@@ -11,4 +11,4 @@ pub(crate) use info::{
     Info, acknowledged, aof_write_failed, has_timely_replica, loading_replicas, replica_addresses, replication,
     write_refusal,
 };
-pub(crate) use nodes::{nodes, parse_nodes_conf, rewrite_addresses, rewrite_as_replica};
+pub(crate) use nodes::{announced_address, nodes, parse_nodes_conf, rewrite_addresses, rewrite_as_replica};

@@ -26,6 +26,12 @@ pub(crate) fn parse_nodes_conf(
     read(&lines.join("\n"), own, encrypted)
 }
 
+/// The address that the server announces in its `nodes.conf`; none until it knows its own.
+pub(crate) fn announced_address(text: &str, encrypted: bool) -> Option<String> {
+    let mut lines = text.lines().filter_map(|it| line(it, encrypted));
+    lines.find(|it| it.myself)?.address
+}
+
 /// Rewrites `nodes.conf` so that the server is a replica of `new_master`, which receives its slots. `None` if the file does
 /// not list that node.
 pub(crate) fn rewrite_as_replica(text: &str, new_master: &NodeId) -> Option<String> {
@@ -297,6 +303,13 @@ de359e676396c2393968d77a658d10ea0aa20240 127.0.0.1:27002@37002,db2.example,shard
             let _ = nodes(&text, "h:1");
             let _ = nodes(&format!("{}{text}", ANSWER.get(..cut).unwrap_or_default()), "h:1");
         }
+    }
+
+    #[test]
+    fn a_server_announces_an_address_once_it_knows_one() {
+        assert_eq!(announced_address(ANSWER, false), None);
+        let known = ANSWER.replacen(" :27001", " 10.0.0.1:27001", 1);
+        assert_eq!(announced_address(&known, false).as_deref(), Some("10.0.0.1:27001"));
     }
 
     #[test]

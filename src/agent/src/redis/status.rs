@@ -85,13 +85,13 @@ async fn awaits_sync(agent: &Agent, status: &SyncStatus) -> bool {
 /// Tracks the node's identity, peers and disk, also while its server does not run.
 pub(super) async fn measure(agent: &Agent) -> Infallible {
     while agent.node.is_monitored() {
-        let (nodes, disk) = blocking_io(&agent.data_dir, |data_dir| {
-            (data_dir.nodes().unwrap_or_default(), disk_space(data_dir.dir()).ok())
+        let (nodes, announced, disk) = blocking_io(&agent.data_dir, |data_dir| {
+            let nodes = data_dir.nodes().unwrap_or_default();
+            (nodes, data_dir.announced_address(), disk_space(data_dir.dir()).ok())
         })
         .await;
-        let own = nodes.values().find(|it| it.myself);
-        let (id, address) = own.map(|it| (it.id.clone(), it.address.clone())).unzip();
-        let address = address.flatten().unwrap_or_else(|| agent.data_dir.address.clone());
+        let id = nodes.values().find(|it| it.myself).map(|it| it.id.clone());
+        let address = announced.unwrap_or_else(|| agent.data_dir.address.clone());
         agent.node.probe_links(&address, nodes.values().filter_map(bus_address));
         agent
             .node
