@@ -53,9 +53,10 @@ pub struct Round {
     pub failures: Vec<String>,
 }
 
-/// What the judge needs to know of a round's course.
+/// A round's course so far.
 #[derive(Default)]
 struct Course {
+    evidence: PathBuf,
     blamed: Vec<String>,
     /// The steps, with their times.
     steps: Vec<(Moment, &'static str)>,
@@ -102,6 +103,7 @@ impl Round {
         strike::prepare(site, &self.draw)?;
         site.run("start")?;
         let (access, watch, mut course) = (site.access()?, Watch::new(site.operator.clone()), Course::default());
+        evidence.clone_into(&mut course.evidence);
         let load = Load::new(access.clone());
         let result = thread::scope(|scope| {
             let _polling = watch.poll_in(scope);
@@ -134,6 +136,7 @@ impl Round {
             self.failures
                 .push(format!("the status did not name {hosts} at the end of the fault"));
         }
+        site.save_reports(&course.evidence.join("during-the-fault"))?;
         // The operator repairs only what the status reports.
         if !watch.is_healthy() {
             course.steps.push((Clock.now(), "repair"));

@@ -123,6 +123,12 @@ impl Site {
                 fs::copy(entry.path(), into.join(entry.file_name()))?;
             }
         }
+        self.save_reports(into)
+    }
+
+    /// Saves the output of the operator's commands.
+    pub(super) fn save_reports(&self, into: &Path) -> Result<()> {
+        fs::create_dir_all(into)?;
         for report in ["status", "doctor", "events"] {
             let output = self.operator.command().arg(report).output()?;
             fs::write(into.join(report), [output.stdout, output.stderr].concat())?;
