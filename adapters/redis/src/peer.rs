@@ -257,6 +257,18 @@ impl Peer {
         Ok(cmd("BGREWRITEAOF").exec_async(&mut self.connection).await?)
     }
 
+    /// Closes a replica's connection to its master. The replica connects again by itself.
+    ///
+    /// # Errors
+    /// The request fails.
+    pub async fn close_master_link(&mut self) -> Result<(), NodeQueryError> {
+        let mut command = cmd("CLIENT");
+        Ok(command
+            .arg(&["KILL", "TYPE", "master"])
+            .exec_async(&mut self.connection)
+            .await?)
+    }
+
     /// Changes settings with `CONFIG SET`.
     ///
     /// # Errors

@@ -16,7 +16,7 @@ use quorate_api::link::{FromSupervisor, Hello, Peer, ToSupervisor, encode};
 use quorate_api::log_limit::LogLimit;
 use quorate_api::tls::{Role, Tls, reload_periodically};
 use quorate_api::uplink::{Frame, Link};
-use quorate_model::agent::{AutomationBlocker, HostProbe, ProcessState};
+use quorate_model::agent::{AutomationBlocker, HostProbe, LinkProbe, ProcessState};
 use quorate_model::{ClusterId, UnixMillis};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -111,6 +111,12 @@ impl<R: Report> Node<R> {
     /// Whether the status has any reader. If not, the server need not be probed.
     pub(crate) const fn is_monitored(&self) -> bool {
         self.supervision.is_some() || self.options.metrics_listen.is_some()
+    }
+
+    /// The link probe's recent attempts to reach the host of `address`.
+    pub(crate) fn link_to(&self, address: &str) -> Option<LinkProbe> {
+        let links = self.supervision.as_ref()?.link_prober.results();
+        links.into_iter().find(|it| it.peer == LinkProbe::host_of(address))
     }
 
     /// Sets the addresses whose hosts the link probe connects to. `own` is this server's address, as it is reported.

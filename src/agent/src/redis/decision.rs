@@ -10,6 +10,6 @@ mod rules;
 mod tests;
 mod types;
 
-pub use fences::{ElectionBar, WriteFence, write_fence};
+pub use fences::{DeadLink, ElectionBar, WriteFence, write_fence};
 pub use rules::{Rules, owns_slots};
 pub use types::{AfterExit, DataDirState, Exit, Restart, Start, WhileFrozen};

@@ -11,7 +11,7 @@ use quorate_redis::Peer;
 use tokio::time::{sleep, timeout};
 
 use super::agent::Agent;
-use super::decision::ElectionBar;
+use super::decision::{DeadLink, ElectionBar};
 
 /// Redis starts an election half a second after it has found the master failed.
 const POLL_EVERY: Duration = Duration::from_millis(200);
@@ -20,7 +20,7 @@ const POLL_EVERY: Duration = Duration::from_millis(200);
 pub(super) async fn enforce(agent: &Agent) -> Infallible {
     let Agent { client, data_dir, .. } = agent;
     let (mut bar, mut master, mut is_failing) = (ElectionBar::default(), None, false);
-    let client = client.polling();
+    let (client, mut dead_link) = (client.polling(), DeadLink::default());
     let mut cached_peer: Option<(String, Peer)> = None;
     // Only an agent with supervisors has a state directory.
     while agent.node.state_dir().is_some() {
@@ -33,6 +33,13 @@ pub(super) async fn enforce(agent: &Agent) -> Infallible {
             continue;
         };
         let source = view.replication.source.clone();
+        let probe = source.as_deref().and_then(|master| agent.node.link_to(master));
+        if dead_link.next(&view.replication, previous_position.is_some(), probe.as_ref()) {
+            let closed = async { client.peer(&data_dir.address).await?.close_master_link().await };
+            if matches!(timeout(POLL_EVERY, Box::pin(closed)).await, Ok(Ok(()))) {
+                tracing::warn!("the master's host does not answer: closed the replication link");
+            }
+        }
         if let Some(barred) = agent.decide(|rules| bar.next(rules, &view, previous_position.as_ref())) {
             let step = Step::SetBarred {
                 node: view.id.clone(),

@@ -5,6 +5,7 @@
 //! shows that it has not been replaced. A replica is barred while it is in maintenance mode, or under `store` while it
 //! is ineligible and has not caught up.
 
+use quorate_model::agent::LinkProbe;
 use quorate_model::redis::{AgentOrder, Policy, Replication, View};
 use quorate_redis::ReplicaRequirement;
 
@@ -12,6 +13,10 @@ use super::rules::Rules;
 
 /// Polls for which a replica must keep up before its agent overrules the order. Supervisors with a quorum readmit it sooner.
 const READMIT_POLLS: u32 = 25;
+/// Polls without progress after which a barred replica's link may count as dead.
+const DEAD_LINK_POLLS: u32 = 3;
+/// The link probe must have lost this many attempts to reach the master's host. A busy master loses none.
+const DEAD_LINK_LOST: u8 = 3;
 
 /// The next change of `min-replicas-to-write`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,5 +80,29 @@ impl ElectionBar {
         }
         let needed = if is_ineligible { READMIT_POLLS } else { 1 };
         (self.was_excluded && replication.barred && self.caught_up_polls >= needed).then_some(false)
+    }
+}
+
+/// Decides when a barred replica closes a replication link that Redis still reports as up.
+///
+/// Redis gives up only after `repl-timeout`. Until then `replicated` writes wait for the replica, and TCP's backoff delays
+/// its return after a repair. The replica keeps its data and offset.
+#[derive(Debug, Clone, Default)]
+pub struct DeadLink {
+    offset: u64,
+    stalled_polls: u32,
+}
+
+impl DeadLink {
+    /// Returns whether to close the link. `probe` is that of the master's host.
+    pub fn next(&mut self, own: &Replication, has_master_answered: bool, probe: Option<&LinkProbe>) -> bool {
+        let has_advanced = std::mem::replace(&mut self.offset, own.offset) != own.offset;
+        let is_stalled = own.barred && own.link_up && !has_advanced && !has_master_answered;
+        self.stalled_polls = if is_stalled {
+            self.stalled_polls.saturating_add(1)
+        } else {
+            0
+        };
+        self.stalled_polls >= DEAD_LINK_POLLS && probe.is_some_and(|it| it.lost >= DEAD_LINK_LOST)
     }
 }

@@ -1,6 +1,6 @@
 //! Decisions for the master `m`, whose replica is `r`.
 
-use quorate_model::agent::AutomationBlocker;
+use quorate_model::agent::{AutomationBlocker, LinkProbe};
 use quorate_model::mariadb::Pause;
 use quorate_model::redis::{
     AgentOrder, FailureFlag, NodeId, NodeLine, Observation, Observations, Policy, Replication, Role, SlotSet, Step,
@@ -291,4 +291,33 @@ fn a_master_polls_the_cluster_before_it_lifts_its_write_fence() {
     assert_eq!(fence(true, true, true), WriteFence::Keep);
     assert_eq!(fence(true, false, true), WriteFence::LiftUnlessReplaced);
     assert_eq!(fence(false, false, true), WriteFence::Lift);
+}
+
+#[test]
+fn only_a_barred_replica_that_cannot_reach_its_master_closes_the_link() {
+    // Whether it is barred, the bytes per poll, whether the master answers, the lost probes, and the outcome.
+    for (barred, progress, has_answered, lost, closes) in [
+        (true, 0, false, 4, true),
+        (false, 0, false, 4, false),
+        (true, 1, false, 4, false),
+        (true, 0, true, 4, false),
+        (true, 0, false, 0, false),
+    ] {
+        let (mut link, mut own) = (DeadLink::default(), view("r", OFFSET, true).replication);
+        let probe = LinkProbe {
+            peer: "m".to_owned(),
+            sent: 4,
+            lost,
+        };
+        own.barred = barred;
+        let decisions = [(); 4].map(|()| {
+            own.offset += progress;
+            link.next(&own, has_answered, Some(&probe))
+        });
+        assert_eq!(
+            decisions,
+            [false, false, false, closes],
+            "{barred} {progress} {has_answered} {lost}"
+        );
+    }
 }
