@@ -7,6 +7,9 @@ readonly LOCAL_HOST=app1 DATA_HOSTS=(db1 db2 db3)
 # shellcheck source=faults.sh
 . "$(dirname "${BASH_SOURCE[0]}")/faults.sh"
 
+# The ports of an earlier round's hosts remain for as long as their last sockets do.
+for port in $(ip -brief link show type veth | grep -o '^port[0-9]*'); do ip link delete "$port" || true; done
+
 generate() { # generate default|lossless
   local redis=
   [ "$1" = default ] || redis=', replicas: 2, durability: replicated, settings: {appendfsync: always}'
