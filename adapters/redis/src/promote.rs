@@ -63,6 +63,7 @@ impl Client {
         if known.get(node).and_then(NodeLine::master) != Some(from) {
             return Err(StepError::Changed(format!("{node} no longer replicates from {from}")));
         }
+        Box::pin(self.break_epoch_tie(replica, node, known.get(from), observations)).await?;
         let mut inheritance = inherit(&known, &masters, from);
         let resends = self
             .resend_commands(replica, &inheritance.migrating, observations)
@@ -167,8 +168,7 @@ impl Client {
         };
         let mut epoch_source = newest_table.values().find(|peer| peer.myself);
         for _ in 0..EPOCH_POLLS {
-            let info: String = replica.query(cmd("CLUSTER").arg("INFO"), "CLUSTER INFO").await?;
-            if Info::of(&info).number("cluster_current_epoch") >= highest(newest_table) {
+            if replica.current_epoch().await? >= highest(newest_table) {
                 break;
             }
             if let Some(epoch_source) = epoch_source.take() {
@@ -178,6 +178,52 @@ impl Client {
             sleep(POLL_EVERY).await;
         }
         Ok(())
+    }
+
+    /// Ensures that the takeover gets a higher config epoch than the former master has.
+    ///
+    /// A replica keeps a config epoch of its own, which Redis does not show. If that is the highest, a takeover does not
+    /// raise it. If the master has the same one, as can happen when a cluster is created, the other nodes never accept the
+    /// takeover. Only another node can then raise the current epoch.
+    async fn break_epoch_tie(
+        &self,
+        replica: &mut NodeConnection,
+        node: &NodeId,
+        former: Option<&NodeLine>,
+        observations: &Observations,
+    ) -> Result<(), StepError> {
+        let Some(tied) = former.map(|it| it.config_epoch) else {
+            return Ok(());
+        };
+        if replica.current_epoch().await? > Some(tied) || replica.bump_epoch().await? {
+            return Ok(());
+        }
+        // A replica's epoch claims no slots, so replicas come first. A master must have no claim that this one disputes.
+        let known = replica.nodes().await?;
+        let is_undisputed = |own: &NodeLine| known.get(&own.id).is_some_and(|line| line.slots == own.slots);
+        let others = views(observations).filter(|view| view.id != *node && view.own_line().is_some_and(is_undisputed));
+        let mut others = Vec::from_iter(others.filter(|view| former.is_some_and(|it| it.id != view.id)));
+        others.sort_by_key(|view| view.master().is_none());
+        for other in others {
+            let bumped = async {
+                let mut peer = self.connection(&other.id, observations, REPLY_TIMEOUT).await?;
+                peer.bump_epoch().await?;
+                self.meet(&other.id, node, replica.address(), observations).await?;
+                peer.current_epoch().await
+            };
+            if bumped.await.is_ok_and(|epoch| epoch > Some(tied)) {
+                break;
+            }
+        }
+        for _ in 0..EPOCH_POLLS {
+            if replica.current_epoch().await? > Some(tied) {
+                return Ok(());
+            }
+            sleep(POLL_EVERY).await;
+        }
+        Err(StepError::Busy(
+            "the replica has its master's config epoch, and has not learned a higher one",
+        ))
     }
 
     /// Stops the slot migrations on a master, then reads its `CLUSTER NODES`.
@@ -253,6 +299,17 @@ fn takeover(known: &NodeTable, from: &NodeId, inheritance: &Inheritance, is_valk
 }
 
 impl NodeConnection {
+    async fn current_epoch(&mut self) -> Result<Option<u64>, StepError> {
+        let info: String = self.query(cmd("CLUSTER").arg("INFO"), "CLUSTER INFO").await?;
+        Ok(Info::of(&info).number("cluster_current_epoch"))
+    }
+
+    /// Raises the node's config epoch above all others that it knows. Returns false if it had the highest already.
+    async fn bump_epoch(&mut self) -> Result<bool, StepError> {
+        let reply: String = self.query(cmd("CLUSTER").arg("BUMPEPOCH"), "CLUSTER BUMPEPOCH").await?;
+        Ok(reply.starts_with("BUMPED"))
+    }
+
     /// Waits until no other promoter is connected. Fails if one has a lower name or does not leave in time.
     async fn await_sole_promoter(&mut self, own: &str) -> Result<(), StepError> {
         for _ in 0..POLLS_MAX {

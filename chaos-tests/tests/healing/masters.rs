@@ -300,3 +300,37 @@ fn a_master_dies_under_two_hundred_clients() -> Result<()> {
     }
     Ok(())
 }
+
+/// Scenario: A Redis master and its replica have the same config epoch, the highest in the cluster, and the master is killed.
+/// The other nodes accept the takeover.
+#[test]
+fn a_replica_with_the_epoch_of_its_master_takes_over() -> Result<()> {
+    let mut cluster = up(&Layout::of(6))?;
+    let epoch = |server: &Server| -> Result<String> {
+        let reply = server.call("CLUSTER BUMPEPOCH")?;
+        Ok(reply.split(' ').next_back().unwrap_or_default().to_owned())
+    };
+    // They tie if both raise their epoch before either learns of the other.
+    until("a tie", || Ok(epoch(cluster.master())? == epoch(cluster.replica())?))?;
+    let tied = epoch(cluster.master())?;
+    until("all nodes know that epoch", || {
+        let knows = |it: &Server| {
+            let nodes = it.call("CLUSTER NODES")?;
+            let mut master = nodes.lines().filter(|line| line.contains(&cluster.master().address()));
+            Ok(master.any(|line| line.split(' ').nth(6) == Some(&tied)))
+        };
+        cluster
+            .servers
+            .iter()
+            .try_fold(true, |all, it| knows(it).map(|it| all && it))
+    })?;
+    cluster.call(&format!("SET {TAG}tie 1"))?;
+    Cluster::replicated(cluster.master())?;
+    cluster.master_mut().kill()?;
+    promoted(cluster.replica())?;
+    until("another master redirects to the replica", || {
+        let reply = cluster.shard_master(1).call(&format!("GET {TAG}tie"));
+        let text = reply.unwrap_or_else(|error| format!("{error:#}"));
+        Ok(text.contains(&cluster.replica().address()))
+    })
+}
