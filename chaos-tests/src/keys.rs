@@ -142,6 +142,7 @@ impl Client {
             }
             Self::Redis(connection) => {
                 let reply = connection.call(&format!("GET {key}"))?;
+                ensure!(!reply.starts_with('-'), "{reply}");
                 (reply != "nil").then(|| reply.parse()).transpose().context(reply)
             }
             Self::S3(client, blocking) => {

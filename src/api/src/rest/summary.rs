@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use quorate_model::FindingCode;
 use quorate_model::redis::SLOTS;
 
 use super::{
@@ -112,9 +113,24 @@ impl ClusterSummary {
             self.worsen(Health::Unavailable, cause);
         }
         for finding in worst_first {
-            self.worsen(finding.severity.into(), &finding.problem);
+            self.worsen(finding.severity.into(), with_cause(finding, worst_first));
         }
         self
+    }
+}
+
+/// The finding's problem. Missing copies are a consequence, so the finding that names the server follows them.
+fn with_cause(finding: &TroubleView, all: &[TroubleView]) -> String {
+    use FindingCode::{DiskRefuses, DiskStalled, NetworkLoss, ServersGone, ServersHang, VolumesCopies};
+    let names_server = |it: &&TroubleView| {
+        matches!(
+            it.code,
+            DiskRefuses | DiskStalled | NetworkLoss | ServersGone | ServersHang
+        )
+    };
+    match all.iter().find(names_server).filter(|_| finding.code == VolumesCopies) {
+        Some(cause) => format!("{}; {}", finding.problem, cause.problem),
+        None => finding.problem.clone(),
     }
 }
 
@@ -214,6 +230,23 @@ mod tests {
         serde_json::from_value::<StatusView>(status.clone())
             .unwrap()
             .summarize()
+    }
+
+    #[test]
+    fn missing_copies_are_followed_by_their_cause() {
+        let finding = |code, severity| json!({"code": code, "severity": severity, "problem": code, "repair": ""});
+        let mut status = status();
+        for (worst, expected) in [
+            ("volumes.copies", "volumes.copies; disk.refuses"),
+            ("filers.none", "filers.none"),
+        ] {
+            status["seaweedfs"][0]["troubles"] = json!([
+                finding(worst, "critical"),
+                finding("servers.room", "warning"),
+                finding("disk.refuses", "warning")
+            ]);
+            assert_eq!(overview(&status).summary, format!("SeaweedFS store: {expected}"));
+        }
     }
 
     #[test]
