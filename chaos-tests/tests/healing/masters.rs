@@ -310,8 +310,14 @@ fn a_replica_with_the_epoch_of_its_master_takes_over() -> Result<()> {
         let reply = server.call("CLUSTER BUMPEPOCH")?;
         Ok(reply.split(' ').next_back().unwrap_or_default().to_owned())
     };
-    // They tie if both raise their epoch before either learns of the other.
-    until("a tie", || Ok(epoch(cluster.master())? == epoch(cluster.replica())?))?;
+    // They tie if a third node has the highest epoch, and both raise theirs before either learns of the other.
+    until("a tie", || {
+        let highest = format!("cluster_current_epoch:{}\r", epoch(cluster.shard_master(1))?);
+        for server in [cluster.master(), cluster.replica()] {
+            ensure!(server.call("CLUSTER INFO")?.contains(&highest), "not {highest} yet");
+        }
+        Ok(epoch(cluster.master())? == epoch(cluster.replica())?)
+    })?;
     let tied = epoch(cluster.master())?;
     until("all nodes know that epoch", || {
         let knows = |it: &Server| {
