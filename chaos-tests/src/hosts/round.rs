@@ -164,8 +164,8 @@ impl Round {
             *longest = length.max(*longest);
             let said = match misreport(&outage, &watch.polls(), &names(&hosts)) {
                 None => continue,
-                // A new site's first uploads wait for volumes, and no host is to blame.
-                Some(Misreport::WrongHost) if is_before_fault => continue,
+                // No host is to blame for overload, or when a new site's first uploads wait for volumes.
+                Some(Misreport::WrongHost) if is_before_fault || hosts.is_empty() => continue,
                 Some(Misreport::Healthy(after)) => format!("was healthy after {after:.1?}"),
                 Some(Misreport::WrongHost) => format!("did not name {}", hosts.join(" or ")),
             };

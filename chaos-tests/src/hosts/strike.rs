@@ -5,7 +5,7 @@ use std::thread::{self, sleep};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use quorate_api::rest::{EventPage, MemberRole, StatusView};
+use quorate_api::rest::{EngineView, EventPage, EventView, MemberRole, StatusView};
 
 use super::draw::{DATA_HOSTS, Draw, Fault};
 use super::load::Load;
@@ -98,7 +98,7 @@ pub(super) fn inject(site: &mut Site, draw: &Draw, load: &Load, heal: Duration) 
             lasts = CRASH_SHOWS;
         }
         Fault::Freeze => site.run(&format!("freeze {host}"))?,
-        Fault::Overload => return overload(site).map(|()| DATA_HOSTS.map(str::to_owned).into()),
+        Fault::Overload => return overload(site).map(|()| Vec::new()),
     }
     sleep(lasts);
     Ok(blamed)
@@ -189,7 +189,10 @@ fn overload(site: &Site) -> Result<()> {
         sleep(OVERLOAD_LASTS);
         stop.store(true, Ordering::Relaxed);
     });
-    let actions = Vec::from_iter(events(before)?.events.into_iter().map(|it| it.what));
+    // Spare volumes are added as routine. A fence is an incident, not a repair.
+    let is_routine = |it: &EventView| it.engine == Some(EngineView::Seaweedfs) && it.kind == "repair";
+    let events = events(before)?.events.into_iter();
+    let actions = Vec::from_iter(events.filter(|it| !is_routine(it)).map(|it| it.what));
     ensure!(actions.is_empty(), "the supervisors acted under overload: {actions:?}");
     Ok(())
 }
