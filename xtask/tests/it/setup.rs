@@ -184,7 +184,7 @@ fn an_archive_without_a_working_weed_installs_nothing() {
 fn weed_is_optional_for_the_demo_and_required_for_the_tests() {
     let machine = Machine::new();
     let present = "cargo cc mariadb mariadb-install-db mariadb-backup redis-cli python3 node npm go java \
-                   javac mvn strace ss chromedriver promtool shellcheck age zstd rclone prometheus-alertmanager";
+                   javac mvn strace nft pkill ss chromedriver promtool shellcheck age zstd rclone prometheus-alertmanager";
     for name in present.split(' ') {
         machine.mock(&format!("bin/{name}"), "");
     }
