@@ -39,12 +39,23 @@ impl Faults<'_> {
         tokio::select! {
             biased;
             result = work => result,
-            never = self.report_long_wait() => match never {},
+            never = self.report_long_wait(Duration::ZERO) => match never {},
         }
     }
 
-    async fn report_long_wait(self) -> Infallible {
-        sleep(LONG_WAIT).await;
+    /// Runs a request's checks at the filers. The client waits for them too, so their time counts towards a long wait.
+    pub(super) async fn watch_checks<T>(self, request_info: &RequestInfo, checks: impl Future<Output = T>) -> T {
+        if may_take_long(request_info) {
+            return checks.await;
+        }
+        let begun = Clock.now();
+        let result = self.watch(checks).await;
+        request_info.checked_in.get_or_init(|| Clock.now().since(begun));
+        result
+    }
+
+    async fn report_long_wait(self, waited: Duration) -> Infallible {
+        sleep(LONG_WAIT.saturating_sub(waited)).await;
         loop {
             self.record(Recorder::waiting);
             sleep(REPORT_INTERVAL).await;
@@ -66,10 +77,13 @@ impl HedgedRequest<'_> {
         if may_take_long(self.request_info) || sse::is_requested(self.request_info) {
             return pending().await;
         }
-        if let Some(upload) = self.upload {
+        let mut waited = self.request_info.checked_in.get().copied().unwrap_or_default();
+        if let Some(upload) = self.upload.filter(|upload| upload.in_memory().is_none()) {
+            // The checks ran while the client was still sending.
+            waited = Duration::ZERO;
             upload.is_replayable().await;
         }
-        self.gateways.faults().report_long_wait().await
+        self.gateways.faults().report_long_wait(waited).await
     }
 
     /// Reports a request that [may take long](may_take_long), if it is overdue and must be retried.

@@ -162,6 +162,7 @@ impl S3 {
     pub(super) async fn within_wait<T>(&self, lookups: impl Future<Output = T>) -> Result<T, Response<Payload>> {
         timeout(self.wait, Box::pin(lookups)).await.map_err(|_| {
             self.metrics.failed.increment(1);
+            self.gateways.faults().failed();
             let text = "no filer reported the state of the bucket or object within s3.wait_ms, and this request can destroy data in some \
                         states. Check s3.filers (see s3.allow_unsafe_requests)";
             error(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", text)

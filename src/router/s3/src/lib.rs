@@ -338,15 +338,12 @@ impl S3 {
         if is_refused {
             return error(StatusCode::NOT_IMPLEMENTED, "NotImplemented", sse::REFUSAL);
         }
-        if !self.allow_unsafe_requests
-            && let Some(refusal) = self
-                .refusal(
-                    &request_info,
-                    upload.as_ref().and_then(Upload::in_memory).map(AsRef::as_ref),
-                )
-                .await
-        {
-            return refusal;
+        if !self.allow_unsafe_requests {
+            let body = upload.as_ref().and_then(Upload::in_memory).map(AsRef::as_ref);
+            let checks = self.refusal(&request_info, body);
+            if let Some(refusal) = self.gateways.faults().watch_checks(&request_info, checks).await {
+                return refusal;
+            }
         }
         self.forward(&request_info, upload.as_ref()).await
     }

@@ -1,5 +1,8 @@
 //! Classifies S3 requests and builds the copies that are sent to gateways.
 
+use std::sync::OnceLock;
+use std::time::Duration;
+
 use http::header::{
     AUTHORIZATION, CONNECTION, CONTENT_LENGTH, EXPECT, HeaderName, IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH,
     IF_UNMODIFIED_SINCE, TE, TRANSFER_ENCODING, UPGRADE,
@@ -52,12 +55,18 @@ pub(super) enum Kind {
 pub(super) struct RequestInfo {
     pub(super) head: Parts,
     pub(super) kind: Kind,
+    /// How long its checks at the filers took, before it was sent to a gateway.
+    pub(super) checked_in: OnceLock<Duration>,
 }
 
 impl RequestInfo {
     pub(super) fn new(head: Parts) -> Self {
         let kind = kind(&head);
-        Self { head, kind }
+        Self {
+            head,
+            kind,
+            checked_in: OnceLock::new(),
+        }
     }
 
     /// The bucket and object names, as they appear in the path. The object name may be empty.

@@ -3,11 +3,14 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::future::pending;
+use http::Request;
 use quorate_router_core::outcomes::LONG_WAIT;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::sleep;
 
 use super::site::{HANG, Site, status, until};
+use crate::request::RequestInfo;
 
 /// Too large to be kept in memory.
 const LARGE: usize = 1 << 20;
@@ -21,6 +24,20 @@ async fn a_long_wait_is_reported_while_it_lasts_and_names_only_the_lost_gateway(
     let report = site.report();
     assert!(!report.has_failures);
     assert_eq!(Vec::from_iter(report.failing), [site.s3.gateways.all()[0].address()]);
+}
+
+#[tokio::test]
+async fn checks_that_wait_for_the_filers_are_reported() {
+    let site = Site::start(&[200], 0, 50_000).await;
+    let request_info = RequestInfo::new(Request::put("/b/key").body(()).unwrap().into_parts().0);
+    tokio::select! {
+        () = site.s3.gateways.faults().watch_checks(&request_info, pending()) => {}
+        () = until(|| site.report().has_long_waits) => {}
+    }
+    assert!(site.report().has_long_waits);
+    let site = Site::start(&[200], 0, 100).await;
+    assert!(site.s3.within_wait(pending::<()>()).await.is_err());
+    assert!(site.report().has_failures);
 }
 
 #[tokio::test]
