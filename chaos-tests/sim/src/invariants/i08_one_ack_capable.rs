@@ -1,7 +1,7 @@
 //! I8: At most one node can acknowledge writes at any time.
 //!
 //! A node can if it is a writable primary, and either a replica can acknowledge it or semi-sync is disabled. A writable
-//! server whose commits wait forever does not count (fact M2). See docs/protocol.md.
+//! server whose commits wait forever does not count (fact M2), and nor does one whose commits are frozen. See docs/protocol.md.
 
 use quorate_model::NodeId;
 
@@ -29,7 +29,7 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
 }
 
 fn acknowledges(node: &Node) -> bool {
-    node.primary.is_some() && node.writable && (!node.semi_sync || !node.ackers.is_empty())
+    node.primary.is_some() && node.writable && !node.is_frozen && (!node.semi_sync || !node.ackers.is_empty())
 }
 
 #[cfg(test)]

@@ -59,6 +59,8 @@ pub struct Node {
     pub primary: Option<Epoch>,
     /// Whether the server accepts client writes.
     pub writable: bool,
+    /// Whether a switchover holds back all its commits.
+    pub is_frozen: bool,
     /// Whether commits wait for an acknowledgement.
     pub semi_sync: bool,
     /// Nodes whose acknowledgement would reach its server now.
@@ -76,6 +78,7 @@ impl Default for Node {
             promised: Epoch::ZERO,
             primary: None,
             writable: false,
+            is_frozen: false,
             semi_sync: true,
             ackers: BTreeSet::new(),
             proxy: ProxyState::Closed,

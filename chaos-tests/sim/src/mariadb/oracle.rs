@@ -11,6 +11,7 @@ use quorate_model::mariadb::{Phase, ProxyState, State};
 use quorate_model::{Epoch, NodeId};
 
 use super::ledger::AcknowledgedWrite;
+use super::nodes::database::Freeze;
 use super::nodes::servers::step_epoch;
 use super::world::World;
 use crate::Breach;
@@ -152,7 +153,8 @@ impl World {
             .tunnels
             .iter()
             .any(|(replica, stream)| is_streaming(replica, stream));
-        !server.read_only && (acker || !server.armed)
+        // A frozen server commits nothing. The check runs again when it thaws.
+        !server.read_only && server.freeze != Freeze::Active && (acker || !server.armed)
     }
 
     /// I5, I6: records a write that was acknowledged to a client. Another node must have it, and so must every later

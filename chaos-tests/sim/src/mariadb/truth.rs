@@ -12,6 +12,7 @@ use quorate_model::mariadb::{ProxyState, State};
 use quorate_model::{Change, Command, Epoch, Moment};
 
 use super::ledger::AcknowledgedWrite;
+use super::nodes::database::Freeze;
 use super::world::World;
 use crate::invariants::{self, Boot, Decision, Discard, Election, Ending, Node, Opening, Planned, Read, Write};
 use crate::kernel::clock::Micros;
@@ -185,6 +186,7 @@ impl World {
             promised: node.agent.durable.promised,
             primary: epoch.map(Epoch).filter(|_| server.is_some_and(|server| server.armed)),
             writable: server.is_some_and(|server| !server.read_only),
+            is_frozen: server.is_some_and(|server| server.freeze == Freeze::Active),
             semi_sync: server.is_none_or(|server| server.armed),
             ackers: connected
                 .filter(|id| server.is_some() && node.agent.proxy.ack_set.contains(id))

@@ -124,6 +124,7 @@ impl World {
                 promised: node.promised,
                 primary: node.primary().map(|primary| primary.epoch),
                 writable: node.writable(),
+                is_frozen: false,
                 semi_sync: true,
                 ackers: ackers[name].clone(),
                 proxy: match node.primary() {
